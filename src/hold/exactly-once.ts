@@ -171,7 +171,11 @@ export async function removeAllExactlyOnce(
     return isDone;
   } catch (error) {
     if (!isSpaceExceeded(error)) throw error;
-    const { succeeded } = await connection.store.txn(removal, { signal });
+    signal.throwIfAborted();
+    const { succeeded } = await connection.store.txn(removal, { signal }).catch((why: unknown) => {
+      if (!signal.aborted || why !== signal.reason) throw why;
+      throw new OutcomeUnknownError('the call ended while its delete was in flight', { cause: why });
+    });
     return succeeded;
   }
 }

@@ -1,5 +1,8 @@
+import type { AbortOptions } from '../base/abort-options.js';
+import { unlessAborted } from '../base/abortable.js';
 import { type Batched, Batcher } from '../base/batcher.js';
 import { raceSignal } from '../base/wait.js';
+import { whenAborted } from '../base/when-aborted.js';
 import { isUnavailable } from '../store/request/retry.js';
 import type { ClientContext } from './client-context.js';
 import { perConnection } from './per-connection.js';
@@ -11,13 +14,34 @@ const pending = perConnection<Batcher<Write, void>>();
 /**
  * Runs the writes for one key sequentially. Each starts its own timeout when it runs, so that a long backlog
  * does not fail while etcd responds. To count the backlog toward the timeout, use `CallOrder` instead.
+ *
+ * @param signal rejects the call while it waits for its turn. After that, `write` must observe it.
  */
-export function writeInOrder<T>(connection: ClientContext, key: string, write: () => Promise<T>): Promise<T> {
+export function writeInOrder<T>(
+  connection: ClientContext,
+  key: string,
+  write: () => Promise<T>,
+  signal?: AbortSignal,
+): Promise<T> {
   return new Promise((resolve, reject) => {
-    const add = (batcher: Batcher<Write, void>): Promise<void> => batcher.add(() => write().then(resolve));
+    const forget = signal && whenAborted(signal, () => reject(signal.reason));
+    const run = async (): Promise<void> => {
+      forget?.();
+      try {
+        signal?.throwIfAborted();
+        resolve(await write());
+      } catch (error) {
+        if (!signal?.aborted) throw error;
+        reject(error); // the reason may be an UnavailableError, which must not fail the other calls
+      }
+    };
+    const add = (batcher: Batcher<Write, void>): Promise<void> => batcher.add(run);
     pending(connection)
       .use(key, () => new Batcher(runEach), add)
-      .catch(reject);
+      .catch((error: unknown) => {
+        forget?.();
+        reject(error);
+      });
   });
 }
 
@@ -27,11 +51,11 @@ export function writeInOrder<T>(connection: ClientContext, key: string, write: (
  */
 export async function writeValidatedInOrder<Input, Output>(
   connection: ClientContext,
-  { key, validating }: { readonly key: string; readonly validating: Promise<Input> },
+  { key, validating, signal }: AbortOptions & { readonly key: string; readonly validating: Promise<Input> },
   write: (input: Input) => Promise<Output>,
 ): Promise<Output> {
-  const validated = raceSignal(validating, connection.closing);
-  const writing = writeInOrder(connection, key, async () => write(await validated));
+  const validated = raceSignal(unlessAborted(validating, signal), connection.closing);
+  const writing = writeInOrder(connection, key, async () => write(await validated), signal);
   const [, output] = await Promise.all([validated, writing]);
   return output;
 }

@@ -1,3 +1,4 @@
+import { abortableRead, type AbortOptions, checkSignal, signalOf } from '../base/abort-options.js';
 import { keepProcessAlive, type Timer } from '../base/runtime.js';
 import type { Json, NotJson } from '../base/json.js';
 import type { InputOf, OutputOf } from '../base/schema.js';
@@ -19,6 +20,7 @@ import { type BatchWorkOptions, workBatches } from './worker/batches/work-batche
 import { Consumer, type JobsLeft } from './worker/consumer.js';
 import { DeadLetters } from './manage/dead-letters.js';
 import type { Delivery } from './worker/delivery.js';
+import { EnqueueAbort } from './enqueue/enqueue-abort.js';
 import { type Enqueued, Producer } from './enqueue/producer.js';
 import { type QueueEvent, queueEvents } from './read/events.js';
 import { type FlowOptions, prepareFlow } from './enqueue/flow.js';
@@ -27,6 +29,7 @@ import { type JobPage, type JobsByState, type JobsOptions, listJobs } from './re
 import { forceRelease } from './manage/force-release.js';
 import { GroupPromotion } from './maintenance/promote-grouped.js';
 import { inspect, type QueueState } from './read/inspect.js';
+import { type JobId, toJobId } from './model/job-id.js';
 import { QueueLayout } from './model/keys.js';
 import { NextJob } from './enqueue/next-job.js';
 import { Permits } from './worker/permits.js';
@@ -42,7 +45,7 @@ import {
 } from './model/options.js';
 import { Retention } from './model/retention.js';
 import type { Schedule } from './schedule/schedule.js';
-import { type NewSchedule, type ScheduleOptions, Schedules } from './schedule/schedules.js';
+import { type ScheduleEntry, type ScheduleOptions, Schedules } from './schedule/schedules.js';
 import { Search } from './model/search.js';
 import type { QueueContext } from './model/context.js';
 import { waitFor } from './read/wait-for.js';
@@ -51,12 +54,12 @@ import { reportReceiving } from './worker/tracing.js';
 import { type Receive, work, type WorkOptions } from './worker/work.js';
 
 /** A job passed to `enqueueAll`. */
-export interface NewJob<Input> extends EnqueueOptions {
+export interface NewJob<Input, Id extends JobId = string> extends EnqueueOptions<Id> {
   readonly value: Input;
 }
 
 /** A job passed to `enqueueFlow`. */
-export interface FlowJob<Input> extends FlowOptions {
+export interface FlowJob<Input, Id extends JobId = string> extends FlowOptions<Id> {
   readonly value: Input;
 }
 
@@ -134,12 +137,28 @@ export class Queue<T = unknown> {
    * @throws InvalidValueError, TypeError or RangeError, before any I/O
    * @throws ResourceExhaustedError if the queue is full (`maxSize`) or etcd is over quota
    * @throws UnavailableError if etcd is unreachable, in which case nothing was enqueued
-   * @throws OutcomeUnknownError if it is unknown whether the job was enqueued. Call again with the same `id`.
+   * @throws the signal's reason if it aborts before the job is sent, in which case nothing was enqueued
+   * @throws OutcomeUnknownError if it is unknown whether the job was enqueued, for example after a later
+   *   abort. Call again with the same `id`.
    */
-  async enqueue(value: InputOf<T>, options: EnqueueOptions = {}): Promise<Enqueued> {
-    const [enqueued] = await this.#producer.enqueue([[value, options]]);
+  async enqueue(value: InputOf<T>, options: EnqueueOptions<JobId> & AbortOptions = {}): Promise<Enqueued> {
+    const isAbortable =
+      typeof options === 'object' && (options as object | null) !== null && 'signal' in options;
+    const [enqueued] = await (isAbortable
+      ? this.#enqueueWithSignal(value, options)
+      : this.#producer.enqueue([[value, options]]));
     if (!enqueued) throw new TypeError('nothing was enqueued');
     return enqueued;
+  }
+
+  #enqueueWithSignal(
+    value: unknown,
+    { signal, ...options }: EnqueueOptions<JobId> & AbortOptions,
+  ): Promise<readonly Enqueued[]> {
+    const what = this.#title('enqueue');
+    return EnqueueAbort.run(checkSignal({ signal }, what), what, (abort) =>
+      this.#producer.enqueue([[value, options]], abort),
+    );
   }
 
   /**
@@ -149,11 +168,16 @@ export class Queue<T = unknown> {
    * @throws the same errors as `enqueue`. If the call needs several transactions, the jobs from those before
    *   the failure stay in the queue.
    */
-  async enqueueAll(jobs: readonly NewJob<InputOf<T>>[]): Promise<readonly Enqueued[]> {
+  async enqueueAll(
+    jobs: readonly NewJob<InputOf<T>, JobId>[],
+    options?: AbortOptions,
+  ): Promise<readonly Enqueued[]> {
     if (!Array.isArray(jobs)) throw new TypeError('enqueueAll requires an array of { value, ...options }');
-    return this.#producer.enqueue(
-      (jobs as readonly NewJob<unknown>[]).map(({ value, ...options }) => [value, options]),
+    const what = this.#title('enqueueAll');
+    const inputs = (jobs as readonly NewJob<unknown, JobId>[]).map(
+      ({ value, ...rest }) => [value, rest] as const,
     );
+    return EnqueueAbort.run(signalOf(options, what), what, (abort) => this.#producer.enqueue(inputs, abort));
   }
 
   /**
@@ -170,11 +194,17 @@ export class Queue<T = unknown> {
    * @throws TypeError if the dependencies form a cycle or refer to a job that is not in `jobs`
    * @throws the same errors as `enqueueAll`. Dependencies are enqueued before their dependents.
    */
-  async enqueueFlow(jobs: readonly FlowJob<InputOf<T>>[]): Promise<readonly Enqueued[]> {
-    const prepared = await prepareFlow(this.#context, this.#options, jobs);
-    const results = new Map((await this.#producer.send(prepared)).map((each) => [each.id, each]));
-    this.#maintenance.use()(); // during a rolling deploy, no worker may be able to resolve dependencies
-    return jobs.flatMap(({ id }) => results.get(id) ?? []);
+  async enqueueFlow(
+    jobs: readonly FlowJob<InputOf<T>, JobId>[],
+    options?: AbortOptions,
+  ): Promise<readonly Enqueued[]> {
+    const what = this.#title('enqueueFlow');
+    return EnqueueAbort.run(signalOf(options, what), what, async (abort) => {
+      const prepared = await prepareFlow(this.#context, this.#options, jobs);
+      const results = new Map((await this.#producer.send(prepared, abort)).map((each) => [each.id, each]));
+      this.#maintenance.use()(); // during a rolling deploy, no worker may be able to resolve dependencies
+      return jobs.flatMap(({ id }) => results.get(String(id)) ?? []);
+    });
   }
 
   /**
@@ -182,7 +212,7 @@ export class Queue<T = unknown> {
    * transaction that acknowledges the delivery. This call performs no I/O, and the job is not validated until
    * `ack`.
    */
-  nextJob(value: InputOf<T>, options: EnqueueOptions = {}): NextJob {
+  nextJob(value: InputOf<T>, options: EnqueueOptions<JobId> = {}): NextJob {
     return new NextJob(async () => {
       const job = await prepareJob(this.#context, this.#options, value, options);
       return { context: this.#context, job, onPut: () => this.#groups.promote(job.body.group) };
@@ -329,10 +359,17 @@ export class Queue<T = unknown> {
   }
 
   /**
+   * Creates or updates a schedule whose jobs have the value null, which the queue's type must allow.
+   *
+   * @throws the same errors as with a value
+   */
+  async schedule(name: string, when: null extends InputOf<T> ? Timing | string : never): Promise<Schedule>;
+  /**
    * Creates or updates a schedule, which enqueues a job at each occurrence until you call `unschedule`.
-   * `when` is either a cron schedule such as `{ cron: '0 3 * * *', timeZone: 'Europe/Berlin' }` or an
-   * interval such as `{ everyMs: 60_000 }`. The call is idempotent, so every process can make it at startup.
-   * A change to `when` takes effect immediately, and other changes apply from the next job.
+   * `when` is a cron expression in UTC, one with a time zone such as
+   * `{ cron: '0 3 * * *', timeZone: 'Europe/Berlin' }`, or an interval such as `{ everyMs: 60_000 }`. The call
+   * is idempotent, so every process can make it at startup. A change to `when` takes effect immediately, and
+   * other changes apply from the next job.
    *
    * Each occurrence fires once, even if processes crash. One of the processes that have called `schedule` or
    * `receive` fires it, by its own clock. A clock that moves backward does not repeat an occurrence. The job
@@ -347,9 +384,15 @@ export class Queue<T = unknown> {
    */
   async schedule(
     name: string,
-    when: Timing,
+    when: Timing | string,
     value: InputOf<T>,
-    options: ScheduleOptions = {},
+    options?: ScheduleOptions & AbortOptions,
+  ): Promise<Schedule>;
+  async schedule(
+    name: string,
+    when: Timing | string,
+    value?: unknown,
+    options: ScheduleOptions & AbortOptions = {},
   ): Promise<Schedule> {
     const schedule = await this.#schedules.put(name, when, value, options);
     this.#maintenance.use(); // until the connection closes
@@ -369,9 +412,10 @@ export class Queue<T = unknown> {
    */
   async scheduleAll(
     set: string,
-    schedules: readonly NewSchedule<InputOf<T>>[],
+    schedules: readonly ScheduleEntry<InputOf<T>>[],
+    options?: AbortOptions,
   ): Promise<readonly Schedule[]> {
-    const put = await this.#schedules.putSet(set, schedules);
+    const put = await this.#schedules.putSet(set, schedules, signalOf(options, this.#title('scheduleAll')));
     if (put.length > 0) this.#maintenance.use(); // until the connection closes
     return put;
   }
@@ -382,8 +426,8 @@ export class Queue<T = unknown> {
    * @returns false if there is no such schedule
    * @throws the same errors as `enqueue`
    */
-  async unschedule(name: string): Promise<boolean> {
-    return this.#schedules.remove(name);
+  async unschedule(name: string, options?: AbortOptions): Promise<boolean> {
+    return this.#schedules.remove(name, signalOf(options, this.#title('unschedule')));
   }
 
   /**
@@ -392,8 +436,8 @@ export class Queue<T = unknown> {
    * @throws ConflictError if a newer version of Conclave wrote one of them
    * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
-  async schedules(): Promise<readonly Schedule[]> {
-    return this.#schedules.list();
+  async schedules(options?: AbortOptions): Promise<readonly Schedule[]> {
+    return abortableRead(options, this.#title('schedules'), () => this.#schedules.list());
   }
 
   /**
@@ -402,10 +446,10 @@ export class Queue<T = unknown> {
    *
    * @throws the same errors as `enqueue`
    */
-  async pause(): Promise<void> {
+  async pause(options?: AbortOptions): Promise<void> {
     const { holder, runtime } = this.#connection.options;
     const { paused } = this.#context.layout;
-    await this.#writePaused('pause', (signal) =>
+    await this.#writePaused('pause', options, (signal) =>
       commitExactlyOnceAcrossSessions(
         this.#connection,
         {
@@ -422,9 +466,9 @@ export class Queue<T = unknown> {
    *
    * @throws the same errors as `enqueue`
    */
-  async resume(): Promise<void> {
+  async resume(options?: AbortOptions): Promise<void> {
     const { store } = this.#connection;
-    await this.#writePaused('resume', async (signal) => {
+    await this.#writePaused('resume', options, async (signal) => {
       const { kvs } = await store.get(this.#context.layout.paused, { signal });
       if (kvs[0]) await removeExactlyOnce(this.#connection, kvs[0], signal);
     });
@@ -436,8 +480,8 @@ export class Queue<T = unknown> {
    *
    * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
-  async inspect(): Promise<QueueState> {
-    return inspect(this.#context);
+  async inspect(options?: AbortOptions): Promise<QueueState> {
+    return abortableRead(options, this.#title('inspect'), () => inspect(this.#context));
   }
 
   /**
@@ -448,8 +492,9 @@ export class Queue<T = unknown> {
    * @throws ConflictError if a newer version of Conclave wrote the job
    * @throws UnavailableError, ClosedError, AuthError
    */
-  async get(id: string): Promise<JobInfo | JobEnd | undefined> {
-    return getJob(this.#context, id);
+  async get(id: JobId, options?: AbortOptions): Promise<JobInfo | JobEnd | undefined> {
+    const what = this.#title('get');
+    return abortableRead(options, what, () => getJob(this.#context, toJobId(id, what)));
   }
 
   /**
@@ -460,13 +505,19 @@ export class Queue<T = unknown> {
    * @throws the same errors as `get`
    */
   async jobs<State extends keyof JobsByState>(
-    options: JobsOptions<State> & { readonly state: State },
+    options: JobsOptions<State> & AbortOptions & { readonly state: State },
   ): Promise<JobPage<JobsByState[State]>>;
   /** Lists unfinished jobs one page at a time, in queue order. The default state is `ready`. */
-  async jobs(options?: JobsOptions<JobInfo['state'] | 'waiting'>): Promise<JobPage>;
-  async jobs(options: JobsOptions<keyof JobsByState> = {}): Promise<JobPage<unknown>> {
+  async jobs(options?: JobsOptions<JobInfo['state'] | 'waiting'> & AbortOptions): Promise<JobPage>;
+  async jobs(options: JobsOptions<keyof JobsByState> & AbortOptions = {}): Promise<JobPage<unknown>> {
     this.#connection.closing.throwIfAborted();
-    return listJobs(this.#connection.store, this.#context.layout, options);
+    const what = this.#title('jobs');
+    checkOptions(options, ['state', 'group', 'after', 'limit', 'signal'], what);
+    const { signal, ...page } = options;
+    checkSignal({ signal }, what);
+    return abortableRead({ signal }, what, () =>
+      listJobs(this.#connection.store, this.#context.layout, page),
+    );
   }
 
   /**
@@ -476,8 +527,10 @@ export class Queue<T = unknown> {
    * @returns false if the job is not waiting, because it is running, has finished, or does not exist
    * @throws the same errors as `enqueue`
    */
-  async change(id: string, change: JobChange<InputOf<T>>): Promise<boolean> {
-    const groups = await changeJob(this.#context, this.#options, id, change);
+  async change(id: JobId, change: JobChange<InputOf<T>>, options?: AbortOptions): Promise<boolean> {
+    const what = this.#title('change');
+    const call = { id: toJobId(id, what), signal: signalOf(options, what) };
+    const groups = await changeJob(this.#context, this.#options, call, change);
     for (const group of groups ?? []) this.#groups.promote(group);
     return groups !== undefined;
   }
@@ -503,8 +556,9 @@ export class Queue<T = unknown> {
    * @returns whether the job was `waiting` or `running`, or undefined if it has finished or does not exist
    * @throws the same errors as `enqueue`
    */
-  async cancel(id: string): Promise<'waiting' | 'running' | undefined> {
-    const was = await cancel(this.#context, id);
+  async cancel(id: JobId, options?: AbortOptions): Promise<'waiting' | 'running' | undefined> {
+    const what = this.#title('cancel');
+    const was = await cancel(this.#context, toJobId(id, what), signalOf(options, what));
     this.#groups.promote(was?.group);
     return was?.state;
   }
@@ -517,8 +571,8 @@ export class Queue<T = unknown> {
    * @returns false if no worker is running this job
    * @throws the same errors as `enqueue`
    */
-  async forceRelease(id: string, options: { readonly reason?: string } = {}): Promise<boolean> {
-    return forceRelease(this.#context, id, options);
+  async forceRelease(id: JobId, options: AbortOptions & { readonly reason?: string } = {}): Promise<boolean> {
+    return forceRelease(this.#context, toJobId(id, this.#title('forceRelease')), options);
   }
 
   /**
@@ -537,16 +591,16 @@ export class Queue<T = unknown> {
    *   while etcd could not be watched and its outcome was not retained
    * @throws WaitTimeoutError, the signal's reason, ClosedError, AuthError
    */
-  async waitFor<Result extends Json<Result>>(id: string, options?: WaitOptions): Promise<JobEnd<Result>>;
+  async waitFor<Result extends Json<Result>>(id: JobId, options?: WaitOptions): Promise<JobEnd<Result>>;
   /**
    * @deprecated This result type does not survive JSON serialization: a Date arrives as a string, a Map as
    *   `{}`, and an object loses its methods.
    */
-  async waitFor<Result extends NotJson<Result>>(id: string, options?: WaitOptions): Promise<JobEnd<Result>>;
-  async waitFor(id: string, options: WaitOptions = {}): Promise<JobEnd> {
+  async waitFor<Result extends NotJson<Result>>(id: JobId, options?: WaitOptions): Promise<JobEnd<Result>>;
+  async waitFor(id: JobId, options: WaitOptions = {}): Promise<JobEnd> {
     const keeper = keepProcessAlive(this.#connection.runtime);
     try {
-      return await waitFor(this.#context, id, options);
+      return await waitFor(this.#context, toJobId(id, this.#title('waitFor')), options);
     } finally {
       keeper.cancel();
     }
@@ -575,10 +629,22 @@ export class Queue<T = unknown> {
     return queueEvents(this.#context, options.signal);
   }
 
-  async #writePaused(what: string, write: (signal: AbortSignal) => Promise<unknown>): Promise<void> {
-    const { title, paused } = this.#context.layout;
-    await withStoreTimeout(this.#connection, `${title}: ${what}`, ({ signal }) =>
-      this.#connection.callOrder.run(paused, signal, () => write(signal)),
+  #title(method: string): string {
+    return `${this.#context.layout.title}: ${method}`;
+  }
+
+  async #writePaused(
+    method: string,
+    options: AbortOptions | undefined,
+    write: (signal: AbortSignal) => Promise<unknown>,
+  ): Promise<void> {
+    const what = this.#title(method);
+    const { paused } = this.#context.layout;
+    await withStoreTimeout(
+      this.#connection,
+      what,
+      ({ signal }) => this.#connection.callOrder.run(paused, signal, () => write(signal)),
+      signalOf(options, what),
     );
   }
 

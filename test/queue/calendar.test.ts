@@ -147,7 +147,6 @@ it('latest() does not iterate over years of per-second occurrences', async () =>
 it.each<[string, unknown, Error]>([
   ['nothing', {}, errorMatching(TypeError, /cron.*everyMs/)],
   ['both', { cron: '* * * * *', everyMs: 1_000 }, errorMatching(TypeError, /cron.*everyMs/)],
-  ['a text', '* * * * *', errorMatching(TypeError, 'cron, timeZone, everyMs')],
   ['an unknown option', { cron: '* * * * *', tz: 'UTC' }, errorMatching(TypeError, '"tz"')],
   ['an interval that is too short', { everyMs: 999 }, errorMatching(RangeError, /everyMs.*\b1000\b/)],
   ['an interval that is no number', { everyMs: '5m' }, errorMatching(TypeError, 'everyMs')],

@@ -2,6 +2,7 @@ import type { ClientContext } from '../../hold/client-context.js';
 import { Budget, splitForTransactions } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import type { PreparedJob } from '../model/prepare-job.js';
+import type { EnqueueAbort } from './enqueue-abort.js';
 import { type CreateRequest, JobCreator, type JobOutcome } from './job-creator.js';
 import { replaceJob } from './replace.js';
 
@@ -10,6 +11,7 @@ interface Call {
   jobs: readonly PreparedJob[];
   /** Applies the size limit of the caller's `Queue` object. */
   readonly creator: JobCreator;
+  readonly abort: EnqueueAbort | undefined;
   readonly result: Promise<readonly JobOutcome[]>;
   readonly resolve: CreateRequest['resolve'];
   readonly reject: CreateRequest['reject'];
@@ -66,16 +68,20 @@ export class Enqueuer {
    * Enqueues jobs that fit in one transaction and have distinct ids. All `Queue` objects of one queue share an
    * enqueuer while it has pending calls, because their transactions would otherwise conflict.
    */
-  enqueue(jobs: readonly PreparedJob[]): Promise<readonly JobOutcome[]> {
+  enqueue(jobs: readonly PreparedJob[], abort?: EnqueueAbort): Promise<readonly JobOutcome[]> {
     const { connection, layout } = this.#context;
     const enqueuers = active.get(connection) ?? new Map<string, Enqueuer>();
     active.set(connection, enqueuers);
     const shared = enqueuers.get(layout.prefix) ?? this;
     enqueuers.set(layout.prefix, shared);
-    return shared.#coalesce(jobs, this.#creator) ?? shared.#add(jobs, this.#creator);
+    const coalesced = abort ? undefined : shared.#coalesce(jobs, this.#creator);
+    return coalesced ?? shared.#add(jobs, this.#creator, abort);
   }
 
-  /** Merges a replacement into the pending replacement of the same job, if there is one. */
+  /**
+   * Merges a replacement into the pending replacement of the same job, if there is one. Calls with a signal are
+   * never merged, because either of them could not be withdrawn without the other.
+   */
   #coalesce(
     jobs: readonly PreparedJob[],
     { maxSize }: JobCreator,
@@ -83,16 +89,20 @@ export class Enqueuer {
     const job = soleReplacement(jobs);
     const call = job && this.#lastCallFor.get(job.id);
     const earlier = call && soleReplacement(call.jobs);
-    if (!job || !earlier || call.creator.maxSize !== maxSize) return undefined;
+    if (!job || !earlier || call.abort || call.creator.maxSize !== maxSize) return undefined;
     // A replacement without a due time keeps the previous one.
     call.jobs = [job.runAt === undefined ? { ...job, runAt: earlier.runAt, delayMs: earlier.delayMs } : job];
     return call.result.then(([outcome]) => [{ existing: outcome?.existing ?? 'waiting', groups: [] }]);
   }
 
-  #add(jobs: readonly PreparedJob[], creator: JobCreator): Promise<readonly JobOutcome[]> {
+  #add(
+    jobs: readonly PreparedJob[],
+    creator: JobCreator,
+    abort?: EnqueueAbort,
+  ): Promise<readonly JobOutcome[]> {
     let settlers: Pick<Call, 'resolve' | 'reject'> = { resolve: () => {}, reject: () => {} };
     const result = new Promise<readonly JobOutcome[]>((resolve, reject) => (settlers = { resolve, reject }));
-    const call = { jobs, creator, result, ...settlers };
+    const call = { jobs, creator, abort, result, ...settlers };
     this.#calls.push(call);
     for (const { id, body } of jobs) if (body.isNamed) this.#lastCallFor.set(id, call);
     if (!this.#isSending) void this.#send();
@@ -109,6 +119,7 @@ export class Enqueuer {
       await calls[0].creator.create(
         calls.map((call) => ({
           jobs: call.jobs,
+          abort: call.abort,
           resolve: (all) => this.#onCreated(call, all),
           reject: call.reject,
         })),

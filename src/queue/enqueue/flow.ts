@@ -1,13 +1,14 @@
 import type { IfFailed, Prerequisite } from '../model/records.js';
 import { prepareJob, type PreparedJob } from '../model/prepare-job.js';
 import type { CheckedQueueOptions, EnqueueOptions } from '../model/options.js';
+import { type JobId, toJobId } from '../model/job-id.js';
 import type { QueueContext } from '../model/context.js';
 
 /** The options of a job that has dependencies or dependents. See `Queue.enqueueFlow`. */
-export interface FlowOptions extends EnqueueOptions {
-  readonly id: string;
+export interface FlowOptions<Id extends JobId = string> extends EnqueueOptions<Id> {
+  readonly id: Id;
   /** The ids of the jobs in this flow that must complete before this job starts. @default none */
-  readonly after?: readonly string[];
+  readonly after?: readonly Id[];
   /**
    * What happens to the jobs that depend on this job if it fails permanently:
    *
@@ -21,7 +22,7 @@ export interface FlowOptions extends EnqueueOptions {
   readonly dependentsIfFailed?: IfFailed;
 }
 
-type FlowJob = FlowOptions & { readonly value: unknown };
+type FlowJob<Id extends JobId = string> = FlowOptions<Id> & { readonly value: unknown };
 
 const policies: readonly IfFailed[] = ['hold', 'fail', 'run'];
 
@@ -37,7 +38,7 @@ const maxAfterBytes = 400_000;
 export async function prepareFlow(
   context: QueueContext,
   options: CheckedQueueOptions,
-  jobs: readonly FlowJob[],
+  jobs: readonly FlowJob<JobId>[],
 ): Promise<readonly PreparedJob[]> {
   const what = `${context.layout.title}: enqueueFlow`;
   if (!Array.isArray(jobs))
@@ -46,7 +47,10 @@ export async function prepareFlow(
     throw new RangeError(
       `${what}: the queue's keepMs is 0, but the outcome of a job must be retained until its dependents start. Set keepMs to at least 1000.`,
     );
-  const byId = checkIds(jobs, what);
+  const byId = checkIds(
+    (jobs as readonly FlowJob<JobId>[]).map((job) => withStringIds(job, what)),
+    what,
+  );
   const dependencies = new Set([...byId.values()].flatMap(({ after = [] }) => after));
   const prepare = async (flowJob: FlowJob): Promise<PreparedJob> => {
     const { value, after = [], ...rest } = flowJob;
@@ -70,6 +74,11 @@ export async function prepareFlow(
 
 type FlowJobs = ReadonlyMap<string, FlowJob>;
 
+function withStringIds({ id, after = [], ...job }: FlowJob<JobId>, what: string): FlowJob {
+  if (!Array.isArray(after)) throw new TypeError(`${what}: job "${id}": after must be an array of ids`);
+  return { ...job, id: toJobId(id, what), after: after.map((other: JobId) => toJobId(other, what)) };
+}
+
 function checkIds(jobs: readonly FlowJob[], what: string): FlowJobs {
   const byId = new Map<string, FlowJob>();
   for (const job of jobs) {
@@ -85,9 +94,8 @@ function checkIds(jobs: readonly FlowJob[], what: string): FlowJobs {
   }
   for (const { id, after = [] } of jobs) {
     const name = `${what}: job ${JSON.stringify(id)}`;
-    if (!Array.isArray(after)) throw new TypeError(`${name}: after must be an array of ids`);
     if (new Set(after).size < after.length) throw new TypeError(`${name} lists the same job twice in after`);
-    for (const other of after as readonly string[])
+    for (const other of after)
       if (!byId.has(other))
         throw new TypeError(`${name} depends on ${JSON.stringify(other)}, which is not in this flow`);
   }

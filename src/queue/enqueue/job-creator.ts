@@ -19,6 +19,7 @@ import { type KnownJobState, knownStateIn, knownStateReads } from '../model/loca
 import type { PreparedJob } from '../model/prepare-job.js';
 import type { Target } from '../model/target.js';
 import { Contention } from './contention.js';
+import type { EnqueueAbort } from './enqueue-abort.js';
 import {
   allOrNothing,
   enqueueMove,
@@ -42,6 +43,7 @@ export interface JobOutcome {
 /** The jobs of one call, which are enqueued atomically. */
 export interface CreateRequest {
   readonly jobs: readonly PreparedJob[];
+  readonly abort?: EnqueueAbort | undefined;
   readonly resolve: (outcomes: readonly JobOutcome[]) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -50,6 +52,8 @@ export interface CreateRequest {
 const busyGroupMs = 10_000;
 /** The number of attempts in the flat form. A further failure may be due to a generated id that is taken. */
 const flatAttempts = 2;
+/** Thrown instead of building a transaction that would contain the jobs of an aborted call. */
+const rebuild = new Error('a call of this batch was aborted');
 
 /**
  * Creates a batch of jobs exactly once, in one transaction.
@@ -105,6 +109,7 @@ export class JobCreator {
       let seen = source === 'read' ? await read() : undefined;
       let admitted = requests;
       for (let conflicts = 1; ; conflicts++) {
+        if (admitted.some(isAborted)) admitted = rejectAborted(admitted);
         const size = seen && this.#limit?.sizeIn(seen.results.slice(lanes.length));
         if (size) admitted = this.#rejectOverLimit(admitted, size);
         if (admitted.length === 0) return undefined;
@@ -115,6 +120,8 @@ export class JobCreator {
         let targets: readonly Target[] = [];
         let witness: Witness | undefined;
         const request = (reached: bigint, latest: Witness | undefined): ExactlyOnceParts => {
+          if (admitted.some(isAborted)) throw rebuild;
+          for (const { abort } of admitted) abort?.onSend();
           witness = !seen && source === 'witness' && latest && latest.revision > reached ? latest : undefined;
           const floors = readFloors ?? assumedFloors(layout, bodies, witness?.revision ?? reached);
           targets = this.#targets(jobs, floors);
@@ -132,10 +139,13 @@ export class JobCreator {
         const result = await store.txnLimit
           .adapt(() => commitExactlyOnceAcrossSessions(connection, request, signal))
           .catch((error: unknown) => {
+            if (error === rebuild) return 'rebuild' as const;
             if (admitted.length > 1 && isConclaveError(error, 'INVALID_REQUEST', 'AUTH')) return undefined;
             throw error;
           });
         if (!result) return admitted;
+        if (result === 'rebuild') continue;
+        for (const { abort } of admitted) abort?.onResponse(result.isDone);
         if (result.isDone) {
           if (!seen) this.#contention.onCommit();
           const existing = isFlat ? [] : await this.#existing(jobs, result);
@@ -265,6 +275,16 @@ function proofBy(witness: Witness | undefined): Move {
 function existingIn(response: OpResult | undefined): KnownJobState | undefined {
   if (response?.kind !== 'txn' || response.succeeded) return undefined;
   return knownStateIn(response.responses as readonly GetResult[]);
+}
+
+function isAborted({ abort }: CreateRequest): boolean {
+  return abort?.signal.aborted ?? false;
+}
+
+/** Rejects the requests that were aborted, and returns the others. */
+function rejectAborted(requests: readonly CreateRequest[]): readonly CreateRequest[] {
+  for (const { abort, reject } of requests.filter(isAborted)) reject(abort?.signal.reason);
+  return requests.filter((request) => !isAborted(request));
 }
 
 function jobsOf(requests: readonly CreateRequest[]): readonly PreparedJob[] {

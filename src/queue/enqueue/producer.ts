@@ -1,8 +1,10 @@
 import type { ClientContext } from '../../hold/client-context.js';
 import type { QueueContext } from '../model/context.js';
+import type { JobId } from '../model/job-id.js';
 import type { KnownJobState } from '../model/locate.js';
 import type { CheckedQueueOptions, EnqueueOptions } from '../model/options.js';
 import { prepareJob, type PreparedJob, prepareWithoutSchema } from '../model/prepare-job.js';
+import type { EnqueueAbort } from './enqueue-abort.js';
 import { Enqueuer } from './enqueuer.js';
 import type { JobOutcome } from './job-creator.js';
 import { beginSending, withTrace } from './tracing.js';
@@ -27,7 +29,7 @@ export interface ProducerListener {
   readonly onNextRun: () => void;
 }
 
-type JobInput = readonly [value: unknown, options: EnqueueOptions];
+type JobInput = readonly [value: unknown, options: EnqueueOptions<JobId>];
 
 /** For each job key, resolves when the latest call that replaces the job has reached the enqueuer. */
 const submitting = new WeakMap<ClientContext, Map<string, Promise<unknown>>>();
@@ -52,49 +54,68 @@ export class Producer {
    *
    * @throws synchronously or as a rejection
    */
-  enqueue(jobs: readonly JobInput[]): Promise<readonly Enqueued[]> {
+  enqueue(jobs: readonly JobInput[], abort?: EnqueueAbort): Promise<readonly Enqueued[]> {
     const context = this.#context;
     const prepared = this.#options.schema
       ? Promise.all(jobs.map(([value, options]) => prepareJob(context, this.#options, value, options)))
       : jobs.map(([value, options]) => prepareWithoutSchema(context, this.#options, value, options));
     const turn = this.#takeTurn(jobs.map(([, options]) => options));
-    return turn || prepared instanceof Promise ? this.#sendInTurn(prepared, turn) : this.send(prepared);
+    return turn || prepared instanceof Promise
+      ? this.#sendInTurn(prepared, turn, abort)
+      : this.send(prepared, abort);
   }
 
   /** Replacements reach the enqueuer in call order, even if an asynchronous schema validates them out of order. */
   async #sendInTurn(
     preparing: PreparedJob[] | Promise<PreparedJob[]>,
     turn: Turn | undefined,
+    abort: EnqueueAbort | undefined,
   ): Promise<readonly Enqueued[]> {
     try {
       const prepared = preparing instanceof Promise ? await preparing : preparing;
       if (turn?.earlier) await turn.earlier;
-      return await this.send(prepared, turn?.end);
+      return await this.send(prepared, abort, turn?.end);
     } finally {
       turn?.end();
     }
   }
 
   /** Sends one transaction at a time. @param onSubmitted called when the enqueuer has the last batch */
-  send(jobs: readonly PreparedJob[], onSubmitted?: () => void): Promise<readonly Enqueued[]> {
+  send(
+    jobs: readonly PreparedJob[],
+    abort?: EnqueueAbort,
+    onSubmitted?: () => void,
+  ): Promise<readonly Enqueued[]> {
     const batches = this.#enqueuer.split(jobs);
-    return batches.length === 1 ? this.#sendBatch(jobs, onSubmitted) : this.#sendEach(batches, onSubmitted);
+    return batches.length === 1
+      ? this.#sendBatch(jobs, abort, onSubmitted)
+      : this.#sendEach(batches, abort, onSubmitted);
   }
 
   async #sendEach(
     batches: readonly (readonly PreparedJob[])[],
+    abort?: EnqueueAbort,
     onSubmitted?: () => void,
   ): Promise<readonly Enqueued[]> {
     const enqueued: Enqueued[] = [];
     for (const batch of batches)
-      enqueued.push(...(await this.#sendBatch(batch, batch === batches.at(-1) ? onSubmitted : undefined)));
+      enqueued.push(
+        ...(await this.#sendBatch(batch, abort, batch === batches.at(-1) ? onSubmitted : undefined)),
+      );
     return enqueued;
   }
 
-  #sendBatch(jobs: readonly PreparedJob[], onSubmitted?: () => void): Promise<readonly Enqueued[]> {
+  #sendBatch(
+    jobs: readonly PreparedJob[],
+    abort?: EnqueueAbort,
+    onSubmitted?: () => void,
+  ): Promise<readonly Enqueued[]> {
     const sending = beginSending(this.#context, jobs);
     const enqueueing = this.#enqueuer
-      .enqueue(jobs.map((job) => withTrace(job, sending)))
+      .enqueue(
+        jobs.map((job) => withTrace(job, sending)),
+        abort,
+      )
       .then((outcomes) => this.#report(jobs, outcomes));
     sending?.endWith(enqueueing);
     onSubmitted?.();
@@ -112,11 +133,11 @@ export class Producer {
   }
 
   /** @param options not validated yet @returns undefined if the call replaces no job */
-  #takeTurn(options: readonly (EnqueueOptions | null)[]): Turn | undefined {
+  #takeTurn(options: readonly (EnqueueOptions<JobId> | null)[]): Turn | undefined {
     if (!options.some((each) => each?.replace)) return undefined;
     const { connection, layout } = this.#context;
     const keys = options.flatMap((each) =>
-      each?.replace && typeof each.id === 'string' ? layout.prefix + each.id : [],
+      each?.replace && each.id !== undefined ? layout.prefix + String(each.id) : [],
     );
     const latest = submitting.get(connection) ?? new Map<string, Promise<unknown>>();
     submitting.set(connection, latest);

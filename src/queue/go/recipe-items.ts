@@ -44,16 +44,26 @@ export class RecipeItems {
    *
    * @param attempt tries one key. If it resolves with false, the key was in use and it is called again.
    */
-  async add(attempt: (wait: Wait) => Promise<boolean>): Promise<void> {
-    return withStoreTimeout(this.#connection, `${this.title}: enqueue`, (wait) =>
-      this.#tryKeys(attempt, wait),
+  async add(attempt: (wait: Wait) => Promise<boolean>, signal?: AbortSignal): Promise<void> {
+    return withStoreTimeout(
+      this.#connection,
+      `${this.title}: enqueue`,
+      (wait) => this.#tryKeys(attempt, wait),
+      signal,
     );
   }
 
   /** Enqueues like `add`, but serializes the calls in this process that have the same `scope`. */
-  async addSerialized(scope: string, attempt: (wait: Wait) => Promise<boolean>): Promise<void> {
-    return withStoreTimeout(this.#connection, `${this.title}: enqueue`, (wait) =>
-      this.#serialize(scope, wait, () => this.#tryKeys(attempt, wait)),
+  async addSerialized(
+    scope: string,
+    attempt: (wait: Wait) => Promise<boolean>,
+    signal?: AbortSignal,
+  ): Promise<void> {
+    return withStoreTimeout(
+      this.#connection,
+      `${this.title}: enqueue`,
+      (wait) => this.#serialize(scope, wait, () => this.#tryKeys(attempt, wait)),
+      signal,
     );
   }
 

@@ -1,3 +1,4 @@
+import { type AbortOptions, signalOf } from '../../base/abort-options.js';
 import { type Bytes, toBytes, toText } from '../../base/bytes.js';
 import { ConflictError } from '../../base/errors.js';
 import { checkIntegerRange } from '../../base/numbers.js';
@@ -45,21 +46,25 @@ export class RecipePriorityQueue {
    *   queue item
    * @throws TypeError or RangeError for an invalid value or priority, before any I/O
    */
-  async enqueue(value: Bytes, priority: number): Promise<void> {
+  async enqueue(value: Bytes, priority: number, options?: AbortOptions): Promise<void> {
     const bytes = toBytes(value);
     const keys = priorityKeys(
       this.#path,
       checkIntegerRange(priority, 'priority', { min: 0, max: maxPriority }),
     );
-    return this.#items.addSerialized(keys.guard, async ({ signal }) => {
-      const { revision, name } = await this.#nextName(keys, signal);
-      const key = keys.start + name;
-      // Other processes may have enqueued and dequeued an item with this name. Only the guard detects that.
-      const isLast = compare.modRevision(keys.guard, '<', revision + 1n);
-      const isFree = compare.createRevision(key, '=', 0n);
-      const item = { if: [isLast, isFree], then: [put(keys.guard, ''), put(key, bytes)] };
-      return this.#items.commitOnce(item, signal);
-    });
+    return this.#items.addSerialized(
+      keys.guard,
+      async ({ signal }) => {
+        const { revision, name } = await this.#nextName(keys, signal);
+        const key = keys.start + name;
+        // Other processes may have enqueued and dequeued an item with this name. Only the guard detects that.
+        const isLast = compare.modRevision(keys.guard, '<', revision + 1n);
+        const isFree = compare.createRevision(key, '=', 0n);
+        const item = { if: [isLast, isFree], then: [put(keys.guard, ''), put(key, bytes)] };
+        return this.#items.commitOnce(item, signal);
+      },
+      signalOf(options, `${this.#items.title}: enqueue`),
+    );
   }
 
   /**

@@ -1,3 +1,4 @@
+import { type AbortOptions, signalOf } from '../../base/abort-options.js';
 import { type Bytes, toBytes } from '../../base/bytes.js';
 import type { Wait, WaitOptions } from '../../base/wait.js';
 import type { ClientContext } from '../../hold/client-context.js';
@@ -55,11 +56,12 @@ export class RecipeQueue {
    * @throws UnavailableError if etcd does not respond within `dialTimeoutMs`, in which case nothing was
    *   enqueued
    * @throws OutcomeUnknownError if it is unknown whether the item was enqueued, or if etcd is over quota
-   * @throws AuthError, ClosedError
+   * @throws the signal's reason, AuthError, ClosedError
    * @throws TypeError for a value that is neither a string nor bytes, before any I/O
    */
-  async enqueue(value: Bytes): Promise<void> {
+  async enqueue(value: Bytes, options?: AbortOptions): Promise<void> {
     const bytes = toBytes(value);
+    const abort = signalOf(options, `${this.#items.title}: enqueue`);
     const { runtime } = this.#connection;
     const attempt = async ({ signal }: Wait): Promise<boolean> => {
       const key = this.#prefix + itemName(runtime.wallNow(), runtime.random());
@@ -67,7 +69,7 @@ export class RecipeQueue {
       return this.#items.commitOnce({ if: [isFree], then: [put(key, bytes)] }, signal);
     };
     // Items are ordered by revision, so they cannot share a transaction.
-    return writeInOrder(this.#connection, this.#prefix, () => this.#items.add(attempt));
+    return writeInOrder(this.#connection, this.#prefix, () => this.#items.add(attempt, abort), abort);
   }
 
   /**

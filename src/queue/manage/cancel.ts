@@ -24,23 +24,32 @@ interface CancelledJob {
 }
 
 /** Implements `Queue.cancel`. Retries if the job moves between the read and the write. */
-export async function cancel(context: QueueContext, id: string): Promise<CancelledJob | undefined> {
+export async function cancel(
+  context: QueueContext,
+  id: string,
+  abort?: AbortSignal,
+): Promise<CancelledJob | undefined> {
   const { connection, layout, retention } = context;
   encodeName(id); // rejects an invalid id before any I/O
-  return withStoreTimeout(connection, `${layout.title}: cancel`, async ({ signal }) => {
-    while (true) {
-      const { location } = await locate(context, id, { signal });
-      if (!(isUnfinished(location) ? location.body : location.nextRun)) return undefined;
-      const isDone = await cancelAt(context, location, signal).catch((error: unknown) => {
-        if (!isConclaveError(error, 'NOT_FOUND')) throw error;
-        retention.forget(); // either the retention lease or this session's lease is gone
-        return false;
-      });
-      if (!isDone) continue;
-      const group = isUnfinished(location) ? location.routing.group : undefined;
-      return { state: location.state === 'running' ? 'running' : 'waiting', group };
-    }
-  });
+  return withStoreTimeout(
+    connection,
+    `${layout.title}: cancel`,
+    async ({ signal }) => {
+      while (true) {
+        const { location } = await locate(context, id, { signal });
+        if (!(isUnfinished(location) ? location.body : location.nextRun)) return undefined;
+        const isDone = await cancelAt(context, location, signal).catch((error: unknown) => {
+          if (!isConclaveError(error, 'NOT_FOUND')) throw error;
+          retention.forget(); // either the retention lease or this session's lease is gone
+          return false;
+        });
+        if (!isDone) continue;
+        const group = isUnfinished(location) ? location.routing.group : undefined;
+        return { state: location.state === 'running' ? 'running' : 'waiting', group };
+      }
+    },
+    abort,
+  );
 }
 
 function cancelAt(context: QueueContext, from: JobLocation, signal: AbortSignal): Promise<boolean> {

@@ -1,3 +1,4 @@
+import type { AbortOptions } from '../../base/abort-options.js';
 import { checkOptions } from '../../base/wait.js';
 import { withStoreTimeout } from '../../hold/with-store-timeout.js';
 import { writeValidatedInOrder } from '../../hold/write-in-order.js';
@@ -20,7 +21,7 @@ export interface JobChange<Input = unknown> extends Pick<EnqueueOptions, 'runAt'
 export async function changeJob(
   context: QueueContext,
   options: CheckedQueueOptions,
-  id: string,
+  { id, signal: abort }: AbortOptions & { readonly id: string },
   change: JobChange,
 ): Promise<readonly string[] | undefined> {
   const { connection, layout } = context;
@@ -36,9 +37,11 @@ export async function changeJob(
   const { priority } = rest;
   const key = layout.job(id);
   const validating = Promise.resolve(
-    value === undefined ? undefined : snapshotValue(options, value, maxValueBytes, `${what}: value`),
+    value === undefined
+      ? undefined
+      : snapshotValue(options, value, maxValueBytes, { call: what, what: `${what}: value` }),
   );
-  return writeValidatedInOrder(connection, { key, validating }, (snapshot) => {
+  return writeValidatedInOrder(connection, { key, validating, signal: abort }, (snapshot) => {
     const update = {
       ...(snapshot && { value: snapshot.value }),
       ...(priority !== undefined && { priority }),
@@ -49,14 +52,24 @@ export async function changeJob(
       delayMs,
       ...(Object.keys(update).length > 0 && { update }),
     } as const;
-    return withStoreTimeout(connection, what, async ({ signal }) => {
-      while (true) {
-        const { location, revision } = await locate(context, id, { signal });
-        if (!isWaiting(location) || !location.body || location.modRevision === 0n) return undefined;
-        const routing = { ...location.routing, ...update };
-        const groups = await rewriteWaiting(context, { location, revision }, { ...rewrite, routing }, signal);
-        if (groups) return groups;
-      }
-    });
+    return withStoreTimeout(
+      connection,
+      what,
+      async ({ signal }) => {
+        while (true) {
+          const { location, revision } = await locate(context, id, { signal });
+          if (!isWaiting(location) || !location.body || location.modRevision === 0n) return undefined;
+          const routing = { ...location.routing, ...update };
+          const groups = await rewriteWaiting(
+            context,
+            { location, revision },
+            { ...rewrite, routing },
+            signal,
+          );
+          if (groups) return groups;
+        }
+      },
+      abort,
+    );
   });
 }

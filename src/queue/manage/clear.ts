@@ -1,3 +1,5 @@
+import { type AbortOptions, checkSignal } from '../../base/abort-options.js';
+import { abortableInParts, unlessAborted } from '../../base/abortable.js';
 import { toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
 import { checkDuration } from '../../base/numbers.js';
@@ -15,7 +17,7 @@ import { isWaiting, type JobLocation, nextRunIn, waitingAt, withBody } from '../
 import { waitingStates } from '../model/state.js';
 import { transition } from '../model/transition.js';
 
-export interface ClearOptions {
+export interface ClearOptions extends AbortOptions {
   /**
    * Removes only jobs that were enqueued at least this many milliseconds ago, by the clock of the enqueuing
    * process.
@@ -47,37 +49,57 @@ export async function clear(
   onGroup: (group: string) => void,
 ): Promise<number> {
   const { connection, layout } = context;
-  checkOptions(options, ['olderThanMs'], `${layout.title}: clear`);
-  const olderThanMs = checkDuration(options.olderThanMs ?? 0, `${layout.title}: clear: olderThanMs`);
+  const what = `${layout.title}: clear`;
+  checkOptions(options, ['olderThanMs', 'signal'], what);
+  const olderThanMs = checkDuration(options.olderThanMs ?? 0, `${what}: olderThanMs`);
+  const signal = checkSignal(options, what);
   const latest = olderThanMs === 0 ? Infinity : connection.runtime.wallNow() - olderThanMs;
-  const clearing = new Clearing(context, latest, onGroup);
-  // In this order, a job that advances is found in its next state, and dependents are removed before the
-  // removal of their dependencies could dead-letter them.
-  for (const state of waitingStates) {
-    connection.closing.throwIfAborted();
-    const pages = scan(connection.store, prefix(layout.prefixOf(state)), { pageSize: jobsPerTransaction });
-    for await (const page of pages) {
-      await clearing.clear(page);
-      connection.closing.throwIfAborted();
-    }
-  }
+  const clearing = new Clearing(context, { latest, signal }, onGroup);
+  await abortableInParts(
+    { signal, what },
+    () => clearing.hasSent,
+    () => unlessAborted(clearing.run(), signal),
+  );
   return clearing.count;
 }
 
 class Clearing {
   count = 0;
+  hasSent = false;
   readonly #context: QueueContext;
   readonly #latest: number;
+  readonly #signal: AbortSignal | undefined;
   readonly #onGroup: (group: string) => void;
 
-  /** @param latest jobs that were enqueued after this wall-clock time are kept */
-  constructor(context: QueueContext, latest: number, onGroup: (group: string) => void) {
+  /** @param options jobs that were enqueued after the wall-clock time `latest` are kept */
+  constructor(
+    context: QueueContext,
+    { latest, signal }: AbortOptions & { readonly latest: number },
+    onGroup: (group: string) => void,
+  ) {
     this.#context = context;
     this.#latest = latest;
+    this.#signal = signal;
     this.#onGroup = onGroup;
   }
 
-  async clear(page: readonly KeyValue[]): Promise<void> {
+  /** Sends no write after the signal aborts. */
+  async run(): Promise<void> {
+    const { connection, layout } = this.#context;
+    // In this order, a job that advances is found in its next state, and dependents are removed before the
+    // removal of their dependencies could dead-letter them.
+    for (const state of waitingStates) {
+      connection.closing.throwIfAborted();
+      const pages = scan(connection.store, prefix(layout.prefixOf(state)), { pageSize: jobsPerTransaction });
+      for await (const page of pages) {
+        await this.#clear(page);
+        connection.closing.throwIfAborted();
+        this.#signal?.throwIfAborted();
+      }
+    }
+  }
+
+  async #clear(page: readonly KeyValue[]): Promise<void> {
     const { connection, layout } = this.#context;
     const reads = page.map(({ key }) => get(layout.job(idIn(toText(key)))));
     const { results } = await readTogether(connection.store, reads);
@@ -115,13 +137,17 @@ class Clearing {
   /** @returns the removals whose jobs had moved */
   async #commit(removals: readonly Removal[]): Promise<readonly Removal[]> {
     const { store, runtime, closing } = this.#context.connection;
+    this.#signal?.throwIfAborted();
+    this.hasSent = true;
     const then = removals.map(({ move }) => txn(move));
     const request = { isRepeated: false };
     const { responses } = await retry(runtime, () => store.txn({ then }), {
       backoff: fastBackoff,
       shouldRetry: (error) => {
         request.isRepeated ||= isConclaveError(error, 'OUTCOME_UNKNOWN');
-        return request.isRepeated && isUnavailableOrUnknown(error) && !closing.aborted;
+        return (
+          request.isRepeated && isUnavailableOrUnknown(error) && !closing.aborted && !this.#signal?.aborted
+        );
       },
     });
     for (const group of new Set(removals.flatMap(({ group }) => group ?? []))) this.#onGroup(group);

@@ -1,3 +1,5 @@
+import { type AbortOptions, checkSignal, signalOf } from '../../base/abort-options.js';
+import { abortableInParts } from '../../base/abortable.js';
 import { toText } from '../../base/bytes.js';
 import { ConflictError, isConclaveError } from '../../base/errors.js';
 import { encodeName } from '../../base/keys.js';
@@ -13,6 +15,7 @@ import { scan } from '../../store/read/scan.js';
 import { atomically, splitForTransactions } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { lanesOf, readFloors } from '../model/floors.js';
+import { type JobId, toJobId } from '../model/job-id.js';
 import { idIn } from '../model/lane.js';
 import { deadAt, type DeadLocation } from '../model/location.js';
 import { overheadBytes } from '../model/prepare-job.js';
@@ -21,7 +24,7 @@ import type { Target } from '../model/target.js';
 import { transition } from '../model/transition.js';
 import { type DeadLetter, letterIn } from '../read/dead-letter.js';
 
-export interface DropOptions {
+export interface DropOptions extends AbortOptions {
   /**
    * Deletes only jobs that were dead-lettered at least this many milliseconds ago, according to their
    * `diedAt`.
@@ -29,6 +32,11 @@ export interface DropOptions {
    * @default 0 (all dead-letter jobs)
    */
   readonly olderThanMs?: number;
+}
+
+interface Call extends AbortOptions {
+  /** Describes the call in messages. */
+  readonly what: string;
 }
 
 /** The number of dead letters per read. It is small because values can be large. */
@@ -59,8 +67,9 @@ export class DeadLetters {
    *
    * @throws UnavailableError, ClosedError, AuthError
    */
-  async *list(): AsyncGenerator<DeadLetter, void, undefined> {
-    for await (const page of this.#pages()) yield* page.map(letterIn);
+  async *list(options?: AbortOptions): AsyncGenerator<DeadLetter, void, undefined> {
+    const signal = signalOf(options, this.#title('list'));
+    for await (const page of this.#pages(signal)) yield* page.map(letterIn);
   }
 
   /**
@@ -68,10 +77,12 @@ export class DeadLetters {
    *
    * @throws the same errors as `list`; TypeError or RangeError for an invalid id
    */
-  async get(id: string): Promise<DeadLetter | undefined> {
+  async get(id: JobId, options?: AbortOptions): Promise<DeadLetter | undefined> {
     const { connection, layout } = this.#context;
     connection.closing.throwIfAborted();
-    const { kvs } = await connection.store.get(layout.deadOf(id));
+    const what = this.#title('get');
+    const key = layout.deadOf(toJobId(id, what));
+    const { kvs } = await connection.store.get(key, { signal: signalOf(options, what) });
     return kvs[0] && letterIn(kvs[0]);
   }
 
@@ -85,9 +96,11 @@ export class DeadLetters {
    * @throws ResourceExhaustedError or UnavailableError, in which case the job stays in the dead-letter queue
    * @throws OutcomeUnknownError, after which it is safe to call again
    */
-  async retry(id: string): Promise<boolean> {
+  async retry(jobId: JobId, options?: AbortOptions): Promise<boolean> {
+    const what = this.#title('retry');
+    const id = toJobId(jobId, what);
     encodeName(id); // rejects an invalid id before any I/O
-    return this.#withStoreTimeout('retry', async (signal) => {
+    return this.#withStoreTimeout({ what, signal: signalOf(options, what) }, async (signal) => {
       while (true) {
         const kv = await this.#read(id, signal);
         if (!kv) return false;
@@ -108,23 +121,24 @@ export class DeadLetters {
    * @returns the number of jobs retried
    * @throws the same errors as `retry`. Jobs from earlier transactions are already back in the queue.
    */
-  async retryAll(): Promise<number> {
+  async retryAll(options?: AbortOptions): Promise<number> {
     const { layout } = this.#context;
-    let count = 0;
-    for await (const page of this.#pages()) {
+    const what = this.#title('retryAll');
+    const call = { what, signal: signalOf(options, what) };
+    return this.#countOverPages(call, async (page, count) => {
       const jobs = page.flatMap((kv) => {
         const dead = leniently(kv);
         if (!dead.letter) return [];
         return { ...dead, bytes: kv.value.length + overheadBytes(layout, dead.id, dead.letter.body.group) };
       });
       for (const batch of splitForTransactions(jobs)) {
-        const isDone = await this.#withStoreTimeout('retryAll', (signal) =>
+        const isDone = await this.#withStoreTimeout(call, (signal) =>
           this.#retry(batch, signal).catch(unlessTooLarge),
         );
-        count += isDone ? batch.length : await oneByOne(batch, ({ id }) => this.retry(id));
+        if (isDone) count(batch.length);
+        else for (const { id } of batch) if (await this.retry(id, { signal: call.signal })) count(1);
       }
-    }
-    return count;
+    });
   }
 
   /**
@@ -133,9 +147,11 @@ export class DeadLetters {
    * @returns false if there is no such dead-letter job
    * @throws the same errors as `retry`
    */
-  async drop(id: string): Promise<boolean> {
+  async drop(jobId: JobId, options?: AbortOptions): Promise<boolean> {
+    const what = this.#title('drop');
+    const id = toJobId(jobId, what);
     encodeName(id);
-    return this.#withStoreTimeout('drop', async (signal) => {
+    return this.#withStoreTimeout({ what, signal: signalOf(options, what) }, async (signal) => {
       const kv = await this.#read(id, signal);
       return kv !== undefined && this.#drop([leniently(kv)], signal);
     });
@@ -151,22 +167,33 @@ export class DeadLetters {
    * @throws the same errors as `retry`. Jobs from earlier pages are already deleted.
    */
   async dropAll(options: DropOptions = {}): Promise<number> {
-    const { connection, layout } = this.#context;
-    const what = `${layout.title}: deadLetters.dropAll`;
-    checkOptions(options, ['olderThanMs'], what);
+    const { connection } = this.#context;
+    const what = this.#title('dropAll');
+    checkOptions(options, ['olderThanMs', 'signal'], what);
     const olderThanMs = checkDuration(options.olderThanMs ?? 0, `${what}: olderThanMs`);
     const latest = olderThanMs === 0 ? Infinity : connection.runtime.wallNow() - olderThanMs;
+    const call = { what, signal: checkSignal(options, what) };
     const drop = (jobs: readonly DeadLocation[]): Promise<boolean> =>
-      this.#withStoreTimeout('dropAll', (signal) => this.#drop(jobs, signal));
-    let count = 0;
-    for await (const page of this.#pages()) {
+      this.#withStoreTimeout(call, (signal) => this.#drop(jobs, signal));
+    return this.#countOverPages(call, async (page, count) => {
       const old = page.map(leniently).filter(({ letter }) => (letter?.at ?? Infinity) <= latest);
-      if (old.length === 0) continue;
-      count += (await drop(old).catch(unlessTooLarge))
-        ? old.length
-        : await oneByOne(old, (job) => drop([job]));
-    }
-    return count;
+      if (old.length === 0) return;
+      if (await drop(old).catch(unlessTooLarge)) count(old.length);
+      else for (const job of old) if (await drop([job])) count(1);
+    });
+  }
+
+  /** Calls `act` with each page. @returns the number of jobs that it reported as changed */
+  #countOverPages(
+    call: Call,
+    act: (page: readonly KeyValue[], count: (jobs: number) => void) => Promise<void>,
+  ): Promise<number> {
+    let total = 0;
+    const run = async (): Promise<number> => {
+      for await (const page of this.#pages(call.signal)) await act(page, (jobs) => (total += jobs));
+      return total;
+    };
+    return abortableInParts(call, () => total > 0, run);
   }
 
   /** Deletes the jobs atomically. @returns false if one of them has changed since it was read */
@@ -226,18 +253,24 @@ export class DeadLetters {
     return (await connection.store.get(layout.deadOf(id), { signal })).kvs[0];
   }
 
-  async *#pages(): AsyncGenerator<readonly KeyValue[], void, undefined> {
+  async *#pages(signal: AbortSignal | undefined): AsyncGenerator<readonly KeyValue[], void, undefined> {
     const { connection, layout } = this.#context;
     connection.closing.throwIfAborted();
-    for await (const page of scan(connection.store, prefix(layout.dead), { pageSize })) {
+    for await (const page of scan(connection.store, prefix(layout.dead), {
+      pageSize,
+      ...(signal && { signal }),
+    })) {
       yield page;
       connection.closing.throwIfAborted();
     }
   }
 
-  #withStoreTimeout<T>(what: string, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
-    const { connection, layout } = this.#context;
-    return withStoreTimeout(connection, `${layout.title}: deadLetters.${what}`, ({ signal }) => work(signal));
+  #withStoreTimeout<T>({ what, signal }: Call, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    return withStoreTimeout(this.#context.connection, what, (wait) => work(wait.signal), signal);
+  }
+
+  #title(method: string): string {
+    return `${this.#context.layout.title}: deadLetters.${method}`;
   }
 }
 
@@ -255,14 +288,4 @@ function leniently(kv: KeyValue): DeadLocation {
 function unlessTooLarge(error: unknown): false {
   if (hasTooManyOps(error)) return false;
   throw error;
-}
-
-/** The fallback for a batch in which a job has changed. @returns the number of jobs for which `act` succeeded */
-async function oneByOne(
-  jobs: readonly DeadLocation[],
-  act: (job: DeadLocation) => Promise<boolean>,
-): Promise<number> {
-  let count = 0;
-  for (const job of jobs) if (await act(job)) count++;
-  return count;
 }

@@ -1,3 +1,4 @@
+import { type AbortOptions, checkSignal } from '../../base/abort-options.js';
 import { checkOptions } from '../../base/wait.js';
 import { checkReason, messageOf, revokeTicket } from '../../hold/request-release.js';
 import { withStoreTimeout } from '../../hold/with-store-timeout.js';
@@ -8,14 +9,19 @@ import type { QueueContext } from '../model/context.js';
 export async function forceRelease(
   { connection, layout }: QueueContext,
   id: string,
-  options: { readonly reason?: string },
+  options: AbortOptions & { readonly reason?: string },
 ): Promise<boolean> {
   const claims = prefix(layout.claimsOf(id)); // rejects an invalid id before any I/O
   const what = `${layout.title}: forceRelease`;
-  checkOptions(options, ['reason'], what);
+  checkOptions(options, ['reason', 'signal'], what);
   const message = messageOf(connection, checkReason(options.reason, what));
-  return withStoreTimeout(connection, what, async (wait) => {
-    const { kvs } = await connection.store.get(claims, { signal: wait.signal });
-    return kvs[0] !== undefined && revokeTicket(connection, kvs[0], message, wait);
-  });
+  return withStoreTimeout(
+    connection,
+    what,
+    async (wait) => {
+      const { kvs } = await connection.store.get(claims, { signal: wait.signal });
+      return kvs[0] !== undefined && revokeTicket(connection, kvs[0], message, wait);
+    },
+    checkSignal(options, what),
+  );
 }

@@ -1,8 +1,10 @@
 import { encodeName } from '../../base/keys.js';
 import { checkDuration, checkIntegerRange } from '../../base/numbers.js';
-import { maxTimerMs, toWallMs } from '../../base/runtime.js';
+import { isoTime, toWallMs } from '../../base/runtime.js';
 import { checkSchema, type StandardSchema } from '../../base/schema.js';
 import { checkOptions, checkTimeout } from '../../base/wait.js';
+import { warnOnce } from '../../base/warnings.js';
+import { type JobId, toJobId } from './job-id.js';
 import type { Backoff } from './records.js';
 
 export interface QueueOptions<Schema extends StandardSchema = StandardSchema> {
@@ -56,21 +58,22 @@ export interface QueueOptions<Schema extends StandardSchema = StandardSchema> {
   readonly strictGroupOrder?: boolean;
   /**
    * How long to retain results and caller-supplied ids after a job finishes, in milliseconds. Enqueueing the
-   * same id within this time does not create a new job. Must be 0 (retain nothing) or at least 1000.
+   * same id within this time does not create a new job. Must be 0 (retain nothing) or from 1000 to 100 years.
    *
    * @default 3600000
    */
   readonly keepMs?: number;
 }
 
-export interface EnqueueOptions {
+export interface EnqueueOptions<Id extends JobId = string> {
   /**
    * The job id, which makes `enqueue` idempotent. No second job with this id is created while the job is in
-   * the queue or the dead-letter queue, or for `keepMs` after it finishes.
+   * the queue or the dead-letter queue, or for `keepMs` after it finishes. An integer stands for its decimal
+   * string.
    *
    * @default a generated id
    */
-  readonly id?: string;
+  readonly id?: Id;
   /**
    * Allows the id to be reused as soon as its job has finished. The new job replaces the stored result or
    * dead-letter job with that id. While a job with this id is waiting or running, nothing is enqueued.
@@ -165,6 +168,9 @@ const queueOptionNames = [
   'keepMs',
 ] satisfies (keyof QueueOptions)[];
 
+/** 100 years, which is within the longest lease that etcd grants. */
+const maxKeepMs = 100 * 366 * 86_400_000;
+
 const noBackoff: Backoff = {};
 const defaultBackoff: Required<Backoff> = { minMs: 1_000, maxMs: 3_600_000 };
 
@@ -174,9 +180,11 @@ export function checkQueueOptions(options: QueueOptions, what: string): CheckedQ
   const { schema, attempts = 3, maxCrashes = 3, groupConcurrency = 1, strictGroupOrder = false } = options;
   const { timeoutMs = Infinity, maxSize = Infinity, maxRunning = Infinity, keepMs = 3_600_000 } = options;
   if (schema !== undefined) checkSchema(schema, `${what}: schema`);
-  checkTimeout(keepMs, `${what}: keepMs`);
-  if (keepMs === Infinity || (keepMs > 0 && keepMs < 1_000))
-    throw new RangeError(`${what}: keepMs must be 0, or finite and at least 1000, got ${keepMs}`);
+  checkDuration(keepMs, `${what}: keepMs`);
+  if (keepMs > maxKeepMs || (keepMs > 0 && keepMs < 1_000))
+    throw new RangeError(
+      `${what}: keepMs must be 0, or from 1000 to ${maxKeepMs} (100 years), got ${keepMs}`,
+    );
   if (typeof strictGroupOrder !== 'boolean')
     throw new TypeError(`${what}: strictGroupOrder must be true or false`);
   if (strictGroupOrder && groupConcurrency !== 1)
@@ -212,18 +220,24 @@ export type CheckedEnqueueOptions = Omit<
 
 /** @param now the wall-clock time @throws TypeError, RangeError */
 export function checkEnqueueOptions(
-  options: EnqueueOptions,
+  options: EnqueueOptions<JobId>,
   defaults: CheckedQueueOptions,
   now: number,
   what: string,
 ): CheckedEnqueueOptions {
   checkOptions(options, enqueueOptionNames, what);
-  const { id, group, priority = 0, attempts = defaults.attempts, delayMs, timeoutMs } = options;
+  const { group, priority = 0, attempts = defaults.attempts, delayMs, timeoutMs } = options;
+  const id = options.id === undefined ? undefined : toJobId(options.id, what);
   const backoff = options.backoff ?? noBackoff;
   if (delayMs !== undefined && options.runAt !== undefined)
     throw new TypeError(`${what}: runAt and delayMs are mutually exclusive. Pass only one of them.`);
   if (delayMs !== undefined && checkDuration(delayMs, `${what}: delayMs`) === Infinity)
     throw new RangeError(`${what}: delayMs must be finite`);
+  if (delayMs !== undefined && Math.abs(delayMs - now) < now / 10)
+    warnOnce(
+      `${what}: delayMs is ${delayMs}, which looks like a timestamp and delays the job by decades. Pass it as runAt.`,
+      `${what}: delayMs`,
+    );
   if (id !== undefined) checkName(id, `${what}: id`);
   for (const option of ['reuseId', 'replace'] as const) {
     const value = options[option];
@@ -239,15 +253,18 @@ export function checkEnqueueOptions(
     backoff: backoff === noBackoff ? defaults.backoff : checkBackoff(backoff, defaults.backoff, what),
     delayMs,
     maxWaitMs: checkMaxWait(options, what),
-    runAt: checkTime(delayMs === undefined ? options.runAt : now + delayMs, `${what}: runAt`),
-    expiresAt: checkTime(options.expiresAt, `${what}: expiresAt`),
+    runAt: checkTime(delayMs === undefined ? options.runAt : now + delayMs, now, `${what}: runAt`),
+    expiresAt: checkTime(options.expiresAt, now, `${what}: expiresAt`),
     ...(id !== undefined && { id }),
     ...(group !== undefined && { group }),
     ...(timeoutMs !== undefined && { timeoutMs: checkFinite(checkTimeLimit(timeoutMs, what), what) }),
   };
 }
 
-function checkMaxWait({ maxWaitMs, replace, delayMs }: EnqueueOptions, what: string): number | undefined {
+function checkMaxWait(
+  { maxWaitMs, replace, delayMs }: EnqueueOptions<JobId>,
+  what: string,
+): number | undefined {
   if (maxWaitMs === undefined) return undefined;
   checkDuration(maxWaitMs, `${what}: maxWaitMs`);
   if (!replace || delayMs === undefined)
@@ -260,9 +277,7 @@ function checkMaxWait({ maxWaitMs, replace, delayMs }: EnqueueOptions, what: str
 /** JSON cannot store Infinity. */
 function checkFinite(timeoutMs: number, what: string): number {
   if (timeoutMs !== Infinity) return timeoutMs;
-  throw new RangeError(
-    `${what}: timeoutMs must be finite (maximum ${maxTimerMs}). Omit it to use the default.`,
-  );
+  throw new RangeError(`${what}: timeoutMs must be finite. Omit it to use the default.`);
 }
 
 function checkTimeLimit(timeoutMs: number, what: string): number {
@@ -294,12 +309,18 @@ function checkBackoff(backoff: Backoff, defaults: Required<Backoff>, what: strin
 }
 
 /** @returns milliseconds since the Unix epoch */
-function checkTime(time: Date | number | undefined, what: string): number | undefined {
+function checkTime(time: Date | number | undefined, now: number, what: string): number | undefined {
   if (time === undefined) return undefined;
   const ms = toWallMs(time);
   if (ms === undefined)
     throw new TypeError(`${what} must be a Date or a number of milliseconds since the Unix epoch`);
   if (!Number.isFinite(ms) || Math.abs(ms) > 8.64e15)
     throw new RangeError(`${what} is not a valid time: ${String(time)}`);
+  // Seconds and durations both end up in the first months of 1970. 0 is a common way to say "long ago".
+  if (ms > 0 && ms < now / 100)
+    warnOnce(
+      `${what} is ${ms}, which is ${isoTime(ms)}. It must be a point in time, in milliseconds since the Unix epoch. Multiply seconds by 1000, or add a duration to Date.now().`,
+      what,
+    );
   return ms;
 }

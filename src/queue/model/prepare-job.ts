@@ -3,6 +3,7 @@ import { encodeName } from '../../base/keys.js';
 import { validate } from '../../base/schema.js';
 import type { Sized } from './batch.js';
 import type { QueueContext } from './context.js';
+import type { JobId } from './job-id.js';
 import type { QueueLayout } from './keys.js';
 import { type CheckedQueueOptions, checkEnqueueOptions, type EnqueueOptions } from './options.js';
 import type { NewBody, Prerequisite } from './records.js';
@@ -38,7 +39,7 @@ export async function prepareJob(
   context: QueueContext,
   queueOptions: CheckedQueueOptions,
   value: unknown,
-  options: EnqueueOptions,
+  options: EnqueueOptions<JobId>,
 ): Promise<PreparedJob> {
   const job = prepareWithoutSchema(context, queueOptions, value, options);
   await checkAgainstSchema(queueOptions, job.body.value, `value for ${context.layout.title}`);
@@ -50,13 +51,14 @@ export function prepareWithoutSchema(
   { layout, connection }: QueueContext,
   queueOptions: CheckedQueueOptions,
   value: unknown,
-  options: EnqueueOptions,
+  options: EnqueueOptions<JobId>,
 ): PreparedJob {
   const now = connection.runtime.wallNow();
-  const checked = checkEnqueueOptions(options, queueOptions, now, `${layout.title}: enqueue`);
+  const call = `${layout.title}: enqueue`;
+  const checked = checkEnqueueOptions(options, queueOptions, now, call);
   const { replace = false, reuseId = false } = options;
   connection.closing.throwIfAborted();
-  const snapshot = snapshotOf(value, maxValueBytes, `value for ${layout.title}`);
+  const snapshot = snapshotOf(value, maxValueBytes, { call, what: `value for ${layout.title}` });
   const { id: name, priority, attempts, backoff, group, expiresAt, timeoutMs } = checked;
   const body = {
     value: snapshot.value,
@@ -100,6 +102,12 @@ interface Snapshot {
   readonly bytes: number;
 }
 
+/** How messages name the call and the value. */
+interface Names {
+  readonly call: string;
+  readonly what: string;
+}
+
 /**
  * Validates a value and copies it immediately, because the caller may mutate the original before it is sent.
  *
@@ -109,15 +117,15 @@ export async function snapshotValue(
   options: Pick<CheckedQueueOptions, 'schema'>,
   value: unknown,
   maxBytes: number,
-  what: string,
+  names: Names,
 ): Promise<Snapshot> {
-  const snapshot = snapshotOf(value, maxBytes, what);
-  await checkAgainstSchema(options, snapshot.value, what);
+  const snapshot = snapshotOf(value, maxBytes, names);
+  await checkAgainstSchema(options, snapshot.value, names.what);
   return snapshot;
 }
 
-function snapshotOf(value: unknown, maxBytes: number, what: string): Snapshot {
-  const text = toJsonText(value);
+function snapshotOf(value: unknown, maxBytes: number, { call, what }: Names): Snapshot {
+  const text = toJsonText(value, call);
   const bytes = Buffer.byteLength(text);
   if (bytes > maxBytes) throw new RangeError(`${what}: ${bytes} bytes exceeds the maximum of ${maxBytes}`);
   return { value: JSON.parse(text), bytes };

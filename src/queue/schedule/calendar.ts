@@ -66,7 +66,8 @@ const initialWindowMs = 60_000;
  * @param now the wall-clock time
  * @throws TypeError, RangeError
  */
-export async function checkTiming(timing: Timing, now: number, label: string): Promise<CheckedTiming> {
+export async function checkTiming(when: Timing | string, now: number, label: string): Promise<CheckedTiming> {
+  const timing = typeof when === 'string' ? { cron: when } : when;
   checkOptions(timing, ['cron', 'timeZone', 'everyMs'], `${label}: when`);
   // JavaScript callers can pass values of any type.
   const { cron, timeZone, everyMs }: { cron?: unknown; timeZone?: unknown; everyMs?: unknown } = timing;

@@ -1,5 +1,8 @@
+import { type AbortOptions, checkSignal } from '../../base/abort-options.js';
+import { abortableInParts, unlessAborted } from '../../base/abortable.js';
 import { encodeName } from '../../base/keys.js';
 import { checkOptions } from '../../base/wait.js';
+import { warnOnce } from '../../base/warnings.js';
 import { withStoreTimeout } from '../../hold/with-store-timeout.js';
 import { commitExactlyOnceAcrossSessions, removeExactlyOnce } from '../../hold/exactly-once.js';
 import { writeInOrder, writeValidatedInOrder } from '../../hold/write-in-order.js';
@@ -47,11 +50,18 @@ export interface ScheduleOptions {
 }
 
 /** A schedule passed to `scheduleAll`. */
-export interface NewSchedule<Input> extends ScheduleOptions {
+export interface NewSchedule<Input, When extends Timing | string = Timing> extends ScheduleOptions {
   readonly name: string;
-  readonly when: Timing;
+  readonly when: When;
   readonly value: Input;
 }
+
+/** A `NewSchedule` that may have a cron string, and may omit its value if the queue accepts null. */
+export type ScheduleEntry<Input> =
+  | NewSchedule<Input, Timing | string>
+  | (null extends Input ? Omit<NewSchedule<Input, Timing | string>, 'value'> : never);
+
+type AnyEntry = Omit<NewSchedule<unknown, Timing | string>, 'value'> & { readonly value?: unknown };
 
 const optionNames = [
   'catchUp',
@@ -77,31 +87,50 @@ export class Schedules {
     this.#options = options;
   }
 
-  async put(name: string, timing: Timing, value: unknown, options: ScheduleOptions): Promise<Schedule> {
+  async put(
+    name: string,
+    timing: Timing | string,
+    value: unknown,
+    options: ScheduleOptions & AbortOptions,
+  ): Promise<Schedule> {
     const { connection, layout } = this.#context;
     const key = layout.schedule(name);
-    const validating = this.#definition(name, timing, value, options);
-    return writeValidatedInOrder(connection, { key, validating }, (definition) =>
-      this.#put(name, definition),
+    const label = this.#label(name);
+    checkOptions(options, [...optionNames, 'signal'], label);
+    const { signal, ...rest } = options;
+    checkSignal({ signal }, label);
+    const validating = this.#definition(name, timing, value, rest);
+    return writeValidatedInOrder(connection, { key, validating, signal }, (definition) =>
+      this.#put(name, definition, signal),
     );
   }
 
   /** Replaces a set of schedules. Validates all definitions before any I/O. */
-  async putSet(set: string, schedules: readonly NewSchedule<unknown>[]): Promise<readonly Schedule[]> {
+  async putSet(
+    set: string,
+    schedules: readonly AnyEntry[],
+    signal?: AbortSignal,
+  ): Promise<readonly Schedule[]> {
     const { connection, layout } = this.#context;
     const validating = this.#definitions(set, schedules);
-    return writeValidatedInOrder(connection, { key: layout.schedules, validating }, async (definitions) => {
-      const stored: Schedule[] = [];
-      for (const [name, definition] of definitions) stored.push(await this.#put(name, definition));
-      for (const schedule of await this.list())
-        if (schedule.set === set && !definitions.has(schedule.name)) await this.remove(schedule.name);
+    const stored: Schedule[] = [];
+    let hasRemoved = false;
+    const write = async (definitions: ReadonlyMap<string, ScheduleDefinition>): Promise<Schedule[]> => {
+      for (const [name, definition] of definitions) stored.push(await this.#put(name, definition, signal));
+      for (const { name, set: owner } of await unlessAborted(this.list(), signal))
+        if (owner === set && !definitions.has(name) && (await this.remove(name, signal))) hasRemoved = true;
       return stored;
-    });
+    };
+    return abortableInParts(
+      { signal, what: `${layout.title}: scheduleAll` },
+      () => stored.length > 0 || hasRemoved,
+      () => writeValidatedInOrder(connection, { key: layout.schedules, validating, signal }, write),
+    );
   }
 
   async #definitions(
     set: string,
-    schedules: readonly NewSchedule<unknown>[],
+    schedules: readonly AnyEntry[],
   ): Promise<ReadonlyMap<string, ScheduleDefinition>> {
     const { layout } = this.#context;
     if (typeof set !== 'string' || set === '')
@@ -113,7 +142,7 @@ export class Schedules {
         `${layout.title}: scheduleAll requires an array of { name, when, value, ...options }`,
       );
     const definitions = new Map<string, ScheduleDefinition>();
-    for (const { name, when, value, ...options } of schedules as readonly NewSchedule<unknown>[]) {
+    for (const { name, when, value, ...options } of schedules as readonly AnyEntry[]) {
       if (definitions.has(name))
         throw new TypeError(
           `${layout.title}: scheduleAll received two schedules named ${JSON.stringify(name)}`,
@@ -123,10 +152,10 @@ export class Schedules {
     return definitions;
   }
 
-  async #put(name: string, definition: ScheduleDefinition): Promise<Schedule> {
+  async #put(name: string, definition: ScheduleDefinition, abort?: AbortSignal): Promise<Schedule> {
     const { connection, layout } = this.#context;
     const key = layout.schedule(name);
-    return this.#withStoreTimeout('schedule', async (signal) => {
+    return this.#withStoreTimeout('schedule', abort, async (signal) => {
       while (true) {
         const { kvs } = await connection.store.get(key, { signal });
         const [kv] = kvs;
@@ -146,14 +175,18 @@ export class Schedules {
     });
   }
 
-  async remove(name: string): Promise<boolean> {
+  async remove(name: string, abort?: AbortSignal): Promise<boolean> {
     const { connection, layout } = this.#context;
     const key = layout.schedule(name); // validates the name before any I/O
-    return writeInOrder(connection, key, () =>
-      this.#withStoreTimeout('unschedule', async (signal) => {
-        const { kvs } = await connection.store.get(key, { signal });
-        return kvs[0] ? removeExactlyOnce(connection, kvs[0], signal) : false;
-      }),
+    return writeInOrder(
+      connection,
+      key,
+      () =>
+        this.#withStoreTimeout('unschedule', abort, async (signal) => {
+          const { kvs } = await connection.store.get(key, { signal });
+          return kvs[0] ? removeExactlyOnce(connection, kvs[0], signal) : false;
+        }),
+      abort,
     );
   }
 
@@ -172,12 +205,12 @@ export class Schedules {
   /** Validates the arguments of `Queue.schedule`. Performs no I/O. */
   async #definition(
     name: string,
-    when: Timing,
+    when: Timing | string,
     value: unknown,
     options: ScheduleOptions,
   ): Promise<ScheduleDefinition> {
-    const { connection, layout } = this.#context;
-    const label = `${layout.title}: schedule ${JSON.stringify(name)}`;
+    const { connection } = this.#context;
+    const label = this.#label(name);
     encodeName(name);
     encodeName(firedId(name, 0)); // the name becomes part of job ids, whose length is limited
     checkOptions(options, optionNames, label);
@@ -194,7 +227,12 @@ export class Schedules {
     const { priority, attempts, backoff, group } = checkEnqueueOptions(jobOptions, this.#options, now, label);
     const timing = await checkTiming(when, now, label);
     connection.closing.throwIfAborted();
-    const snapshot = await snapshotValue(this.#options, value, maxValueBytes, `value for ${label}`);
+    const call = `${this.#context.layout.title}: schedule`;
+    warnOfOptionsInValue(value, when, call);
+    const snapshot = await snapshotValue(this.#options, value ?? null, maxValueBytes, {
+      call,
+      what: `value for ${label}`,
+    });
     const job = { value: snapshot.value, priority, attempts, backoff, ...(group !== undefined && { group }) };
     return { timing, catchUp, overlap: overlap === 'skip' ? overlap : undefined, set: undefined, job };
   }
@@ -209,8 +247,30 @@ export class Schedules {
     return toSchedule(name, record, next);
   }
 
-  #withStoreTimeout<T>(label: string, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
-    const { connection, layout } = this.#context;
-    return withStoreTimeout(connection, `${layout.title}: ${label}`, ({ signal }) => work(signal));
+  #label(name: string): string {
+    return `${this.#context.layout.title}: schedule ${JSON.stringify(name)}`;
   }
+
+  #withStoreTimeout<T>(
+    label: string,
+    abort: AbortSignal | undefined,
+    work: (signal: AbortSignal) => Promise<T>,
+  ): Promise<T> {
+    const { connection, layout } = this.#context;
+    return withStoreTimeout(connection, `${layout.title}: ${label}`, ({ signal }) => work(signal), abort);
+  }
+}
+
+/** The value is optional, so options can end up in its position. */
+function warnOfOptionsInValue(value: unknown, when: Timing | string, label: string): void {
+  if (typeof value !== 'object' || value === null) return;
+  const option = ['catchUp', 'overlap', 'signal'].find((name) => name in value);
+  if (option !== undefined && Object.keys(value).every((key) => [...optionNames, 'signal'].includes(key)))
+    warnOnce(
+      `${label}: ${option} is part of the job's value, so it does not configure the schedule. Pass options after the value, which may be null.`,
+    );
+  if (typeof when === 'string' && ('timeZone' in value || 'timezone' in value))
+    warnOnce(
+      `${label}: the time zone is part of the job's value, so the schedule uses UTC. Pass { cron, timeZone } instead of the cron string.`,
+    );
 }

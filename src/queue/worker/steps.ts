@@ -61,7 +61,7 @@ export class Steps {
   async #run(name: string, work: () => unknown): Promise<unknown> {
     const saved = Object.hasOwn(this.#saved, name) ? this.#saved[name] : undefined;
     if (saved) return saved.result;
-    const { problem, ...step } = stepOf(name, await work());
+    const { problem, ...step } = stepOf(name, await work(), `${this.#context.layout.title}: step`);
     const saving = this.#saving.then(async () => {
       const steps = { ...this.#saved, [name]: step };
       this.#checkSize(name, steps);
@@ -105,10 +105,10 @@ export class Steps {
  * Copies the result through JSON, so that this attempt gets the same value as a later one. A step whose result
  * is not serializable still counts as completed.
  */
-function stepOf(name: string, result: unknown): Step & { readonly problem?: Error } {
+function stepOf(name: string, result: unknown, call: string): Step & { readonly problem?: Error } {
   if (result === undefined) return {};
   try {
-    return { result: JSON.parse(JSON.stringify(checkJson(result))) as unknown };
+    return { result: JSON.parse(JSON.stringify(checkJson(result, call))) as unknown };
   } catch (cause) {
     const why = cause instanceof Error ? cause.message : String(cause);
     const text = `step ${JSON.stringify(name)} completed, but its result cannot be stored for later attempts`;

@@ -2,6 +2,62 @@ import type { Mutant } from './mutant.js';
 
 export const queueMutants: readonly Mutant[] = [
   {
+    name: 'queue: the job of an aborted call is sent with its batch',
+    file: 'src/queue/enqueue/job-creator.ts',
+    find: 'if (admitted.some(isAborted)) throw rebuild;',
+    replace: '',
+    test: 'abort-shared',
+  },
+  {
+    name: 'queue: an abort of a sent enqueue reports that nothing changed',
+    file: 'src/queue/enqueue/enqueue-abort.ts',
+    find: 'if (!this.#isInFlight && !this.#hasCommitted) throw',
+    replace: 'if (!this.#hasCommitted) throw',
+    test: 'abort-in-flight',
+  },
+  {
+    name: 'queue: an abort between two batches reports that nothing changed',
+    file: 'src/queue/enqueue/enqueue-abort.ts',
+    find: 'this.#hasCommitted ||= isApplied;',
+    replace: '',
+    test: 'abort-between-batches',
+  },
+  {
+    name: 'queue: an abort between two writes reports that nothing changed',
+    file: 'src/base/abortable.ts',
+    find: '|| !hasWritten())',
+    replace: '|| true)',
+    test: 'abort-changes-nothing',
+  },
+  {
+    name: 'queue: a replacement is merged into a call that can be aborted',
+    file: 'src/queue/enqueue/enqueuer.ts',
+    find: 'call.abort || ',
+    replace: '',
+    test: 'abort-coalescing',
+  },
+  {
+    name: 'queue: a replacement that can be aborted is merged into another',
+    file: 'src/queue/enqueue/enqueuer.ts',
+    find: 'abort ? undefined : shared',
+    replace: 'false ? undefined : shared',
+    test: 'abort-coalescing',
+  },
+  {
+    name: 'queue: the reason of an abort fails the writes behind it',
+    file: 'src/hold/write-in-order.ts',
+    find: 'if (!signal?.aborted) throw error;',
+    replace: 'throw error;',
+    test: 'abort-in-order',
+  },
+  {
+    name: 'queue: a number that lost digits is accepted as an id',
+    file: 'src/queue/model/job-id.ts',
+    find: 'Number.isSafeInteger(id)',
+    replace: 'true',
+    test: 'unsafe-job-id',
+  },
+  {
     name: 'one job that etcd rejects fails every call of its batch',
     file: 'src/queue/enqueue/job-creator.ts',
     find: 'if (admitted.length > 1 && isConclaveError(',
@@ -376,21 +432,21 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a change overtakes one that is being validated',
     file: 'src/hold/write-in-order.ts',
-    find: 'writeInOrder(connection, key, async () => write(await validated))',
+    find: 'writeInOrder(connection, key, async () => write(await validated), signal)',
     replace: 'validated.then(write)',
     test: 'change-order',
   },
   {
     name: 'queue: a validation that never settles keeps changes pending after close',
     file: 'src/hold/write-in-order.ts',
-    find: 'raceSignal(validating, connection.closing)',
+    find: 'raceSignal(unlessAborted(validating, signal), connection.closing)',
     replace: 'validating',
     test: 'change-at-close',
   },
   {
     name: 'queue: unschedule overtakes schedule',
     file: 'src/queue/schedule/schedules.ts',
-    find: 'writeInOrder(connection, key,',
+    find: 'writeInOrder(\n      connection,\n      key,',
     replace: "writeInOrder(connection, '',",
     test: 'schedule-order',
   },
@@ -404,8 +460,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: concurrent replacements are not coalesced',
     file: 'src/queue/enqueue/enqueuer.ts',
-    find: 'shared.#coalesce(jobs, this.#creator) ?? ',
-    replace: '',
+    find: 'abort ? undefined : shared',
+    replace: 'true ? undefined : shared',
     test: 'replace-coalesced',
   },
   {
@@ -460,8 +516,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: dropAll deletes a dead-letter job that is newer than the one it read',
     file: 'src/queue/manage/dead-letters.ts',
-    find: '(job) => drop([job])',
-    replace: '(job) => this.drop(job.id)',
+    find: 'await drop([job])',
+    replace: 'await this.drop(job.id)',
     test: 'drop-only-old',
   },
   {
@@ -956,8 +1012,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'recipe queue: an enqueue overtakes an earlier one',
     file: 'src/hold/write-in-order.ts',
-    find: 'batcher.add(() => write().then(resolve))',
-    replace: 'write().then(resolve)',
+    find: 'batcher.add(run)',
+    replace: 'run()',
     test: 'recipe-order',
   },
   {

@@ -1,0 +1,156 @@
+import { describe, expect, expectTypeOf, it } from 'vitest';
+import type { EnqueueOptions, Queue } from '../../src/index.js';
+import { World } from '../../src/testing/index.js';
+import { collectWarnings } from '../support/warnings.js';
+import { take } from './pair.js';
+
+const dayMs = 86_400_000;
+
+describe('a numeric job id', () => {
+  it('is the same job as its string in every call', async () => {
+    await using world = await World.open();
+    const queue = (await world.client()).queue('q');
+
+    expect(await queue.enqueue('a', { id: 0 })).toEqual({ id: '0', created: true });
+    expect(await queue.enqueue('a', { id: '0' })).toMatchObject({ created: false });
+    expect(await queue.enqueue('b', { id: 0n, replace: true })).toMatchObject({ reason: 'waiting' });
+    expect(await queue.change(0, { priority: 1 })).toBe(true);
+    expect(await queue.get(0)).toMatchObject({ id: '0', value: 'b', priority: 1 });
+    await queue.receive();
+    expect(await queue.forceRelease(0)).toBe(true);
+    await (await world.run(queue.receive())).fail('broken');
+    expect(await queue.deadLetters.get(0)).toMatchObject({ id: '0' });
+    expect(await queue.deadLetters.retry(0)).toBe(true);
+    await (await queue.receive()).ack('done', { next: queue.nextJob('c', { id: 2n ** 63n }) });
+    expect(await queue.waitFor(0)).toEqual({ state: 'completed', result: 'done' });
+    await (await queue.receive()).fail('broken');
+    expect(await queue.deadLetters.drop(2n ** 63n)).toBe(true);
+    expect(await queue.enqueueAll([{ id: 7, value: 'd' }])).toEqual([{ id: '7', created: true }]);
+    expect(await queue.cancel(7)).toBe('waiting');
+    expectTypeOf<EnqueueOptions['id']>().toEqualTypeOf<string | undefined>();
+  });
+
+  it('names the jobs and the dependencies of a flow', async () => {
+    await using world = await World.open();
+    const queue = (await world.client()).queue('q');
+
+    const enqueued = await queue.enqueueFlow([
+      { id: 2, value: null, after: ['1', 3] },
+      { id: 1, value: null },
+      { id: '3', value: null },
+    ]);
+
+    expect(enqueued.map(({ id }) => id)).toEqual(['2', '1', '3']);
+    expect(await queue.get(2)).toMatchObject({ state: 'held', after: ['1', '3'] });
+  });
+
+  it.each([1.5, NaN, 2 ** 53])('is rejected if it is %d #unsafe-job-id', async (id) => {
+    await using world = await World.open();
+    const queue = (await world.client()).queue('q');
+
+    await expect(queue.enqueue(null, { id })).rejects.toThrow(`enqueue: a numeric id must be a safe integer`);
+    await expect(queue.cancel(id)).rejects.toThrow(TypeError);
+  });
+});
+
+describe('a schedule', () => {
+  it('accepts a cron string, and null is its default value', async () => {
+    await using world = await World.open();
+    const queue = (await world.client()).queue('q');
+    const stored = { cron: '* * * * *', timeZone: 'UTC', value: null };
+
+    expect(await queue.schedule('a', '* * * * *')).toMatchObject(stored);
+    expect(await queue.scheduleAll('app', [{ name: 'b', when: '* * * * *' }])).toMatchObject([stored]);
+
+    await world.advance(60_000);
+    expect((await world.run(take(queue))).value).toBe(null);
+  });
+
+  it('requires a value if the type of the queue does not allow null', () => {
+    const misuse = async (queue: Queue<{ readonly to: string }>): Promise<void> => {
+      // @ts-expect-error the value is missing
+      await queue.schedule('a', '@daily');
+      // @ts-expect-error the value is missing
+      await queue.scheduleAll('app', [{ name: 'a', when: '@daily' }]);
+    };
+    expect(misuse).toBeDefined();
+  });
+});
+
+describe('a duration of more than 24 days', () => {
+  it('retains an outcome', async () => {
+    await using world = await World.open();
+    const queue = (await world.client()).queue('q', { keepMs: 30 * dayMs });
+    await queue.enqueue(null, { id: 'a' });
+    await take(queue);
+
+    const { kvs } = await world.store.get('conclave/queue/q/result/a');
+    const { ttlSeconds } = await world.store.lease.timeToLive(kvs[0]?.lease ?? 0n);
+
+    expect(ttlSeconds * 1_000).toBeGreaterThanOrEqual(30 * dayMs);
+  });
+
+  it('is accepted as the backoff and the timeout of a job', async () => {
+    await using world = await World.open();
+    const queue = (await world.client()).queue('q', { timeoutMs: 30 * dayMs });
+    await queue.enqueue(null, { id: 'a', backoff: { minMs: 60 * dayMs }, timeoutMs: 40 * dayMs });
+    const delivery = await queue.receive();
+
+    await delivery.retry();
+
+    const { jobs } = await queue.jobs({ state: 'delayed' });
+    expect(Number(jobs[0]?.runAt) - Number(delivery.enqueuedAt)).toBeGreaterThanOrEqual(30 * dayMs);
+  });
+});
+
+describe('a call that is probably a mistake', () => {
+  const seconds = 1_800_000_000;
+
+  it.each<[string, (queue: Queue) => Promise<unknown>, string]>([
+    ['runAt in seconds', (queue) => queue.enqueue(1, { runAt: seconds }), 'enqueue: runAt'],
+    ['a Date from seconds', (queue) => queue.change('a', { runAt: new Date(seconds) }), 'change: runAt'],
+    ['a duration as expiresAt', (queue) => queue.enqueue(1, { expiresAt: 5_000 }), 'enqueue: expiresAt'],
+    ['options of all jobs', (queue) => queue.enqueueAll([], { priority: 1 } as object), 'option "priority"'],
+    ['a bare signal', (queue) => queue.pause(new AbortController().signal as object), 'pause ignores'],
+    ['a controller', (queue) => queue.resume({ signal: new AbortController() } as object), 'resume ignores'],
+    ['a promise in a job', (queue) => queue.enqueue({ user: Promise.resolve() }), 'enqueue: value.user'],
+    ['a Set in a change', (queue) => queue.change('a', { value: new Set() }), 'change: value'],
+    ['a Map in a schedule', (queue) => queue.schedule('s', '@daily', new Map()), 'schedule: value'],
+    ['options as the value', (queue) => queue.schedule('s', '@daily', { catchUp: 'all' }), 'catchUp'],
+    ['a time zone as the value', (queue) => queue.schedule('s', '@daily', { timeZone: 'CET' }), 'UTC'],
+  ])('works, with one warning: %s', async (name, call, text) => {
+    await using world = await World.open();
+    const queue = (await world.client()).queue(name);
+    const warnings = collectWarnings();
+
+    await call(queue);
+    await call(queue);
+
+    expect(warnings).toEqual([expect.stringContaining(text)]);
+  });
+
+  it('warns of a timestamp as delayMs, but not of a correct time or of the arguments of map', async () => {
+    await using world = await World.open();
+    const queue = (await world.client()).queue('timestamps');
+    const warnings = collectWarnings();
+    await queue.enqueue(1, { id: 'a', runAt: 0, signal: undefined });
+    const now = (await queue.receive()).enqueuedAt.getTime();
+
+    await queue.enqueue(1, { runAt: now - dayMs, expiresAt: now + dayMs });
+    await Promise.all(['b', 'c'].map(queue.cancel.bind(queue) as (id: string) => Promise<unknown>));
+    expect(warnings).toEqual([]);
+
+    await queue.enqueue(1, { delayMs: now + 5_000 });
+    expect(warnings).toEqual([expect.stringContaining('enqueue: delayMs')]);
+  });
+});
+
+it.each<[string, (queue: Queue) => Promise<unknown>]>([
+  ['delayMs', (queue) => queue.enqueue(1, { delay: 1 } as object)],
+  ['id', (queue) => queue.enqueue(1, { jobId: 'a' } as object)],
+  ['timeZone', (queue) => queue.schedule('s', { cron: '@daily', timezone: 'CET' } as never)],
+])('a near miss of %s gets a suggestion', async (option, call) => {
+  await using world = await World.open();
+
+  await expect(call((await world.client()).queue('q'))).rejects.toThrow(`Did you mean ${option}?`);
+});
