@@ -1,10 +1,11 @@
 import type { ServerResponse } from 'node:http';
 import { Server } from 'node:net';
 
-/** Waits for the Node servers in the result of `onDrain`, and closes those that are still listening. */
+/** Waits for the result of `onDrain`, which may be a promise or an array, and closes the servers in it. */
 export async function untilServersClose(result: unknown): Promise<void> {
-  const servers = [result].flat().filter((each) => each instanceof Server);
-  await Promise.all(servers.map(closeServer));
+  const value = await result;
+  if (value instanceof Server) await closeServer(value);
+  else if (Array.isArray(value)) await Promise.all(value.map(untilServersClose));
 }
 
 /** Stops a server from listening, and resolves when its last connection has closed. */

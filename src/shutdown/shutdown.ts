@@ -9,8 +9,8 @@ export interface ShutdownOptions {
   readonly drainTimeoutMs?: number;
   /**
    * Called when the drain starts, to stop the other sources of work. The client stays usable until the
-   * returned promise settles. If the result is a Node server, as with `() => server.close()`, or an array of
-   * servers, the drain also waits until their last connection has closed.
+   * returned promise settles. If the result is a Node server, as with `() => server.close()`, the drain closes
+   * it and waits for its last connection. An array may contain several servers and promises.
    */
   readonly onDrain?: () => unknown;
 }
@@ -47,7 +47,7 @@ export class ClientDrain {
   start(onDrain: ShutdownOptions['onDrain']): void {
     this.#connection.startDrain();
     if (!onDrain) return;
-    const run = async (): Promise<void> => untilServersClose(await onDrain());
+    const run = async (): Promise<void> => untilServersClose(onDrain());
     this.#connection.runCallback(run, 'onDrain').catch((error: unknown) => (this.#failure ??= { error }));
   }
 
