@@ -21,12 +21,8 @@ export const shutdownOptions: readonly (keyof ShutdownOptions)[] = ['drainTimeou
 export const abortTimeoutMs = 5_000;
 
 /** @throws TypeError, RangeError */
-export function checkShutdownOptions(
-  options: ShutdownOptions,
-  what: string,
-  known = shutdownOptions as readonly string[],
-): void {
-  checkOptions(options, known, what);
+export function checkShutdownOptions(options: ShutdownOptions, what: string): void {
+  checkOptions(options, shutdownOptions, what);
   const { drainTimeoutMs = defaultDrainTimeoutMs, onDrain } = options;
   checkTimeout(drainTimeoutMs, `${what}: drainTimeoutMs`);
   if (onDrain !== undefined && typeof onDrain !== 'function')

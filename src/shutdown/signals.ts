@@ -3,7 +3,7 @@ import { inspect } from 'node:util';
 import type { Signal } from '../base/cancellation.js';
 import { outsideCallbacks } from '../base/outside-callbacks.js';
 import { sleep, systemRuntime } from '../base/runtime.js';
-import { Wait } from '../base/wait.js';
+import { checkOptions, Wait } from '../base/wait.js';
 import { warn } from '../base/warnings.js';
 import { whenAborted } from '../base/when-aborted.js';
 import { defaultDrainTimeoutMs } from '../hold/client-context.js';
@@ -42,8 +42,9 @@ export function shutdownOnSignals(
   closed: Signal,
   options: SignalShutdownOptions,
 ): void {
-  checkShutdownOptions(options, 'shutdownOnSignals', [...shutdownOptions, 'signals', 'afterClose']);
+  checkOptions(options, [...shutdownOptions, 'signals', 'afterClose'], 'shutdownOnSignals');
   const { signals, afterClose = () => {}, ...others } = options;
+  checkShutdownOptions(others, 'shutdownOnSignals');
   const { drainTimeoutMs: timeoutMs = defaultDrainTimeoutMs } = others;
   if (typeof afterClose !== 'function')
     throw new TypeError('shutdownOnSignals: afterClose must be a function, such as () => pool.end()');

@@ -183,8 +183,8 @@ describe('a job in a drain', () => {
 
   it('can still lock and enqueue, and no other job starts #shutdown-job', async () => {
     await using world = await World.open();
-    const result = await drainWith(world, async (_, client) => {
-      await world.sleep(client, 1_000);
+    const result = await drainWith(world, async ({ signal }, client) => {
+      await request(world, client, 1_000, signal);
       await client.mutex('m').run(() => client.queue('q').enqueue(3, { id: 'third' }));
       await using own = await client.withSession();
       await own.mutex('m').run(() => {});
@@ -263,11 +263,11 @@ describe('shutdown', () => {
     await using world = await World.open();
     using warn = captureWarnings();
     const [client, other] = [await world.client(), await world.client()];
-    const membership = await client.group('g').join('');
+    await client.group('g').join('');
     await client.mutex('m').acquire();
     const onDrain = async () => {
       await world.sleep(client, 100);
-      expect(membership.signal.aborted).toBe(false);
+      expect((await other.group('g').members()).members).toHaveLength(1);
     };
     await world.run(client.shutdown({ onDrain }), { limitMs: 1_000 });
     await using hold = await other.mutex('m').tryAcquire();
