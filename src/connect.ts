@@ -2,7 +2,7 @@ import { addressText, normalizeAddresses } from './base/addresses.js';
 import { report } from './base/diagnostics.js';
 import { UnsupportedError } from './base/errors.js';
 import { defaultNamespace } from './base/keys.js';
-import { clockOriginMs, type Runtime, systemRuntime } from './base/runtime.js';
+import { clockOriginMs, type Runtime, sharedClockMs, systemRuntime } from './base/runtime.js';
 import { checkOptions, raceSignal } from './base/wait.js';
 import { warn } from './base/warnings.js';
 import { Conclave, type ConclaveOptions, type FoundationOptions } from './conclave.js';
@@ -138,7 +138,7 @@ async function connectEtcd(runtime: Runtime, options: TextOptions): Promise<Conc
   if (options.keepAlive !== 'thread') return openConclave(new EtcdTransport(resolved), resolved);
   // Loaded lazily because it uses `import.meta`, which is a syntax error under Jest.
   const { Launcher } = await import('./thread/launcher.js').catch(throwThreadUnsupported);
-  const launcher = new Launcher(resolved, { report, clockOriginMs });
+  const launcher = new Launcher(resolved, { report, clockOriginMs, sharedClockMs });
   return openConclave(new EtcdTransport(launcher.options), resolved, launcher);
 }
 

@@ -153,14 +153,12 @@ export function clockOriginMs(): number {
   return Math.min(measure(), measure(), measure()); // the thread may be preempted between the two readings
 }
 
-/**
- * Creates a runtime for a worker thread. Its `now()` matches the thread whose `clockOriginMs()` is passed in.
- */
+/** Creates a runtime for a worker thread, whose `now()` is 0 when this thread's `sharedClockMs` is `originMs`. */
 export function runtimeFrom(originMs: number): Runtime {
   return { ...systemRuntime, now: () => sharedClockMs() - originMs };
 }
 
-/** Reads a monotonic clock that is shared by all threads of a process and by its child processes. */
+/** Reads a monotonic clock that can be compared with that of other threads and processes: see `clockOffsetOf`. */
 export function sharedClockMs(): number {
   return Number(realHrtime.bigint()) / 1e6;
 }

@@ -14,7 +14,10 @@ import type {
 } from './thread-protocol.js';
 
 export interface KeeperOptions extends KeeperSettings {
+  /** Its clock must never be ahead of the main thread's. */
   readonly runtime: Runtime;
+  /** How far the clock may be behind the main thread's. @default 0 */
+  readonly maxClockLagMs?: number;
   readonly openTransport: () => Transport;
   readonly send: (message: FromThread) => void;
 }
@@ -90,14 +93,14 @@ export class Keeper {
   }
 
   #keep(store: Store, command: Extract<Command, { kind: 'keep' }>): void {
-    const { runtime, send } = this.#options;
+    const { runtime, send, maxClockLagMs = 0 } = this.#options;
     const { leaseId, key, createRevision, ttlMs } = command;
     const { generation, context } = store;
     const emit = (event: ThreadEvent): void =>
       send({ ...event, leaseId, raftTerm: context.highWater.latest.raftTerm });
     const onGone = (): void => this.#end(leaseId, { kind: 'gone' });
     const lease = store.lease.keep(leaseId, command, {
-      renewed: (renewal) => emit({ kind: 'renewed', renewal, answeredAt: runtime.now() }),
+      renewed: (renewal) => emit({ kind: 'renewed', renewal, answeredAt: runtime.now() + maxClockLagMs }),
       doubted: () => (store.generation === generation ? emit({ kind: 'new-term' }) : onGone()),
       gone: onGone,
       refused: () => {}, // the main thread gets the same rejection and records the reason

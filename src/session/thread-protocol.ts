@@ -45,7 +45,8 @@ export type ThreadEvent =
 export type FromThread = ThreadEvent & { readonly leaseId: bigint; readonly raftTerm: bigint };
 
 /**
- * A running thread, real or simulated. Messages are delivered in order, and both sides use the same clocks.
+ * A running thread, real or simulated. Messages are delivered in order, and their times are by the main
+ * thread's clock. If that is not known exactly, `sentAt` errs early and `answeredAt` errs late.
  */
 export interface Thread {
   /** Sends a message. It is delivered even if the caller's event loop stays blocked. */

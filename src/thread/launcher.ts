@@ -1,10 +1,10 @@
 import { MessageChannel, receiveMessageOnPort, Worker } from 'node:worker_threads';
 import type { report } from '../base/diagnostics.js';
-import type { clockOriginMs } from '../base/runtime.js';
+import type { clockOriginMs, sharedClockMs } from '../base/runtime.js';
 import type { EtcdTransportOptions } from '../etcd/options.js';
 import type { TlsOptions } from '../etcd/tls.js';
 import type { FromThread, KeeperSettings, Thread, ThreadListener } from '../session/thread-protocol.js';
-import type { FromWorker, Secrets, WorkerData } from './worker-data.js';
+import type { FromWorker, Secrets, ToWorker, WorkerData } from './worker-data.js';
 
 const secretNames = ['password', 'tls'] as const;
 
@@ -15,6 +15,7 @@ const secretNames = ['password', 'tls'] as const;
 interface Library {
   readonly report: typeof report;
   readonly clockOriginMs: typeof clockOriginMs;
+  readonly sharedClockMs: typeof sharedClockMs;
 }
 
 /**
@@ -110,6 +111,7 @@ export class Launcher {
 
   #handleMessage(message: FromWorker): void {
     if (message.kind === 'ready') return this.#onStarted();
+    if (message.kind === 'clock') return this.#post({ kind: 'clock', ms: this.#library.sharedClockMs() });
     if (message.kind === 'read') return void this.#read(message.name);
     const { what, attempt, error } = message;
     this.#library.report('conclave:retry', () => ({
@@ -129,9 +131,13 @@ export class Launcher {
   }
 
   #share<Value>(name: keyof Secrets, value: Value): Value {
-    this.#worker?.postMessage({ [name]: value });
+    this.#post({ kind: 'secrets', latest: { [name]: value } });
     Object.assign(this.#secrets, { [name]: value });
     return value;
+  }
+
+  #post(message: ToWorker): void {
+    this.#worker?.postMessage(message);
   }
 }
 

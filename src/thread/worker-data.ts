@@ -23,8 +23,14 @@ export interface WorkerData {
   readonly secrets: Partial<Secrets>;
 }
 
+export type ToWorker =
+  | { readonly kind: 'secrets'; readonly latest: Partial<Secrets> }
+  /** The main thread's `sharedClockMs`, in response to a request. */
+  | { readonly kind: 'clock'; readonly ms: number };
+
 export type FromWorker =
   | { readonly kind: 'ready' }
+  | { readonly kind: 'clock' }
   | { readonly kind: 'read'; readonly name: keyof Secrets }
   /** Forwards a retry event, because diagnostics channels do not cross threads. */
   | { readonly kind: 'retry'; readonly what: string; readonly attempt: number; readonly error: string };

@@ -130,7 +130,7 @@ it('Ctrl-C to the process group drains the worker, even if the child is also sig
   const { parent, queue, endOf } = start();
   const end = endOf('drain');
   const child = await progressOf<number>(queue);
-  process.kill(child, 'SIGTERM');
+  for (const signal of ['SIGHUP', 'SIGINT', 'SIGTERM', 'SIGUSR2']) process.kill(child, signal);
   process.kill(-parent.pid!, 'SIGINT');
   expect(await once(parent, 'exit')).toEqual([0, null]);
   expect(await end).toMatchObject({ result: { attempt: 1 } });

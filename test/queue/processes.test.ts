@@ -8,9 +8,19 @@ it.each([
   ['--import tsx -e code --input-type module -r a', '--import tsx -r a'],
   ['--inspect-brk=9229 --inspect-port 1 --inspect --expose-gc', '--expose-gc'],
   ['--watch-path src --test -p -e 1 --env-file=.env', '--env-file=.env'],
+  ['--hot --smol', '--smol'],
+  ['-r /a/hook.js --import /a/b.mjs --no-warnings', '-r /a/hook.js --import /a/b.mjs --no-warnings'],
 ])('from the options %s, a child inherits %s', (parent, child) => {
   expect(inherited(parent.split(' '))).toEqual(child.split(' '));
   expect(inheritedText(`${parent} -r "a -e b"`)).toBe(`${child} -r "a -e b"`);
+});
+
+it.each([
+  ['/lib/ts-node/dist/bin.js -T -r paths', ''],
+  ['--enable-source-maps /lib/babel-node.js --extensions .ts', '--enable-source-maps'],
+  ['-r /a/hook.js /lib/ts-node/dist/bin.js', '-r /a/hook.js'],
+])('a child does not inherit the launcher in %s, or its options', (parent, child) => {
+  expect(inherited(parent.split(' ')).join(' ')).toBe(child);
 });
 
 it('a synchronous loop that never sees a response keeps reporting progress ten times per second', async () => {

@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Conclave, connect, type ConnectOptions, type Hold, put } from '../../src/index.js';
 import { KeepAliveThread } from '../../src/session/keep-alive-thread.js';
+import { Keeper } from '../../src/session/keeper.js';
 import type { FromThread, ThreadEvent, StartThread } from '../../src/session/thread-protocol.js';
 import { World } from '../../src/testing/index.js';
 
@@ -307,6 +308,26 @@ describe('the thread', () => {
     await world.run(own.close({ drainTimeoutMs: 100 }));
     await world.run(failed);
   });
+});
+
+it('a thread whose clock may lag reports the latest time at which a response can have arrived #thread-clock-lag', async () => {
+  const { runtime, transport } = world.peer();
+  const session = await rival.withSession();
+  const lateByMs: number[] = [];
+  const keeper = new Keeper({
+    ...{ runtime, maxClockLagMs: 40, stallTimeoutMs: 60_000, timeoutMs: 5_000, watchHeartbeatMs: 5_000 },
+    openTransport: () => transport,
+    send: (event) => void (event.kind === 'renewed' && lateByMs.push(event.answeredAt - runtime.now())),
+  });
+  const { generation, endpoints, context } = rival.store;
+  keeper.receive({
+    ...{ kind: 'keep', leaseId: session.leaseId, ttlMs: 3_000, sentAt: runtime.now() },
+    ...{ key: hold.key, createRevision: hold.fencingToken },
+    knowledge: { generation, endpoints, mark: context.highWater.latest },
+  });
+  await world.advance(1_500);
+  await world.run(keeper.close());
+  expect(lateByMs).toEqual([expect.closeTo(40)]);
 });
 
 describe('when the two threads learn of a new term in different orders, renewals', () => {

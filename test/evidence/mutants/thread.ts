@@ -90,6 +90,27 @@ export const threadMutants: readonly Mutant[] = [
     test: 'session-15',
   },
   {
+    name: 'thread: the lower bound of a clock offset ignores the delay of the response',
+    file: 'src/base/clock-offset.ts',
+    find: 'other - now()',
+    replace: 'other - requestedAt',
+    test: 'clock-offset-bounds',
+  },
+  {
+    name: 'thread: the upper bound of a clock offset ignores the delay of the request',
+    file: 'src/base/clock-offset.ts',
+    find: 'other - requestedAt',
+    replace: 'other - now()',
+    test: 'clock-offset-bounds',
+  },
+  {
+    name: 'thread: a lagging clock makes a late response appear timely',
+    file: 'src/session/keeper.ts',
+    find: 'runtime.now() + maxClockLagMs',
+    replace: 'runtime.now()',
+    test: 'thread-clock-lag',
+  },
+  {
     name: 'thread: the thread keeps renewing for a hung process',
     file: 'src/session/keeper.ts',
     find: "() => this.#endAll({ kind: 'stalled' })",

@@ -42,6 +42,19 @@ export function fromMaven(group: string, artifact: string, version: string): Pro
   });
 }
 
+/** @returns the folder of a conda environment, whose programs are in `bin` */
+export function fromCondaForge(spec: string): Promise<string> {
+  const create = ['create', '--yes', '--quiet', '--override-channels', '--channel', 'conda-forge', spec];
+  return installOnce(['conda-forge', spec], (cwd) => {
+    rmSync(cwd, { recursive: true }); // micromamba rejects a folder that it has not created
+    return run('micromamba', [...create, '--prefix', cwd], { cwd: cache, timeoutMs: installTimeoutMs });
+  });
+}
+
+export function hasMicromamba(): boolean {
+  return spawnSync('micromamba', ['--version']).status === 0;
+}
+
 export function hasPip(): boolean {
   return spawnSync('python3', ['-c', 'import pip']).status === 0;
 }

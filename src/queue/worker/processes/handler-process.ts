@@ -1,6 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { Writable } from 'node:stream';
+import { clockOffsetOf } from '../../../base/clock-offset.js';
 import { WaitTimeoutError } from '../../../base/errors.js';
 import { type Runtime, sharedClockMs, type Timer } from '../../../base/runtime.js';
 import { settledWithin, withGrace } from '../../../base/wait.js';
@@ -9,10 +10,11 @@ import type { Delivery } from '../delivery.js';
 import { errorText } from '../../model/attempts.js';
 import { Channel, type Handlers } from './channel.js';
 import { hasGroups, killGroup } from './kill-group.js';
-import { inherited, inheritedText } from './node-options.js';
+import { inherited, inheritedText, launcherIn } from './node-options.js';
 import { packError, unpackError } from './packed-error.js';
 import { unpackJson } from './packed-json.js';
 import { type ChildCalls, lifelineFd, type ParentCalls } from './protocol.js';
+import { describeTsNode } from './ts-node.js';
 
 export interface ProcessOptions {
   readonly runtime: Runtime;
@@ -32,6 +34,12 @@ export const handlerVariable = 'CONCLAVE_HANDLER';
 const exitTimeoutMs = 1_000;
 
 /**
+ * How long to wait for the last messages of a process that has exited. Deno never emits `close` for a process
+ * that was killed with a message unread.
+ */
+const closeTimeoutMs = 100;
+
+/**
  * The parent's handle to a child process that runs one job at a time.
  *
  * Alternative not chosen: a worker thread, which cannot be stopped inside native code, and whose native
@@ -47,6 +55,8 @@ export class HandlerProcess {
   #delivery: Delivery | undefined;
   #renewal: Timer | undefined;
   #crash: ErrorOptions | undefined;
+  /** The least by which the watchdog's clock is ahead, so that it may kill early but never late. */
+  #clockOffsetMs = 0;
   #jobCount = 0;
   #hasFailed = false;
 
@@ -75,9 +85,16 @@ export class HandlerProcess {
     child.on('error', (error) => this.#channel.close(error));
     child.on('exit', () => this.#kill());
     this.exited = new Promise((resolve) => {
-      child.on('close', (code, signal) => {
+      let closeTimeout: Timer | undefined;
+      const onClose = (code: number | null, signal: NodeJS.Signals | null): void => {
+        closeTimeout?.cancel();
         this.#channel.close(this.#exitError(code, signal));
         resolve();
+      };
+      child.on('close', onClose).on('exit', (code, signal) => {
+        closeTimeout = options.runtime.setTimer(closeTimeoutMs, () => onClose(code, signal), {
+          isLimit: true,
+        });
       });
     });
   }
@@ -102,7 +119,10 @@ export class HandlerProcess {
     // Loaded lazily, so that only services that use child processes need a loader that resolves `#` imports.
     const { programs } = await import('#handler-programs');
     this.#child.stdin?.end(programs.main);
-    await this.#channel.call('load', this.#options.url, programs.watchdog);
+    await this.#channel.call('startWatchdog', programs.watchdog);
+    this.#clockOffsetMs = (await clockOffsetOf(() => this.#channel.call('readClock'))).minMs;
+    const { url } = this.#options;
+    await this.#channel.call('load', url, describeTsNode(launcherIn(process.execArgv) ?? url));
     if (this.#state === 'loading') this.#state = 'loaded';
   }
 
@@ -185,7 +205,7 @@ export class HandlerProcess {
     const now = sharedClockMs(); // read first, so that a pause between the reads cannot extend the deadline
     const remainingMs = this.#delivery?.over.aborted === false ? this.#delivery.remainingMs : Infinity;
     const lifeline = this.#child.stdio[lifelineFd];
-    if (lifeline instanceof Writable) lifeline.write(`${now + remainingMs}\n`);
+    if (lifeline instanceof Writable) lifeline.write(`${now + this.#clockOffsetMs + remainingMs}\n`);
     if (remainingMs === Infinity) return;
     this.#renewal = this.#options.runtime.setTimer(Math.max(remainingMs / 16, 10), () =>
       this.#renewDeadline(),

@@ -2,11 +2,12 @@ import type { Compare, Op } from '../../../store/model/operations.js';
 import type { ProcessDelivery } from './process-handler.js';
 import type { PackedError } from './packed-error.js';
 import type { PackedJson } from './packed-json.js';
+import type { TsNodeSetup } from './ts-node.js';
 
 /**
  * The file descriptor of a pipe from the parent to the child's watchdog. Each line is the child's deadline,
- * by `sharedClockMs`. A duration would be extended by the time spent in transit. The pipe closes when the
- * parent exits.
+ * by the watchdog's `sharedClockMs`. A duration would be extended by the time spent in transit. The pipe
+ * closes when the parent exits.
  */
 export const lifelineFd = 4;
 
@@ -17,7 +18,10 @@ export type JobFields = Pick<
 
 /** The calls from the parent to the child, which runs one job at a time. */
 export interface ChildCalls {
-  load(url: string, watchdog: string): void;
+  startWatchdog(program: string): void;
+  /** Returns the watchdog's `sharedClockMs`. */
+  readClock(): number;
+  load(url: string, tsNode: TsNodeSetup | undefined): void;
   run(job: JobFields, guard: readonly Compare[]): PackedJson;
   /** @param call the number that the child passed to `step` */
   runStep(call: number): PackedJson;

@@ -6,18 +6,30 @@ import { killGroup } from '../kill-group.js';
 import { packError, unpackError } from '../packed-error.js';
 import type { ProcessHandler } from '../process-handler.js';
 import type { ChildCalls, ParentCalls } from '../protocol.js';
+import { registerTsNode } from '../ts-node.js';
 import { Attempt, type Parent } from './attempt.js';
+import { loadHandler } from './load-handler.js';
 
+let watchdog: Worker;
 let handler: ProcessHandler;
 let attempt: Attempt;
 
 const parent: Parent = new Channel<ParentCalls, ChildCalls>((message) => process.send?.(message, () => {}), {
-  async load(url, watchdog) {
+  async startWatchdog(program) {
+    watchdog = new Worker(program, { eval: true, execArgv: [], env: {} });
+    await once(watchdog, 'message');
+  },
+  async readClock() {
+    watchdog.postMessage('clock');
+    const [ms] = (await once(watchdog, 'message')) as [number];
+    return ms;
+  },
+  async load(url, tsNode) {
     // Node defines these globals for a program on stdin. They would make an ES module detect CommonJS.
     for (const name of ['module', 'exports', 'require', '__filename', '__dirname'])
       Reflect.deleteProperty(globalThis, name);
-    await once(new Worker(watchdog, { eval: true, execArgv: [], env: {} }), 'message');
-    handler = handlerIn(await import(url));
+    if (tsNode) registerTsNode(tsNode);
+    handler = await loadHandler(url);
   },
   run(job, guard) {
     attempt = new Attempt(parent, job, guard);
@@ -33,19 +45,5 @@ process.on('disconnect', () => killGroup(process.pid));
 process.on('uncaughtExceptionMonitor', (error) => {
   if (process.listenerCount('uncaughtException') === 0) parent.notify('crashing', packError(error));
 });
-// systemd and pm2 signal all processes of a service. Only the parent decides when this process stops.
-for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => {});
-
-function handlerIn(module: unknown): ProcessHandler {
-  const exported = defaultOf(module);
-  // In an ES module that was compiled to CommonJS, the default export is nested one level deeper.
-  const found = typeof exported === 'function' ? exported : defaultOf(exported);
-  if (typeof found === 'function') return found as ProcessHandler;
-  throw new TypeError(
-    'its default export is not a function. Use `export default handler` or `module.exports = handler`.',
-  );
-}
-
-function defaultOf(module: unknown): unknown {
-  return typeof module === 'object' && module !== null && 'default' in module ? module.default : undefined;
-}
+// systemd, pm2 and nodemon signal all processes of a service. Only the parent decides when this process stops.
+for (const signal of ['SIGHUP', 'SIGINT', 'SIGTERM', 'SIGUSR2']) process.on(signal, () => {});

@@ -18,4 +18,5 @@ createInterface(new Socket({ fd: lifelineFd, writable: false }))
   })
   .on('error', kill)
   .on('close', kill);
+parentPort?.on('message', () => parentPort?.postMessage(sharedClockMs()));
 parentPort?.postMessage('watching');
