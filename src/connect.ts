@@ -143,7 +143,7 @@ async function connectEtcd(runtime: Runtime, options: TextOptions): Promise<Conc
 }
 
 async function untilStarted({ started }: Launcher, signal: AbortSignal | undefined): Promise<void> {
-  const failure = await (signal ? raceSignal(started, signal) : started);
+  const failure = await raceSignal(started, signal);
   if (failure) throwThreadUnsupported(failure);
 }
 

@@ -1,4 +1,4 @@
-import { warnOfIgnoredOptions } from './base/abort-options.js';
+import { warnOfIgnoredOptions } from './base/ignored-options.js';
 import type { Json, NotJson } from './base/json.js';
 import type { Place } from './base/keys.js';
 import { checkOptions } from './base/wait.js';

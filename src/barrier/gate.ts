@@ -1,7 +1,7 @@
-import { type AbortOptions, checkSignal, signalOf } from '../base/abort-options.js';
+import { type AbortOptions, signalOf } from '../base/abort-options.js';
 import { AlreadyExistsError, isConclaveError } from '../base/errors.js';
 import { gateKey, type Place, placeText } from '../base/keys.js';
-import { checkOptions, type Wait, type WaitOptions } from '../base/wait.js';
+import { checkOptions, checkSignal, type Wait, type WaitOptions } from '../base/wait.js';
 import { perConnection } from '../hold/per-connection.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import { withWait } from '../hold/with-wait.js';

@@ -139,7 +139,7 @@ export class CountDownLatch {
     closing.throwIfAborted();
     const signal = signalOf(options, 'latch.remaining');
     const ordered = callOrder.afterExclusive(this.#countKey, closing);
-    await (signal ? raceSignal(ordered, signal) : ordered);
+    await raceSignal(ordered, signal);
     const arrivals = get(prefix(this.#line.keyOf('')), { countOnly: true });
     const { responses } = await this.#connection.store.txn(
       { then: [get(this.#countKey), arrivals] },

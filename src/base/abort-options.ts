@@ -1,5 +1,6 @@
-import { didYouMeanOption } from './did-you-mean.js';
-import { raceSignal } from './wait.js';
+import { OutcomeUnknownError } from './errors.js';
+import { warnOfIgnoredOptions } from './ignored-options.js';
+import { checkSignal, raceSignal } from './wait.js';
 import { warnOnce } from './warnings.js';
 
 /** The options of a call that does not wait for other processes, and so needs no timeout of its own. */
@@ -13,22 +14,10 @@ export interface AbortOptions {
 }
 
 /**
- * Returns the signal of options that `checkOptions` has accepted.
- *
- * @throws TypeError if it is not an AbortSignal; the signal's reason if it has already aborted
- */
-export function checkSignal({ signal }: AbortOptions, what: string): AbortSignal | undefined {
-  if (signal !== undefined && !(signal instanceof AbortSignal))
-    throw new TypeError(`${what}: signal must be an AbortSignal`);
-  signal?.throwIfAborted();
-  return signal;
-}
-
-/**
  * Returns the signal of a call that had no options in released versions. Programs may pass anything in their
  * place, such as the index from `forEach`, so whatever is not a signal causes at most a warning.
  *
- * @param call names the call without the name of the resource, such as `counter.add`
+ * @param call names the call in warnings, such as `counter.add`. It must not contain a job id.
  * @throws the signal's reason if it has already aborted
  */
 export function signalOf(options: AbortOptions | undefined, call: string): AbortSignal | undefined {
@@ -53,25 +42,32 @@ export async function abortableRead<T>(
   read: () => Promise<T>,
 ): Promise<T> {
   const signal = signalOf(options, call);
-  return signal ? raceSignal(read(), signal) : read();
+  return raceSignal(read(), signal);
+}
+
+export interface AbortableCall extends AbortOptions {
+  /** Describes the call in messages. */
+  readonly what: string;
+  /** Tells the caller what to do after an unknown outcome. @default 'Call it again to finish' */
+  readonly advice?: string;
 }
 
 /**
- * Warns once of each unknown option. It replaces `checkOptions` where released versions ignored the option,
- * because an error would break programs that work.
+ * Runs a call that an abort can interrupt after it has written something. The call must then not reject with
+ * the signal's reason, which would mean that nothing was changed.
+ *
+ * @param hasWritten returns whether a write may have been applied
  */
-export function warnOfIgnoredOptions(options: unknown, call: string, known: readonly string[] = []): void {
-  if (typeof options !== 'object' || options === null || !isPlain(options)) return;
-  for (const [name, value] of Object.entries(options)) {
-    if (value === undefined || known.includes(name)) continue;
-    const valid = known.length === 0 ? 'it has no options' : `valid options are ${known.join(', ')}`;
-    const fix = didYouMeanOption(name, known) || '. Remove it.';
-    warnOnce(`${call} ignores the option ${JSON.stringify(name)}; ${valid}${fix}`);
+export async function abortableWrites<T>(
+  { signal, what, advice = 'Call it again to finish' }: AbortableCall,
+  hasWritten: () => boolean,
+  work: () => Promise<T>,
+): Promise<T> {
+  try {
+    return await work();
+  } catch (error) {
+    if (!signal?.aborted || error !== signal.reason || !hasWritten()) throw error;
+    const message = `${what} was aborted after it had started to write. ${advice}.`;
+    throw new OutcomeUnknownError(message, { cause: error });
   }
-}
-
-/** An array or an instance of a class, such as an event, was not meant as options. Works across realms. */
-function isPlain(value: object): boolean {
-  const prototype: unknown = Object.getPrototypeOf(value);
-  return prototype === null || Object.getPrototypeOf(prototype) === null;
 }

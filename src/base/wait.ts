@@ -51,6 +51,18 @@ export function checkOptions(options: unknown, known: readonly string[], what: s
 }
 
 /**
+ * Returns the signal of options that `checkOptions` has accepted.
+ *
+ * @throws TypeError if it is not an AbortSignal; the signal's reason if it has already aborted
+ */
+export function checkSignal({ signal }: Pick<WaitOptions, 'signal'>, what: string): AbortSignal | undefined {
+  if (signal !== undefined && !(signal instanceof AbortSignal))
+    throw new TypeError(`${what}: signal must be an AbortSignal`);
+  signal?.throwIfAborted();
+  return signal;
+}
+
+/**
  * The deadline and abort signal shared by all steps of a blocking call. Call `end` in a `finally` block, or
  * the timer leaks.
  */
@@ -88,12 +100,9 @@ export class Wait {
     checkOptions(options, ['timeoutMs', 'signal'], what);
     const { timeoutMs = Infinity } = options; // null must fail validation instead of waiting forever
     checkTimeout(timeoutMs);
-    if (options.signal !== undefined && !(options.signal instanceof AbortSignal)) {
-      throw new TypeError(`${what}: signal must be an AbortSignal`);
-    }
-    options.signal?.throwIfAborted();
+    const signal = checkSignal(options, what);
     const wait = new Wait(clock, what, timeoutMs, attemptMs);
-    if (options.signal) wait.abortOn(options.signal);
+    if (signal) wait.abortOn(signal);
     return wait;
   }
 
@@ -166,7 +175,8 @@ export function abortWith(controller: AbortController, signal: AbortSignal): voi
 }
 
 /** Settles like `promise`, unless `signal` aborts first. The later outcome of `promise` is then ignored. */
-export function raceSignal<T>(promise: Promise<T>, signal: Signal): Promise<T> {
+export function raceSignal<T>(promise: Promise<T>, signal: Signal | undefined): Promise<T> {
+  if (!signal) return promise;
   return new Promise((resolve, reject) => {
     const unsubscribe = whenAborted(signal, () => reject(signal.reason));
     promise.then(

@@ -115,7 +115,7 @@ export class ConfigWatcher {
   ): AsyncGenerator<T, void, undefined> {
     const signal = checkReadOptions(options, `${this.#spec.title}: ${verb}`);
     const started = this.#start();
-    await (signal ? raceSignal(started, signal) : started);
+    await raceSignal(started, signal);
     yield* broadcast.read(signal);
   }
 

@@ -1,6 +1,5 @@
-import { checkSignal } from '../base/abort-options.js';
 import { checkSchema, type StandardSchema } from '../base/schema.js';
-import { checkOptions } from '../base/wait.js';
+import { checkOptions, checkSignal } from '../base/wait.js';
 
 export interface ConfigOptions<Schema extends StandardSchema = StandardSchema, Fallback = unknown> {
   /**

@@ -1,4 +1,4 @@
-import { type AbortOptions } from '../base/abort-options.js';
+import type { AbortOptions } from '../base/abort-options.js';
 import { CallOrder } from '../base/call-order.js';
 import { ConflictError } from '../base/errors.js';
 import { checkOptions, type Wait, type WaitOptions } from '../base/wait.js';

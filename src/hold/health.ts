@@ -1,10 +1,11 @@
+import type { AbortOptions } from '../base/abort-options.js';
 import { sessionKey } from '../base/keys.js';
 import type { DatabaseUsage } from '../base/quota.js';
 import type { Runtime, Timer } from '../base/runtime.js';
-import { checkOptions, checkTimeout } from '../base/wait.js';
+import { checkOptions, checkSignal, checkTimeout } from '../base/wait.js';
 import type { ClientContext } from './client-context.js';
 
-export interface HealthOptions {
+export interface HealthOptions extends AbortOptions {
   /** How long to wait for etcd to respond, in milliseconds. @default `dialTimeoutMs` */
   readonly timeoutMs?: number;
 }
@@ -30,26 +31,29 @@ export interface Health {
 }
 
 export async function healthOf(connection: ClientContext, options: HealthOptions): Promise<Health> {
-  checkOptions(options, ['timeoutMs'], 'health');
+  checkOptions(options, ['timeoutMs', 'signal'], 'health');
   const { store, runtime, namespace, closing } = connection;
   const { timeoutMs = store.timeoutMs } = options;
   checkTimeout(timeoutMs);
+  const signal = checkSignal(options, 'health');
   const tried = store.endpoint;
   if (closing.aborted) return { connected: false, endpoint: tried, sessionRemainingMs: undefined, lagMs: 0 };
   const lag = new LagMeter(runtime);
   // The key never exists. The read only proves that the cluster has a quorum.
-  const read = store.get(sessionKey(namespace, 0n), { countOnly: true, timeoutMs });
-  const usage = store.storage.usage({ timeoutMs });
+  const read = store.get(sessionKey(namespace, 0n), { countOnly: true, timeoutMs, signal });
+  const usage = store.storage.usage({ timeoutMs, signal });
   const connected = await read.then(
     () => true,
     () => false,
   );
   const database = await usage;
+  const lagMs = lag.end();
+  signal?.throwIfAborted(); // an aborted read says nothing about etcd
   return {
     connected,
     endpoint: connected ? store.endpoint : tried,
     sessionRemainingMs: connection.openSession?.remainingMs,
-    lagMs: lag.end(),
+    lagMs,
     ...(database && { database }),
   };
 }

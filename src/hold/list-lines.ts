@@ -1,6 +1,7 @@
+import type { AbortOptions } from '../base/abort-options.js';
 import { toText } from '../base/bytes.js';
 import { CompactedError } from '../base/errors.js';
-import { checkOptions } from '../base/wait.js';
+import { checkOptions, checkSignal } from '../base/wait.js';
 import { decodeName, folderPrefix } from '../base/keys.js';
 import { prefix } from '../store/model/operations.js';
 import { type ScanPage, scanPage, type ScanPosition } from '../store/read/scan.js';
@@ -21,7 +22,7 @@ export interface ListEntry {
   readonly waiters: readonly TicketInfo[];
 }
 
-export interface ListOptions {
+export interface ListOptions extends AbortOptions {
   /** Lists only this kind of primitive. @default all kinds */
   readonly kind?: LineKind;
 }
@@ -31,11 +32,13 @@ export async function* listLines(
   { namespace, store, closing }: ClientContext,
   options: ListOptions,
 ): AsyncGenerator<ListEntry, void, undefined> {
-  checkOptions(options, ['kind'], 'list');
+  checkOptions(options, ['kind', 'signal'], 'list');
+  const signal = checkSignal(options, 'list');
   const { kind } = options;
   for (const each of kind ? [checkKind(kind)] : (Object.keys(lineKinds) as LineKind[])) {
-    for await (const line of linesOf(store, namespace, each)) {
+    for await (const line of linesOf(store, namespace, each, signal)) {
       closing.throwIfAborted();
+      signal?.throwIfAborted();
       yield line;
     }
   }
@@ -49,9 +52,10 @@ async function* linesOf(
   store: Store,
   namespace: string,
   kind: LineKind,
+  signal: AbortSignal | undefined,
 ): AsyncGenerator<ListEntry, void, undefined> {
   const start = folderPrefix(namespace, lineKinds[kind].folder);
-  for await (const [folder, kvs] of byFolder(keysBelow(store, start), start)) {
+  for await (const [folder, kvs] of byFolder(keysBelow(store, start, signal), start)) {
     const line = lineAt(kind, { prefix: `${start}${folder}/`, title: folder });
     const { holders, waiters } = lineKinds[kind].divide(line.stateOf(0n, kvs));
     if (holders.length + waiters.length === 0) continue; // an unused semaphore
@@ -82,15 +86,19 @@ async function* byFolder(
  * Reads all keys under a prefix in pages, at the revision of the first page. If that revision is compacted in
  * the meantime, the remaining pages are read at the current revision.
  */
-async function* keysBelow(store: Store, start: string): AsyncGenerator<KeyValue, void, undefined> {
+async function* keysBelow(
+  store: Store,
+  start: string,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<KeyValue, void, undefined> {
   const keys = prefix(start);
   let revision = 0n;
   for (let next: ScanPosition | undefined = { from: keys.key }; next;) {
     const position = next;
-    const page: ScanPage = await scanPage(store, keys, position, { pageSize, revision }).catch(
+    const page: ScanPage = await scanPage(store, keys, position, { pageSize, revision, signal }).catch(
       (error: unknown) => {
         if (!(error instanceof CompactedError)) throw error;
-        return scanPage(store, keys, position, { pageSize });
+        return scanPage(store, keys, position, { pageSize, signal });
       },
     );
     yield* page.kvs;

@@ -1,8 +1,9 @@
+import { abortableWrites, type AbortOptions } from '../base/abort-options.js';
 import { toText } from '../base/bytes.js';
 import { checkInt64 } from '../base/numbers.js';
 import { isConclaveError, UnsupportedError } from '../base/errors.js';
 import { messageKey, type Place, sessionKey, ticketNameIn } from '../base/keys.js';
-import { checkOptions, checkSharedTimeout, type Wait } from '../base/wait.js';
+import { checkOptions, checkSharedTimeout, checkSignal, type Wait } from '../base/wait.js';
 import { compare, type Op, prefix, put, remove } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
 import { withStoreTimeout } from './with-store-timeout.js';
@@ -14,7 +15,7 @@ import { withRoom } from '../session/lease-pool.js';
 import { encodeMessage, type ReleaseMessage } from '../session/release-message.js';
 import { readContent, readTicket, type TicketInfo } from '../line/ticket-value.js';
 
-export interface RequestReleaseOptions {
+export interface RequestReleaseOptions extends AbortOptions {
   /** The reason for the request, which is passed to the holder. @default 'no reason given' */
   readonly reason?: string;
   /**
@@ -26,7 +27,7 @@ export interface RequestReleaseOptions {
   readonly deadlineMs?: number;
 }
 
-export interface ForceReleaseOptions {
+export interface ForceReleaseOptions extends AbortOptions {
   /** The reason for the force-release, which is passed to the ticket's owner. @default 'no reason given' */
   readonly reason?: string;
   /**
@@ -53,12 +54,15 @@ export async function requestRelease(
 ): Promise<TicketInfo[]> {
   const line = lineOf(connection.namespace, checkKind(kind), place);
   const what = `${line.title}: requestRelease`;
-  checkOptions(options, ['reason', 'deadlineMs'], what);
+  checkOptions(options, ['reason', 'deadlineMs', 'signal'], what);
   const message = messageOf(connection, checkReason(options.reason, what), options.deadlineMs);
-  return withStoreTimeout(connection, what, async (wait) => {
+  const signal = checkSignal(options, what);
+  let isAskingSeveral = false;
+  const askHolders = async (wait: Wait): Promise<TicketInfo[]> => {
     const { holders } = lineKinds[kind].divide(await readLine(connection, { line, kind, place }, wait));
     const recipients = holders.map((kv) => ({ kv, at: sessionKeyOf(kv) }));
     for (const { kv, at } of recipients) if (!at) throw foreignTicketError(kv, line);
+    isAskingSeveral = holders.length > 1; // one transaction each, of which any may be applied
     const delivered = await Promise.all(
       recipients.map(({ kv, at = '' }) => {
         const ask = { key: messageKey(at, 'ask', ticketNameIn(toText(kv.key))), message };
@@ -67,7 +71,12 @@ export async function requestRelease(
     );
     // Holders that released in the meantime were not asked.
     return holders.filter((_, i) => delivered[i]).map(readTicket);
-  });
+  };
+  return abortableWrites(
+    { signal, what },
+    () => isAskingSeveral,
+    () => withStoreTimeout(connection, what, askHolders, signal),
+  );
 }
 
 /** Implements `Conclave.forceRelease`. */
@@ -79,17 +88,18 @@ export async function forceRelease(
 ): Promise<TicketInfo | undefined> {
   const line = lineOf(connection.namespace, checkKind(kind), place);
   const what = `${line.title}: forceRelease`;
-  checkOptions(options, ['reason', 'ticket', 'fencingToken'], what);
+  checkOptions(options, ['reason', 'ticket', 'fencingToken', 'signal'], what);
   const message = messageOf(connection, checkReason(options.reason, what));
   const { ticket, fencingToken } = options;
   if (ticket !== undefined) checkTicket(ticket, line, what);
   if (fencingToken !== undefined) checkInt64(fencingToken, `${what}: fencingToken`);
-  return withStoreTimeout(connection, what, async (wait) => {
+  const revoke = async (wait: Wait): Promise<TicketInfo | undefined> => {
     const { tickets } = await readLine(connection, { line, kind, place }, wait);
     const target = ticket === undefined ? tickets[0] : tickets.find(({ key }) => toText(key) === ticket);
     if (!target || (fencingToken ?? target.createRevision) !== target.createRevision) return undefined;
     return (await revokeTicket(connection, target, message, wait)) ? readTicket(target) : undefined;
-  });
+  };
+  return withStoreTimeout(connection, what, revoke, checkSignal(options, what));
 }
 
 /** Removes a ticket and notifies its owner of the loss. @returns false if the ticket was already gone */

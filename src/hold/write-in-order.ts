@@ -1,5 +1,4 @@
 import type { AbortOptions } from '../base/abort-options.js';
-import { unlessAborted } from '../base/abortable.js';
 import { type Batched, Batcher } from '../base/batcher.js';
 import { raceSignal } from '../base/wait.js';
 import { whenAborted } from '../base/when-aborted.js';
@@ -54,7 +53,7 @@ export async function writeValidatedInOrder<Input, Output>(
   { key, validating, signal }: AbortOptions & { readonly key: string; readonly validating: Promise<Input> },
   write: (input: Input) => Promise<Output>,
 ): Promise<Output> {
-  const validated = raceSignal(unlessAborted(validating, signal), connection.closing);
+  const validated = raceSignal(raceSignal(validating, signal), connection.closing);
   const writing = writeInOrder(connection, key, async () => write(await validated), signal);
   const [, output] = await Promise.all([validated, writing]);
   return output;

@@ -1,6 +1,5 @@
 import { inOwnContext } from '../base/in-own-context.js';
 import { checkIntegerRange } from '../base/numbers.js';
-import { maxTimerMs } from '../base/runtime.js';
 import type { InputOf } from '../base/schema.js';
 import { checkOptions } from '../base/wait.js';
 import type { EnqueueOptions } from '../queue/model/options.js';
@@ -93,7 +92,7 @@ export function checkOutboxOptions<T, Id extends OutboxId>(
   for (const [option, value] of Object.entries({ read, remove, onError }))
     if (typeof value !== 'function') throw new TypeError(`relayOutbox: ${option} must be a function`);
   for (const [option, ms] of Object.entries({ pollMs, timeoutMs }))
-    checkIntegerRange(ms, `relayOutbox: ${option}`, { max: maxTimerMs });
+    checkIntegerRange(ms, `relayOutbox: ${option}`);
   const { name = Queue.contextOf(queue).layout.name } = options;
   const title = `outbox ${JSON.stringify(name)}`;
   const report: typeof onError = (...args) => inOwnContext(() => onError(...args));

@@ -1,8 +1,8 @@
-import { abortableRead, type AbortOptions, checkSignal, signalOf } from '../base/abort-options.js';
+import { abortableRead, type AbortOptions, signalOf } from '../base/abort-options.js';
 import { keepProcessAlive, type Timer } from '../base/runtime.js';
 import type { Json, NotJson } from '../base/json.js';
 import type { InputOf, OutputOf } from '../base/schema.js';
-import { checkOptions, Wait, type WaitOptions } from '../base/wait.js';
+import { checkOptions, checkSignal, raceSignal, Wait, type WaitOptions } from '../base/wait.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { commitExactlyOnceAcrossSessions, removeExactlyOnce } from '../hold/exactly-once.js';
 import { handledOnClose } from '../hold/handled-on-close.js';
@@ -515,9 +515,7 @@ export class Queue<T = unknown> {
     checkOptions(options, ['state', 'group', 'after', 'limit', 'signal'], what);
     const { signal, ...page } = options;
     checkSignal({ signal }, what);
-    return abortableRead({ signal }, what, () =>
-      listJobs(this.#connection.store, this.#context.layout, page),
-    );
+    return raceSignal(listJobs(this.#connection.store, this.#context.layout, page), signal);
   }
 
   /**

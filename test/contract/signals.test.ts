@@ -1,5 +1,13 @@
+import { getEventListeners } from 'node:events';
 import { describe, expect, it } from 'vitest';
-import { type AbortOptions, type Conclave, OutcomeUnknownError, put } from '../../src/index.js';
+import {
+  type AbortOptions,
+  type Conclave,
+  OutcomeUnknownError,
+  prefix,
+  put,
+  toText,
+} from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { mentioning } from '../support/mentioning.js';
 import { collectWarnings } from '../support/warnings.js';
@@ -15,14 +23,14 @@ const calls = Object.entries<Call>({
   'ids.nextMany': (c, options) => c.ids('n').nextMany(2, options),
   'rateLimiter.tryTake': (c, options) => c.rateLimiter('n', { max: 1, perMs: 1_000 }).tryTake(options),
   'gate.close': (c, options) => c.gate('n').close(options),
-  'gate.open': (c, options) => c.gate('n').open(options),
+  'gate.open': (c, options) => c.gate('closed').open(options),
   'latch.arrive': (c, options) => c.latch('n', { count: 2 }).arrive('a', options),
   'latch.remaining': (c, options) => c.latch('n', { count: 2 }).remaining(options),
   'latch.reset': (c, options) => c.latch('n', { count: 2 }).reset(options),
-  'config.set': (c, options) => c.config('n').set(1, options),
-  'config.clear': (c, options) => c.config('n').clear(options),
-  'settings.set': (c, options) => c.settings('n').set('a', 1, options),
-  'settings.delete': (c, options) => c.settings('n').delete('a', options),
+  'config.set': (c, options) => c.config('n').set(1, { force: true, ...options }),
+  'config.clear': (c, options) => c.config('n').clear({ force: true, ...options }),
+  'settings.set': (c, options) => c.settings('n').set('a', 1, { force: true, ...options }),
+  'settings.delete': (c, options) => c.settings('n').delete('a', { force: true, ...options }),
   'mutex.inspect': (c, options) => c.mutex('n').inspect(options),
   'multiLock.inspect': (c, options) => c.multiLock(['a', 'b']).inspect(options),
   'rwLock.inspect': (c, options) => c.rwLock('n').inspect(options),
@@ -32,6 +40,10 @@ const calls = Object.entries<Call>({
   'election.candidates': (c, options) => c.election('n').candidates(options),
   'group.members': (c, options) => c.group('n').members(options),
   'shards.inspect': (c, options) => c.group('n').shards(2).inspect(options),
+  list: (c, options) => c.list(options).next(),
+  health: (c, options) => c.health(options),
+  requestRelease: (c, options) => c.requestRelease('semaphore', 'held', options),
+  forceRelease: (c, options) => c.forceRelease('semaphore', 'held', options),
 });
 
 const reason = new Error('the request was canceled');
@@ -64,6 +76,77 @@ describe.each(calls)('%s', (_name, call) => {
     world.heal(client);
     await world.advance(20_000);
   });
+
+  it('leaves no listener on the signal', async () => {
+    await using world = await World.open({ trace: false });
+    const client = await world.client();
+    const { signal } = new AbortController();
+
+    await world.run(Promise.allSettled([call(client, { signal }), call(client, { signal })]));
+
+    expect(getEventListeners(signal, 'abort')).toEqual([]);
+  });
+});
+
+const writes = calls.filter(([name]) =>
+  /\.(add|.*[sS]et|close|open|arrive|clear|delete|resize)$|Release$/.test(name),
+);
+
+describe.each(writes)('an abort of %s', (_name, call) => {
+  /** Gives each call something to change. */
+  async function fill(owner: Conclave): Promise<void> {
+    await owner.gate('closed').close();
+    await owner.latch('n', { count: 2 }).arrive('b');
+    await owner.config('n').set(0);
+    await owner.settings('n').set('a', 0);
+    for (let i = 0; i < 2; i++) await owner.semaphore('held', { limit: 2 }).acquire();
+  }
+
+  /** Omits what a client stores for itself: its session and its receipts. */
+  async function stored(world: World): Promise<readonly string[]> {
+    const { kvs } = await world.store.get(prefix('conclave/'));
+    const all = kvs.map(({ key, modRevision }) => `${toText(key)} ${modRevision}`);
+    return all.filter((each) => !each.startsWith('conclave/session/') || each.includes('/ask/'));
+  }
+
+  it('rejects with the reason only if the call changes nothing', async () => {
+    for (let abortAt = 0, isSettled = false; !isSettled; abortAt += 5) {
+      await using world = await World.open({ trace: false });
+      await world.run(fill(await world.client()));
+      const client = await world.client();
+      world.latency(client, { requestMs: 5, replyMs: 5 });
+      const before = await stored(world);
+      const controller = new AbortController();
+
+      const outcome = outcomeOf(call(client, { signal: controller.signal }));
+      void outcome.then(() => (isSettled = !controller.signal.aborted));
+      if (abortAt > 0) await world.advance(abortAt - 3);
+      controller.abort(reason);
+      const result = await world.run(outcome);
+      await world.advance(500);
+
+      if (result === reason) expect(await stored(world)).toEqual(before);
+      else if (result instanceof Error) expect(result).toBeInstanceOf(OutcomeUnknownError);
+      world.latency(client, {});
+    }
+  });
+});
+
+it('reports an unknown outcome if an abort leaves one of two holders unasked #abort-asking-several', async () => {
+  await using world = await World.open();
+  const semaphore = (await world.client()).semaphore('s', { limit: 2 });
+  const holds = await world.run(Promise.all([semaphore.acquire(), semaphore.acquire()]));
+  const client = await world.client();
+  await world.run(client.counter('n').add()); // opens the session
+  const controller = new AbortController();
+  world.dropRequest(client, { method: 'txn' });
+  const outcome = outcomeOf(client.requestRelease('semaphore', 's', { signal: controller.signal }));
+  await world.advance(1);
+
+  controller.abort(reason);
+
+  expect(await world.run(outcome)).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+  expect(holds.map((hold) => hold.releaseRequested.aborted)).toContain(true);
 });
 
 describe('an aborted addition', () => {

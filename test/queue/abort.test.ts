@@ -1,3 +1,4 @@
+import { getEventListeners } from 'node:events';
 import { describe, expect, it } from 'vitest';
 import {
   type AbortOptions,
@@ -87,6 +88,17 @@ describe.each(Object.entries(calls))('%s with a signal', (_, call) => {
 
     await world.advance(100);
     expect(world.calls(client)).toHaveLength(sent);
+  });
+
+  it('leaves no listener on the signal', async () => {
+    await using world = await World.open({ trace: false });
+    await fill(world);
+    const client = await world.client();
+    const { signal } = abortable();
+
+    await world.run(Promise.all([0, 1].map(() => call(client.queue('q'), { signal }, client))));
+
+    expect(getEventListeners(signal, 'abort')).toEqual([]);
   });
 
   it('rejects with the reason only if it changed nothing #abort-changes-nothing', async () => {

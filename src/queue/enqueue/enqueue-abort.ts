@@ -1,5 +1,7 @@
-import { OutcomeUnknownError } from '../../base/errors.js';
+import { abortableWrites } from '../../base/abort-options.js';
 import { raceSignal } from '../../base/wait.js';
+
+const advice = 'Jobs may have been enqueued. Give them ids to make it safe to call again';
 
 /**
  * The `signal` of one enqueue call. Calls share transactions, so an abort never interrupts a request. The call
@@ -11,7 +13,6 @@ export class EnqueueAbort {
   #isInFlight = false;
   /** Whether a transaction with jobs of this call was applied. */
   #hasCommitted = false;
-  readonly #what: string;
 
   /** Settles like `enqueue`, unless the signal aborts first. */
   static run<T>(
@@ -20,13 +21,16 @@ export class EnqueueAbort {
     enqueue: (abort?: EnqueueAbort) => Promise<T>,
   ): Promise<T> {
     if (!signal) return enqueue();
-    const abort = new EnqueueAbort(signal, what);
-    return abort.#race(enqueue(abort));
+    const abort = new EnqueueAbort(signal);
+    return abortableWrites(
+      { signal, what, advice },
+      () => abort.#isInFlight || abort.#hasCommitted,
+      () => raceSignal(enqueue(abort), signal),
+    );
   }
 
-  private constructor(signal: AbortSignal, what: string) {
+  private constructor(signal: AbortSignal) {
     this.signal = signal;
-    this.#what = what;
   }
 
   onSend(): void {
@@ -36,19 +40,5 @@ export class EnqueueAbort {
   onResponse(isApplied: boolean): void {
     this.#isInFlight = false;
     this.#hasCommitted ||= isApplied;
-  }
-
-  async #race<T>(enqueueing: Promise<T>): Promise<T> {
-    const { signal } = this;
-    try {
-      return await raceSignal(enqueueing, signal);
-    } catch (error) {
-      if (!signal.aborted || error !== signal.reason) throw error;
-      if (!this.#isInFlight && !this.#hasCommitted) throw error;
-      throw new OutcomeUnknownError(
-        `${this.#what} was aborted after a request was sent, so jobs may have been enqueued. Give jobs an id to make it safe to call again.`,
-        { cause: error },
-      );
-    }
   }
 }

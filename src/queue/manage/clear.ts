@@ -1,9 +1,8 @@
-import { type AbortOptions, checkSignal } from '../../base/abort-options.js';
-import { abortableInParts, unlessAborted } from '../../base/abortable.js';
+import { abortableWrites, type AbortOptions } from '../../base/abort-options.js';
 import { toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
 import { checkDuration } from '../../base/numbers.js';
-import { checkOptions } from '../../base/wait.js';
+import { checkOptions, checkSignal, raceSignal } from '../../base/wait.js';
 import { get, prefix, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
@@ -55,10 +54,10 @@ export async function clear(
   const signal = checkSignal(options, what);
   const latest = olderThanMs === 0 ? Infinity : connection.runtime.wallNow() - olderThanMs;
   const clearing = new Clearing(context, { latest, signal }, onGroup);
-  await abortableInParts(
+  await abortableWrites(
     { signal, what },
     () => clearing.hasSent,
-    () => unlessAborted(clearing.run(), signal),
+    () => raceSignal(clearing.run(), signal),
   );
   return clearing.count;
 }

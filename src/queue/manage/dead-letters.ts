@@ -1,10 +1,14 @@
-import { type AbortOptions, checkSignal, signalOf } from '../../base/abort-options.js';
-import { abortableInParts } from '../../base/abortable.js';
+import {
+  type AbortableCall,
+  abortableWrites,
+  type AbortOptions,
+  signalOf,
+} from '../../base/abort-options.js';
 import { toText } from '../../base/bytes.js';
 import { ConflictError, isConclaveError } from '../../base/errors.js';
 import { encodeName } from '../../base/keys.js';
 import { checkDuration } from '../../base/numbers.js';
-import { checkOptions } from '../../base/wait.js';
+import { checkOptions, checkSignal } from '../../base/wait.js';
 import { commitExactlyOnceAcrossSessions, removeAllExactlyOnce } from '../../hold/exactly-once.js';
 import { withStoreTimeout } from '../../hold/with-store-timeout.js';
 import { get, prefix } from '../../store/model/operations.js';
@@ -32,11 +36,6 @@ export interface DropOptions extends AbortOptions {
    * @default 0 (all dead-letter jobs)
    */
   readonly olderThanMs?: number;
-}
-
-interface Call extends AbortOptions {
-  /** Describes the call in messages. */
-  readonly what: string;
 }
 
 /** The number of dead letters per read. It is small because values can be large. */
@@ -185,7 +184,7 @@ export class DeadLetters {
 
   /** Calls `act` with each page. @returns the number of jobs that it reported as changed */
   #countOverPages(
-    call: Call,
+    call: AbortableCall,
     act: (page: readonly KeyValue[], count: (jobs: number) => void) => Promise<void>,
   ): Promise<number> {
     let total = 0;
@@ -193,7 +192,7 @@ export class DeadLetters {
       for await (const page of this.#pages(call.signal)) await act(page, (jobs) => (total += jobs));
       return total;
     };
-    return abortableInParts(call, () => total > 0, run);
+    return abortableWrites(call, () => total > 0, run);
   }
 
   /** Deletes the jobs atomically. @returns false if one of them has changed since it was read */
@@ -256,16 +255,16 @@ export class DeadLetters {
   async *#pages(signal: AbortSignal | undefined): AsyncGenerator<readonly KeyValue[], void, undefined> {
     const { connection, layout } = this.#context;
     connection.closing.throwIfAborted();
-    for await (const page of scan(connection.store, prefix(layout.dead), {
-      pageSize,
-      ...(signal && { signal }),
-    })) {
+    for await (const page of scan(connection.store, prefix(layout.dead), { pageSize, signal })) {
       yield page;
       connection.closing.throwIfAborted();
     }
   }
 
-  #withStoreTimeout<T>({ what, signal }: Call, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  #withStoreTimeout<T>(
+    { what, signal }: AbortableCall,
+    work: (signal: AbortSignal) => Promise<T>,
+  ): Promise<T> {
     return withStoreTimeout(this.#context.connection, what, (wait) => work(wait.signal), signal);
   }
 

@@ -1,5 +1,5 @@
-import { type AbortOptions, checkSignal } from '../../base/abort-options.js';
-import { checkOptions } from '../../base/wait.js';
+import type { AbortOptions } from '../../base/abort-options.js';
+import { checkOptions, checkSignal } from '../../base/wait.js';
 import { checkReason, messageOf, revokeTicket } from '../../hold/request-release.js';
 import { withStoreTimeout } from '../../hold/with-store-timeout.js';
 import { prefix } from '../../store/model/operations.js';

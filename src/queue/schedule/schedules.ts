@@ -1,7 +1,6 @@
-import { type AbortOptions, checkSignal } from '../../base/abort-options.js';
-import { abortableInParts, unlessAborted } from '../../base/abortable.js';
+import { abortableWrites, type AbortOptions } from '../../base/abort-options.js';
 import { encodeName } from '../../base/keys.js';
-import { checkOptions } from '../../base/wait.js';
+import { checkOptions, checkSignal, raceSignal } from '../../base/wait.js';
 import { warnOnce } from '../../base/warnings.js';
 import { withStoreTimeout } from '../../hold/with-store-timeout.js';
 import { commitExactlyOnceAcrossSessions, removeExactlyOnce } from '../../hold/exactly-once.js';
@@ -117,11 +116,11 @@ export class Schedules {
     let hasRemoved = false;
     const write = async (definitions: ReadonlyMap<string, ScheduleDefinition>): Promise<Schedule[]> => {
       for (const [name, definition] of definitions) stored.push(await this.#put(name, definition, signal));
-      for (const { name, set: owner } of await unlessAborted(this.list(), signal))
+      for (const { name, set: owner } of await raceSignal(this.list(), signal))
         if (owner === set && !definitions.has(name) && (await this.remove(name, signal))) hasRemoved = true;
       return stored;
     };
-    return abortableInParts(
+    return abortableWrites(
       { signal, what: `${layout.title}: scheduleAll` },
       () => stored.length > 0 || hasRemoved,
       () => writeValidatedInOrder(connection, { key: layout.schedules, validating, signal }, write),

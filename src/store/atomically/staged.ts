@@ -1,4 +1,4 @@
-import { warnOfIgnoredOptions } from '../../base/abort-options.js';
+import { warnOfIgnoredOptions } from '../../base/ignored-options.js';
 import { type Bytes, toBytes, toText } from '../../base/bytes.js';
 import { ClosedError } from '../../base/errors.js';
 import type { ChangeSet, KnownKey } from './change-set.js';

@@ -2,7 +2,7 @@
  * The operation builders that applications use. They warn of unknown options, a check that the library's own
  * transactions do not pay for.
  */
-import { warnOfIgnoredOptions } from '../../base/abort-options.js';
+import { warnOfIgnoredOptions } from '../../base/ignored-options.js';
 import type { Bytes } from '../../base/bytes.js';
 import * as operations from './operations.js';
 import type {

@@ -9,7 +9,7 @@ export interface ScanOptions {
   readonly keysOnly?: boolean;
   /** Reads every page at this revision. @default the latest revision at the time of each read */
   readonly revision?: bigint;
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** Where a scan continues. */

@@ -513,7 +513,7 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'latch: remaining overtakes an earlier reset',
     file: 'src/barrier/latch.ts',
-    find: 'await (signal ? raceSignal(ordered, signal) : ordered);',
+    find: 'await raceSignal(ordered, signal);',
     replace: '',
     test: 'latch-read-order',
   },

@@ -2,6 +2,13 @@ import type { Mutant } from './mutant.js';
 
 export const holdMutants: readonly Mutant[] = [
   {
+    name: 'an aborted requestRelease reports that no holder was asked',
+    file: 'src/hold/request-release.ts',
+    find: 'isAskingSeveral = holders.length > 1;',
+    replace: '',
+    test: 'abort-asking-several',
+  },
+  {
     name: 'a task inherits a ticket that is ahead of earlier tasks',
     file: 'src/hold/local-queue.ts',
     find: 'turn === this.#latest && ',

@@ -11,8 +11,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: an abort of a sent enqueue reports that nothing changed',
     file: 'src/queue/enqueue/enqueue-abort.ts',
-    find: 'if (!this.#isInFlight && !this.#hasCommitted) throw',
-    replace: 'if (!this.#hasCommitted) throw',
+    find: 'abort.#isInFlight || ',
+    replace: '',
     test: 'abort-in-flight',
   },
   {
@@ -24,7 +24,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue: an abort between two writes reports that nothing changed',
-    file: 'src/base/abortable.ts',
+    file: 'src/base/abort-options.ts',
     find: '|| !hasWritten())',
     replace: '|| true)',
     test: 'abort-changes-nothing',
@@ -439,7 +439,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a validation that never settles keeps changes pending after close',
     file: 'src/hold/write-in-order.ts',
-    find: 'raceSignal(unlessAborted(validating, signal), connection.closing)',
+    find: 'raceSignal(raceSignal(validating, signal), connection.closing)',
     replace: 'validating',
     test: 'change-at-close',
   },
