@@ -2,7 +2,7 @@ import { toWallMs } from './runtime.js';
 import { warnOnce } from './warnings.js';
 
 /** A part of a value that JSON does not preserve. */
-interface Loss {
+export interface Loss {
   /** The path from the value to the part, such as `.items[2]`. */
   readonly path: string;
   readonly found: string;
@@ -17,14 +17,20 @@ interface Loss {
  * @param call names the call. It is warned about once for each kind of loss, so it must not contain a job id.
  */
 export function warnOfJsonLoss(value: unknown, call: string): void {
-  let loss: Loss | undefined;
+  const loss = jsonLossOf(value);
+  if (loss) warnOfLoss(loss, call);
+}
+
+/** Returns the first part of `value` that JSON loses, for a warning that another process emits. */
+export function jsonLossOf(value: unknown): Loss | undefined {
   try {
-    loss = findLoss(value);
+    return findLoss(value);
   } catch {
-    return; // a getter threw on its second call, which must not fail a valid write
+    return undefined; // a getter threw on its second call, which must not fail a valid write
   }
-  if (!loss) return;
-  const { path, found, fix } = loss;
+}
+
+export function warnOfLoss({ path, found, fix }: Loss, call: string): void {
   warnOnce(`${call}: value${path} is ${found}, which JSON does not preserve. ${fix}.`, `${call}: ${found}`);
 }
 

@@ -14,12 +14,14 @@ import { isRunning, progressOf, untilGone } from './processes.js';
 
 const handler = `
   import { once } from 'node:events';
+  import { setTimeout as sleep } from 'node:timers/promises';
   import { FailJob } from 'conclave';
-  export default async function ({ value, progress, signal, attempt }) {
+  export default async function ({ value, progress, signal, stopping, attempt }) {
     progress(process.pid);
     if (value === 'spin') while (true);
     if (value === 'compute') for (const end = Date.now() + 6_000; Date.now() < end; );
     if (value === 'drain') await once(signal, 'abort');
+    if (value === 'finish') await once(stopping, 'abort').then(() => sleep(200, 0, { signal }));
     if (value === 'exit') process.exit(3);
     if (value === 'reject') void Promise.reject(new Error('nobody catches this'));
     if (value === 'grow') for (const all = []; ; ) all.push(new Array(100_000).fill(0));
@@ -136,6 +138,25 @@ it('Ctrl-C to the process group drains the worker, even if the child is also sig
   expect(await end).toMatchObject({ result: { attempt: 1 } });
   expect(isRunning(child)).toBe(false);
 });
+
+it.each(['SIGINT', 'SIGTERM'])(
+  'with shutdownOnSignals, a job finishes if every process gets %s',
+  async (signal) => {
+    consumer.write(
+      'service.mjs',
+      `import { connect } from 'conclave';
+    process.stdin.on('end', () => process.exit(1)).resume().unref(); // if the test is killed
+    const conclave = await connect(process.env.ETCD);
+    conclave.shutdownOnSignals({ drainTimeoutMs: 60_000 });
+    await conclave.queue(process.env.QUEUE).work(new URL('./handler.mjs', import.meta.url));`,
+    );
+    const { parent, queue, endOf } = start({ args: ['service.mjs'] });
+    const end = endOf('finish');
+    for (const group of [await progressOf<number>(queue), parent.pid!]) process.kill(-group, signal);
+    expect(await once(parent, 'exit')).toEqual([0, null]);
+    expect(await end).toMatchObject({ result: { attempt: 1 } });
+  },
+);
 
 it('a process that exits, crashes or runs out of memory fails only its own job', async () => {
   const { queue, endOf } = start({ options: { concurrency: 2, execArgv: ['--max-old-space-size=48'] } });

@@ -127,6 +127,19 @@ describe('a handler in a child process', () => {
     expect(there.errors.map(String).sort()).toEqual(here.errors.map(String).sort());
   });
 
+  it('causes one warning in the parent for each call whose value JSON does not preserve', async () => {
+    const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
+    onTestFinished(() => warn.mockRestore());
+    const { run } = await start({ maxJobsPerProcess: 1 });
+    const code = 'await delivery.step("s", () => [NaN]); return { sizes: new Map() }';
+    for (const each of [code, code, 'await delivery.ack(new Set())']) await run(each);
+    expect(warn.mock.calls.map(([text]) => String(text).split(',')[0])).toEqual([
+      'queue "q": step: value[0] is NaN',
+      'queue "q": work: value.sizes is a Map',
+      'queue "q": ack: value is a Set',
+    ]);
+  });
+
   it('dead-letters its job with FailJob, preserving the stack and the cause', async () => {
     const module = moduleOf(`import { FailJob } from 'conclave';
       export default function resize() { throw new FailJob(Object.assign(new TypeError('no image'), { code: 7 })); }`);
@@ -243,7 +256,7 @@ describe('a handler process', () => {
     const clock = new VirtualClock();
     const runtime = { ...systemRuntime, setTimer: clock.setTimer.bind(clock) };
     const url = moduleOf('await new Promise(() => {});').href;
-    const pool = new Pool('queue "q": work', { runtime, url, execArgv: [], graceMs: 0, maxJobs: Infinity });
+    const pool = new Pool({ runtime, queue: 'queue "q"', url, execArgv: [], maxJobs: Infinity });
     onTestFinished(() => pool.close());
     void Promise.allSettled([1, 2].map(() => pool.acquire(new AbortController().signal, () => {})));
 
@@ -268,9 +281,9 @@ describe('a handler process', () => {
     const { queue, begin, run } = await start({ drainTimeoutMs: Infinity });
     const child = await begin(`delivery.progress(process.pid);
       await new Promise((resolve) => (delivery.signal.onabort = resolve));
-      return [delivery.isCancelled, delivery.signal.reason.name]`);
+      return [delivery.isCancelled, delivery.signal.reason.name, delivery.stopping.aborted]`);
     await queue.cancel('long');
-    expect(await queue.waitFor('long')).toMatchObject({ result: [true, 'ReleaseRequest'] });
+    expect(await queue.waitFor('long')).toMatchObject({ result: [true, 'ReleaseRequest', true] });
     expect(await run(pid)).toBe(child);
   });
 
@@ -305,6 +318,61 @@ describe('a handler process', () => {
     process.kill(first, 'SIGKILL');
     await vi.waitFor(() => expect(() => process.kill(first, 0)).toThrow(), patiently);
     expect(await run('return delivery.attempt')).toBe(1);
+  });
+});
+
+describe('during a drain, a handler in a child process', () => {
+  const until = (name: string): string =>
+    `delivery.progress(process.pid); await new Promise((resolve) => (delivery.${name}.onabort = resolve));`;
+  const pause = (ms: number, options = '{}'): string =>
+    `await (await import('node:timers/promises')).setTimeout(${ms}, 0, ${options});`;
+  const forever = { drainTimeoutMs: Infinity };
+
+  it('sees stopping abort before signal, and finishes its job', async () => {
+    const { conclave, address, begin, working } = await start();
+    await using other = await connect(address);
+    await begin(
+      `${until('stopping')} ${pause(20)} return [delivery.signal.aborted, delivery.stopping.reason.code]`,
+    );
+    await Promise.all([conclave.shutdown(forever), working]);
+    expect(await other.queue('q').waitFor('long')).toMatchObject({ result: [false, 'CLOSED'] });
+  });
+
+  it("may finish after the worker's own drain timeout while the shutdown waits #process-outlasts-worker", async () => {
+    const { conclave, address, begin, working } = await start({ drainTimeoutMs: 1 });
+    await using other = await connect(address);
+    const child = await begin(`${until('signal')} ${pause(200)} return 'finished'`);
+    await Promise.all([conclave.shutdown(forever), working]);
+    expect(await other.queue('q').waitFor('long', { timeoutMs: 5_000 })).toMatchObject({
+      result: 'finished',
+    });
+    expect(isRunning(child)).toBe(false);
+  });
+
+  it.each([
+    ['the shutdown times out', {}, { drainTimeoutMs: 0 }],
+    ['its worker does not drain', { drain: false }, forever],
+  ])('is killed if %s, and its job is returned without using an attempt', async (_, options, shutdown) => {
+    const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
+    onTestFinished(() => warn.mockRestore());
+    const { conclave, address, begin, working } = await start({ drainTimeoutMs: 10, ...options });
+    await using other = await connect(address);
+    const child = await begin(spin);
+    await Promise.all([conclave.shutdown(shutdown), working]);
+    expect(isRunning(child)).toBe(false);
+    expect((await other.queue('q').receive({ timeoutMs: 0 })).attempt).toBe(1);
+  });
+
+  it.each([
+    `${until('stopping')} throw delivery.stopping.reason`,
+    `delivery.progress(1); ${pause(1e6, '{ signal: delivery.stopping }')}`,
+  ])('returns its job without using an attempt if it throws because of stopping: %s', async (code) => {
+    const { queue, begin, stop, working, errors } = await start({ drain: true, ...forever });
+    await begin(code);
+    stop.abort();
+    await working;
+    expect(errors).toEqual([]);
+    expect((await queue.receive({ timeoutMs: 0 })).attempt).toBe(1);
   });
 });
 

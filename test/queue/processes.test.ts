@@ -1,8 +1,12 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { HoldLostError } from '../../src/index.js';
+import { Primitives } from '../../src/primitives.js';
+import { Grace } from '../../src/queue/worker/processes/grace.js';
 import { inherited, inheritedText } from '../../src/queue/worker/processes/node-options.js';
 import { packError, unpackError } from '../../src/queue/worker/processes/packed-error.js';
 import { ProgressReporter } from '../../src/queue/worker/processes/child/progress-reporter.js';
+import { abortTimeoutMs } from '../../src/shutdown/shutdown.js';
+import { World } from '../../src/testing/index.js';
 
 it.each([
   ['--import tsx -e code --input-type module -r a', '--import tsx -r a'],
@@ -21,6 +25,21 @@ it.each([
   ['-r /a/hook.js /lib/ts-node/dist/bin.js', '-r /a/hook.js'],
 ])('a child does not inherit the launcher in %s, or its options', (parent, child) => {
   expect(inherited(parent.split(' ')).join(' ')).toBe(child);
+});
+
+it('after a drain, a handler is killed in time for its job to be returned #process-killed-before-close', async () => {
+  await using world = await World.open();
+  const connection = Primitives.connectionOf(await world.client());
+  const kill = vi.fn();
+  new Grace(connection, {}).enforce(connection.stopping, kill);
+
+  connection.startDrain();
+  await world.advance(60_000);
+  await world.run(connection.close());
+  await world.advance(1_000);
+  expect(kill).not.toHaveBeenCalled();
+  await world.advance(abortTimeoutMs - 2_000);
+  expect(kill).toHaveBeenCalledOnce();
 });
 
 it('a synchronous loop that never sees a response keeps reporting progress ten times per second', async () => {

@@ -933,6 +933,20 @@ export const queueMutants: readonly Mutant[] = [
     test: 'process-replaced',
   },
   {
+    name: "queue: a shutdown kills a handler process when its worker's own drain ends",
+    file: 'src/queue/worker/processes/work-in-processes.ts',
+    find: 'if (grace.isExtended)',
+    replace: 'if (false)',
+    test: 'process-outlasts-worker',
+  },
+  {
+    name: 'queue: a handler process that ignores a shutdown keeps its job until the client has closed',
+    file: 'src/queue/worker/processes/grace.ts',
+    find: 'Math.min(graceMs, afterDrainMs)',
+    replace: 'graceMs',
+    test: 'process-killed-before-close',
+  },
+  {
     name: 'queue: a failed load of a replacement process stops the worker',
     file: 'src/queue/worker/processes/pool.ts',
     find: 'const isReplacement = this.#hasLoaded;',

@@ -4,7 +4,7 @@ import { Writable } from 'node:stream';
 import { clockOffsetOf } from '../../../base/clock-offset.js';
 import { WaitTimeoutError } from '../../../base/errors.js';
 import { type Runtime, sharedClockMs, type Timer } from '../../../base/runtime.js';
-import { settledWithin, withGrace } from '../../../base/wait.js';
+import { settledWithin } from '../../../base/wait.js';
 import { whenAborted } from '../../../base/when-aborted.js';
 import type { Delivery } from '../delivery.js';
 import { errorText } from '../../model/attempts.js';
@@ -18,11 +18,11 @@ import { describeTsNode } from './ts-node.js';
 
 export interface ProcessOptions {
   readonly runtime: Runtime;
+  /** The title of the queue, for warnings. */
+  readonly queue: string;
   /** The URL of the handler module. */
   readonly url: string;
   readonly execArgv: readonly string[];
-  /** How long a handler may keep running after its signal has aborted. */
-  readonly graceMs: number;
   /** The maximum number of jobs that one process runs. */
   readonly maxJobs: number;
 }
@@ -128,8 +128,7 @@ export class HandlerProcess {
 
   /** Runs one job, and settles like the handler. Rejects if the process exits first. */
   async run(delivery: Delivery): Promise<unknown> {
-    const { runtime, graceMs } = this.#options;
-    const { id, value, attempt, enqueuedAt, key, fencingToken, signal } = delivery;
+    const { id, value, attempt, enqueuedAt, key, fencingToken, signal, stopping } = delivery;
     const guard = delivery.guard();
     signal.throwIfAborted(); // `guard` has just checked the session deadline
     this.#delivery = delivery;
@@ -141,6 +140,9 @@ export class HandlerProcess {
     const listeners = [
       whenAborted(signal, forwardAbort),
       whenAborted(delivery.releaseRequested, forwardAbort),
+      whenAborted(stopping, () => {
+        if (!signal.aborted) this.#channel.notify('stop', packError(stopping.reason));
+      }),
       whenAborted(delivery.over, () => {
         if (delivery.isTakenAway) this.#kill();
         else this.#renewDeadline();
@@ -148,10 +150,9 @@ export class HandlerProcess {
     ];
     const timeout = this.#enforceTimeoutAfterSettling(delivery);
     try {
-      return await withGrace(runtime, { signal, graceMs }, (overdue) => {
-        whenAborted(overdue, () => this.#kill());
-        return running.then(unpackJson);
-      });
+      const outcome = await running;
+      if (outcome === 'stopped') throw stopping.reason;
+      return unpackJson(outcome, `${this.#options.queue}: work`);
     } catch (error) {
       this.#hasFailed = true;
       throw error;
@@ -213,6 +214,7 @@ export class HandlerProcess {
   }
 
   #handlers(): Handlers<ParentCalls> {
+    const { queue } = this.#options;
     const delivery = (): Delivery => {
       if (!this.#delivery) throw new Error('this process has no job');
       return this.#delivery;
@@ -222,13 +224,16 @@ export class HandlerProcess {
       return delivery();
     };
     return {
-      ack: (result) => delivery().ack(unpackJson(result)),
+      ack: (result) => delivery().ack(unpackJson(result, `${queue}: ack`)),
       retry: (options, error) => failing().retry({ ...options, error: unpackError(error) }),
       fail: (error) => failing().fail(unpackError(error)),
       postpone: (options) => delivery().postpone(options),
       release: () => delivery().release(),
-      progress: (value) => delivery().progress(unpackJson(value)),
-      step: (name, call) => delivery().step(name, () => this.#channel.call('runStep', call).then(unpackJson)),
+      progress: (value) => delivery().progress(unpackJson(value, `${queue}: progress`)),
+      step: (name, call) =>
+        delivery().step(name, async () =>
+          unpackJson(await this.#channel.call('runStep', call), `${queue}: step`),
+        ),
       commit: (ops) => delivery().commit(ops),
       crashing: (error) => void (this.#crash = { cause: unpackError(error) }),
     };

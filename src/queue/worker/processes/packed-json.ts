@@ -1,15 +1,17 @@
+import { jsonLossOf, type Loss, warnOfLoss } from '../../../base/json-loss.js';
 import { type PackedError, packError, unpackError } from './packed-error.js';
 
 /**
  * A value to be stored, as it is sent to the parent. The child serializes it, because `toJSON` methods do not
- * cross the process boundary.
+ * cross the process boundary. The parent warns of a loss, so that each new child does not repeat the warning.
  */
 export type PackedJson =
-  { readonly text: string | undefined; readonly type: string } | { readonly error: PackedError };
+  | { readonly text: string | undefined; readonly type: string; readonly loss: Loss | undefined }
+  | { readonly error: PackedError };
 
 export function packJson(value: unknown): PackedJson {
   try {
-    return { text: JSON.stringify(value), type: typeof value };
+    return { text: JSON.stringify(value), type: typeof value, loss: jsonLossOf(value) };
   } catch (error) {
     return { error: packError(error) };
   }
@@ -18,15 +20,20 @@ export function packJson(value: unknown): PackedJson {
 /**
  * Restores a packed value. If it was not serializable, returns a placeholder that fails to serialize with the
  * same error, so that the delivery treats it as it would for an in-process handler.
+ *
+ * @param call names the call in the warning about a part that JSON lost
  */
-export function unpackJson(packed: PackedJson): unknown {
+export function unpackJson(packed: PackedJson, call: string): unknown {
   if ('error' in packed)
     return {
       toJSON(): never {
         throw unpackError(packed.error);
       },
     };
-  if (packed.text !== undefined) return JSON.parse(packed.text);
+  if (packed.text !== undefined) {
+    if (packed.loss) warnOfLoss(packed.loss, call);
+    return JSON.parse(packed.text);
+  }
   if (packed.type === 'undefined') return undefined;
   if (packed.type === 'function') return (): void => {};
   return packed.type === 'symbol' ? Symbol() : { toJSON: (): void => {} };

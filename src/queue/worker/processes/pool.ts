@@ -16,8 +16,8 @@ export class Pool {
   readonly #warnings = new Set<string>();
   #hasLoaded = false;
 
-  constructor(title: string, options: ProcessOptions) {
-    this.#title = title;
+  constructor(options: ProcessOptions) {
+    this.#title = `${options.queue}: work`;
     this.#options = options;
   }
 

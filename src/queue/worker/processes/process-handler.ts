@@ -17,6 +17,7 @@ export interface ProcessDelivery<T = unknown> extends Pick<
   | 'key'
   | 'fencingToken'
   | 'signal'
+  | 'stopping'
   | 'isCancelled'
   | 'progress'
   | 'step'

@@ -22,9 +22,13 @@ export interface ChildCalls {
   /** Returns the watchdog's `sharedClockMs`. */
   readClock(): number;
   load(url: string, tsNode: TsNodeSetup | undefined): void;
-  run(job: JobFields, guard: readonly Compare[]): PackedJson;
+  /** Returns `'stopped'` if the handler threw because it reacted to `stopping`. */
+  run(job: JobFields, guard: readonly Compare[]): PackedJson | 'stopped';
   /** @param call the number that the child passed to `step` */
   runStep(call: number): PackedJson;
+  /** Aborts the delivery's `stopping`. */
+  stop(reason: PackedError): void;
+  /** Aborts the delivery's `signal`, and with it `stopping`. */
   abort(reason: PackedError, state: { readonly isCancelled: boolean }): void;
   exit(): void;
 }

@@ -1,12 +1,12 @@
 import { checkIntegerRange } from '../../../base/numbers.js';
 import { sleep } from '../../../base/runtime.js';
-import { checkOptions, settledWithin } from '../../../base/wait.js';
+import { checkOptions, raceSignal, settledWithin } from '../../../base/wait.js';
 import { whenAborted } from '../../../base/when-aborted.js';
 import { backoffMs, restartBackoff } from '../../../store/request/retry.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Delivery } from '../delivery.js';
-import { defaultDrainTimeoutMs } from '../../../hold/client-context.js';
 import { knownOptions, type Receive, work } from '../work.js';
+import { Grace } from './grace.js';
 import { type HandlerProcess, handlerVariable } from './handler-process.js';
 import { Pool } from './pool.js';
 import type { ProcessWorkOptions } from './process-handler.js';
@@ -32,15 +32,15 @@ export async function workInProcesses<T>(
   if (maxJobs !== Infinity) checkIntegerRange(maxJobs, `${title}: maxJobsPerProcess`);
 
   const { runtime } = context.connection;
-  const graceMs = options.drainTimeoutMs ?? defaultDrainTimeoutMs;
-  const pool = new Pool(title, { runtime, url: module.href, execArgv, graceMs, maxJobs });
+  const grace = new Grace(context.connection, options);
+  const pool = new Pool({ runtime, queue: context.layout.title, url: module.href, execArgv, maxJobs });
   /** The processes assigned to jobs whose handlers have not started yet. */
   const reserved = new Map<Delivery, HandlerProcess>();
   /**
    * The jobs that are running or that finished during the drain. If a handler is killed at the drain timeout,
-   * its job has not been returned to the queue yet when `work` returns.
+   * its job has not been returned to the queue yet when `work` returns. Each maps to the run of its handler.
    */
-  const unsettled = new Set<Delivery>();
+  const unsettled = new Map<Delivery, Promise<unknown>>();
 
   const reserve = (delivery: Delivery<T>, child: HandlerProcess): Delivery<T> => {
     reserved.set(delivery, child);
@@ -74,10 +74,13 @@ export async function workInProcesses<T>(
     const child = reserved.get(delivery);
     if (!child) throw delivery.signal.reason;
     reserved.delete(delivery);
-    unsettled.add(delivery);
+    const running = child.run(delivery);
+    unsettled.set(delivery, running);
+    const endGrace = grace.enforce(delivery.signal, () => void child.stop());
     try {
-      return await child.run(delivery);
+      return await running;
     } finally {
+      endGrace();
       if (!options.signal?.aborted && !context.connection.stopping.aborted) unsettled.delete(delivery);
       pool.release(child);
     }
@@ -86,7 +89,9 @@ export async function workInProcesses<T>(
   try {
     await work(context, receive, handler, workOptions, withProcess);
   } finally {
-    const interrupted = [...unsettled];
+    const interrupted = [...unsettled.keys()];
+    if (grace.isExtended)
+      await raceSignal(Promise.allSettled(unsettled.values()), context.connection.closed).catch(() => {});
     await pool.close();
     const released = Promise.allSettled(interrupted.map((each) => each.release()));
     await settledWithin(runtime, released, releaseTimeoutMs);

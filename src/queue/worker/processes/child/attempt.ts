@@ -3,6 +3,7 @@ import { Cancellation } from '../../../../base/cancellation.js';
 import { HoldLostError } from '../../../../base/errors.js';
 import { inOwnContext } from '../../../../base/in-own-context.js';
 import { systemRuntime } from '../../../../base/runtime.js';
+import { isCausedByDrain } from '../../../../hold/drain.js';
 import type { Compare } from '../../../../store/model/operations.js';
 import type { Channel } from '../channel.js';
 import { packError } from '../packed-error.js';
@@ -21,6 +22,7 @@ export class Attempt {
   readonly #parent: Parent;
   readonly #job: JobFields;
   readonly #guard: readonly Compare[];
+  readonly #stopping = new Cancellation();
   readonly #stopped = new Cancellation();
   readonly #steps = new Map<number, () => unknown>();
   #isCancelled = false;
@@ -32,9 +34,13 @@ export class Attempt {
     this.#guard = guard;
   }
 
-  async run(handler: ProcessHandler): Promise<PackedJson> {
+  async run(handler: ProcessHandler): Promise<PackedJson | 'stopped'> {
     try {
       return packJson(await inOwnContext(() => handler(this.#delivery())));
+    } catch (error) {
+      // The parent cannot check this, because it receives only a copy of the error.
+      if (!this.#stopped.aborted && isCausedByDrain(error, this.#stopping)) return 'stopped';
+      throw error;
     } finally {
       this.#isFinished = true;
       // An unhandled rejection crashes the process in this event loop turn. Wait for that, so that it fails
@@ -49,19 +55,28 @@ export class Attempt {
     return packJson(await work());
   }
 
+  stop(reason: unknown): void {
+    this.#stopping.abort(reason);
+  }
+
   abort(reason: unknown, { isCancelled }: { readonly isCancelled: boolean }): void {
     this.#isCancelled = isCancelled;
     this.#stopped.abort(reason);
+    this.#stopping.abort(reason);
   }
 
   #delivery(): ProcessDelivery {
     const isCancelled = (): boolean => this.#isCancelled;
+    const stopping = this.#stopping;
     const progress = new ProgressReporter<PackedJson>(systemRuntime, (value) =>
       this.#call('progress', value),
     );
     return {
       ...this.#job,
       signal: this.#stopped.signal,
+      get stopping() {
+        return stopping.signal;
+      },
       get isCancelled() {
         return isCancelled();
       },

@@ -36,6 +36,7 @@ const parent: Parent = new Channel<ParentCalls, ChildCalls>((message) => process
     return attempt.run(handler);
   },
   runStep: (call) => attempt.runStep(call),
+  stop: (reason) => attempt.stop(unpackError(reason)),
   abort: (reason, state) => attempt.abort(unpackError(reason), state),
   exit: () => process.exit(),
 });
