@@ -286,6 +286,11 @@ export class Hold implements AsyncDisposable {
     return this.grant.ticket.session;
   }
 
+  /** Aborts `signal` on behalf of an integration whose drain has timed out. @internal */
+  interrupt(reason: unknown): void {
+    this.requestStop(reason);
+  }
+
   /** Aborts `signal` without releasing the hold. */
   protected requestStop(reason: unknown): void {
     this.#stopped.abort(reason);

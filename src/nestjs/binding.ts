@@ -1,5 +1,5 @@
 import { Inject } from '@nestjs/common';
-import type { Conclave } from '../index.js';
+import type { Conclave, Hold } from '../index.js';
 import { type Method, prototypesOf } from './method.js';
 
 /** The application that a decorated instance belongs to. A process can run several applications. */
@@ -7,6 +7,8 @@ export interface Owner {
   readonly conclave: Conclave;
   /** Makes a shutdown wait for `work`. */
   track<T>(title: string, work: Promise<T>): Promise<T>;
+  /** Runs the body of a `@Locked` method, and aborts `hold.signal` if a drain times out in the meantime. */
+  whileHeld<T>(hold: Hold, body: () => Promise<T>): Promise<T>;
   /**
    * Registers an instance with the application.
    *

@@ -47,7 +47,11 @@ export class ConclaveModule {
     const handlers: DynamicModule = {
       module: ConclaveHandlersModule,
       providers: [
-        { provide: handlerHooks, inject: [ownerToken, ModulesContainer], useFactory: handlerHooks },
+        {
+          provide: handlerHooks,
+          inject: [ownerToken, ModulesContainer, HttpAdapterHost],
+          useFactory: handlerHooks,
+        },
       ],
     };
     return {

@@ -56,10 +56,10 @@ export function CronOnce(
     const schedule = (): Promise<unknown> => queue.schedule(name, timing, null, { ...others, overlap });
     // Every replica stores its schedule at startup, and the last one to start may run an old version. The
     // oldest live replica therefore reapplies its own schedule periodically.
-    const reschedule = async ({ signal }: Leadership): Promise<void> => {
+    const reschedule = async ({ stopping }: Leadership): Promise<void> => {
       while (true) {
         await schedule();
-        await sleep(runtime, rescheduleMs, { signal });
+        await sleep(runtime, rescheduleMs, { signal: stopping });
       }
     };
     await schedule();

@@ -18,6 +18,7 @@ export interface HandlerContext {
  */
 export type Loop = (options: {
   readonly signal: AbortSignal;
+  readonly drain?: true;
   readonly drainTimeoutMs: number;
 }) => Promise<void>;
 

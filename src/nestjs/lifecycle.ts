@@ -7,6 +7,7 @@ import type {
 } from '@nestjs/common';
 import type { AbstractHttpAdapter, ModulesContainer } from '@nestjs/core';
 import { settledWithin } from '../base/wait.js';
+import { endKeepAlive } from '../shutdown/servers.js';
 import { bindIfDecorated } from './binding.js';
 import { providedBy } from './discovery.js';
 import type { CheckedOptions } from './options.js';
@@ -42,6 +43,7 @@ export function connectionHooks(
 export function handlerHooks(
   supervisor: Supervisor,
   modules: ModulesContainer,
+  http: HttpHost,
 ): OnApplicationBootstrap & OnModuleDestroy {
   setDistance(modules, handlerHooks, -Infinity);
   return {
@@ -50,7 +52,7 @@ export function handlerHooks(
         await supervisor.close(); // the caller may have no application object to close
         throw error;
       }),
-    onModuleDestroy: () => supervisor.drain(),
+    onModuleDestroy: () => drain(supervisor, http),
   };
 }
 
@@ -64,7 +66,8 @@ export function signalHooks(
   { handleSignals, runtime, drainTimeoutMs }: CheckedOptions,
 ): OnModuleInit {
   const shutDown = async (): Promise<void> => {
-    await Promise.all([supervisor.drain(), settledWithin(runtime, closeServer(http), drainTimeoutMs)]);
+    const closeServer = async (): Promise<unknown> => http.httpAdapter?.close();
+    await Promise.all([drain(supervisor, http), settledWithin(runtime, closeServer(), drainTimeoutMs)]);
     await supervisor.close();
   };
   return {
@@ -74,10 +77,11 @@ export function signalHooks(
   };
 }
 
-async function closeServer({ httpAdapter }: HttpHost): Promise<void> {
-  if (!httpAdapter) return;
-  httpAdapter.getHttpServer().keepAliveTimeout = 1; // close each connection after its response
-  await httpAdapter.close();
+/** Also ends keep-alive, because Nest's HTTP adapter waits for busy connections when it closes the server. */
+function drain(supervisor: Supervisor, { httpAdapter }: HttpHost): Promise<void> {
+  const server = httpAdapter?.getHttpServer();
+  if (server) endKeepAlive(server);
+  return supervisor.drain();
 }
 
 /**

@@ -65,7 +65,8 @@ export function Locked(
         typeof lockNames === 'string'
           ? conclave.mutex(lockNames, lockOptions)
           : conclave.multiLock(lockNames, lockOptions);
-      const work = (hold: Hold): unknown => holds.run(hold, async () => await body.apply(this, args));
+      const work = (hold: Hold): unknown =>
+        owner.whileHeld(hold, () => holds.run(hold, async () => await body.apply(this, args)));
       const signal = this && handlerSignal(this, method, args[0]);
       return checkResult(method, await owner.track(title, lock.run(work, { timeoutMs, signal })));
     }
@@ -96,10 +97,10 @@ export function currentHold(): Hold {
 
 /**
  * Returns the signal that aborts a handler's wait for its lock. Without it, the handler could start long
- * after its job or leadership has passed to another process.
+ * after its job or leadership has passed to another process, or during a shutdown.
  */
 function handlerSignal(instance: object, { key }: Method, hold: Hold | undefined): AbortSignal | undefined {
-  return handlersOf(instance).some((handler) => handler.key === key) ? hold?.signal : undefined;
+  return handlersOf(instance).some((handler) => handler.key === key) ? hold?.stopping : undefined;
 }
 
 function checkNames(names: LockNames, title: string): LockNames {

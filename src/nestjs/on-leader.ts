@@ -6,8 +6,8 @@ export type OnLeaderOptions = Pick<LeadOptions, 'value' | 'priority' | 'pauseMs'
 
 /**
  * Calls a method with the `Leadership` whenever this replica becomes the leader, as `election.lead` does. The
- * replica leads until the method returns, and the method should return when `leadership.signal` aborts. If it
- * throws, the error is logged and the replica campaigns again.
+ * replica leads until the method returns, and the method should return when `leadership.stopping` aborts. If
+ * it throws, the error is logged and the replica campaigns again.
  */
 export function OnLeader(election: string, options: OnLeaderOptions = {}): MethodDecorator {
   checkOptions(options, ['value', 'priority', 'pauseMs'], '@OnLeader');

@@ -16,10 +16,18 @@ export interface ConclaveModuleOptions extends ConnectOptions {
    * @default true
    */
   readonly runHandlers?: boolean;
+  /**
+   * Whether a shutdown lets running work finish. With true, `stopping` aborts on every hold and on the
+   * Conclave, and `signal` aborts only on loss or after `drainTimeoutMs`, so an `@OnLeader` method must watch
+   * `leadership.stopping`. With false, the `signal` of every handler aborts immediately.
+   *
+   * @default false
+   */
+  readonly drain?: boolean;
   /** How long a shutdown waits for handlers and `@Locked` calls, in milliseconds. @default 10000 */
   readonly drainTimeoutMs?: number;
   /**
-   * Whether to shut down gracefully on a SIGTERM or SIGINT that has no other listener in the process.
+   * Whether to shut down gracefully on a SIGTERM, SIGINT or SIGUSR2 that has no other listener.
    *
    * @default true
    */
@@ -38,6 +46,7 @@ export interface ConclaveModuleAsyncOptions {
 export interface CheckedOptions {
   readonly application: string | undefined;
   readonly runHandlers: boolean;
+  readonly drain: boolean;
   readonly drainTimeoutMs: number;
   readonly handleSignals: boolean;
   readonly runtime: Runtime;
@@ -62,15 +71,16 @@ export function checkModuleOptions(
   const {
     application,
     runHandlers = true,
+    drain = false,
     drainTimeoutMs = 10_000,
     handleSignals = true,
     ...connection
   } = options;
   if (application !== undefined && (typeof application !== 'string' || !/^[^/]+$/.test(application)))
     throw new TypeError('ConclaveModule: application must be a non-empty string without "/"');
-  for (const [name, value] of Object.entries({ runHandlers, handleSignals }))
+  for (const [name, value] of Object.entries({ runHandlers, drain, handleSignals }))
     if (typeof value !== 'boolean') throw new TypeError(`ConclaveModule: ${name} must be true or false`);
   checkTimeout(drainTimeoutMs, 'ConclaveModule: drainTimeoutMs');
   const { runtime = systemRuntime } = connection;
-  return { application, runHandlers, drainTimeoutMs, handleSignals, runtime, connection };
+  return { application, runHandlers, drain, drainTimeoutMs, handleSignals, runtime, connection };
 }

@@ -1,7 +1,8 @@
 import { inspect } from 'node:util';
 import { Logger } from '@nestjs/common';
 import { settledWithin } from '../base/wait.js';
-import { ClosedError, type Conclave } from '../index.js';
+import { ClosedError, Conclave, type Hold } from '../index.js';
+import { abortTimeoutMs } from '../shutdown/shutdown.js';
 import { abandonedSchedules } from './abandoned-schedules.js';
 import type { Owner } from './binding.js';
 import { cronQueuePrefix } from './cron-once.js';
@@ -9,6 +10,8 @@ import { type BoundHandler, handlersIn, handlersOutside, type Provided } from '.
 import { decoratorText, handlersOf, type Loop } from './handler.js';
 import { checkResult } from './method.js';
 import type { CheckedOptions } from './options.js';
+
+const shuttingDown = 'the application is shutting down';
 
 /** Starts, tracks and stops the handlers of one application. */
 export class Supervisor implements Owner {
@@ -21,9 +24,12 @@ export class Supervisor implements Owner {
   readonly #running = new Map<Promise<unknown>, string>();
   /** The titles of the handlers that have stopped permanently. */
   readonly #failed = new Set<string>();
+  /** The holds of the running `@Locked` methods. Recorded only with `drain: true`. */
+  readonly #holds = new Set<Hold>();
   #hasStarted = false;
   #failure: string | undefined;
   #drained: Promise<void> | undefined;
+  #drainDeadline = Infinity;
 
   constructor(conclave: Conclave, options: CheckedOptions) {
     this.conclave = conclave;
@@ -32,7 +38,8 @@ export class Supervisor implements Owner {
 
   /** The reason why this replica is not fully operational, if any. */
   get problem(): string | undefined {
-    return this.#stop.signal.aborted ? 'the application is shutting down' : this.#failure;
+    if (this.#stop.signal.aborted) return shuttingDown;
+    return this.#failure ?? (this.conclave.stopping.aborted ? shuttingDown : undefined);
   }
 
   /** Aborts when `close` has finished. */
@@ -51,6 +58,12 @@ export class Supervisor implements Owner {
   track<T>(title: string, work: Promise<T>): Promise<T> {
     this.#running.set(work, title);
     return work.finally(() => this.#running.delete(work));
+  }
+
+  whileHeld<T>(hold: Hold, body: () => Promise<T>): Promise<T> {
+    if (!this.#options.drain) return body();
+    this.#holds.add(hold);
+    return body().finally(() => this.#holds.delete(hold));
   }
 
   /**
@@ -77,16 +90,20 @@ export class Supervisor implements Owner {
    * afterward. Idempotent.
    */
   drain(): Promise<void> {
-    return (this.#drained ??= this.#drain());
+    return (this.#drained ??= this.#options.drain ? this.#letWorkFinish() : this.#abortWork());
   }
 
   /**
-   * Drains and closes the connection. Work that is still running after `drainTimeoutMs` keeps its key until
-   * the lease expires.
+   * Drains and closes the connection. Work that ignores its aborted `signal` keeps its key until the lease
+   * expires.
    */
   async close(): Promise<void> {
     await this.drain();
-    await this.conclave.close({ drainTimeoutMs: this.#options.drainTimeoutMs });
+    const { drain, drainTimeoutMs, runtime } = this.#options;
+    // Work that started while Nest ran its hooks gets what is left of the drain.
+    const remainingMs = Math.ceil(this.#drainDeadline - runtime.now());
+    if (drain && remainingMs > 0) await this.conclave.shutdown({ drainTimeoutMs: remainingMs });
+    else await this.conclave.close({ drainTimeoutMs: drain ? abortTimeoutMs : drainTimeoutMs });
     this.#closed.abort();
   }
 
@@ -111,11 +128,10 @@ export class Supervisor implements Owner {
   }
 
   async #run(title: string, loop: Loop): Promise<void> {
+    const { drain, drainTimeoutMs } = this.#options;
     try {
-      await this.track(
-        title,
-        loop({ signal: this.#stop.signal, drainTimeoutMs: this.#options.drainTimeoutMs }),
-      );
+      // `drain: false` would also abort running jobs if the application calls `conclave.shutdown` itself.
+      await this.track(title, loop({ signal: this.#stop.signal, drainTimeoutMs, ...(drain && { drain }) }));
     } catch (error) {
       // A `@CronOnce` has two loops, which usually fail for the same reason.
       if (this.#stop.signal.aborted || this.#failed.has(title)) return;
@@ -137,17 +153,49 @@ export class Supervisor implements Owner {
     for await (const warning of warnings) this.#logger.warn(warning);
   }
 
-  async #drain(): Promise<void> {
+  /** Stops the loops, which abort the `signal` of their handlers immediately. */
+  async #abortWork(): Promise<void> {
     const { runtime, drainTimeoutMs } = this.#options;
-    this.#stop.abort(new ClosedError('the application is shutting down'));
-    await settledWithin(runtime, this.#untilIdle(), drainTimeoutMs);
-    for (const title of new Set(this.#running.values()))
+    this.#stop.abort(new ClosedError(shuttingDown));
+    await settledWithin(runtime, this.#untilCallsEnd(), drainTimeoutMs);
+    this.#warnOfTimeout(this.#running.values(), 'and the shutdown continues without it');
+  }
+
+  /**
+   * Drains the whole client, including the `work` and `lead` calls that providers have made themselves.
+   * `conclave.shutdown` does not fit here: at its timeout, it would close the client before Nest's hooks.
+   */
+  async #letWorkFinish(): Promise<void> {
+    const { runtime, drainTimeoutMs } = this.#options;
+    const connection = Conclave.connectionOf(this.conclave);
+    const untilIdle = (): Promise<void> => connection.untilCallbacksEnd().then(() => this.#untilCallsEnd());
+    const reason = new ClosedError(shuttingDown);
+    const atStart = [...this.#running.keys()];
+    this.#drainDeadline = runtime.now() + drainTimeoutMs;
+    this.#stop.abort(reason);
+    connection.startDrain();
+    await settledWithin(runtime, untilIdle(), drainTimeoutMs);
+    connection.drained.abort(reason); // interrupts the callbacks of all loops
+    // Nest may still accept requests, so a call that started during the drain is not overdue. The client's
+    // callbacks include such calls.
+    const overdue =
+      this.#running.size > 0
+        ? atStart.flatMap((work) => this.#running.get(work) ?? [])
+        : connection.runningCallbacks();
+    if (overdue.length === 0) return;
+    this.#warnOfTimeout(overdue, 'so it is aborted');
+    for (const hold of this.#holds) hold.interrupt(reason);
+    await settledWithin(runtime, untilIdle(), abortTimeoutMs); // cleanup may need the providers
+  }
+
+  #warnOfTimeout(titles: Iterable<string>, consequence: string): void {
+    for (const title of new Set(titles))
       this.#logger.warn(
-        `${title} is still running after ${drainTimeoutMs} ms, and the shutdown continues without it. Make it finish sooner, or increase drainTimeoutMs.`,
+        `${title} is still running after ${this.#options.drainTimeoutMs} ms, ${consequence}. Make it finish sooner, or increase drainTimeoutMs.`,
       );
   }
 
-  async #untilIdle(): Promise<void> {
+  async #untilCallsEnd(): Promise<void> {
     while (this.#running.size > 0) await Promise.allSettled(this.#running.keys());
   }
 

@@ -1,4 +1,5 @@
 import { Conclave } from '../conclave.js';
+import { ActiveRuns } from './active-runs.js';
 import { type CronRun, RunLog } from './run-log.js';
 
 /** A node-cron `RunCoordinator` that also records which process claimed each occurrence. */
@@ -8,13 +9,16 @@ export interface CronCoordinator {
    * error and skips the run.
    *
    * @param key the task name, a colon, and the scheduled time in `toISOString` format
-   * @returns false if the occurrence was already claimed
+   * @returns false if the occurrence was already claimed, or if `conclave.shutdown` is draining
    * @throws UnavailableError after `dialTimeoutMs`, in which case another process may run the occurrence
    * @throws OutcomeUnknownError, in which case the occurrence may not run at all
    * @throws ConflictError if 100 later occurrences were already claimed
    * @throws ClosedError, AuthError; TypeError or RangeError before any I/O
    */
   shouldRun(key: string): Promise<boolean>;
+
+  /** Makes `conclave.shutdown` stop waiting for a claimed run. node-cron calls it when the run finishes. */
+  onComplete?(key: string): void;
 
   /**
    * Returns the 100 most recent claimed occurrences of a task and the process that claimed each, newest
@@ -41,10 +45,16 @@ export function runCoordinator(conclave: Conclave): CronCoordinator {
   if (!(conclave instanceof Conclave))
     throw new TypeError('runCoordinator requires a Conclave. Pass the result of `await connect(...)`.');
   const connection = Conclave.connectionOf(conclave);
+  const active = new ActiveRuns(connection);
   return {
     async shouldRun(key) {
       const { task, instant } = parseKey(key);
-      return new RunLog(connection, task).claim(instant);
+      const log = new RunLog(connection, task);
+      if (connection.stopping.aborted && !connection.closing.aborted) return false;
+      return active.start(key, () => log.claim(instant));
+    },
+    onComplete(key) {
+      active.finish(key);
     },
     async runs(task) {
       return new RunLog(connection, task).list();

@@ -22,7 +22,7 @@ export interface SignalShutdownOptions extends ShutdownOptions {
 export const defaultSignals: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT', 'SIGUSR2'];
 
 /** npm and other launchers forward the Ctrl+C that the terminal has already sent to the whole process group. */
-const duplicateMs = 1_000;
+export const duplicateMs = 1_000;
 
 interface Registration {
   readonly signals: readonly NodeJS.Signals[];

@@ -18,6 +18,27 @@ afterAll(async () => {
   await cluster.dispose();
 });
 
+/**
+ * Returns code that adds a provider to the guide's module. Its job waits for a lock after the shutdown has
+ * started, and first repeats the signal, as npm does.
+ */
+function mailer(name: string, signal: string): string {
+  return `class Mailer {
+    constructor(conclave) { this.conclave = conclave; }
+    async send({ signal, stopping }) {
+      console.log('sending');
+      await new Promise((resolve) => stopping.addEventListener('abort', resolve));
+      process.kill(process.pid, '${signal}');
+      console.log('stopping');
+      return this.conclave.mutex('${name}').run(() => ({ isAborted: signal.aborted }));
+    }
+    onModuleDestroy() { console.log('destroyed'); }
+  }
+  Reflect.decorate([Processor('${name}')], Mailer.prototype, 'send', Object.getOwnPropertyDescriptor(Mailer.prototype, 'send'));
+  const { Conclave } = await import('conclave');
+  Reflect.getMetadata('providers', AppModule).push({ provide: Mailer, inject: [Conclave], useFactory: (c) => new Mailer(c) });`;
+}
+
 describe.each([11, 12] as const)('on Nest %i', (nest) => {
   let programs: RecipePrograms;
 
@@ -35,4 +56,34 @@ describe.each([11, 12] as const)('on Nest %i', (nest) => {
     expect([response.status, response.headers.get('retry-after')]).toEqual([503, '1']);
     expect(await response.text()).not.toMatch(new RegExp(`stock|${hold.key}|${process.pid}`));
   });
+
+  it.concurrent.for([
+    { signal: 'SIGUSR2', hasHooks: false },
+    { signal: 'SIGTERM', hasHooks: true },
+  ] as const)(
+    'drain: true lets a job finish on a repeated $signal (shutdown hooks: $hasHooks)',
+    async ({ signal, hasHooks }, { expect }) => {
+      const name = `mails-${nest}-${signal}`;
+      const { program, url } = await programs.serve('guide/nestjs#2', {
+        'Locked } from': 'Locked, Processor } from',
+        'sessionTtlMs: 60000': 'sessionTtlMs: 60000, drain: true, drainTimeoutMs: 60000',
+        'await app.listen(': `${hasHooks ? 'app.enableShutdownHooks();' : ''} await app.listen(`,
+        'const app = ': `${mailer(name, signal)}\nconst app = `,
+      });
+      const mails = conclave.queue(name);
+      await using gate = await conclave.mutex(name).acquire();
+      const { id } = await mails.enqueue(null);
+      await program.printed('sending');
+
+      program.child.kill(signal);
+      await program.printed('stopping');
+      if (hasHooks) expect((await fetch(url)).headers.get('connection')).toBe('close');
+      await gate.release();
+
+      expect(await mails.waitFor(id)).toMatchObject({ result: { isAborted: false } });
+      expect((await program.ended).stderr).toBe('');
+      expect(program.child.signalCode).toBe(signal);
+      expect(program.stdout.includes('destroyed')).toBe(hasHooks);
+    },
+  );
 });

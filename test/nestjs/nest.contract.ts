@@ -12,10 +12,11 @@ import { HealthCheckService, TerminusModule } from '@nestjs/terminus';
 import { of } from 'rxjs';
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
-import { Conclave, type Delivery, type Leadership } from '../../src/index.js';
+import { Conclave, type Delivery, type Hold, type Leadership } from '../../src/index.js';
 import {
   ConclaveHealthIndicator,
   ConclaveModule,
+  type ConclaveModuleOptions,
   CronOnce,
   currentHold,
   Locked,
@@ -45,6 +46,7 @@ export function nestContract(): void {
     };
   });
   describe('the module', theModule);
+  describe('a shutdown with drain: true', draining);
   describe('@Locked', locked);
   describe('handlers', handlers);
   describe('@CronOnce', cronOnce);
@@ -68,6 +70,7 @@ function theModule(): void {
   it.each([
     [{ endpoint: 'memory:' }, '"endpoint"'],
     [{ runHandlers: 'false' }, 'runHandlers'],
+    [{ drain: 5_000 }, 'drain'],
     [{ application: 'a/b' }, 'application'],
     [{ drainTimeoutMs: -1 }, 'drainTimeoutMs'],
   ])('rejects %j', async (options, message) => {
@@ -142,6 +145,148 @@ function theModule(): void {
     await expect(check()).rejects.toMatchObject({
       response: { error: { etcd: { status: 'down', message: expect.stringMatching(message) as string } } },
     });
+  });
+}
+
+function draining(): void {
+  /** Closes an application while one method of each kind is running, and returns how each ended. */
+  async function closeDuring(
+    work: (hold: Hold) => Promise<unknown>,
+    options: ConclaveModuleOptions,
+  ): Promise<{ readonly events: string[]; readonly other: Conclave }> {
+    const events: string[] = [];
+    const record =
+      (kind: string) =>
+      async (hold = currentHold()) => {
+        await work(hold);
+        events.push(`${kind} ${hold.signal.aborted ? 'aborted' : 'finished'}`);
+      };
+    const Payments = service([Locked('orders')], record('locked'));
+    const providers = [
+      Payments,
+      service([Processor('mails')], record('processor')),
+      service([OnLeader('scheduler')], record('leader')),
+      service([CronOnce('report', { everyMs: 1_000 })], record('cron')),
+      { provide: 'database', useValue: { onModuleDestroy: () => events.push('destroyed') } },
+    ];
+    const other = (await fleet.start({}, { runHandlers: false })).get(Conclave);
+    const app = await fleet.start({ providers }, options);
+    await other.queue('mails').enqueueAll([{ value: 1 }, { value: 2 }]);
+    const paid = app.get(Payments).run();
+    await world.advance(1_500);
+    fleet.logged.length = 0;
+    await world.run(Promise.all([app.close(), paid]));
+    return { events: [...events.slice(0, -1).sort(), ...events.slice(-1)], other };
+  }
+  const all = (outcome: string): string[] => [
+    ...['cron', 'leader', 'locked', 'processor'].map((kind) => `${kind} ${outcome}`),
+    'destroyed',
+  ];
+
+  it('lets every kind of method finish before providers are destroyed, and starts no other job #nest-drain', async () => {
+    const work = ({ stopping }: Hold): Promise<void> =>
+      once(stopping, 'abort').then(() => fleet.pause(3_000));
+    const { events, other } = await closeDuring(work, { drain: true, drainTimeoutMs: Infinity });
+    expect(events).toEqual(all('finished'));
+    expect(world.now()).toBe(4_500);
+    expect(fleet.logged).toEqual([]);
+    expect(await other.queue('mails').receive({ timeoutMs: 0 })).toMatchObject({ value: 2, attempt: 1 });
+  });
+
+  it('aborts and names every kind of method at the timeout, and waits for its cleanup #nest-drain-timeout', async () => {
+    const warnings = collectWarnings();
+    const work = ({ signal }: Hold): Promise<void> => once(signal, 'abort').then(() => fleet.pause(100));
+    const { events } = await closeDuring(work, { drain: true, drainTimeoutMs: 2_000 });
+    expect(events).toEqual(all('aborted'));
+    expect(world.now()).toBe(3_600);
+    expect(fleet.logged).toHaveLength(4);
+    expect(warnings).toEqual([]);
+  });
+
+  it('is not the default, which aborts handlers immediately', async () => {
+    const { events } = await closeDuring(() => fleet.pause(5_000), {});
+    expect(events).toEqual(all('aborted').with(2, 'locked finished'));
+  });
+
+  it("drains a provider's own worker, and waits for a locked call that a hook starts", async () => {
+    const events: string[] = [];
+    const finish = async ({ signal }: Hold): Promise<void> => {
+      await fleet.pause(1_000);
+      events.push(signal.aborted ? 'aborted' : 'finished');
+    };
+    const provider: Provider = {
+      provide: 'worker',
+      inject: [Conclave],
+      useFactory: (conclave: Conclave) => ({
+        onModuleInit: () => void conclave.queue('mails').work(finish),
+        onModuleDestroy: async () => {
+          if (events.includes('destroyed')) return; // the fleet closes the application again
+          events.push('destroyed');
+          await new Promise((resolve) => void conclave.mutex('m').run((hold) => (resolve(0), finish(hold))));
+        },
+      }),
+    };
+    const app = await fleet.start({ providers: [provider] }, { drain: true });
+    await app.get(Conclave).queue('mails').enqueue(1);
+    await world.settle();
+    await world.run(app.close());
+    expect(events).toEqual(['finished', 'destroyed', 'finished']);
+  });
+
+  it("aborts a provider's own job at the timeout, before the provider is destroyed #nest-own-worker", async () => {
+    const events: string[] = [];
+    const send = async ({ signal }: Delivery): Promise<void> => {
+      await once(signal, 'abort');
+      await fleet.pause(100);
+      events.push('cleaned up');
+    };
+    const providers = [
+      { provide: 'database', useValue: { onModuleDestroy: () => events.push('destroyed') } },
+    ];
+    const app = await fleet.start({ providers }, { drain: true, drainTimeoutMs: 2_000 });
+    const mails = app.get(Conclave).queue('mails');
+    void mails.work(send);
+    await mails.enqueue(1);
+    await world.settle();
+    fleet.logged.length = 0;
+    await world.run(app.close());
+    expect(events).toEqual(['cleaned up', 'destroyed']);
+    expect(fleet.logged).toEqual([expect.stringMatching(mentioning('mails', 2_000))]);
+  });
+
+  it('does not abort short locked calls that keep arriving until the server closes #nest-steady-traffic', async () => {
+    const Orders = service([Locked((id: number) => `orders/${id}`)], async () => {
+      await fleet.pause(700);
+      return currentHold().signal.aborted;
+    });
+    const calls: Promise<unknown>[] = [];
+    let isListening = true;
+    const closeServer = (): Promise<unknown> => {
+      isListening = false;
+      return Promise.all(calls);
+    };
+    const providers = [Orders, { provide: 'server', useValue: { beforeApplicationShutdown: closeServer } }];
+    const app = await fleet.start({ providers }, { drain: true, drainTimeoutMs: 2_000 });
+    const serve = async (): Promise<void> => {
+      for (; isListening; await fleet.pause(300)) calls.push(app.get(Orders).run(calls.length));
+    };
+    fleet.logged.length = 0;
+    await world.run(Promise.all([serve(), app.close()]), { limitMs: 3_000 });
+    expect(await Promise.all(calls)).not.toContain(true);
+    expect(fleet.logged).toEqual([]);
+  });
+
+  it('logs the error of a job that fails while it drains', async () => {
+    const Mails = service([Processor('mails')], async ({ stopping }: Delivery) => {
+      await once(stopping, 'abort');
+      throw new Error('no mail server');
+    });
+    const app = await fleet.start({ providers: [Mails] }, { drain: true });
+    await app.get(Conclave).queue('mails').enqueue(1);
+    await world.settle();
+    fleet.logged.length = 0;
+    await world.run(app.close());
+    expect(fleet.logged).toEqual([expect.stringContaining('no mail server')]);
   });
 }
 
@@ -299,16 +444,20 @@ function handlers(): void {
     expect(attempts).toEqual([2]);
   });
 
-  it('stop waiting for their lock on shutdown without using up an attempt', async () => {
-    const other = (await start()).get(Conclave);
-    await other.mutex('smtp').acquire();
-    await other.queue('mails').enqueue(1);
-    const app = await start(service([Locked('smtp'), Processor('mails'), OnLeader('sender')]));
-    fleet.logged.length = 0;
-    await world.run(app.close(), { limitMs: 100 });
-    expect((await other.queue('mails').receive({ timeoutMs: 0 })).attempt).toBe(1);
-    expect(fleet.logged).toEqual([]);
-  });
+  it.each([false, true])(
+    'stop waiting for their lock on shutdown without using up an attempt (drain: %s)',
+    async (drain) => {
+      const other = (await start()).get(Conclave);
+      await other.mutex('smtp').acquire();
+      await other.queue('mails').enqueue(1);
+      const providers = [service([Locked('smtp'), Processor('mails'), OnLeader('sender')])];
+      const app = await fleet.start({ providers }, { drain });
+      fleet.logged.length = 0;
+      await world.run(app.close(), { limitMs: 100 });
+      expect((await other.queue('mails').receive({ timeoutMs: 0 })).attempt).toBe(1);
+      expect(fleet.logged).toEqual([]);
+    },
+  );
 
   it('do not run with runHandlers: false', async () => {
     const lead = vi.fn();

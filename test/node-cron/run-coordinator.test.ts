@@ -5,6 +5,7 @@ import { runCoordinator } from '../../src/node-cron/index.js';
 import { lookAround } from '../../src/overview/discover.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
 import { mentioning } from '../support/mentioning.js';
+import { collectWarnings } from '../support/warnings.js';
 
 const instant = (second: number): string => new Date(Date.UTC(2027, 0, 5, 2, 0, second)).toISOString();
 const key = (second: number): string => `report:${instant(second)}`;
@@ -124,4 +125,32 @@ it('rejects invalid input before any I/O', async () => {
   await expect(a.shouldRun('report')).rejects.toThrow(mentioning('shouldRun', '"report"'));
   await expect(a.runs('')).rejects.toThrow(TypeError);
   expect(world.calls(a.client)).toEqual([]);
+});
+
+it('leaves occurrences to other replicas during a shutdown, which waits for a run that was being claimed #node-cron-drain', async () => {
+  await using world = await World.open();
+  const [a, b] = [await replica(world, 'a'), await replica(world, 'b')];
+  expect(await b.shouldRun(key(0))).toBe(true);
+  expect(await a.shouldRun(key(0))).toBe(false);
+  const claimed = a.shouldRun(key(1));
+  const shutdown = a.client.shutdown();
+
+  expect(await claimed).toBe(true);
+  await world.advance(5_000);
+  expect([await a.shouldRun(key(2)), await b.shouldRun(key(2))]).toEqual([false, true]);
+  expect(await a.client.mutex('m').run(() => 'usable')).toBe('usable');
+
+  a.onComplete?.(key(1));
+  await world.run(shutdown, { limitMs: 100 });
+  await expect(a.shouldRun(key(3))).rejects.toMatchObject({ code: 'CLOSED' });
+});
+
+it('names a run that outlasts the drain, and does not delay close()', async () => {
+  await using world = await World.open();
+  const warnings = collectWarnings();
+  const [a, b] = [await replica(world, 'a'), await replica(world, 'b')];
+  expect([await a.shouldRun(key(0)), await b.shouldRun(key(1))]).toEqual([true, true]);
+  await world.run(a.client.close(), { limitMs: 100 });
+  await world.run(b.client.shutdown({ drainTimeoutMs: 1_000 }), { limitMs: 1_100 });
+  expect(warnings).toEqual([expect.stringContaining(key(1))]);
 });

@@ -10,6 +10,7 @@ import { lockMutants } from './lock.js';
 import { membershipMutants } from './membership.js';
 import { memoryMutants } from './memory.js';
 import type { Mutant, SimulatedMutant, TestedMutant } from './mutant.js';
+import { nestjsMutants } from './nestjs.js';
 import { nodeCronMutants } from './node-cron.js';
 import { outboxMutants } from './outbox.js';
 import { queueMutants } from './queue.js';
@@ -37,6 +38,7 @@ export const mutants: readonly Mutant[] = [
   ...counterMutants,
   ...rateMutants,
   ...baseMutants,
+  ...nestjsMutants,
   ...nodeCronMutants,
   ...outboxMutants,
   ...shutdownMutants,

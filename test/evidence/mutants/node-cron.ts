@@ -2,6 +2,20 @@ import type { Mutant } from './mutant.js';
 
 export const nodeCronMutants: readonly Mutant[] = [
   {
+    name: 'node-cron: a replica that is shutting down claims an occurrence',
+    file: 'src/node-cron/run-coordinator.ts',
+    find: 'if (connection.stopping.aborted && !connection.closing.aborted) return false;',
+    replace: '',
+    test: 'node-cron-drain',
+  },
+  {
+    name: 'node-cron: a shutdown does not wait for a claimed run',
+    file: 'src/node-cron/active-runs.ts',
+    find: 'if (!isClaimed) finished.abort(undefined);',
+    replace: 'finished.abort(undefined);',
+    test: 'node-cron-drain',
+  },
+  {
     name: 'node-cron: an occurrence that is already in the log is claimed',
     file: 'src/node-cron/run-log.ts',
     find: 'if (keys.includes(key)) return false;',
