@@ -1,5 +1,6 @@
 import { BrokenBarrierError, ConflictError } from '../base/errors.js';
 import type { Place } from '../base/keys.js';
+import { serializable } from '../base/serializable.js';
 import { raceWithGrace, type Wait, type WaitOptions } from '../base/wait.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { observe, type ObserveOptions } from '../hold/observe.js';
@@ -102,7 +103,7 @@ export class Arrival {
     for await (const { revision, kvs } of states) {
       barrier.replace(revision, kvs);
       const arrived = Math.min(parties, barrier.waitingFor(parties).count);
-      if (arrived !== last) yield { arrived, parties, revision };
+      if (arrived !== last) yield serializable({ arrived, parties, revision });
       last = arrived;
     }
   }

@@ -1,7 +1,9 @@
 import { Cancellation } from '../base/cancellation.js';
+import { Destructurable } from '../base/destructurable.js';
 import { ConflictError } from '../base/errors.js';
 import { ticketNameIn } from '../base/keys.js';
 import type { Link } from '../base/linked-list.js';
+import { serializable } from '../base/serializable.js';
 import { raceSignal, Wait, type WaitOptions, withGrace } from '../base/wait.js';
 import { leaveLine } from '../line/remove-ticket.js';
 import { type NotTaken, takeTicketIf } from '../line/take.js';
@@ -18,7 +20,12 @@ import { stopLeaving } from './stop-leaving.js';
 import { removeAllIf } from './unneeded-keys.js';
 
 /** A handle for a party that is inside a double barrier with the other parties of its round. */
-export class BarrierEntry implements AsyncDisposable {
+export class BarrierEntry extends Destructurable implements AsyncDisposable {
+  static {
+    this.bindOnAccess(this.prototype, ['leave', Symbol.asyncDispose]);
+    serializable(this.prototype);
+  }
+
   /** The key of this party's ticket. */
   readonly key: string;
   /**
@@ -48,6 +55,7 @@ export class BarrierEntry implements AsyncDisposable {
 
   /** @internal Entries are created by the barrier. */
   constructor(arrival: Arrival, { ticket, result }: TrippedArrival) {
+    super();
     this.#arrival = arrival;
     this.#ticket = ticket;
     this.#entered = result;

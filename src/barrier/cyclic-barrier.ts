@@ -1,5 +1,6 @@
 import type { WaitOptions } from '../base/wait.js';
 import type { Place } from '../base/keys.js';
+import { serializable } from '../base/serializable.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { type BarrierProgress, Arrival } from './arrival.js';
 import { type BarrierOptions, checkParties } from './options.js';
@@ -61,7 +62,7 @@ export class CyclicBarrier {
   async wait(options: WaitOptions = {}): Promise<BarrierRound> {
     return this.#arrival.enter(options, ({ line, ticket, result: { round, index } }) => {
       ticket.session.runInBackground(line.remove(ticket));
-      return { round, index };
+      return serializable({ round, index });
     });
   }
 

@@ -3,6 +3,7 @@ import { toText } from '../base/bytes.js';
 import { ConflictError } from '../base/errors.js';
 import { checkIntegerRange } from '../base/numbers.js';
 import { encodeName, linePrefix, type Place, placeText } from '../base/keys.js';
+import { serializable } from '../base/serializable.js';
 import { checkOptions, raceSignal, type Wait, type WaitOptions } from '../base/wait.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import type { ClientContext } from '../hold/client-context.js';
@@ -170,7 +171,7 @@ export class CountDownLatch {
       if (conflict) throw conflict;
       if (arrived === last) continue;
       last = arrived;
-      yield { arrived, count: this.#count, revision };
+      yield serializable({ arrived, count: this.#count, revision });
     }
   }
 

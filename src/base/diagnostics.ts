@@ -1,5 +1,6 @@
 import { type Channel, channel } from 'node:diagnostics_channel';
 import { outsideCallbacks } from './outside-callbacks.js';
+import { serializable } from './serializable.js';
 
 /**
  * The events that Conclave publishes through `node:diagnostics_channel`, by channel name. A channel without
@@ -69,5 +70,5 @@ export function report<Name extends keyof DiagnosticEvents>(
   payload: () => DiagnosticEvents[Name],
 ): void {
   const target = channels[name];
-  if (target.hasSubscribers) outsideCallbacks(() => target.publish(payload()));
+  if (target.hasSubscribers) outsideCallbacks(() => target.publish(serializable(payload())));
 }

@@ -1,3 +1,5 @@
+import { serializable } from './serializable.js';
+
 /**
  * The `code` of a {@link ConclaveError}. There is one error class for each way a caller might react. Details
  * are available as fields, and the underlying error is the `cause`.
@@ -73,6 +75,10 @@ export interface HoldFacts {
 
 /** The hold was lost, or may have been. Stop the work that it protects. `cause` gives the reason. */
 export class HoldLostError extends ConclaveError {
+  static {
+    serializable(this.prototype);
+  }
+
   readonly code = 'HOLD_LOST';
   readonly key: string;
   readonly fencingToken: bigint;
@@ -124,6 +130,10 @@ export class OutcomeUnknownError extends ConclaveError {
 
 /** The requested revision has been compacted. Read again at the current revision. */
 export class CompactedError extends ConclaveError {
+  static {
+    serializable(this.prototype);
+  }
+
   readonly code = 'COMPACTED';
   /** The oldest revision that is still available, or 0n if the server did not report it. */
   readonly compactRevision: bigint;
@@ -181,6 +191,10 @@ export class BrokenBarrierError extends ConclaveError {
  * Pass the existing hold to the code that needs it, or create the lock with `reentrant: true`.
  */
 export class AlreadyHeldError extends ConclaveError {
+  static {
+    serializable(this.prototype);
+  }
+
   readonly code = 'ALREADY_HELD';
   readonly key: string;
   readonly fencingToken: bigint;
@@ -194,6 +208,10 @@ export class AlreadyHeldError extends ConclaveError {
 
 /** etcd rejected a guarded transaction because the hold that guards it is gone. Nothing was written. */
 export class FencedOutError extends ConclaveError {
+  static {
+    serializable(this.prototype);
+  }
+
   readonly code = 'FENCED_OUT';
   readonly key: string;
   readonly fencingToken: bigint;
@@ -233,7 +251,7 @@ export class InvalidValueError extends ConclaveError {
   ) {
     super(message, options);
     this.issues = issues;
-    this.storedAt = storedAt;
+    this.storedAt = storedAt && serializable({ ...storedAt });
   }
 }
 

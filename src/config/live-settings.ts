@@ -3,6 +3,7 @@ import { report } from '../base/diagnostics.js';
 import type { InvalidValueError } from '../base/errors.js';
 import { configKey, type Place, placeText } from '../base/keys.js';
 import type { InputOf, OutputOf } from '../base/schema.js';
+import { serializable, serializableMap } from '../base/serializable.js';
 import type { WaitOptions } from '../base/wait.js';
 import type { ClientContext } from '../hold/client-context.js';
 import type { RangeChange } from '../store/read/mirror.js';
@@ -60,7 +61,7 @@ class TreeState<Value> implements Difference {
    * costs more than applying a change.
    */
   get settings(): ReadonlyMap<string, Value> {
-    this.#settings ??= this.valid.toMap(({ value }) => value);
+    this.#settings ??= serializableMap(this.valid.toMap(({ value }) => value));
     return this.#settings;
   }
 }
@@ -175,7 +176,7 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
         revision,
       };
       // A slow reader may have missed changes that cancel each other out.
-      if (!last || changed.length + removed.length > 0) yield change;
+      if (!last || changed.length + removed.length > 0) yield serializable(change);
       last = state;
     }
   }

@@ -1,6 +1,7 @@
 import { abortableRead, type AbortOptions, signalOf } from '../base/abort-options.js';
 import { ConflictError } from '../base/errors.js';
 import { counterKey } from '../base/keys.js';
+import { serializable } from '../base/serializable.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { observe } from '../hold/observe.js';
 import { keepRecent, type PerConnection, perConnection } from '../hold/per-connection.js';
@@ -119,7 +120,7 @@ export class Counter {
       const value = readNumber(kvs[0], title);
       if (value === last) continue;
       last = value;
-      yield { value, revision };
+      yield serializable({ value, revision });
     }
   }
 

@@ -1,6 +1,7 @@
 import { abortableRead, type AbortOptions } from '../base/abort-options.js';
 import { idsKey } from '../base/keys.js';
 import { checkIntegerRange } from '../base/numbers.js';
+import { serializable } from '../base/serializable.js';
 import { checkOptions } from '../base/wait.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { keepRecent, type PerConnection, perConnection } from '../hold/per-connection.js';
@@ -77,7 +78,7 @@ export class Ids {
    */
   async nextMany(count: number, options?: AbortOptions): Promise<bigint[]> {
     checkIntegerRange(count, 'count', { max: maxBatchSize });
-    return abortableRead(options, 'ids.nextMany', () => this.#take(count));
+    return serializable(await abortableRead(options, 'ids.nextMany', () => this.#take(count)));
   }
 
   /** An aborted call leaves a gap, because its IDs are issued anyway. */

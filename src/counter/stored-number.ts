@@ -1,3 +1,4 @@
+import { serializable } from '../base/serializable.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { commitExactlyOnceAcrossSessions } from '../hold/exactly-once.js';
 import { compare, get, put } from '../store/model/operations.js';
@@ -44,7 +45,7 @@ export class StoredNumber {
   async read(): Promise<{ readonly value: bigint; readonly revision: bigint }> {
     this.#connection.closing.throwIfAborted();
     const { kvs, header } = await this.#connection.store.get(this.key);
-    return { value: this.#remember(kvs[0]).value, revision: header.revision };
+    return serializable({ value: this.#remember(kvs[0]).value, revision: header.revision });
   }
 
   /**

@@ -2,6 +2,7 @@ import { abortableRead, type AbortOptions, signalOf } from '../base/abort-option
 import { toText } from '../base/bytes.js';
 import { type Place, placeName } from '../base/keys.js';
 import { checkNumber } from '../base/numbers.js';
+import { serializable } from '../base/serializable.js';
 import { checkOptions, type WaitOptions } from '../base/wait.js';
 import { get, prefix } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
@@ -196,7 +197,7 @@ export class Election {
       const leader = ticket && this.#leaderOf(ticket);
       // A leader also uses its ticket to send messages to waiting candidates. Observers ignore those updates.
       const hasChanged = leader?.key !== last?.leader?.key || leader?.value !== last?.leader?.value;
-      if (!last || hasChanged) yield (last = { leader, revision });
+      if (!last || hasChanged) yield (last = serializable({ leader, revision }));
     }
   }
 
@@ -204,11 +205,11 @@ export class Election {
     const value = this.#format.valueOf(ticket);
     const priority = this.#format.priorityOf(ticket);
     const info = this.#format === namedFormat ? readTicket(ticket) : keyOf(ticket);
-    return { ...info, value, ...(priority !== undefined && { priority }) };
+    return serializable({ ...info, value, ...(priority !== undefined && { priority }) });
   }
 
   #leaderOf(ticket: KeyValue): Leader {
-    return { value: this.#format.valueOf(ticket), ...keyOf(ticket) };
+    return serializable({ value: this.#format.valueOf(ticket), ...keyOf(ticket) });
   }
 
   #checkPriority(priority: number): number {

@@ -13,6 +13,10 @@ import { appointSuccessor } from './transfer.js';
 
 /** The hold that represents leadership of an election. */
 export class Leadership extends Hold {
+  static {
+    this.bindOnAccess(this.prototype, ['proclaim', 'resign', 'transferTo']);
+  }
+
   readonly #line: Line;
   readonly #candidacy: Candidacy;
   readonly #rewriter: TicketWriter;

@@ -1,5 +1,6 @@
 import { Activity, type Scope, within } from '../base/activity.js';
 import { Cancellation, type Signal } from '../base/cancellation.js';
+import { callUnbound, Destructurable } from '../base/destructurable.js';
 import { report } from '../base/diagnostics.js';
 import { HoldLostError, isConclaveError } from '../base/errors.js';
 import { type Compare, type Op } from '../store/model/operations.js';
@@ -35,7 +36,19 @@ interface CallbackOptions {
  * receives the write can reject it. Guard writes to etcd with `guard()` or `commit()`, and make other
  * databases track the highest `fencingToken` they have seen.
  */
-export class Hold implements AsyncDisposable {
+export class Hold extends Destructurable implements AsyncDisposable {
+  static {
+    this.bindOnAccess(this.prototype, [
+      'isHeld',
+      'assertHeld',
+      'guard',
+      'commit',
+      'release',
+      'toJSON',
+      Symbol.asyncDispose,
+    ]);
+  }
+
   readonly key: string;
   /**
    * The fencing token, which is greater than the token of every earlier holder of the same resource. Tokens
@@ -112,6 +125,7 @@ export class Hold implements AsyncDisposable {
    *   `releaseRequested` also cover this hold, and its running callback continues under this hold.
    */
   constructor(grant: Grant, replaced?: Hold) {
+    super();
     const { ticket, waitedMs } = grant;
     const { session } = ticket;
     session.signal.throwIfAborted();
@@ -211,12 +225,7 @@ export class Hold implements AsyncDisposable {
    *   the session ends.
    */
   release(): Promise<void> {
-    if (this.#defersRelease && !this.ended.aborted) {
-      this.requestStop(new Error(`${this.#title()} is being released`));
-      return Promise.resolve();
-    }
-    this.#releasing ??= this.#release();
-    return this.#releasing;
+    return this.releaseGrant();
   }
 
   /** Releases the hold. Never rejects, so it cannot mask an error thrown in the `await using` block. */
@@ -254,7 +263,7 @@ export class Hold implements AsyncDisposable {
     this.#setBody(body); // the callback may already have upgraded or downgraded the hold
     try {
       const result = await body;
-      await this.#setBody(undefined).release();
+      await callUnbound(this.#setBody(undefined), 'release');
       return result;
     } catch (error) {
       await this.#setBody(undefined)[Symbol.asyncDispose](); // Report the callback's error, not a release error.
@@ -289,6 +298,16 @@ export class Hold implements AsyncDisposable {
   /** Aborts `signal` on behalf of an integration whose drain has timed out. @internal */
   interrupt(reason: unknown): void {
     this.requestStop(reason);
+  }
+
+  /** Implements `release`, which an override cannot reach through `super`. @internal */
+  protected releaseGrant(): Promise<void> {
+    if (this.#defersRelease && !this.ended.aborted) {
+      this.requestStop(new Error(`${this.#title()} is being released`));
+      return Promise.resolve();
+    }
+    this.#releasing ??= this.#release();
+    return this.#releasing;
   }
 
   /** Aborts `signal` without releasing the hold. */

@@ -1,6 +1,7 @@
 import { toText } from '../base/bytes.js';
 import { checkFormat } from '../base/json.js';
 import { isoTime, isTime } from '../base/runtime.js';
+import { serializable } from '../base/serializable.js';
 import { describeHolder, type Holder, isHolder } from '../session/holder.js';
 import type { KeyValue } from '../store/model/results.js';
 
@@ -111,16 +112,16 @@ export function contentOf(kv: KeyValue): Content | undefined {
 export function readTicket(kv: KeyValue): TicketInfo {
   const info = { key: toText(kv.key), fencingToken: kv.createRevision };
   const content = readContent(kv);
-  if (!content) return info;
+  if (!content) return serializable(info);
   const { holder, since, heldSince, mode, weight } = content;
-  return {
+  return serializable({
     ...info,
     ...(holder && { holder }),
     ...(since !== undefined && { since: isoTime(since) }),
     ...(heldSince !== undefined && { heldSince: isoTime(heldSince) }),
     ...(mode !== undefined && { mode }),
     ...(weight !== undefined && { permits: weight }),
-  };
+  });
 }
 
 /** Caches descriptions, because every waiter describes the holder after every change. */

@@ -1,5 +1,6 @@
 import { abortableRead, type AbortOptions } from '../base/abort-options.js';
 import { type Place, placeName } from '../base/keys.js';
+import { serializableMap } from '../base/serializable.js';
 import { Acquirer } from '../hold/acquirer.js';
 import type { Grant } from '../hold/grant.js';
 import type { ClientContext } from '../hold/client-context.js';
@@ -77,7 +78,9 @@ export class MultiLock extends Lock<MultiHold> {
    */
   async inspect(options?: AbortOptions): Promise<MultiLockState> {
     const states = await abortableRead(options, 'multiLock.inspect', () => this.acquirer.read());
-    return new Map(this.#mutexes.map(({ name, line }, i) => [name, mutexState(line, states[i])]));
+    return serializableMap(
+      new Map(this.#mutexes.map(({ name, line }, i) => [name, mutexState(line, states[i])])),
+    );
   }
 }
 

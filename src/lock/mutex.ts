@@ -1,6 +1,7 @@
 import { abortableRead, type AbortOptions } from '../base/abort-options.js';
 import { toText } from '../base/bytes.js';
 import { delayKey, type Place, placeName } from '../base/keys.js';
+import { serializable } from '../base/serializable.js';
 import { Acquirer } from '../hold/acquirer.js';
 import type { ClientContext } from '../hold/client-context.js';
 import type { Grant } from '../hold/grant.js';
@@ -93,9 +94,9 @@ const holdOf = (grant: Grant): Hold => new Hold(grant);
 export function mutexState({ delay }: Line, { revision, tickets, settings }: LineState = unread): MutexState {
   const [holder, ...waiters] = tickets.map(readTicket);
   const marker = delay?.markerIn(settings);
-  if (!marker || toText(marker.value) === holder?.key) return { revision, holder, waiters };
+  if (!marker || toText(marker.value) === holder?.key) return serializable({ revision, holder, waiters });
   const lockDelay = { previousKey: toText(marker.value), isRunning: marker.lease !== 0n };
-  return { revision, holder, waiters, lockDelay };
+  return serializable({ revision, holder, waiters, lockDelay });
 }
 
 /**

@@ -1,6 +1,7 @@
 import { abortableRead, type AbortOptions } from '../base/abort-options.js';
 import { AlreadyHeldError } from '../base/errors.js';
 import { type Place, placeName } from '../base/keys.js';
+import { serializable } from '../base/serializable.js';
 import { checkOptions, raceSignal } from '../base/wait.js';
 import { compare, type Compare, remove } from '../store/model/operations.js';
 import type { Grant } from '../hold/grant.js';
@@ -80,12 +81,20 @@ export class RwLock {
     const [state] = await abortableRead(options, 'rwLock.inspect', () => this.#acquirer.read());
     if (!state) throw new TypeError('the read returned no wait queue');
     const { holders, waiters } = divide(readersShare, state);
-    return { revision: state.revision, holders: holders.map(readTicket), waiters: waiters.map(readTicket) };
+    return serializable({
+      revision: state.revision,
+      holders: holders.map(readTicket),
+      waiters: waiters.map(readTicket),
+    });
   }
 }
 
 /** A hold on a read lock. Other readers may hold the lock at the same time. */
 export class ReadHold extends Hold {
+  static {
+    this.bindOnAccess(this.prototype, ['tryUpgrade']);
+  }
+
   #isUpgrading = false;
 
   /** The hold cannot be reacquired during an upgrade. */
@@ -176,6 +185,10 @@ function formerWriter({ ticket: { session }, heldSince }: Grant): string {
 
 /** An exclusive hold on a write lock. */
 export class WriteHold extends Hold {
+  static {
+    this.bindOnAccess(this.prototype, ['downgrade']);
+  }
+
   /**
    * A downgrade keeps the ticket and its create revision, so only the value distinguishes the writer from the
    * reader.

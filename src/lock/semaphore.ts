@@ -2,6 +2,7 @@ import { abortableRead, type AbortOptions, signalOf } from '../base/abort-option
 import { ConflictError } from '../base/errors.js';
 import { type Place, placeName } from '../base/keys.js';
 import { checkIntegerRange } from '../base/numbers.js';
+import { serializable } from '../base/serializable.js';
 import { checkOptions, type WaitOptions } from '../base/wait.js';
 import { compare, type Op, prefix, put, type PutOp, txn } from '../store/model/operations.js';
 import { Acquirer, type TryOptions } from '../hold/acquirer.js';
@@ -175,14 +176,14 @@ export class Semaphore {
     const limit = limitIn(state.settings);
     const { holders, waiters } = dividePermits(state);
     const used = totalWeight(holders);
-    return {
+    return serializable({
       revision: state.revision,
       limit,
       used,
       isOverLimit: limit !== undefined && used > limit,
       holders: holders.map(readTicket),
       waiters: waiters.map(readTicket),
-    };
+    });
   }
 
   /** @returns false if another client changed the limit concurrently */

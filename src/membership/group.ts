@@ -1,6 +1,7 @@
 import { type AbortOptions, signalOf } from '../base/abort-options.js';
 import { checkIntegerRange } from '../base/numbers.js';
 import { checkSchema, type InputOf, type OutputOf, type StandardSchema } from '../base/schema.js';
+import { serializable } from '../base/serializable.js';
 import { checkOptions, Wait, type WaitOptions } from '../base/wait.js';
 import { Acquirer } from '../hold/acquirer.js';
 import type { ClientContext } from '../hold/client-context.js';
@@ -114,7 +115,7 @@ export class Group<T = StandardSchema<string>> {
     const signal = signalOf(options, 'group.members');
     const { header, kvs } = await this.#connection.store.get(this.#layout.range, { signal });
     const { revision, members, unreadable } = await this.#reader().reset(header.revision, kvs);
-    return { revision, members, unreadable };
+    return serializable({ revision, members, unreadable });
   }
 
   /**

@@ -1,5 +1,6 @@
 import { toText } from '../base/bytes.js';
 import { ConclaveError, InvalidValueError } from '../base/errors.js';
+import { serializable } from '../base/serializable.js';
 import { compareTickets } from '../line/line.js';
 import { readContent, readTicket } from '../line/ticket-value.js';
 import type { KeyValue, StoreEvent } from '../store/model/results.js';
@@ -75,12 +76,12 @@ export class MemberListReader<Value> {
       .filter((entry) => !removed.has(entry))
       .concat(added)
       .sort(byAge);
-    return {
+    return serializable({
       revision,
       members: membersIn(this.#sorted),
       unreadable: this.#sorted.map(({ unreadable }) => unreadable).filter((each) => each !== undefined),
       ...difference(membersIn([...removed].sort(byAge)), membersIn(added)),
-    };
+    });
   }
 
   async #add(id: string, ticket: KeyValue): Promise<Entry<Value>> {
@@ -98,13 +99,11 @@ export class MemberListReader<Value> {
         const issue = { message: 'written by another application' };
         throw new InvalidValueError(`${what} is not valid: ${issue.message}`, [issue]);
       }
-      return {
-        ticket,
-        member: { ...readTicket(ticket), id, value: (await this.#values.read(text, what)) as Value },
-      };
+      const member = { ...readTicket(ticket), id, value: (await this.#values.read(text, what)) as Value };
+      return { ticket, member: serializable(member) };
     } catch (error) {
       if (!(error instanceof ConclaveError)) throw error;
-      return { ticket, unreadable: { id, key, fencingToken: ticket.createRevision, error } };
+      return { ticket, unreadable: serializable({ id, key, fencingToken: ticket.createRevision, error }) };
     }
   }
 }

@@ -1,6 +1,7 @@
 import { abortableRead, type AbortOptions } from '../base/abort-options.js';
 import { toText } from '../base/bytes.js';
 import { ClosedError } from '../base/errors.js';
+import { serializable } from '../base/serializable.js';
 import { checkOptions, Wait } from '../base/wait.js';
 import { whenAborted } from '../base/when-aborted.js';
 import { Acquirer } from '../hold/acquirer.js';
@@ -162,7 +163,7 @@ export class Shards<Membership extends ShardMember = ShardMember> {
       assignedTo: assignment[shard],
       owner: owners.get(shard),
     }));
-    return { revision, shards: states };
+    return serializable({ revision, shards: states });
   }
 
   /**

@@ -3,6 +3,7 @@ import { checkInt64 } from '../base/numbers.js';
 import { checkOptions, checkTimeout } from '../base/wait.js';
 import { operationOptions } from './model/checked-operations.js';
 import type { Clock, Runtime } from '../base/runtime.js';
+import { serializableResponse, staysInternal } from '../base/serializable.js';
 import { AdminCaller } from './admin/admin-caller.js';
 import { Auth } from './admin/auth.js';
 import { Caller, type CallOptions, describe, type Request, requestOf } from './request/caller.js';
@@ -199,7 +200,7 @@ export class Store {
    */
   async put(key: Bytes, value: Bytes, options: PutOptions & CallOptions = {}): Promise<Answer<PutResult>> {
     checkOptions(options, allowedOptions.put, 'store.put');
-    return this.#caller.call('put', put(key, value, options), options);
+    return serializableResponse(await this.#caller.call('put', put(key, value, options), options));
   }
 
   /**
@@ -211,7 +212,7 @@ export class Store {
    */
   async get(target: RangeLike, options: GetOptions & CallOptions = {}): Promise<Answer<GetResult>> {
     checkOptions(options, allowedOptions.get, 'store.get');
-    return this.#caller.call('get', get(target, options), options);
+    return serializableResponse(await this.#caller.call('get', get(target, options), options));
   }
 
   /**
@@ -221,7 +222,7 @@ export class Store {
    */
   async remove(target: RangeLike, options: RemoveOptions & CallOptions = {}): Promise<Answer<RemoveResult>> {
     checkOptions(options, allowedOptions.remove, 'store.remove');
-    return this.#caller.call('remove', remove(target, options), options);
+    return serializableResponse(await this.#caller.call('remove', remove(target, options), options));
   }
 
   /**
@@ -239,7 +240,8 @@ export class Store {
     checkOptions(parts, allowedOptions.parts, 'store.txn');
     checkOptions(options, allowedOptions.call, 'store.txn');
     // The transport does not know the types of the branches, but the server returns one result per operation.
-    return (await this.#sendTxn(txn(parts), options)) as Answer<TxnResult<Then, Else>>;
+    const response = (await this.#sendTxn(txn(parts), options)) as Answer<TxnResult<Then, Else>>;
+    return staysInternal in parts ? response : serializableResponse(response);
   }
 
   /**
@@ -251,7 +253,7 @@ export class Store {
     checkOp(op);
     checkOptions(options, allowedOptions.call, 'store.do');
     const response = op.kind === 'txn' ? this.#sendTxn(op, options) : this.#caller.call(op.kind, op, options);
-    return (await response) as Answer<ResultOf<O>>;
+    return serializableResponse(await response) as Answer<ResultOf<O>>;
   }
 
   #sendTxn(op: TxnOp, options: CallOptions): Promise<Answer<TxnResult>> {
@@ -321,7 +323,9 @@ export class Store {
   ): Promise<{ readonly header: Header }> {
     checkOptions(options, allowedOptions.compact, 'store.compact');
     checkInt64(revision, 'revision');
-    return this.#caller.call('compact', { revision, physical: options.physical ?? false }, options);
+    return serializableResponse(
+      await this.#caller.call('compact', { revision, physical: options.physical ?? false }, options),
+    );
   }
 
   /**

@@ -1,3 +1,4 @@
+import { Destructurable } from '../base/destructurable.js';
 import type { Probe } from '../base/probes.js';
 import type { AccessControl } from './access-control.js';
 import type { CatchUp } from './catch-up.js';
@@ -28,7 +29,11 @@ export interface PeerOptions extends Omit<PeerRuntimeOptions, 'onProbe'> {
  * Conclave on a peer. Tests of lower layers, such as `Store` or `Session`, use the peer's `runtime` and
  * `transport` directly.
  */
-export class Peer {
+export class Peer extends Destructurable {
+  static {
+    this.bindOnAccess(this.prototype, ['describe', 'stop', 'stall', 'resume', 'crash']);
+  }
+
   readonly name: string;
   readonly namespace: string;
   readonly runtime: PeerRuntime;
@@ -49,6 +54,7 @@ export class Peer {
     access: AccessControl,
     { name, namespace, revisions, catchUp, onProbe, onTraffic, hasThread, ...options }: PeerOptions,
   ) {
+    super();
     this.name = name;
     this.namespace = namespace;
     this.access = access;

@@ -79,6 +79,15 @@ describe('a handler in a child process', () => {
     expect(pids[0]).toBeTypeOf('number');
   });
 
+  it('can destructure its delivery, and serialize it and the result of a commit', async () => {
+    const { run } = await start();
+    const token = expect.stringMatching(/^\d+$/) as unknown;
+
+    expect(
+      await run(`const { step, commit } = delivery; return [delivery, await step('a', () => commit([]))]`),
+    ).toMatchObject([{ fencingToken: token }, { header: { revision: token } }]);
+  });
+
   it('receives its job and can commit under its claim', async () => {
     const { run, conclave } = await start();
     const facts =

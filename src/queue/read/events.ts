@@ -1,4 +1,5 @@
 import { isConclaveError } from '../../base/errors.js';
+import { serializable } from '../../base/serializable.js';
 import { Wait } from '../../base/wait.js';
 import { prefix } from '../../store/model/operations.js';
 import { type QueueChange, eventsIn } from './job-events.js';
@@ -32,16 +33,16 @@ export async function* queueEvents(
           if (kind === 'progress') continue;
           if (kind === 'events') {
             startRevision = revision + 1n;
-            for (const change of eventsIn(layout, notice.events)) yield { revision, ...change };
+            for (const change of eventsIn(layout, notice.events)) yield serializable({ revision, ...change });
           } else if (startRevision === 0n) {
             startRevision = revision + 1n;
-            yield { revision, kind: 'watching' };
+            yield serializable({ revision, kind: 'watching' });
           }
         }
       } catch (error) {
         if (!isConclaveError(error, 'COMPACTED')) throw error;
         startRevision = error.compactRevision + 1n;
-        yield { revision: error.compactRevision, kind: 'missed' };
+        yield serializable({ revision: error.compactRevision, kind: 'missed' });
       }
     }
   } finally {

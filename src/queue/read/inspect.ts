@@ -1,4 +1,5 @@
 import { toText } from '../../base/bytes.js';
+import { serializable } from '../../base/serializable.js';
 import { get, prefix } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
@@ -37,7 +38,7 @@ export async function inspect({ connection, layout }: QueueContext): Promise<Que
   const [active, paused, ...counted] = results;
   const { jobs, workers } = countsIn(layout, counted);
   const running = runningIn(layout, active.kvs);
-  return { revision, isPaused: paused.kvs.length > 0, ...jobs, workers, running };
+  return serializable({ revision, isPaused: paused.kvs.length > 0, ...jobs, workers, running });
 }
 
 /** @param kvs the running jobs and their claims */

@@ -59,6 +59,10 @@ export interface AckOptions {
  * count.
  */
 export class Delivery<T = unknown> extends Hold {
+  static {
+    this.bindOnAccess(this.prototype, ['ack', 'postpone', 'step', 'retry', 'fail', 'release', 'progress']);
+  }
+
   readonly id: string;
   readonly value: T;
   /**
@@ -275,7 +279,7 @@ export class Delivery<T = unknown> extends Hold {
     const { pending } = this.#decision;
     if (pending) return pending.catch(() => {}).then(() => this.release());
     this.#decision.decide('release');
-    return super.release();
+    return this.releaseGrant();
   }
 
   /**
@@ -390,7 +394,7 @@ export class Delivery<T = unknown> extends Hold {
     const settled = enqueueWith(prepared, (jobs) => {
       if (!this.#decision.isMade) this.#next = identity;
       this.#decide('ack', jobs.length > 0 ? { ...done, next: () => toQueues(jobs) } : done);
-      if (jobs.length === 0 || identity === this.#next) return super.release();
+      if (jobs.length === 0 || identity === this.#next) return this.releaseGrant();
       throw new ConflictError(
         `job ${JSON.stringify(this.id)} was already acknowledged without these next jobs, so they were not enqueued`,
       );
@@ -455,7 +459,7 @@ export class Delivery<T = unknown> extends Hold {
     this.#timeoutError = error;
     this.requestStop(error);
     this.#unwanted.abort(error);
-    void super.release().catch(() => {});
+    void this.releaseGrant().catch(() => {});
   }
 
   #dead(error: unknown): Verdict {
@@ -472,7 +476,7 @@ export class Delivery<T = unknown> extends Hold {
     const { pending } = this.#decision;
     if (pending) return pending.catch(() => {}).then(() => this.#settle(method, verdict));
     this.#decide(method, verdict);
-    return super.release();
+    return this.releaseGrant();
   }
 
   /** @throws ConflictError if the delivery was already settled by another method */

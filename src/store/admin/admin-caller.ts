@@ -1,4 +1,5 @@
 import { UnsupportedError } from '../../base/errors.js';
+import { serializableResponse } from '../../base/serializable.js';
 import { checkOptions } from '../../base/wait.js';
 import type { Caller, CallOptions } from '../request/caller.js';
 import type { Endpoints } from '../request/endpoints.js';
@@ -84,7 +85,7 @@ export class AdminCaller {
     const admin = this.transport(method);
     const targetsOneMember = ownOptions[method]?.includes('endpoint') ?? false;
     const isStaleAllowed = targetsOneMember || ('linearizable' in request && !request.linearizable);
-    return this.#caller.make(
+    const response = await this.#caller.make(
       {
         what: () => method,
         isMutation: !reads.has(method),
@@ -94,6 +95,7 @@ export class AdminCaller {
       },
       options,
     );
+    return serializableResponse(response);
   }
 
   /**

@@ -1,5 +1,6 @@
 import { warnOfIgnoredOptions } from '../../base/ignored-options.js';
 import { type Bytes, toBytes, toText } from '../../base/bytes.js';
+import { Destructurable } from '../../base/destructurable.js';
 import { ClosedError } from '../../base/errors.js';
 import type { ChangeSet, KnownKey } from './change-set.js';
 import { contains, keyText, spanOf } from '../model/key-text.js';
@@ -62,7 +63,11 @@ export interface Transaction {
 }
 
 /** Records the reads and buffers the writes of one attempt. */
-export class Staged implements Transaction {
+export class Staged extends Destructurable implements Transaction {
+  static {
+    this.bindOnAccess(this.prototype, ['get', 'getText', 'getAll', 'put', 'remove']);
+  }
+
   readonly signal: AbortSignal;
   readonly #snapshot: SnapshotReader;
   readonly #known = new Map<string, KnownKey>();
@@ -71,6 +76,7 @@ export class Staged implements Transaction {
   #isClosed = false;
 
   constructor(snapshot: SnapshotReader, signal: AbortSignal) {
+    super();
     this.#snapshot = snapshot;
     this.signal = signal;
   }

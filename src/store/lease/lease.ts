@@ -11,6 +11,7 @@ import { checkOptions, Wait } from '../../base/wait.js';
 import type { Caller, CallOptions } from '../request/caller.js';
 import type { GrantedLease, KeepAlive, KeepAliveListener, KeptLease, Renewal } from './keep-alive.js';
 import { Pipe } from '../../base/pipe.js';
+import { serializableResponse } from '../../base/serializable.js';
 import type { Header } from '../model/results.js';
 
 export interface GrantOptions {
@@ -93,10 +94,13 @@ export class Leases {
     const isRepeatable = givenId === undefined;
     try {
       const calling = { ...options, isRepeatable, onSend };
-      return { ...(await this.#caller.call('leaseGrant', { id, ttlSeconds }, calling)), ...sent };
+      return serializableResponse({
+        ...(await this.#caller.call('leaseGrant', { id, ttlSeconds }, calling)),
+        ...sent,
+      });
     } catch (error) {
       if (!isRepeatable || !(error instanceof AlreadyExistsError)) throw error;
-      return { ...(await this.#granted(id, options)), ...sent };
+      return serializableResponse({ ...(await this.#granted(id, options)), ...sent });
     }
   }
 
@@ -115,7 +119,9 @@ export class Leases {
    */
   async revoke(id: bigint, options: CallOptions = {}): Promise<{ readonly header: Header }> {
     checkOptions(options, callOptions, 'lease.revoke');
-    return this.#caller.call('leaseRevoke', { id: checkInt64(id, 'a lease id') }, options);
+    return serializableResponse(
+      await this.#caller.call('leaseRevoke', { id: checkInt64(id, 'a lease id') }, options),
+    );
   }
 
   /**
@@ -130,7 +136,9 @@ export class Leases {
   ): Promise<LeaseStatus> {
     checkOptions(options, [...callOptions, 'keys'], 'lease.timeToLive');
     checkInt64(id, 'a lease id');
-    return this.#caller.call('leaseTimeToLive', { id, keys: options.keys ?? false }, options);
+    return serializableResponse(
+      await this.#caller.call('leaseTimeToLive', { id, keys: options.keys ?? false }, options),
+    );
   }
 
   /** Lists the ids of all leases in the cluster, in no particular order. */
@@ -138,7 +146,7 @@ export class Leases {
     options: CallOptions = {},
   ): Promise<{ readonly header: Header; readonly leases: readonly bigint[] }> {
     checkOptions(options, callOptions, 'lease.list');
-    return this.#caller.call('leaseList', {}, options);
+    return serializableResponse(await this.#caller.call('leaseList', {}, options));
   }
 
   /**

@@ -1,3 +1,4 @@
+import { staysInternal } from '../../base/serializable.js';
 import type { CallOptions } from '../request/caller.js';
 import type { GetOp } from '../model/operations.js';
 import type { GetResult } from '../model/results.js';
@@ -9,7 +10,8 @@ export async function readTogether<const Ops extends readonly GetOp[]>(
   ops: Ops,
   options?: CallOptions,
 ): Promise<{ readonly revision: bigint; readonly results: { readonly [I in keyof Ops]: GetResult } }> {
-  const { header, responses } = await store.txn({ then: ops }, options);
+  const parts = { then: ops, [staysInternal]: true };
+  const { header, responses } = await store.txn(parts, options);
   // With no comparisons, `then` always runs.
   return { revision: header.revision, results: responses as unknown as { [I in keyof Ops]: GetResult } };
 }

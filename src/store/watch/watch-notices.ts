@@ -2,6 +2,7 @@ import { checkOptions } from '../../base/wait.js';
 import type { RangeLike } from '../model/operations.js';
 import { revisionOption, toRange } from '../model/operations.js';
 import { Pipe } from '../../base/pipe.js';
+import { serializableResponse } from '../../base/serializable.js';
 import type { StoreEvent } from '../model/results.js';
 import type { Watch } from './watch.js';
 import type { WatchHub } from './watch-hub.js';
@@ -82,7 +83,7 @@ export async function* watchNotices(
   let watch = open(revisionOption(startRevision, 'startRevision'));
   try {
     for await (const notice of pipe) {
-      yield notice;
+      yield serializableResponse(notice);
       if (!state.paused || pipe.backlog > 0) continue;
       state.paused = false;
       watch = open(watch.nextRevision);

@@ -167,15 +167,15 @@ export const electionMutants: readonly Mutant[] = [
   {
     name: 'an observer reports the same leader again',
     file: 'src/election/election.ts',
-    find: 'if (!last || hasChanged) yield (last = { leader, revision });',
-    replace: 'yield (last = { leader, revision });',
+    find: 'if (!last || hasChanged) yield (last = serializable({ leader, revision }));',
+    replace: 'yield (last = serializable({ leader, revision }));',
     simulation: { workload: 'election', size: 'micro', seed: 1, rule: 'I7' },
   },
   {
     name: 'an observer does not report that there is no leader',
     file: 'src/election/election.ts',
-    find: 'if (!last || hasChanged) yield (last = { leader, revision });',
-    replace: 'if (!last || (leader && hasChanged)) yield (last = { leader, revision });',
+    find: 'if (!last || hasChanged) yield (last = serializable({ leader, revision }));',
+    replace: 'if (!last || (leader && hasChanged)) yield (last = serializable({ leader, revision }));',
     simulation: { workload: 'election', size: 'micro', seed: 1, rule: 'I7' },
   },
   {

@@ -356,8 +356,8 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'a retried lease grant is timed from its last attempt',
     file: 'src/store/lease/lease.ts',
-    find: 'return { ...(await this.#granted(id, options)), ...sent };',
-    replace: 'return { ...(await this.#granted(id, options)), ...sent, sentAt: this.#runtime.now() };',
+    find: '{ ...(await this.#granted(id, options)), ...sent }',
+    replace: '{ ...(await this.#granted(id, options)), ...sent, sentAt: this.#runtime.now() }',
     test: 'lock-48',
   },
   {

@@ -4,7 +4,12 @@ import { OutcomeUnknownError, UnavailableError, UnsupportedError } from '../../.
 import { whenAborted } from '../../../src/base/when-aborted.js';
 import { Engine } from '../../../src/memory/engine.js';
 import { MemoryTransport } from '../../../src/memory/transport.js';
-import type { Access, AdminMethod, ClusterMember } from '../../../src/store/admin/admin-calls.js';
+import type {
+  Access,
+  AdminMethod,
+  ClusterMember,
+  MembersResult,
+} from '../../../src/store/admin/admin-calls.js';
 import { prefix } from '../../../src/store/model/operations.js';
 import { Store } from '../../../src/store/store.js';
 import { type AdminTransport, TransportError } from '../../../src/store/transport.js';
@@ -206,6 +211,20 @@ describe.each(methods.filter(({ wrong }) => wrong.length > 0))('$name', ({ wrong
     expect(cluster.asked).toEqual([]);
   });
 });
+
+it.each(methods.filter(({ name }) => !/moveLeader|snapshot|defragment/.test(name)))(
+  'JSON.stringify serializes the result of $name, and its parts',
+  async ({ right }) => {
+    const { cluster, store } = scripted('http://a:1');
+    const member = { id: 2n, name: 'a', peerUrls: [], clientUrls: ['http://a:1'], isLearner: false };
+    cluster.answer = () => statusOf(1n, { members: [{ ...member }] });
+
+    const result = (await right(store)) as MembersResult;
+
+    expect(JSON.parse(JSON.stringify(result))).toMatchObject({ header: { memberId: '1' } });
+    expect(JSON.parse(JSON.stringify(result.members))).toEqual([{ ...member, id: '2' }]);
+  },
+);
 
 const changing = /add|remove|promote|update|enable|disable|change|grant|revoke|disarm|defragment/;
 

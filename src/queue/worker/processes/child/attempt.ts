@@ -3,6 +3,7 @@ import { Cancellation } from '../../../../base/cancellation.js';
 import { HoldLostError } from '../../../../base/errors.js';
 import { inOwnContext } from '../../../../base/in-own-context.js';
 import { systemRuntime } from '../../../../base/runtime.js';
+import { serializable, serializableResponse } from '../../../../base/serializable.js';
 import { isCausedByDrain } from '../../../../hold/drain.js';
 import type { Compare } from '../../../../store/model/operations.js';
 import type { Channel } from '../channel.js';
@@ -36,7 +37,7 @@ export class Attempt {
 
   async run(handler: ProcessHandler): Promise<PackedJson | 'stopped'> {
     try {
-      return packJson(await inOwnContext(() => handler(this.#delivery())));
+      return packJson(await inOwnContext(() => handler(serializable(this.#delivery()))));
     } catch (error) {
       // The parent cannot check this, because it receives only a copy of the error.
       if (!this.#stopped.aborted && isCausedByDrain(error, this.#stopping)) return 'stopped';
@@ -94,7 +95,8 @@ export class Attempt {
       progress: (value) => progress.report(packJson(value)),
       step: (name: string, work: () => unknown) => this.#step(name, work),
       guard: () => [...this.#guard],
-      commit: ((ops) => this.#call('commit', ops)) as ProcessDelivery['commit'],
+      commit: (async (ops) =>
+        serializableResponse((await this.#call('commit', ops)) as object)) as ProcessDelivery['commit'],
     };
   }
 
