@@ -48,18 +48,14 @@ export async function serve(conclave, signal, print) {
   } catch (error) {
     if (!signal.aborted) throw error;
   } finally {
-    server.close();
+    await new Promise((resolve) => server.close(resolve));
     await config.close();
   }
 }
 
 if (process.argv[1] === import.meta.filename) {
-  const stop = new AbortController();
-  process.once('SIGINT', () => stop.abort()).once('SIGTERM', () => stop.abort());
   const conclave = await connect(process.argv[2] ?? 'memory:');
-  try {
-    await serve(conclave, stop.signal, (line) => console.log(line));
-  } finally {
-    await conclave.close();
-  }
+  const serving = serve(conclave, conclave.stopping, (line) => console.log(line));
+  conclave.shutdownOnSignals({ onDrain: () => serving });
+  await serving;
 }

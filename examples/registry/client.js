@@ -10,15 +10,13 @@ const conclave = await connect({
 });
 
 let instances = [];
-const stop = new AbortController();
-process.once('SIGTERM', () => stop.abort());
-process.once('SIGINT', () => stop.abort());
+const { stopping } = conclave;
 
 // A single watch keeps the list up to date, so picking an instance needs no request to etcd.
 async function watchInstances() {
   for await (const { members, joined, left } of conclave
     .group('web', { schema: instance })
-    .watch({ signal: stop.signal })) {
+    .watch({ signal: stopping })) {
     instances = members;
     for (const { id, value } of joined) console.log(`+ ${id} at ${value.host}:${value.port}`);
     for (const { id } of left) console.log(`- ${id}`);
@@ -27,7 +25,7 @@ async function watchInstances() {
 
 async function sendRequests() {
   for (let turn = 0; ; turn++) {
-    await sleep(200, undefined, { signal: stop.signal });
+    await sleep(200, undefined, { signal: stopping });
     if (instances.length === 0) continue;
     const { id, value } = instances[turn % instances.length];
     // A crashed instance stays listed until its lease expires, so be prepared to try another instance.
@@ -39,7 +37,10 @@ async function sendRequests() {
   }
 }
 
-await Promise.all([watchInstances(), sendRequests()]).catch((error) => {
-  if (!stop.signal.aborted) throw error;
-});
-await conclave.close();
+function ignoreShutdown(error) {
+  if (!stopping.aborted) throw error;
+}
+
+const sending = sendRequests().catch(ignoreShutdown);
+conclave.shutdownOnSignals({ onDrain: () => sending }); // A request in flight still gets its response.
+await watchInstances().catch(ignoreShutdown);

@@ -29,11 +29,10 @@ membership.signal.addEventListener('abort', () => {
   server.close();
 });
 
-const stop = async () => {
-  await membership.leave(); // Clients stop sending new requests.
-  server.close(); // Requests in flight still get a response.
-  await conclave.close(); // The session ends.
-};
-process.once('SIGTERM', stop);
-process.once('SIGINT', stop);
+conclave.shutdownOnSignals({
+  onDrain: async () => {
+    await membership.leave(); // Clients stop sending new requests.
+    return server.close(); // Requests in flight still get a response.
+  },
+});
 console.log(`${id} is registered and listening on port ${server.address().port}`);

@@ -51,8 +51,8 @@ export interface Ui extends AsyncDisposable {
   /** Handles a request in `node:http` or Express. */
   readonly listener: (request: IncomingMessage, response: ServerResponse) => void;
   /**
-   * Closes the event streams to browsers, which would otherwise keep the HTTP server from closing. Does not
-   * close the Conclave client. Idempotent.
+   * Closes the dashboard and its event streams, which would otherwise keep the HTTP server from closing. The
+   * streams also end when `conclave.stopping` aborts. Does not close the Conclave client. Idempotent.
    */
   close(): Promise<void>;
 }
@@ -93,6 +93,11 @@ function lastSegment({ url }: Request): string {
   return new URL(url).pathname.split('/').at(-1) ?? '';
 }
 
+/** The page retries after this status, and so reaches another replica or the restarted server. */
+function shuttingDown(): HttpError {
+  return new HttpError(503, 'The server is shutting down.');
+}
+
 class Routes implements Ui {
   readonly fetch: Ui['fetch'] = (request) => this.#respond(request).catch(errorResponse);
   readonly listener: Ui['listener'] = nodeListener(this.fetch);
@@ -113,7 +118,7 @@ class Routes implements Ui {
   }
 
   async close(): Promise<void> {
-    this.#closing.abort(new HttpError(503, 'The server is shutting down.'));
+    this.#closing.abort(shuttingDown());
     await Promise.all(
       [this.#overview, ...this.#writers.values()].map(async (each) => each[Symbol.asyncDispose]()),
     );
@@ -150,10 +155,11 @@ class Routes implements Ui {
     ) as ViewRequest;
     checkRequest(wanted);
     if ('thing' in wanted) this.#checkShown(wanted.thing.namespace);
-    const { runtime } = this.#conclave.store;
+    const { store, stopping } = this.#conclave;
+    if (stopping.aborted) throw shuttingDown();
     return eventStream((ended) => this.#views(wanted, ended), {
-      runtime,
-      sources: [request, this.#closing],
+      runtime: store.runtime,
+      sources: [request, this.#closing, { signal: stopping }],
     });
   }
 

@@ -26,7 +26,7 @@ beforeAll(async () => {
   };
   db = new Pool({ connectionString: databaseUrl });
   await db.query('create table orders (id bigint primary key, cents int not null)');
-  await db.query('insert into orders values (1, 250), (2, 9900)');
+  await db.query('insert into orders values (1, 250), (2, 9900), (3, 100)');
   await db.query(sqlIn('recipes/payment'));
   cluster = await Cluster.start();
   programs = new RecipePrograms({ endpoint: cluster.endpoints[0]!, packages });
@@ -87,9 +87,26 @@ it('an order is charged once, and its first holder writes nothing more after it 
   paused.child.kill('SIGCONT');
 
   expect((await paused.ended).stderr).toContain('Error: order 1');
-  const { rows } = await db.query('select charge from orders order by id');
+  const { rows } = await db.query('select charge from orders where id < 3 order by id');
   expect(rows).toEqual([{ charge: 'charge of order-1' }, { charge: 'charge of order-2' }]);
   expect((await pay('1').ended).stdout).toBe('charge of order-1\n');
+  provider.close();
+});
+
+it('a payment that is running on SIGTERM is recorded before the process exits', async (context) => {
+  if (postgres === undefined) return context.skip(missing);
+  const provider = new Provider();
+  const env = { DATABASE_URL: databaseUrl, PROVIDER_URL: await provider.url() };
+  const reported =
+    "stopping.onabort = () => console.log('stopping'); conclave.shutdownOnSignals({ drainTimeoutMs: 60_000 })";
+  const paying = programs.start('payment', env, { 'shutdownOnSignals()': reported }, '3');
+  await until(() => provider.charged.size === 1, 'the request is in flight');
+
+  paying.child.kill('SIGTERM');
+  await paying.printed('stopping');
+  provider.answer('order-3');
+
+  expect(await paying.ended).toEqual({ status: 0, stdout: 'stopping\ncharge of order-3\n', stderr: '' });
   provider.close();
 });
 

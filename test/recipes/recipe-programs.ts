@@ -1,4 +1,5 @@
 import { cpSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { createConnection } from 'node:net';
 import { basename, join, relative } from 'node:path';
 import { ConclaveProgram, until } from '../cli/conclave-program.js';
 import { programFolder, root } from '../project/program.js';
@@ -19,6 +20,31 @@ const longTtl = 'sessionTtlMs: 60000';
 /** Returns the `changes` for a process whose session is meant to expire. */
 export function withTtl(ttlMs: number): Readonly<Record<string, string>> {
   return { [longTtl]: `sessionTtlMs: ${ttlMs}` };
+}
+
+/** Replaces a program's delay, so that the test decides when it is over: by writing to stdin. */
+export const delayEndedByStdin = "new Promise((resolve) => process.stdin.once('data', resolve))";
+
+/** Applies text replacements to a program, and throws if one of them does not match. */
+export function edited(code: string, changes: Readonly<Record<string, string>>): string {
+  return Object.entries(changes).reduce((changed, [from, to]) => {
+    if (!changed.includes(from)) throw new Error(`the program does not contain ${from}`);
+    return changed.replace(from, to);
+  }, code);
+}
+
+/** Waits until a server has stopped listening. */
+export function untilRefused(url: string): Promise<void> {
+  const { hostname, port } = new URL(url);
+  const isRefused = (): Promise<boolean> =>
+    new Promise((resolve) => {
+      const socket = createConnection(Number(port), hostname, () => {
+        socket.destroy();
+        resolve(false);
+      });
+      socket.on('error', () => resolve(true));
+    });
+  return until(isRefused, `${url} refuses connections`);
 }
 
 /** A preload script that prints the port on which the program's server listens. */
@@ -89,10 +115,7 @@ export class RecipePrograms implements AsyncDisposable {
     const code = asJavaScript(snippet(program))
       .replace(/(connect|forRoot)\('http:\/\/127.0.0.1:2379'\)/, here)
       .replace('http://127.0.0.1:2379', endpoint);
-    return Object.entries(changes).reduce((changed, [from, to]) => {
-      if (!changed.includes(from)) throw new Error(`${program} does not say ${from}`);
-      return changed.replace(from, to);
-    }, code);
+    return edited(code, changes);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -4,11 +4,12 @@ import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { conclave as command, until } from '../cli/conclave-program.js';
 import { runSnippet } from '../project/snippet-runner.js';
-import { type Conclave, connect } from '../../src/index.js';
+import { type Conclave, connect, toText } from '../../src/index.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { patience } from '../support/rig/patience.js';
 import { revokeSessions } from '../cli/revoke-sessions.js';
-import { commandsOf, RecipePrograms, withTtl } from './recipe-programs.js';
+import { OutsideService } from './outside-service.js';
+import { commandsOf, delayEndedByStdin, RecipePrograms, untilRefused, withTtl } from './recipe-programs.js';
 
 let cluster: Cluster;
 let endpoint: string;
@@ -187,6 +188,73 @@ describe('while processes start, pause and crash', () => {
   );
 });
 
+describe('a deploy lets a running request finish', () => {
+  /** Moves a program into its own namespace, and makes its drain timeout outlast any stall of the machine. */
+  const inDeploy = (shutdown: string, drain: string): Record<string, string> => ({
+    'sessionTtlMs: 60000': "sessionTtlMs: 60000, namespace: 'deploy'",
+    [shutdown]: `stopping.addEventListener('abort', () => console.log('stopping')); conclave.${drain}`,
+  });
+  const patient = 'shutdownOnSignals({ drainTimeoutMs: 60_000';
+
+  it.concurrent('jobs: the mail is sent once', async () => {
+    using service = await OutsideService.start();
+    const delay = service.delayNext();
+    const changes = inDeploy('shutdownOnSignals({ drainTimeoutMs: 35_000', patient);
+    const worker = programs.start('jobs', { MAIL_URL: service.urlFor('worker') }, changes);
+    await using deploy = conclave.inNamespace('deploy');
+    await deploy.queue('mails').enqueue({ to: 'ann' }, { id: 'welcome/ann' });
+    await until(() => delay.call !== undefined, 'the request is in flight');
+
+    worker.child.kill('SIGTERM');
+    await worker.printed('stopping');
+    delay.end();
+
+    expect(await worker.ended).toMatchObject({ status: 0, stderr: '' });
+    expect(service.calls).toMatchObject([{ state: 'answered' }]);
+    expect(await deploy.queue('mails').get('welcome/ann')).toMatchObject({ state: 'completed' });
+  });
+
+  it.concurrent('polling leader: the items of the last poll are processed and committed', async () => {
+    using feed = await OutsideService.start(() => [{ id: 7, title: 'seven' }]);
+    const delay = feed.delayNext();
+    const changes = inDeploy('shutdownOnSignals(', `${patient} }`);
+    const leader = programs.start('polling-leader', { FEED_URL: feed.urlFor('leader') }, changes);
+    await until(() => delay.call !== undefined, 'the request is in flight');
+
+    leader.child.kill('SIGTERM');
+    await leader.printed('stopping');
+    delay.end();
+
+    expect(await leader.ended).toEqual({ status: 0, stdout: 'stopping\n7: seven\n', stderr: '' });
+    expect(feed.calls).toMatchObject([{ state: 'answered' }]);
+    expect(toText((await conclave.store.get('feed/seen')).kvs[0]!.value)).toBe('7');
+  });
+
+  it.concurrent('services: the instance deregisters, and still responds', async () => {
+    using other = await OutsideService.start(() => 250);
+    const delay = other.delayNext();
+    await using deploy = conclave.inNamespace('deploy');
+    await deploy.group('prices').join(other.urlFor('instance'));
+    const { program, url } = await programs.serve('services', {
+      ...inDeploy('shutdownOnSignals({', `${patient},`),
+      'timeout(1_000)': 'timeout(60_000)',
+      'present = members;':
+        "{ present = members.filter(({ value }) => value.endsWith('/instance')); console.log('watching'); }",
+    });
+    await program.printed('watching');
+    const response = fetch(url).then((each) => each.text());
+    await until(() => delay.call !== undefined, 'the request is in flight');
+
+    program.child.kill('SIGTERM');
+    await untilRefused(url);
+    expect((await deploy.group('prices').members()).members).toHaveLength(1);
+    delay.end();
+
+    expect(await response).toBe('250');
+    expect(await program.ended).toMatchObject({ status: 0, stderr: '' });
+  });
+});
+
 describe('while etcd is intermittently unavailable', () => {
   it.concurrent(
     'feature flags: a change reaches a running process, and an invalid value or an etcd outage changes nothing',
@@ -227,7 +295,9 @@ describe('while etcd is intermittently unavailable', () => {
       const others = new RecipePrograms({ endpoint: own.endpoints[0]! });
       onTestFinished(() => others[Symbol.asyncDispose](), 30_000); // also runs if the test times out
       own.stop(0);
-      const { program: pod, url } = await others.serve('kubernetes-probes');
+      const { program: pod, url } = await others.serve('kubernetes-probes', {
+        'sleep(5_000)': delayEndedByStdin,
+      });
       const probe = async (path: string): Promise<number> => (await fetch(`${url}/${path}`)).status;
       expect(await probe('live')).toBe(200);
       await vi.waitFor(async () => expect(await probe('ready')).toBe(503), patience);
@@ -241,6 +311,9 @@ describe('while etcd is intermittently unavailable', () => {
       own.cont(0);
       await vi.waitFor(async () => expect(await probe('ready')).toBe(200), patience);
       pod.child.kill('SIGTERM');
+      await vi.waitFor(async () => expect(await probe('ready')).toBe(503), patience);
+      expect(await probe('orders')).toBe(200);
+      pod.feed('\n');
       expect(await pod.ended).toMatchObject({ status: 0, stderr: '' });
     },
   );

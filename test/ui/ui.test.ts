@@ -132,6 +132,22 @@ describe('a stream of views', () => {
     expect(streams.map(({ hasEnded }) => hasEnded)).toEqual([true, true]);
     expect((await live()).status).toBe(503);
   });
+
+  it('ends when the client starts to shut down, and cannot be reopened during the drain', async () => {
+    const seen = follow(await live());
+    await world.advance(1_000);
+    let endDrain = (): void => {};
+    const shutdown = admin.shutdown({ onDrain: () => new Promise<void>((resolve) => (endDrain = resolve)) });
+
+    await world.advance(1);
+
+    expect(seen.hasEnded).toBe(true);
+    expect((await live()).status).toBe(503); // The page retries after a 5xx status.
+    expect((await send('/metrics')).status).toBe(200);
+    expect(await change(pause)).toMatchObject({ status: 200 });
+    endDrain();
+    await world.run(shutdown);
+  });
 });
 
 describe('a change', () => {
