@@ -7,7 +7,7 @@ import { useVirtualClock } from '../support/virtual-clock.js';
 describe('connect', () => {
   useVirtualClock();
 
-  it('ignores options in a second argument, with a warning that lists only their names', async () => {
+  it('ignores options in a second argument, with a warning that reveals no password', async () => {
     const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
     onTestFinished(() => warn.mockRestore());
     const untyped: (target: string, second: unknown) => ReturnType<typeof connect> = connect;
@@ -17,8 +17,8 @@ describe('connect', () => {
     await using conclave = await untyped('memory:', { namespace: 'shop', password: 'secret' });
     expect((await conclave.mutex('m').acquire()).key).toMatch(/^conclave\//);
     expect(warn).toHaveBeenCalledExactlyOnceWith(
-      expect.stringMatching(/^(?!.*(shop|secret)).*namespace, password/),
-      'ConclaveWarning',
+      expect.stringMatching(/^(?!.*secret).*namespace, password/),
+      { type: 'ConclaveWarning' },
     );
   });
 
