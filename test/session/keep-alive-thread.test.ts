@@ -317,7 +317,9 @@ it('a thread whose clock may lag reports the latest time at which a response can
   const keeper = new Keeper({
     ...{ runtime, maxClockLagMs: 40, stallTimeoutMs: 60_000, timeoutMs: 5_000, watchHeartbeatMs: 5_000 },
     openTransport: () => transport,
-    send: (event) => void (event.kind === 'renewed' && lateByMs.push(event.answeredAt - runtime.now())),
+    send: (event) => {
+      if (event.kind === 'renewed') lateByMs.push(event.answeredAt - runtime.now());
+    },
   });
   const { generation, endpoints, context } = rival.store;
   keeper.receive({
