@@ -226,8 +226,9 @@ export class ClientContext {
   /** Resolves when no callback of a user is running, except for those that are waiting for `close`. */
   async untilCallbacksEnd(): Promise<void> {
     this.#excuseCallers();
-    for (let tasks = this.#callbacks(); tasks.length > 0; tasks = this.#callbacks())
-      await Promise.all(tasks.map((task) => task.untilDone()));
+    // Check only after waiting, because an `onDrain` may still be added in the turn of this call.
+    do await Promise.all(this.#callbacks().map((task) => task.untilDone()));
+    while (this.#callbacks().length > 0);
   }
 
   /** Returns the titles of the callbacks for which `untilCallbacksEnd` is waiting. */

@@ -89,6 +89,7 @@ export class Drain implements StopSignals {
 export function isCausedByDrain(error: unknown, stopping: Signal): boolean {
   if (!stopping.aborted) return false;
   const { reason } = stopping as { reason: unknown };
-  if (error === reason || isConclaveError(error, 'CLOSED')) return true;
-  return error instanceof Error && error.name === 'AbortError' && error.cause === reason;
+  const cause = error instanceof Error && error.name === 'AbortError' ? error.cause : undefined;
+  // Each client stops with its own `ClosedError`, and a callback may watch the signal of any of them.
+  return [error, cause].some((each) => each === reason || isConclaveError(each, 'CLOSED'));
 }

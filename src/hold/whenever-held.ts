@@ -144,7 +144,10 @@ async function runWhileHeld<H extends Hold>(
       outlastsDrain ? undefined : title,
     )
     .catch((error: unknown) => {
-      outcome = isCausedByStop(error, hold) || isCausedByDrain(error, drain.stopping) ? 'lost' : { error };
+      const isDraining = drain.outlastsClose || connection.isShutdown(drain.stopping.reason);
+      const isExpected =
+        isCausedByStop(error, hold) || (isDraining && isCausedByDrain(error, drain.stopping));
+      outcome = isExpected ? 'lost' : { error };
     });
   try {
     await raceSignal(finished, drain.stopping);

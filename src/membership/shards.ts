@@ -2,6 +2,7 @@ import { abortableRead, type AbortOptions } from '../base/abort-options.js';
 import { toText } from '../base/bytes.js';
 import { ClosedError } from '../base/errors.js';
 import { serializable } from '../base/serializable.js';
+import { ClosedError, isConclaveError } from '../base/errors.js';
 import { checkOptions, Wait } from '../base/wait.js';
 import { whenAborted } from '../base/when-aborted.js';
 import { Acquirer } from '../hold/acquirer.js';
@@ -102,7 +103,8 @@ export class Shards<Membership extends ShardMember = ShardMember> {
    * return promptly, because the next owner is waiting. When `work` returns, it runs again after a delay, for
    * as long as the member owns the shard.
    *
-   * When `signal` aborts, every `hold.signal` aborts with the same reason while the shards are still held.
+   * With `drain: true`, a handover or a stop aborts only `hold.stopping` at first. Otherwise, when `signal`
+   * aborts, every `hold.signal` aborts with the same reason while the shards are still held.
    * The call resolves when all work has finished, or after `drainTimeoutMs`. Work that is still running at
    * that point releases its shard when it finishes.
    *
@@ -182,7 +184,10 @@ export class Shards<Membership extends ShardMember = ShardMember> {
         shouldRetry: (error) => isTransient(connection, error, 'CONFLICT'),
       });
     } catch (error) {
-      if (connection.isShutdown(error) || (signal?.aborted && error === signal.reason)) return undefined;
+      // An attempt that is in flight during a shutdown fails only when the client closes, with another error.
+      if (connection.isShutdown(connection.stopping.reason) && isConclaveError(error, 'CLOSED'))
+        return undefined;
+      if (signal?.aborted && error === signal.reason) return undefined;
       throw error;
     } finally {
       wait.end();

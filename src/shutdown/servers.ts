@@ -5,7 +5,10 @@ import { Server } from 'node:net';
 export async function untilServersClose(result: unknown): Promise<void> {
   const value = await result;
   if (value instanceof Server) await closeServer(value);
-  else if (Array.isArray(value)) await Promise.all(value.map(untilServersClose));
+  if (!Array.isArray(value)) return;
+  const parts = value.map(untilServersClose);
+  await Promise.allSettled(parts); // a failure must not cut off the requests of a server
+  await Promise.all(parts);
 }
 
 /** Stops a server from listening, and resolves when its last connection has closed. */

@@ -1,5 +1,5 @@
 import { Cancellation } from '../base/cancellation.js';
-import { checkOptions, checkTimeout, raceSignal, settledWithin } from '../base/wait.js';
+import { checkOptions, checkTimeout, raceSignal } from '../base/wait.js';
 import { warn } from '../base/warnings.js';
 import { type ClientContext, defaultDrainTimeoutMs } from '../hold/client-context.js';
 import { untilServersClose } from './servers.js';
@@ -32,7 +32,7 @@ export function checkShutdownOptions(options: ShutdownOptions, what: string): vo
 /** The first stage of a shutdown, in which the client takes no new work but still serves all other calls. */
 export class ClientDrain {
   readonly #connection: ClientContext;
-  readonly #ended = new Cancellation();
+  #ended = new Cancellation();
   #failure: { readonly error: unknown } | undefined;
 
   constructor(connection: ClientContext) {
@@ -43,6 +43,8 @@ export class ClientDrain {
   start(onDrain: ShutdownOptions['onDrain']): void {
     this.#connection.startDrain();
     if (!onDrain) return;
+    // It is too late to keep the client open, but the caller still relies on `onDrain` being awaited.
+    if (this.#ended.aborted) this.#ended = new Cancellation();
     const run = async (): Promise<void> => untilServersClose(onDrain());
     this.#connection.runCallback(run, 'onDrain').catch((error: unknown) => (this.#failure ??= { error }));
   }
@@ -50,12 +52,17 @@ export class ClientDrain {
   /** Resolves when no callback is running, or when the timeout of any caller has elapsed. Never rejects. */
   async wait(timeoutMs: number): Promise<void> {
     const connection = this.#connection;
-    const idle = raceSignal(connection.untilCallbacksEnd(), this.#ended);
-    if (timeoutMs === Infinity) await idle.catch(() => {});
-    else await settledWithin(connection.runtime, idle, timeoutMs);
-    const running = connection.runningCallbacks();
-    if (running.length > 0 && !this.#ended.aborted) warn(timeoutMessage(running, timeoutMs));
-    this.#ended.abort(undefined);
+    const ended = this.#ended;
+    const timeOut = (): void => {
+      const running = connection.runningCallbacks();
+      if (running.length > 0 && !ended.aborted) warn(timeoutMessage(running, timeoutMs));
+      ended.abort(undefined);
+    };
+    const timer =
+      timeoutMs === Infinity ? undefined : connection.runtime.setTimer(timeoutMs, timeOut, { isLimit: true });
+    await raceSignal(connection.untilCallbacksEnd(), ended).catch(() => {});
+    timer?.cancel();
+    ended.abort(undefined);
   }
 
   /** @throws the first error of an `onDrain` */

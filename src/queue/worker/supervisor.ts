@@ -86,7 +86,11 @@ export class Supervisor {
 
   /** Handles an error of claiming or settling: stops the worker if it is fatal, and reports it otherwise. */
   stopOrReport(error: unknown, delivery?: Delivery): void {
-    if (this.#isFatal(error, delivery)) this.stop.abort(error);
+    const { signal } = this.stop;
+    if (signal.aborted) {
+      // A job that could not be settled during a drain will run again, so that must not go unnoticed.
+      if (delivery && !this.drain.ending.aborted && error !== signal.reason) this.report(error, delivery);
+    } else if (this.#isFatal(error, delivery)) this.stop.abort(error);
     else this.report(error, delivery);
   }
 

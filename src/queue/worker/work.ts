@@ -177,8 +177,9 @@ class Worker<T> {
           await this.#handle(delivery, onHandled);
         else await delivery[Symbol.asyncDispose]();
       } catch (error) {
-        if (isStopped()) break;
+        const wasStopped = isStopped();
         supervisor.stopOrReport(error, delivery);
+        if (wasStopped) break;
         // Do not back off after a lost delivery, or if the next job may already be claimed.
         if (next || isConclaveError(error, 'HOLD_LOST')) continue;
         token?.refund();
@@ -198,9 +199,9 @@ class Worker<T> {
   /** Like `#handle`, but leaves the settlement to run in the background. */
   #handleWithOverlap(delivery: Delivery<T>, settlements: Settlements): Promise<void> {
     return settlements.overlap((onHandled) =>
-      this.#handle(delivery, onHandled).catch((error: unknown) => {
-        if (!this.#supervisor.stop.signal.aborted) this.#supervisor.stopOrReport(error, delivery);
-      }),
+      this.#handle(delivery, onHandled).catch((error: unknown) =>
+        this.#supervisor.stopOrReport(error, delivery),
+      ),
     );
   }
 

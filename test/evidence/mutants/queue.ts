@@ -166,8 +166,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: errors of settlements in the background are dropped',
     file: 'src/queue/worker/work.ts',
-    find: 'if (!this.#supervisor.stop.signal.aborted)',
-    replace: 'if (false)',
+    find: 'this.#supervisor.stopOrReport(error, delivery)',
+    replace: 'undefined',
     test: 'prefetch-errors',
   },
   {

@@ -99,7 +99,7 @@ async function handleJob(
     if (!isOfBatch || (delivery.unwanted.aborted && delivery.unwanted.reason === trouble.error))
       supervisor.report(trouble.error, delivery);
   } catch (error) {
-    if (!supervisor.stop.signal.aborted) supervisor.stopOrReport(error, delivery);
+    supervisor.stopOrReport(error, delivery);
   }
 }
 
