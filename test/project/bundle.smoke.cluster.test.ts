@@ -1,4 +1,5 @@
 import { build, type Format } from 'esbuild';
+import { cpSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Cluster } from '../support/rig/cluster.js';
@@ -49,3 +50,23 @@ it.each<[Format, string]>([
     expect(printed).toMatch(/^bigint\nUNSUPPORTED .*--external:etcd3/);
   },
 );
+
+// File tracers, such as the one behind Next.js's standalone output, copy etcd3 without its .proto files.
+it('a process survives an administrative call when the installed etcd3 throws while it loads', async () => {
+  const traced = join(consumer.folder, 'traced');
+  const installed = (path: string): string => join(traced, 'node_modules', path);
+  mkdirSync(installed('etcd3/lib'), { recursive: true });
+  writeFileSync(
+    installed('etcd3/lib/connection-pool.js'),
+    "throw new Error('no rpc.proto'); exports.ConnectionPool = 0;",
+  );
+  for (const name of ['dist', 'package.json'])
+    cpSync(join(root, name), installed(`conclave/${name}`), { recursive: true });
+  for (const name of ['async-mutex', 'cockatiel', 'croner', 'p-retry'])
+    symlinkSync(join(root, 'node_modules', name), installed(name));
+  writeFileSync(join(traced, 'main.mjs'), program);
+
+  const printed = await consumer.node('traced/main.mjs', cluster.endpoints[0]!);
+
+  expect(printed).toMatch(/^bigint\nUNSUPPORTED .*no rpc\.proto/);
+});

@@ -6,7 +6,8 @@ import { secret } from '../secret.js';
 import type { Settings } from '../settings.js';
 import type { Client, Metadata, ReadMethod, ServerStream, Service, UnaryRpc } from './grpc.js';
 import { isRpcError, type RpcError, toTransportError } from './grpc-error.js';
-import { type Etcd3, openPool } from './pool.js';
+import type { Etcd3 } from './etcd3.js';
+import { openPool } from './pool.js';
 import { Sockets } from './sockets.js';
 
 /**

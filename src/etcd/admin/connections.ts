@@ -5,8 +5,8 @@ import { ActiveCalls } from '../calls.js';
 import { asTransportError, isConnectionFailure } from '../transport-error.js';
 import type { Settings } from '../settings.js';
 import { Channel } from './channel.js';
+import type { Etcd3 } from './etcd3.js';
 import { adminMethods, type RpcCodec } from './methods.js';
-import type { Etcd3 } from './pool.js';
 import { snapshotPieces } from './snapshot-stream.js';
 
 export interface AdminOptions {

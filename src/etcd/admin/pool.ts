@@ -4,9 +4,7 @@ import { addressOf, usesTls, socketPath, withoutRootDot } from '../address.js';
 import { bypassesProxy } from '../no-proxy.js';
 import type { Settings } from '../settings.js';
 import { type TlsOptions, toBuffer } from '../tls.js';
-import type * as etcd3 from './etcd3.js';
-
-export type Etcd3 = typeof etcd3;
+import type { Etcd3 } from './etcd3.js';
 
 /**
  * Creates an etcd3 connection pool that is used only for its certificates, channels and protobuf definitions.

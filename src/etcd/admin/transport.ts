@@ -2,6 +2,7 @@ import { UnsupportedError } from '../../base/errors.js';
 import type { AdminCalls, AdminMethod, SnapshotPiece } from '../../store/admin/admin-calls.js';
 import type { AdminTransport, UnaryOptions } from '../../store/transport.js';
 import { AdminConnections, type AdminOptions } from './connections.js';
+import { loadEtcd3 } from './etcd3.js';
 
 /**
  * Administers a cluster through the npm package `etcd3`, which is loaded on the first call. Administration
@@ -37,10 +38,7 @@ export class EtcdAdmin implements AdminTransport {
   }
 
   #loaded(): Promise<AdminConnections> {
-    this.#connections ??= import('./etcd3.js').then(
-      (etcd3) => new AdminConnections(etcd3, this.#options),
-      notLoaded,
-    );
+    this.#connections ??= loadEtcd3().then((etcd3) => new AdminConnections(etcd3, this.#options), notLoaded);
     return this.#connections;
   }
 }
