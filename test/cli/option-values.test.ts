@@ -37,7 +37,7 @@ it('rejects 0.5ms because the resolution is 1 ms', () => {
   expect(() => parseDuration('0.5ms', '--timeout')).toThrow(mentioning('--timeout', '"0.5ms"'));
 });
 
-it('accepts 30d as a duration but not as a timeout, because it exceeds the timer range', () => {
+it('accepts 30d as a duration but not as a deadline, because it exceeds the timer range', () => {
   expect(parseDuration('30d', '--delay')).toBe(2_592_000_000);
-  expect(() => parseTimeout('30d', '--timeout')).toThrow(mentioning('--timeout', 24, '"30d"'));
+  expect(() => parseTimeout('30d', '--deadline')).toThrow(mentioning('--deadline', 24, '"30d"'));
 });

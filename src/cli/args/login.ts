@@ -41,7 +41,10 @@ export async function loginOf(values: Values, sourceOf: SourceOf): Promise<Login
     return withPassword(firstLine, `the first line of ${source} ${file} is empty`);
   }
   if (variable !== undefined) return withPassword(variable, 'CONCLAVE_PASSWORD is set, but empty');
-  return withPassword(await promptForPassword(`Password for etcd user ${username}: `), 'nothing was typed');
+  return withPassword(
+    await promptForPassword(`Password for etcd user ${username}: `),
+    'no password was entered',
+  );
 }
 
 function tlsOf(values: Values, sourceOf: SourceOf): Pick<ConnectOptions, 'tls'> {

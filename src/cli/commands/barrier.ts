@@ -1,14 +1,14 @@
 import { type Command, command } from '../command.js';
 import { exitStatus } from '../failure.js';
 import type { ValueOption } from '../args/option.js';
-import { parseCount, parseTimeout } from '../args/option-values.js';
+import { parseCount, parseDuration } from '../args/option-values.js';
 import { escapeControls, wording } from '../io/printing.js';
 import { progressBar, StatusLine } from '../io/status-line.js';
 
 const timeout: ValueOption<number> = {
   value: 'DURATION',
   description: 'maximum time to wait (default: no limit)',
-  parse: parseTimeout,
+  parse: parseDuration,
 };
 const count = {
   value: 'N',

@@ -3,7 +3,7 @@ import { runChild } from './child.js';
 import type { Context } from '../command.js';
 import { exitStatus, Failure, oneLine } from '../failure.js';
 import type { OptionValues, ValueOption } from '../args/option.js';
-import { parseDuration, parseTimeout, unexpected } from '../args/option-values.js';
+import { parseDuration, unexpected } from '../args/option-values.js';
 import { describeHolder } from '../io/printing.js';
 import { onReleaseRequest } from './release-request.js';
 
@@ -23,7 +23,7 @@ export const holdOptions: {
   timeout: {
     value: 'DURATION',
     description: 'maximum time to wait, plus up to 5s to connect (default: no limit)',
-    parse: parseTimeout,
+    parse: parseDuration,
   },
   try: { description: 'fail immediately instead of waiting', excludes: ['timeout'] },
 };
