@@ -105,6 +105,7 @@ describe('a duration of more than 24 days', () => {
 
 describe('a call that is probably a mistake', () => {
   const seconds = 1_800_000_000;
+  const deliveryOf = (queue: Queue) => queue.enqueue(1).then(() => queue.receive());
 
   it.each<[string, (queue: Queue) => Promise<unknown>, string]>([
     ['runAt in seconds', (queue) => queue.enqueue(1, { runAt: seconds }), 'enqueue: runAt'],
@@ -114,6 +115,8 @@ describe('a call that is probably a mistake', () => {
     ['a bare signal', (queue) => queue.pause(new AbortController().signal as object), 'pause ignores'],
     ['a controller', (queue) => queue.resume({ signal: new AbortController() } as object), 'resume ignores'],
     ['a promise in a job', (queue) => queue.enqueue({ user: Promise.resolve() }), 'enqueue: value.user'],
+    ['a Map as a result', async (queue) => (await deliveryOf(queue)).ack(new Map()), 'result of a job'],
+    ['NaN as progress', async (queue) => (await deliveryOf(queue)).progress(NaN), 'progress: value is NaN'],
     ['a Set in a change', (queue) => queue.change('a', { value: new Set() }), 'change: value'],
     ['a Map in a schedule', (queue) => queue.schedule('s', '@daily', new Map()), 'schedule: value'],
     ['options as the value', (queue) => queue.schedule('s', '@daily', { catchUp: 'all' }), 'catchUp'],

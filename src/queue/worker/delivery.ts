@@ -407,7 +407,9 @@ export class Delivery<T = unknown> extends Hold {
     this.assertActive();
     const { holder, runtime } = this.grant.ticket.session.options;
     this.#progress ??= this.#progressWriter();
-    await this.#progress.write(encodeTicket(holder, runtime.wallNow(), { progress: checkJson(value) }));
+    await this.#progress.write(
+      encodeTicket(holder, runtime.wallNow(), { progress: checkJson(value, 'delivery.progress') }),
+    );
   }
 
   #progressWriter(): ProgressWriter {

@@ -27,10 +27,12 @@ export interface Completion {
   readonly next?: () => Promise<Move>;
 }
 
+const resultOfJob = 'the result of a job (ack, or the return value of its handler)';
+
 /** Copies the result, because the caller may mutate it before it is sent. @throws TypeError, RangeError */
 export function completed(result: unknown): Completion {
   if (result === undefined) return { kind: 'completed' };
-  return { kind: 'completed', result: JSON.parse(JSON.stringify(checkJson(result))) as unknown };
+  return { kind: 'completed', result: JSON.parse(JSON.stringify(checkJson(result, resultOfJob))) as unknown };
 }
 
 export interface Failure {

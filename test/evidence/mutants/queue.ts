@@ -837,7 +837,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a result includes changes made after the handler returned it',
     file: 'src/queue/worker/disposition.ts',
-    find: 'result: JSON.parse(JSON.stringify(checkJson(result))) as unknown',
+    find: 'result: JSON.parse(JSON.stringify(checkJson(result, resultOfJob))) as unknown',
     replace: 'result: checkJson(result)',
     test: 'queue-52',
   },
