@@ -66,7 +66,7 @@ export function signalHooks(
   { handleSignals, runtime, drainTimeoutMs }: CheckedOptions,
 ): OnModuleInit {
   const shutDown = async (): Promise<void> => {
-    const closeServer = async (): Promise<unknown> => http.httpAdapter?.close();
+    const closeServer = async (): Promise<unknown> => await http.httpAdapter?.close();
     await Promise.all([drain(supervisor, http), settledWithin(runtime, closeServer(), drainTimeoutMs)]);
     await supervisor.close();
   };

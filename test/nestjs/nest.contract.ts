@@ -268,7 +268,10 @@ function draining(): void {
     const providers = [Orders, { provide: 'server', useValue: { beforeApplicationShutdown: closeServer } }];
     const app = await fleet.start({ providers }, { drain: true, drainTimeoutMs: 2_000 });
     const serve = async (): Promise<void> => {
-      for (; isListening; await fleet.pause(300)) calls.push(app.get(Orders).run(calls.length));
+      while (isListening) {
+        calls.push(app.get(Orders).run(calls.length));
+        await fleet.pause(300);
+      }
     };
     fleet.logged.length = 0;
     await world.run(Promise.all([serve(), app.close()]), { limitMs: 3_000 });
