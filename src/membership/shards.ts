@@ -1,6 +1,5 @@
 import { abortableRead, type AbortOptions } from '../base/abort-options.js';
 import { toText } from '../base/bytes.js';
-import { ClosedError } from '../base/errors.js';
 import { serializable } from '../base/serializable.js';
 import { ClosedError, isConclaveError } from '../base/errors.js';
 import { checkOptions, Wait } from '../base/wait.js';

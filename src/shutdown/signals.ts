@@ -19,7 +19,7 @@ export interface SignalShutdownOptions extends ShutdownOptions {
   readonly afterClose?: () => unknown;
 }
 
-export const defaultSignals: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT', 'SIGUSR2'];
+export const defaultSignals = ['SIGTERM', 'SIGINT', 'SIGUSR2'] as const;
 
 /** npm and other launchers forward the Ctrl+C that the terminal has already sent to the whole process group. */
 export const duplicateMs = 1_000;
