@@ -64,6 +64,80 @@ describe.each(Object.entries(workers))('a worker (%s)', (_, start) => {
   });
 });
 
+describe('a queue', () => {
+  it('runs each job of a flow once and in order, whenever the shutdown starts', async () => {
+    for (let delayMs = 0; delayMs < 150; delayMs += 7) {
+      await using world = await World.open();
+      const [client, successor] = [await world.client(), await world.client()];
+      await successor.queue('q').enqueueFlow([
+        { id: 'a', value: null },
+        { id: 'b', value: null, after: ['a'] },
+        { id: 'c', value: null, after: ['a', 'b'] },
+      ]);
+      world.latency(client, { requestMs: 3, replyMs: 3 });
+      const log: string[] = [];
+      const workOn = (on: Conclave) =>
+        on.queue('q').work(({ id, attempt, signal }) => {
+          log.push(`${id} ${attempt}`);
+          return world.sleep(on, 10, { signal });
+        });
+      void workOn(client);
+      await world.advance(delayMs);
+      await world.run(client.shutdown(), { limitMs: 1_000 });
+      void workOn(successor);
+      await world.advance(2_000);
+      expect(log).toEqual(['a 1', 'b 1', 'c 1']);
+    }
+  });
+
+  it('runs the occurrences of a schedule once each, also those during the drain', async () => {
+    await using world = await World.open();
+    const [client, successor] = [await world.client(), await world.client()];
+    await client.queue('q').schedule('tick', { everyMs: 10_000 });
+    const ids: string[] = [];
+    void client.queue('q').work(async ({ id }) => {
+      ids.push(id);
+      await world.sleep(client, 15_000);
+    });
+    while (ids.length === 0) await world.advance(100);
+    await world.run(client.shutdown({ drainTimeoutMs: 20_000 }));
+    expect(ids).toHaveLength(1);
+
+    void successor.queue('q').work(({ id }) => void ids.push(id));
+    await world.advance(10_000);
+    expect([ids.length, new Set(ids).size]).toEqual([3, 3]);
+  });
+
+  it('counts an attempt that times out during the drain', async () => {
+    await using world = await World.open();
+    const [client, other] = [await world.client(), await world.client()];
+    await client.queue('q').enqueue(null, { timeoutMs: 2_000 });
+    const onError = vi.fn();
+    void client.queue('q').work(({ signal }) => world.sleep(client, 60_000, { signal }), { onError });
+    await world.advance(100);
+    await world.run(client.shutdown(), { limitMs: 2_100 });
+    expect(onError).toHaveBeenCalledOnce();
+    const job = await world.run(other.queue('q').receive());
+    expect(job.attempt).toBe(2);
+    await job.ack();
+  });
+
+  it('warns of an error that onError throws during the drain', async () => {
+    await using world = await World.open();
+    const warnings = collectWarnings();
+    const client = await world.client();
+    await client.queue('q').enqueue(null);
+    const handler = () => world.sleep(client, 1_000).then(() => Promise.reject(new Error('job failed')));
+    const onError = () => {
+      throw new Error('the logger is closed');
+    };
+    const working = outcomeOf(client.queue('q').work(handler, { onError }));
+    await world.advance(100);
+    await world.run(client.shutdown());
+    expect([await working, warnings]).toEqual(['resolved', [expect.stringContaining('onError threw')]]);
+  });
+});
+
 describe('long-running calls', () => {
   function startAll(world: World, client: Conclave): Promise<string[]> {
     const busy = ({ signal }: Pick<Hold, 'signal'>) => world.sleep(client, 1_000, { signal });
@@ -130,6 +204,32 @@ describe('a drain', () => {
     await world.run(first.shutdown());
     await world.advance(500);
     expect(log).toEqual(['first starts', 'first returns', 'second starts']);
+  });
+
+  it('lets the parties of a barrier leave together', async () => {
+    await using world = await World.open();
+    const [client, other] = [await world.client(), await world.client()];
+    const runOn = (on: Conclave, ms: number) =>
+      outcomeOf(on.doubleBarrier('b', { parties: 2 }).run(({ signal }) => world.sleep(on, ms, { signal })));
+    const outcomes = Promise.all([runOn(client, 1_000), runOn(other, 3_000)]);
+    await world.advance(100);
+    await world.run(client.shutdown(), { limitMs: 3_100 });
+    expect(await world.run(outcomes)).toEqual(['resolved', 'resolved']);
+  });
+
+  it('keeps live configuration current for running jobs', async () => {
+    await using world = await World.open();
+    const [client, other] = [await world.client(), await world.client()];
+    const limit = client.config('limit', { fallback: 1 });
+    await limit.ready();
+    await client.queue('q').enqueue(null);
+    const seen: number[] = [];
+    void client.queue('q').work(() => world.sleep(client, 1_000).then(() => seen.push(limit.current)));
+    await world.advance(100);
+    const shutdown = client.shutdown();
+    await other.config('limit').set(2, { force: true });
+    await world.run(shutdown);
+    expect(seen).toEqual([2]);
   });
 
   it('keeps the queue maintenance, health checks and receive working', async () => {

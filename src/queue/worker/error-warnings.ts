@@ -35,7 +35,7 @@ export class ErrorWarnings {
 }
 
 /** Inspecting a thrown value can run its getters, and an error in one must not stop the worker. */
-function describe(error: unknown): string {
+export function describe(error: unknown): string {
   try {
     return inspect(error);
   } catch {

@@ -4,6 +4,7 @@ import { inOwnContext } from '../../base/in-own-context.js';
 import { outsideCallbacks } from '../../base/outside-callbacks.js';
 import { keepProcessAlive } from '../../base/runtime.js';
 import { abortWith, raceSignal, Wait } from '../../base/wait.js';
+import { warn } from '../../base/warnings.js';
 import { defaultDrainTimeoutMs } from '../../hold/client-context.js';
 import { checkDrainOptions, Drain, type DrainOptions } from '../../hold/drain.js';
 import { isTransient } from '../../hold/is-transient.js';
@@ -12,7 +13,7 @@ import { TokenSupply } from '../../hold/tokens/token-supply.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import type { QueueContext } from '../model/context.js';
 import type { Delivery } from './delivery.js';
-import { ErrorWarnings } from './error-warnings.js';
+import { describe, ErrorWarnings } from './error-warnings.js';
 
 /** The minimum interval between reports that etcd is over quota, unless a job was claimed in between. */
 const quotaReportMs = 60_000;
@@ -116,7 +117,10 @@ export class Supervisor {
     try {
       inOwnContext(() => onError(error, delivery));
     } catch (thrown) {
-      this.stop.abort(thrown);
+      // A worker that is already stopping does not reject with this error.
+      if (this.stop.signal.aborted)
+        warn(`${this.title}: onError threw while the worker was stopping`, describe(thrown));
+      else this.stop.abort(thrown);
     }
   }
 
