@@ -29,8 +29,8 @@ If the job is canceled, CMD receives SIGTERM and has no deadline to exit. If the
 SIGTERM, then SIGKILL as soon as another worker could claim the job.
 
 On the first SIGINT, SIGTERM or SIGHUP, conclave stops claiming jobs and waits for running jobs to finish. (Ctrl-C also
-reaches CMD.) The second signal sends SIGTERM to CMD; if CMD then fails, the job returns to the queue and the attempt is
-not counted. The third signal exits immediately.`,
+reaches CMD.) From then on, a failed attempt is not counted, and its job returns to the queue. The second signal sends
+SIGTERM to CMD. The third signal exits immediately.`,
   examples: [
     'conclave queue work mails --concurrency 4 -- ./send.sh',
     'conclave queue work mails --until-empty -- ./send.sh',
