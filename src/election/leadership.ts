@@ -1,6 +1,7 @@
 import { Mutex } from 'async-mutex';
 import { CallOrder } from '../base/call-order.js';
 import { ConflictError, isConclaveError, UnsupportedError } from '../base/errors.js';
+import { warnOfIgnoredOptions } from '../base/ignored-options.js';
 import { Wait, type WaitOptions } from '../base/wait.js';
 import type { Grant } from '../hold/grant.js';
 import { Hold } from '../hold/hold.js';
@@ -54,7 +55,9 @@ export class Leadership extends Hold {
    * @throws ResourceExhaustedError if etcd is over quota. The value may or may not have been written.
    * @throws AuthError
    */
-  async proclaim(value: string): Promise<void> {
+  proclaim(value: string): Promise<void>;
+  async proclaim(value: string, ignored?: unknown): Promise<void> {
+    warnOfIgnoredOptions(ignored, 'leadership.proclaim');
     checkValue(value, this.#line.title);
     this.assertHeld();
     this.#pendingValues.push(value);

@@ -3,6 +3,7 @@ import { Cancellation, type Signal } from '../base/cancellation.js';
 import { callUnbound, Destructurable } from '../base/destructurable.js';
 import { report } from '../base/diagnostics.js';
 import { HoldLostError, isConclaveError } from '../base/errors.js';
+import { warnOfIgnoredOptions } from '../base/ignored-options.js';
 import { type Compare, type Op } from '../store/model/operations.js';
 import type { Answer, TxnResult } from '../store/model/results.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';
@@ -205,7 +206,9 @@ export class Hold extends Destructurable implements AsyncDisposable {
    *   the ticket is gone or this hold is released.
    * @throws UnavailableError if etcd is unreachable. Nothing was written.
    */
-  async commit<const Ops extends readonly Op[]>(ops: Ops): Promise<Answer<TxnResult<Ops, []>>> {
+  commit<const Ops extends readonly Op[]>(ops: Ops): Promise<Answer<TxnResult<Ops, []>>>;
+  async commit<Ops extends readonly Op[]>(ops: Ops, ignored?: unknown): Promise<Answer<TxnResult<Ops, []>>> {
+    warnOfIgnoredOptions(ignored, 'hold.commit');
     const response = await this.#commit(ops);
     if (response) return response;
     this.keyGone(this.grant.ticket.entries.map(({ key }) => key).join(' or '));

@@ -239,6 +239,22 @@ describe('an argument that released versions ignored', () => {
     [['gate.open', 'AbortSignal'], (c) => c.gate('n').open({ signal: new AbortController() } as never)],
     [['conclave.counter', 'initial'], (c) => c.counter(...(['n', { initial: 5 }] as unknown as [string]))],
     [['conclave.election', 'ttl'], (c) => c.election(...(['n', { ttl: 5 }] as unknown as [string]))],
+    [
+      ['hold.commit', 'timeoutMs'],
+      (c) => c.mutex('n').run((hold) => hold.commit(...([[], { timeoutMs: 1 }] as unknown as [[]]))),
+    ],
+    [
+      ['leadership.proclaim', 'timeoutMs'],
+      async (c) => {
+        await using leadership = await c.election('n').campaign('a');
+        await leadership.proclaim(...(['b', { timeoutMs: 1 }] as unknown as [string]));
+      },
+    ],
+    [
+      ['lease.grant', 'timeoutMs'],
+      ({ store: { lease } }) =>
+        lease.grant({ ttlSeconds: 2, timeoutMs: 1 } as never).then(({ id }) => lease.revoke(id)),
+    ],
     [['put', 'ttl'], () => put('k', 'v', { ttl: 5 } as never)],
     [['config "sets"', 'value.tags', 'Set'], (c) => c.config('sets').set({ tags: new Set([1]) })],
   ])('causes one warning that mentions %j', async (parts, call) => {

@@ -5,6 +5,7 @@ import {
   UnavailableError,
   WaitTimeoutError,
 } from '../../base/errors.js';
+import { warnOfIgnoredOptions } from '../../base/ignored-options.js';
 import { checkInt64, checkNumber, checkIntegerRange } from '../../base/numbers.js';
 import type { Runtime } from '../../base/runtime.js';
 import { checkOptions, Wait } from '../../base/wait.js';
@@ -80,7 +81,9 @@ export class Leases {
    *   then exist for one TTL
    * @throws NotFoundError if the lease expired before the grant was confirmed
    */
-  async grant({ ttlSeconds, id: givenId }: GrantOptions, options: CallOptions = {}): Promise<Lease> {
+  async grant(lease: GrantOptions, options: CallOptions = {}): Promise<Lease> {
+    const { ttlSeconds, id: givenId } = lease;
+    warnOfIgnoredOptions(lease, 'the first argument of lease.grant', ['ttlSeconds', 'id']);
     checkOptions(options, callOptions, 'lease.grant');
     const id = givenId === undefined ? this.#runtime.id() : checkInt64(givenId, 'a lease id');
     checkIntegerRange(ttlSeconds, 'ttlSeconds', { max: maxTtlSeconds });
