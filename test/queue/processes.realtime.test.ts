@@ -70,6 +70,14 @@ async function start(
 }
 
 describe('a handler in a child process', () => {
+  it("starts if the parent's ts-node belongs to a tool and cannot be resolved from the handler", async () => {
+    const instance = Symbol.for('ts-node.register.instance');
+    Reflect.set(process, instance, { options: {} });
+    onTestFinished(() => void Reflect.deleteProperty(process, instance));
+    const { run, working } = await start();
+    expect(await Promise.race([working, run('return 1')])).toBe(1);
+  });
+
   it('needs no further processes for prefetched jobs', async () => {
     const { run } = await start({ prefetch: 8 });
 

@@ -23,7 +23,17 @@ export function describeTsNode(from: string): TsNodeSetup | undefined {
   return service && { from, options: JSON.stringify(service.options) };
 }
 
-/** Registers ts-node, unless an inherited `--require` has already done so. */
+/**
+ * Registers ts-node, unless an inherited `--require` has already done so. Does nothing if it cannot be
+ * resolved: the parent's copy then belongs to a tool, and the handler may not need it.
+ */
 export function registerTsNode({ from, options }: TsNodeSetup): void {
-  if (!registeredTsNode()) (createRequire(from)('ts-node') as TsNode).register(JSON.parse(options));
+  if (registeredTsNode()) return;
+  const load = createRequire(from);
+  try {
+    load.resolve('ts-node');
+  } catch {
+    return;
+  }
+  (load('ts-node') as TsNode).register(JSON.parse(options));
 }
