@@ -81,7 +81,7 @@ export class ClientContext {
   readonly isForOneSession: boolean;
   /** Aborts with `ClosedError` when a drain starts or `close` is called. Long-running calls then stop. */
   readonly stopping: AbortSignal;
-  /** Aborts when a drain ends, which is when `close` follows it. */
+  /** Aborts when a drain ends, which is on `endDrain` or when `close` follows it. */
   readonly drained: Cancellation = new Cancellation();
   /** Aborts with `ClosedError` when `close` is called and new calls start being rejected. */
   readonly closing: AbortSignal;
@@ -216,6 +216,12 @@ export class ClientContext {
     this.#shutdownReason = new ClosedError('this Conclave is shutting down');
     this.#stopper.abort(this.#shutdownReason);
     for (const child of this.#children) child.startDrain();
+  }
+
+  /** Interrupts the callbacks of the long-running calls of this context and its children, without closing. */
+  endDrain(reason: Error): void {
+    this.drained.abort(reason);
+    for (const child of this.#children) child.endDrain(reason);
   }
 
   /** Checks whether a call was stopped by a drain, in which case it resolves instead of rejecting. */

@@ -175,7 +175,7 @@ export class Supervisor implements Owner {
     this.#stop.abort(reason);
     connection.startDrain();
     await settledWithin(runtime, untilIdle(), drainTimeoutMs);
-    connection.drained.abort(reason); // interrupts the callbacks of all loops
+    connection.endDrain(reason);
     // Nest may still accept requests, so a call that started during the drain is not overdue. The client's
     // callbacks include such calls.
     const overdue =

@@ -254,6 +254,21 @@ function draining(): void {
     expect(fleet.logged).toEqual([expect.stringMatching(mentioning('mails', 2_000))]);
   });
 
+  it('aborts a job in another namespace at the timeout too', async () => {
+    const events: string[] = [];
+    const providers = [
+      { provide: 'database', useValue: { onModuleDestroy: () => events.push('destroyed') } },
+    ];
+    const app = await fleet.start({ providers }, { drain: true, drainTimeoutMs: 2_000 });
+    const mails = app.get(Conclave).inNamespace('tenant').queue('mails');
+    void mails.work(({ signal }) => once(signal, 'abort').then(() => events.push('aborted')));
+    await mails.enqueue(1);
+    await world.settle();
+    await world.run(app.close());
+    expect(events).toEqual(['aborted', 'destroyed']);
+    expect(fleet.logged).toContainEqual(expect.stringMatching(mentioning('mails', 2_000)));
+  });
+
   it('does not abort short locked calls that keep arriving until the server closes #nest-steady-traffic', async () => {
     const Orders = service([Locked((id: number) => `orders/${id}`)], async () => {
       await fleet.pause(700);

@@ -18,7 +18,7 @@ export const nestjsMutants: readonly Mutant[] = [
   {
     name: 'nestjs: a provider is destroyed before its own job is aborted',
     file: 'src/nestjs/supervisor.ts',
-    find: 'connection.drained.abort(reason);',
+    find: 'connection.endDrain(reason);',
     replace: '',
     test: 'nest-own-worker',
   },
