@@ -4,7 +4,7 @@ import { createRequire } from 'node:module';
 export interface TsNodeSetup {
   /** The path or URL from which `ts-node` is resolved. */
   readonly from: string;
-  /** Its options as JSON, which drops the functions among them. */
+  /** Its options as JSON, without those that contain functions. */
   readonly options: string;
 }
 
@@ -20,7 +20,7 @@ export function registeredTsNode(): { readonly options: object } | undefined {
 /** Describes this process's ts-node. Unlike other loaders, it usually leaves no Node.js option to inherit. */
 export function describeTsNode(from: string): TsNodeSetup | undefined {
   const service = registeredTsNode();
-  return service && { from, options: JSON.stringify(service.options) };
+  return service && { from, options: JSON.stringify({ ...service.options, transformers: undefined }) };
 }
 
 /**
