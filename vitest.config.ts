@@ -43,7 +43,8 @@ function project(name: string, groupOrder: number, options: Options): TestProjec
       maxWorkers,
       sequence: { groupOrder },
       server: { deps: { external: [/\/dist\//] } },
-      execArgv: ['--disable-warning=ExperimentalWarning'], // for v8.queryObjects
+      // `v8.queryObjects` is experimental, and many tests make a handler fail on purpose.
+      execArgv: ['--disable-warning=ExperimentalWarning', '--disable-warning=ConclaveWarning'],
       // Timeouts only end a test that hangs: they leave room for a busy machine.
       testTimeout: 60 * seconds,
       hookTimeout: 60 * seconds,

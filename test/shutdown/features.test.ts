@@ -60,7 +60,7 @@ describe.each(Object.entries(workers))('a worker (%s)', (_, start) => {
     await world.expireSession(client);
     await world.run(shutdown);
     expect(await working).toBe('resolved');
-    expect(onError.mock.calls.map(([error]) => error)).toMatchObject([{ code: 'HOLD_LOST' }]);
+    expect(onError.mock.calls.map(([error]: unknown[]) => error)).toMatchObject([{ code: 'HOLD_LOST' }]);
   });
 });
 

@@ -177,7 +177,10 @@ describe('a job in a drain', () => {
         .queue('q')
         .receive({ timeoutMs: 0 })
         .catch(() => undefined);
-    for (let next; (next = await receive()); await next.ack()) left.push(`${next.id} ${next.attempt}`);
+    for (let next; (next = await receive());) {
+      left.push(`${next.id} ${next.attempt}`);
+      await next.ack();
+    }
     return { errors, left: left.sort() };
   }
 
@@ -321,7 +324,8 @@ describe('a worker without onError', () => {
     await world.advance(61_000);
     await queue.enqueue(null, { id: 'd' });
     await world.advance(100);
-    const details = { type: 'ConclaveWarning', detail: expect.stringMatching(/^Error: SMTP is down\n +at /) };
+    const detail: unknown = expect.stringMatching(/^Error: SMTP is down\n +at /);
+    const details = { type: 'ConclaveWarning', detail };
     expect(warn.mock.calls).toEqual([
       [expect.stringMatching(/^queue "mails": work: error in attempt 1 of job "a"\. Pass onError/), details],
       [expect.stringContaining('job "d", after 2 errors not shown.'), details],

@@ -40,7 +40,10 @@ async function start(code: string) {
   const output = { stdout: '', stderr: '' };
   for (const name of ['stdout', 'stderr'] as const)
     child[name].setEncoding('utf8').on('data', (text: string) => (output[name] += text));
-  const ended = once(child, 'close').then(([code, signal]) => ({ ...output, exit: code ?? signal }));
+  const ended = once(child, 'close').then(([code, signal]: unknown[]) => ({
+    ...output,
+    exit: code ?? signal,
+  }));
   const printed = (text: string) => vi.waitFor(() => expect(output.stdout).toContain(text), patience);
   await printed('ready\n');
   return { child, output, ended, printed, [Symbol.dispose]: () => void child.kill('SIGKILL') };
