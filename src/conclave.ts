@@ -300,8 +300,8 @@ export class Conclave extends Primitives implements AsyncDisposable {
     checkOptions(options, ['drainTimeoutMs'], 'close');
     if (!this.#drain) return this.#close(options);
     const { drainTimeoutMs = Infinity } = options;
-    await this.#drain.wait(checkTimeout(drainTimeoutMs, 'drainTimeoutMs'));
-    return this.#close({ drainTimeoutMs: abortTimeoutMs });
+    const close = (): Promise<void> => this.#close({ drainTimeoutMs: abortTimeoutMs });
+    return this.#drain.finish(checkTimeout(drainTimeoutMs, 'drainTimeoutMs'), close);
   }
 
   #close(options: CloseOptions): Promise<void> {

@@ -49,8 +49,11 @@ export class ClientDrain {
     this.#connection.runCallback(run, 'onDrain').catch((error: unknown) => (this.#failure ??= { error }));
   }
 
-  /** Resolves when no callback is running, or when the timeout of any caller has elapsed. Never rejects. */
-  async wait(timeoutMs: number): Promise<void> {
+  /**
+   * Calls `close` when no callback is running, or when the timeout of any caller has elapsed. The last check
+   * and the call share a turn, because a callback that started in between would be interrupted.
+   */
+  async finish(timeoutMs: number, close: () => Promise<void>): Promise<void> {
     const connection = this.#connection;
     const ended = this.#ended;
     const timeOut = (): void => {
@@ -60,9 +63,11 @@ export class ClientDrain {
     };
     const timer =
       timeoutMs === Infinity ? undefined : connection.runtime.setTimer(timeoutMs, timeOut, { isLimit: true });
-    await raceSignal(connection.untilCallbacksEnd(), ended).catch(() => {});
+    do await raceSignal(connection.untilCallbacksEnd(), ended).catch(() => {});
+    while (!ended.aborted && connection.runningCallbacks().length > 0);
     timer?.cancel();
     ended.abort(undefined);
+    return close();
   }
 
   /** @throws the first error of an `onDrain` */

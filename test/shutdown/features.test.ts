@@ -206,6 +206,22 @@ describe('a drain', () => {
     expect(log).toEqual(['first starts', 'first returns', 'second starts']);
   });
 
+  it('does not interrupt a callback that starts just as the last one ends #shutdown-next-callback', async () => {
+    await using world = await World.open();
+    const client = await world.client();
+    const log: string[] = [];
+    const work = async ({ signal }: Hold) => {
+      log.push('started');
+      await world.sleep(client, 1_000, { signal });
+      log.push('finished');
+    };
+    const outcomes = Promise.all([1, 2].map(() => outcomeOf(client.mutex('m').run(work))));
+    await world.advance(100);
+    await world.run(client.shutdown());
+    await outcomes;
+    expect(log).toEqual(['started', 'finished', 'started', 'finished']);
+  });
+
   it('lets the parties of a barrier leave together', async () => {
     await using world = await World.open();
     const [client, other] = [await world.client(), await world.client()];

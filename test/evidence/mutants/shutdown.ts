@@ -142,6 +142,13 @@ export const shutdownMutants: readonly Mutant[] = [
     test: 'shutdown-array',
   },
   {
+    name: 'shutdown: a callback that starts after the last check is interrupted',
+    file: 'src/shutdown/shutdown.ts',
+    find: 'while (!ended.aborted && connection.runningCallbacks().length > 0);',
+    replace: 'while (false);',
+    test: 'shutdown-next-callback',
+  },
+  {
     name: 'shutdown: a late onDrain is not awaited',
     file: 'src/shutdown/shutdown.ts',
     find: 'if (this.#ended.aborted) this.#ended = new Cancellation();',

@@ -27,7 +27,7 @@ export interface SearchOptions {
 export function search(mutant: SimulatedMutant, { limitMs, ...seeds }: SearchOptions): Promise<Found> {
   return new Promise((resolve, reject) => {
     const env = { ...process.env, CONCLAVE_MUTANT: JSON.stringify(compile(mutant)) };
-    const child = fork(worker, { execArgv: ['--import', preload], env });
+    const child = fork(worker, { execArgv: [...process.execArgv, '--import', preload], env });
     const limit = setTimeout(() => {
       child.kill('SIGKILL');
       console.log(`${mutant.name}: still running after ${limitMs} ms`);

@@ -1,5 +1,5 @@
 import { barrier } from '../workload/barrier.js';
-import { leadCallbacks, runCallbacks } from '../workload/callbacks.js';
+import { leadCallbacks, runCallbacks, shutdownCallbacks } from '../workload/callbacks.js';
 import { config } from '../workload/config.js';
 import { deniedMutex, deniedRwLock } from '../workload/denied.js';
 import { doubleBarrier } from '../workload/double-barrier.js';
@@ -62,6 +62,7 @@ export const workloads: readonly Workload[] = [
   spreadMultiLock,
   spreadQueue,
   spreadShards,
+  shutdownCallbacks,
 ];
 
 /** @throws RangeError if no workload has this name */

@@ -89,6 +89,61 @@ export const runCallbacks: Workload = {
   judge: (evidence) => judge(evidence, mutex),
 };
 
+/**
+ * Shuts down a separate session while it leads, and waits for or holds a mutex. Without a drain timeout, only
+ * a loss may interrupt a callback, and the shutdown must outlast all of them.
+ */
+// shutdown.md: drain
+export const shutdownCallbacks: Workload = {
+  name: 'shutdown-callbacks',
+  needsNoSession: true,
+
+  async turn(desk) {
+    const { random } = desk;
+    const own = await desk.conclave.withSession();
+    const drainTimeoutMs = random.next() < 0.2 ? random.between(0, 200) : Infinity;
+    const mayInterrupt = drainTimeoutMs !== Infinity;
+    let running = 0;
+    const drained = async ({ key, signal }: Hold, work: Promise<void>): Promise<void> => {
+      running++;
+      await work.finally(() => {
+        running--;
+        if (own.stopping.aborted && !signal.aborted) desk.note('drained', name);
+        if (signal.aborted && !mayInterrupt && !isConclaveError(signal.reason, 'HOLD_LOST'))
+          fail(desk, `${key} was interrupted by ${String(signal.reason)}`);
+      });
+    };
+    const work = (held: Hold): Promise<void> =>
+      drained(
+        held,
+        hold(desk, held, () => count(desk, name, held, register)),
+      );
+    const poll = async ({ stopping }: Leadership): Promise<void> => {
+      while (!stopping.aborted && !desk.signal.aborted) await desk.pause(100);
+    };
+    const lead = own.election('shutdown').lead((held) => drained(held, poll(held)), { drain: true });
+    const run = (): Promise<void> => desk.call('run', name, {}, () => own.mutex(name).run(work));
+    const calls = Promise.all([
+      lead.catch((error: unknown) => {
+        if (!isConclaveError(error, 'SESSION_LOST')) fail(desk, `lead: ${String(error)}`);
+      }),
+      ...Array.from({ length: whole(desk, 1, 2) }, () =>
+        run().catch((error: unknown) => {
+          if (!isConclaveError(error)) fail(desk, `run: ${String(error)}`);
+        }),
+      ),
+    ]);
+    await desk.pause(random.next() < 0.2 ? 0 : random.between(0, 800));
+    await own.shutdown({ drainTimeoutMs });
+    if (running > 0 && !mayInterrupt) fail(desk, 'a callback is still running after the shutdown');
+    await calls;
+  },
+
+  sometimes: ['lost', 'drained', 'told to stop', 'run: ok', 'run: CLOSED'],
+
+  judge: (evidence) => judge(evidence, mutex),
+};
+
 /** Records the start and the end of a callback. */
 async function hold(desk: Desk, held: Hold, work: () => Promise<void>): Promise<void> {
   desk.claim(name, held);
