@@ -169,6 +169,9 @@ export class Acquirer {
   async run<H extends Hold, T>(acquire: () => Promise<H>, work: (hold: H) => T | Promise<T>): Promise<T> {
     if (typeof work !== 'function') throw new TypeError('run requires a function');
     const hold = await acquire();
+    // `close` stops holds asynchronously, and a callback must not start in the meantime.
+    const { closing } = this.connection;
+    if (closing.aborted) hold.interrupt(closing.reason);
     return this.connection.runCallback(() => hold.runAndRelease(work), hold.title);
   }
 

@@ -298,7 +298,7 @@ export class Hold extends Destructurable implements AsyncDisposable {
     return this.grant.ticket.session;
   }
 
-  /** Aborts `signal` on behalf of an integration whose drain has timed out. @internal */
+  /** Aborts `signal` without releasing the hold. Unlike `requestStop`, other classes can call it. @internal */
   interrupt(reason: unknown): void {
     this.requestStop(reason);
   }

@@ -1,4 +1,5 @@
 /** A shutdown together with the features that share its state. */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { describe, expect, it, vi } from 'vitest';
 import type { Conclave, Delivery, Hold } from '../../src/index.js';
@@ -359,6 +360,24 @@ describe('onDrain', () => {
 });
 
 describe('without a shutdown', () => {
+  it('a callback does not start if the client closes right after the grant #close-after-grant', async () => {
+    for (let turns = 0; turns < 20; turns++) {
+      await using world = await World.open();
+      const client = await world.client();
+      const closeLater = async () => {
+        for (let i = 0; i < turns; i++) await Promise.resolve();
+        await client.close();
+      };
+      const onAcquired = () => void closeLater();
+      subscribe('conclave:acquired', onAcquired);
+      const work = vi.fn(() => client.stopping.aborted);
+      await world.run(outcomeOf(client.mutex('m').run(work)));
+      unsubscribe('conclave:acquired', onAcquired);
+      await world.settle();
+      expect(work).not.toHaveReturnedWith(true);
+    }
+  });
+
   it('a stopped leader rejects with the ClosedError of another client #shutdown-other-client', async () => {
     await using world = await World.open();
     const [client, closed] = [await world.client(), await world.client()];

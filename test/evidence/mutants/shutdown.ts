@@ -149,6 +149,13 @@ export const shutdownMutants: readonly Mutant[] = [
     test: 'shutdown-next-callback',
   },
   {
+    name: 'shutdown: a callback starts after close',
+    file: 'src/hold/acquirer.ts',
+    find: 'if (closing.aborted) hold.interrupt(closing.reason);',
+    replace: '',
+    test: 'close-after-grant',
+  },
+  {
     name: 'shutdown: a late onDrain is not awaited',
     file: 'src/shutdown/shutdown.ts',
     find: 'if (this.#ended.aborted) this.#ended = new Cancellation();',
