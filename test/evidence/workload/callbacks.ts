@@ -90,13 +90,14 @@ export const runCallbacks: Workload = {
 };
 
 /**
- * Shuts down a separate session while it leads, and waits for or holds a mutex. Without a drain timeout, only
- * a loss may interrupt a callback, and the shutdown must outlast all of them.
+ * Shuts down a separate session while it leads, works on jobs, and waits for or holds a mutex. Without a drain
+ * timeout, only a loss may interrupt a callback, and the shutdown must outlast all of them.
  */
 // shutdown.md: drain
 export const shutdownCallbacks: Workload = {
   name: 'shutdown-callbacks',
   needsNoSession: true,
+  weight: 2,
 
   async turn(desk) {
     const { random } = desk;
@@ -121,12 +122,20 @@ export const shutdownCallbacks: Workload = {
     const poll = async ({ stopping }: Leadership): Promise<void> => {
       while (!stopping.aborted && !desk.signal.aborted) await desk.pause(100);
     };
-    const lead = own.election('shutdown').lead((held) => drained(held, poll(held)), { drain: true });
+    const resolves = (error: unknown): void => {
+      if (!isConclaveError(error, 'SESSION_LOST'))
+        fail(desk, `a long-running call rejected: ${String(error)}`);
+    };
+    const queue = own.queue('shutdown', { keepMs: 0 });
+    const handle = (job: Hold): Promise<void> => drained(job, desk.pause(random.between(0, 400)));
     const run = (): Promise<void> => desk.call('run', name, {}, () => own.mutex(name).run(work));
     const calls = Promise.all([
-      lead.catch((error: unknown) => {
-        if (!isConclaveError(error, 'SESSION_LOST')) fail(desk, `lead: ${String(error)}`);
-      }),
+      own
+        .election('shutdown')
+        .lead((held) => drained(held, poll(held)), { drain: true })
+        .catch(resolves),
+      queue.work(handle, { concurrency: 2, prefetch: whole(desk, 0, 1), onError: () => {} }).catch(resolves),
+      queue.enqueueAll([{ value: 1 }, { value: 2 }]).catch(() => {}),
       ...Array.from({ length: whole(desk, 1, 2) }, () =>
         run().catch((error: unknown) => {
           if (!isConclaveError(error)) fail(desk, `run: ${String(error)}`);
@@ -137,6 +146,13 @@ export const shutdownCallbacks: Workload = {
     await own.shutdown({ drainTimeoutMs });
     if (running > 0 && !mayInterrupt) fail(desk, 'a callback is still running after the shutdown');
     await calls;
+  },
+
+  /** Completes the remaining jobs, including those of crashed clients. */
+  async finish({ conclave }) {
+    const queue = conclave.queue('shutdown', { keepMs: 0 });
+    const receive = () => queue.receive({ timeoutMs: 5_000 }).catch(() => undefined);
+    for (let job = await receive(); job; job = await receive()) await job.ack();
   },
 
   sometimes: ['lost', 'drained', 'told to stop', 'run: ok', 'run: CLOSED'],
