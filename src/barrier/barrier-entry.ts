@@ -1,5 +1,5 @@
+import { boundMethod } from '../base/bound-method.js';
 import { Cancellation } from '../base/cancellation.js';
-import { Destructurable } from '../base/destructurable.js';
 import { ConflictError } from '../base/errors.js';
 import { ticketNameIn } from '../base/keys.js';
 import type { Link } from '../base/linked-list.js';
@@ -20,9 +20,8 @@ import { stopLeaving } from './stop-leaving.js';
 import { removeAllIf } from './unneeded-keys.js';
 
 /** A handle for a party that is inside a double barrier with the other parties of its round. */
-export class BarrierEntry extends Destructurable implements AsyncDisposable {
+export class BarrierEntry implements AsyncDisposable {
   static {
-    this.bindOnAccess(this.prototype, ['leave', Symbol.asyncDispose]);
     serializable(this.prototype);
   }
 
@@ -55,13 +54,13 @@ export class BarrierEntry extends Destructurable implements AsyncDisposable {
 
   /** @internal Entries are created by the barrier. */
   constructor(arrival: Arrival, { ticket, result }: TrippedArrival) {
-    super();
     this.#arrival = arrival;
     this.#ticket = ticket;
     this.#entered = result;
     this.key = ticket.key;
     this.round = result.round;
     this.index = result.index;
+    this.leave = boundMethod(this, 'leave');
     this.#dependent = ticket.session.remember({
       key: ticket.key,
       createRevision: ticket.createRevision,

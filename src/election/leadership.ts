@@ -1,4 +1,5 @@
 import { Mutex } from 'async-mutex';
+import { boundMethod } from '../base/bound-method.js';
 import { CallOrder } from '../base/call-order.js';
 import { ConflictError, isConclaveError, UnsupportedError } from '../base/errors.js';
 import { warnOfIgnoredOptions } from '../base/ignored-options.js';
@@ -14,10 +15,6 @@ import { appointSuccessor } from './transfer.js';
 
 /** The hold that represents leadership of an election. */
 export class Leadership extends Hold {
-  static {
-    this.bindOnAccess(this.prototype, ['proclaim', 'resign', 'transferTo']);
-  }
-
   readonly #line: Line;
   readonly #candidacy: Candidacy;
   readonly #rewriter: TicketWriter;
@@ -35,6 +32,9 @@ export class Leadership extends Hold {
   /** @internal */
   constructor(grant: Grant, line: Line, candidacy: Candidacy) {
     super(grant);
+    this.proclaim = boundMethod(this, 'proclaim');
+    this.resign = boundMethod(this, 'resign');
+    this.transferTo = boundMethod(this, 'transferTo');
     this.#line = line;
     this.#candidacy = candidacy;
     this.#value = candidacy.value;

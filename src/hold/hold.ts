@@ -1,6 +1,6 @@
 import { Activity, type Scope, within } from '../base/activity.js';
+import { boundMethod } from '../base/bound-method.js';
 import { Cancellation, type Signal } from '../base/cancellation.js';
-import { callUnbound, Destructurable } from '../base/destructurable.js';
 import { report } from '../base/diagnostics.js';
 import { HoldLostError, isConclaveError } from '../base/errors.js';
 import { warnOfIgnoredOptions } from '../base/ignored-options.js';
@@ -37,19 +37,7 @@ interface CallbackOptions {
  * receives the write can reject it. Guard writes to etcd with `guard()` or `commit()`, and make other
  * databases track the highest `fencingToken` they have seen.
  */
-export class Hold extends Destructurable implements AsyncDisposable {
-  static {
-    this.bindOnAccess(this.prototype, [
-      'isHeld',
-      'assertHeld',
-      'guard',
-      'commit',
-      'release',
-      'toJSON',
-      Symbol.asyncDispose,
-    ]);
-  }
-
+export class Hold implements AsyncDisposable {
   readonly key: string;
   /**
    * The fencing token, which is greater than the token of every earlier holder of the same resource. Tokens
@@ -126,13 +114,17 @@ export class Hold extends Destructurable implements AsyncDisposable {
    *   `releaseRequested` also cover this hold, and its running callback continues under this hold.
    */
   constructor(grant: Grant, replaced?: Hold) {
-    super();
     const { ticket, waitedMs } = grant;
     const { session } = ticket;
     session.signal.throwIfAborted();
     this.grant = grant;
     this.key = ticket.key;
     this.fencingToken = ticket.createRevision;
+    this.isHeld = boundMethod(this, 'isHeld');
+    this.assertHeld = boundMethod(this, 'assertHeld');
+    this.guard = boundMethod(this, 'guard');
+    this.commit = boundMethod(this, 'commit');
+    this.release = boundMethod(this, 'release');
     this.#messages = ticket.messages;
     this.#stopped = replaced ? replaced.#stopped : new Cancellation();
     this.#releaseRequest = replaced ? replaced.#passOnTo(this) : ticket.messages.releaseRequest;
@@ -228,7 +220,12 @@ export class Hold extends Destructurable implements AsyncDisposable {
    *   the session ends.
    */
   release(): Promise<void> {
-    return this.releaseGrant();
+    if (this.#defersRelease && !this.ended.aborted) {
+      this.requestStop(new Error(`${this.#title()} is being released`));
+      return Promise.resolve();
+    }
+    this.#releasing ??= this.#release();
+    return this.#releasing;
   }
 
   /** Releases the hold. Never rejects, so it cannot mask an error thrown in the `await using` block. */
@@ -266,7 +263,7 @@ export class Hold extends Destructurable implements AsyncDisposable {
     this.#setBody(body); // the callback may already have upgraded or downgraded the hold
     try {
       const result = await body;
-      await callUnbound(this.#setBody(undefined), 'release');
+      await this.#setBody(undefined).release();
       return result;
     } catch (error) {
       await this.#setBody(undefined)[Symbol.asyncDispose](); // Report the callback's error, not a release error.
@@ -301,16 +298,6 @@ export class Hold extends Destructurable implements AsyncDisposable {
   /** Aborts `signal` without releasing the hold. Unlike `requestStop`, other classes can call it. @internal */
   interrupt(reason: unknown): void {
     this.requestStop(reason);
-  }
-
-  /** Implements `release`, which an override cannot reach through `super`. @internal */
-  protected releaseGrant(): Promise<void> {
-    if (this.#defersRelease && !this.ended.aborted) {
-      this.requestStop(new Error(`${this.#title()} is being released`));
-      return Promise.resolve();
-    }
-    this.#releasing ??= this.#release();
-    return this.#releasing;
   }
 
   /** Aborts `signal` without releasing the hold. */

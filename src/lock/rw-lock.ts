@@ -1,4 +1,5 @@
 import { abortableRead, type AbortOptions } from '../base/abort-options.js';
+import { boundMethod } from '../base/bound-method.js';
 import { AlreadyHeldError } from '../base/errors.js';
 import { type Place, placeName } from '../base/keys.js';
 import { serializable } from '../base/serializable.js';
@@ -91,11 +92,13 @@ export class RwLock {
 
 /** A hold on a read lock. Other readers may hold the lock at the same time. */
 export class ReadHold extends Hold {
-  static {
-    this.bindOnAccess(this.prototype, ['tryUpgrade']);
-  }
-
   #isUpgrading = false;
+
+  /** @internal Holds are created by the lock. */
+  constructor(grant: Grant, replaced?: Hold) {
+    super(grant, replaced);
+    this.tryUpgrade = boundMethod(this, 'tryUpgrade');
+  }
 
   /** The hold cannot be reacquired during an upgrade. */
   protected override get spec(): TicketSpec | undefined {
@@ -185,8 +188,10 @@ function formerWriter({ ticket: { session }, heldSince }: Grant): string {
 
 /** An exclusive hold on a write lock. */
 export class WriteHold extends Hold {
-  static {
-    this.bindOnAccess(this.prototype, ['downgrade']);
+  /** @internal Holds are created by the lock. */
+  constructor(grant: Grant, replaced?: Hold) {
+    super(grant, replaced);
+    this.downgrade = boundMethod(this, 'downgrade');
   }
 
   /**

@@ -1,4 +1,4 @@
-import { Destructurable } from '../base/destructurable.js';
+import { boundMethod } from '../base/bound-method.js';
 import type { Probe } from '../base/probes.js';
 import type { AccessControl } from './access-control.js';
 import type { CatchUp } from './catch-up.js';
@@ -29,11 +29,7 @@ export interface PeerOptions extends Omit<PeerRuntimeOptions, 'onProbe'> {
  * Conclave on a peer. Tests of lower layers, such as `Store` or `Session`, use the peer's `runtime` and
  * `transport` directly.
  */
-export class Peer extends Destructurable {
-  static {
-    this.bindOnAccess(this.prototype, ['describe', 'stop', 'stall', 'resume', 'crash']);
-  }
-
+export class Peer {
   readonly name: string;
   readonly namespace: string;
   readonly runtime: PeerRuntime;
@@ -54,10 +50,14 @@ export class Peer extends Destructurable {
     access: AccessControl,
     { name, namespace, revisions, catchUp, onProbe, onTraffic, hasThread, ...options }: PeerOptions,
   ) {
-    super();
     this.name = name;
     this.namespace = namespace;
     this.access = access;
+    this.describe = boundMethod(this, 'describe');
+    this.stop = boundMethod(this, 'stop');
+    this.stall = boundMethod(this, 'stall');
+    this.resume = boundMethod(this, 'resume');
+    this.crash = boundMethod(this, 'crash');
     const newRuntime = (): PeerRuntime =>
       new PeerRuntime({ ...options, onProbe: (probe) => onProbe(this, probe) });
     this.runtime = newRuntime();

@@ -1,9 +1,8 @@
 /* eslint-disable @typescript-eslint/unbound-method -- the subject of these tests */
-import { deepStrictEqual } from 'node:assert';
 import { mock } from 'node:test';
 import ts from 'typescript';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { Destructurable } from '../../src/base/destructurable.js';
+import { boundMethod } from '../../src/base/bound-method.js';
 import type { Conclave } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { basesOf, membersOf, nodesIn, publicTypes } from './public-types.js';
@@ -25,13 +24,14 @@ const cases: Record<string, (conclave: Conclave, world: World) => Promise<object
   Peer: async (_, world) => world.peer(),
 };
 
-function methodsOf(name: string): PropertyKey[] {
+/** Returns the methods of a type, except those that only the language calls. */
+function methodsOf(name: string): string[] {
   const type = publicTypes.get(name);
   const members = type ? [type, ...basesOf(type)].flatMap(membersOf) : [];
   const names = members
     .filter((each) => ts.isMethodDeclaration(each) || ts.isMethodSignature(each))
     .map((each) => each.name.getText());
-  return [...new Set(names)].map((each) => (each === '[Symbol.asyncDispose]' ? Symbol.asyncDispose : each));
+  return [...new Set(names)].filter((each) => !['[Symbol.asyncDispose]', 'toJSON'].includes(each));
 }
 
 it('has a case for every public type with methods that a callback receives', () => {
@@ -57,22 +57,15 @@ it.each(Object.entries(cases))(
   'every method of %s keeps its object when destructured',
   async (name, obtain) => {
     await using world = await World.open();
-    const object = (await world.run(obtain(await world.client(), world))) as Record<
-      PropertyKey,
-      () => unknown
-    >;
+    const object = (await world.run(obtain(await world.client(), world))) as Record<string, () => unknown>;
 
     for (const method of methodsOf(name)) {
-      let owner = object;
-      while (!Object.hasOwn(owner, method)) owner = Object.getPrototypeOf(owner) as typeof object;
-      const original = owner[method]!;
-      owner[method] = function (this: unknown) {
-        return this;
-      };
+      const spy = vi.spyOn(Object.getPrototypeOf(object) as typeof object, method).mockReturnThis();
       const { [method]: destructured } = object;
-      owner[method] = original;
+      const receiver = destructured!();
+      spy.mockRestore();
 
-      expect(destructured!() === object, String(method)).toBe(true);
+      expect(receiver === object, method).toBe(true);
     }
   },
 );
@@ -93,36 +86,6 @@ it('a handler can use the methods that it destructures', async () => {
   await world.advance(60_000);
 });
 
-it('locks and jobs bind no method unless their callback reads one', async () => {
-  await using world = await World.open();
-  const conclave = await world.client();
-  const stop = new AbortController();
-  const [{ signal }, handler] = [stop, vi.fn<() => void>()];
-  const queues = ['plain', 'prefetched', 'batched'].map((name) => conclave.queue(name));
-  const working = [
-    queues[0]!.work(() => handler(), { signal }),
-    queues[1]!.work(() => handler(), { signal, prefetch: 2 }),
-    queues[2]!.workBatches(() => handler(), { signal, maxBatchSize: 1 }),
-  ];
-  const { get } = Reflect;
-  const bound: PropertyKey[] = [];
-  const spy = vi.spyOn(Reflect, 'get').mockImplementation((target, name, receiver: unknown = target) => {
-    if (receiver instanceof Destructurable && Object.hasOwn(target, name)) bound.push(name);
-    return get(target, name, receiver) as unknown;
-  });
-  onTestFinished(() => spy.mockRestore());
-
-  await world.run(Promise.all(queues.flatMap((queue) => [queue.enqueue(1), queue.enqueue(2)])));
-  await world.run(conclave.mutex('a').run(() => {}));
-  await world.run(conclave.mutex('a').run(({ guard }) => typeof guard));
-  await world.advance(1_000);
-
-  expect(handler).toHaveBeenCalledTimes(6);
-  expect(bound).toEqual(['guard']);
-  stop.abort();
-  await world.run(Promise.all(working));
-});
-
 it('a spy on release sees the release after the callback', async () => {
   await using world = await World.open();
   const mutex = (await world.client()).mutex('a');
@@ -132,17 +95,13 @@ it('a spy on release sees the release after the callback', async () => {
   expect(spy).toHaveBeenCalledOnce();
 });
 
-describe('a destructurable method', () => {
-  class Base extends Destructurable {
-    static {
-      this.bindOnAccess(this.prototype, ['describe']);
-    }
-
+describe('a bound method', () => {
+  class Base {
     readonly name: string;
 
     constructor(name: string) {
-      super();
       this.name = name;
+      this.describe = boundMethod(this, 'describe');
     }
 
     describe(): string {
@@ -158,22 +117,6 @@ describe('a destructurable method', () => {
 
   it("can be overridden by an application's subclass, and called through super", () => {
     expect(new Derived('a').describe()).toBe('derived a');
-  });
-
-  it('keeps its identity, and adds nothing to a copy or a comparison', () => {
-    const object = new Base('a');
-    expect(object.describe).toBe(object.describe);
-    expect(Reflect.ownKeys(object)).toEqual(['name']);
-    expect([Object.assign({}, object), structuredClone(object)]).toStrictEqual([
-      { name: 'a' },
-      { name: 'a' },
-    ]);
-    deepStrictEqual(object, new Base('a'));
-  });
-
-  it('can be called on another object', () => {
-    expect(Base.prototype.describe.call(new Derived('a'))).toBe('a');
-    expect(new Base('a').describe.call(new Base('b'))).toBe('b');
   });
 
   it('keeps its object when it is copied to another', () => {
@@ -192,7 +135,7 @@ describe('a destructurable method', () => {
     onTestFinished(() => spy.mockRestore());
 
     expect(object.describe()).toBe('a');
-    expect(object.describe).toHaveBeenCalledOnce();
+    expect(spy).toHaveBeenCalledOnce();
     spy.mockReturnValue('mocked');
     expect(object.describe()).toBe('mocked');
     spy.mockRestore();

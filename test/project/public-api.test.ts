@@ -14,9 +14,7 @@ it('public-api.txt matches the public API; `npm run api-report` regenerates it',
 it('the report lists names, options, signatures and deprecations, but no internals', () => {
   expect(api).toContain('\ninterface CloseOptions {\n    readonly drainTimeoutMs?: number;\n}\n');
   expect(api).toContain('\n/** @deprecated */\ntype Trip = BarrierRound;\n');
-  expect(api).toMatch(
-    /\ntype of class Hold extends Destructurable implements AsyncDisposable \{\n {4}readonly key: string;/,
-  );
+  expect(api).toMatch(/\ntype of class Hold implements AsyncDisposable \{\n {4}readonly key: string;/);
   expect(api).toMatch(/\nclass FailJob extends Error \{[^}]*constructor\(/);
   expect(api).not.toMatch(/#private|protected |private |@hidden/);
 });

@@ -1,3 +1,4 @@
+import { boundMethod } from '../../base/bound-method.js';
 import { Cancellation } from '../../base/cancellation.js';
 import { ConflictError, isConclaveError, WaitTimeoutError } from '../../base/errors.js';
 import { checkJson, type Json } from '../../base/json.js';
@@ -59,10 +60,6 @@ export interface AckOptions {
  * count.
  */
 export class Delivery<T = unknown> extends Hold {
-  static {
-    this.bindOnAccess(this.prototype, ['ack', 'postpone', 'step', 'retry', 'fail', 'release', 'progress']);
-  }
-
   readonly id: string;
   readonly value: T;
   /**
@@ -121,6 +118,12 @@ export class Delivery<T = unknown> extends Hold {
     this.value = value;
     this.attempt = attemptOf(job.record);
     this.enqueuedAt = toDate(job.body.enqueuedAt);
+    this.ack = boundMethod(this, 'ack');
+    this.postpone = boundMethod(this, 'postpone');
+    this.step = boundMethod(this, 'step');
+    this.retry = boundMethod(this, 'retry');
+    this.fail = boundMethod(this, 'fail');
+    this.progress = boundMethod(this, 'progress');
     this.#context = context;
     this.#job = job;
     this.#decision = decision;
@@ -279,7 +282,7 @@ export class Delivery<T = unknown> extends Hold {
     const { pending } = this.#decision;
     if (pending) return pending.catch(() => {}).then(() => this.release());
     this.#decision.decide('release');
-    return this.releaseGrant();
+    return super.release();
   }
 
   /**
@@ -394,7 +397,7 @@ export class Delivery<T = unknown> extends Hold {
     const settled = enqueueWith(prepared, (jobs) => {
       if (!this.#decision.isMade) this.#next = identity;
       this.#decide('ack', jobs.length > 0 ? { ...done, next: () => toQueues(jobs) } : done);
-      if (jobs.length === 0 || identity === this.#next) return this.releaseGrant();
+      if (jobs.length === 0 || identity === this.#next) return super.release();
       throw new ConflictError(
         `job ${JSON.stringify(this.id)} was already acknowledged without these next jobs, so they were not enqueued`,
       );
@@ -461,7 +464,7 @@ export class Delivery<T = unknown> extends Hold {
     this.#timeoutError = error;
     this.requestStop(error);
     this.#unwanted.abort(error);
-    void this.releaseGrant().catch(() => {});
+    void super.release().catch(() => {});
   }
 
   #dead(error: unknown): Verdict {
@@ -478,7 +481,7 @@ export class Delivery<T = unknown> extends Hold {
     const { pending } = this.#decision;
     if (pending) return pending.catch(() => {}).then(() => this.#settle(method, verdict));
     this.#decide(method, verdict);
-    return this.releaseGrant();
+    return super.release();
   }
 
   /** @throws ConflictError if the delivery was already settled by another method */

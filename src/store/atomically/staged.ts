@@ -1,6 +1,6 @@
+import { boundMethod } from '../../base/bound-method.js';
 import { warnOfIgnoredOptions } from '../../base/ignored-options.js';
 import { type Bytes, toBytes, toText } from '../../base/bytes.js';
-import { Destructurable } from '../../base/destructurable.js';
 import { ClosedError } from '../../base/errors.js';
 import type { ChangeSet, KnownKey } from './change-set.js';
 import { contains, keyText, spanOf } from '../model/key-text.js';
@@ -63,11 +63,7 @@ export interface Transaction {
 }
 
 /** Records the reads and buffers the writes of one attempt. */
-export class Staged extends Destructurable implements Transaction {
-  static {
-    this.bindOnAccess(this.prototype, ['get', 'getText', 'getAll', 'put', 'remove']);
-  }
-
+export class Staged implements Transaction {
   readonly signal: AbortSignal;
   readonly #snapshot: SnapshotReader;
   readonly #known = new Map<string, KnownKey>();
@@ -76,9 +72,13 @@ export class Staged extends Destructurable implements Transaction {
   #isClosed = false;
 
   constructor(snapshot: SnapshotReader, signal: AbortSignal) {
-    super();
     this.#snapshot = snapshot;
     this.signal = signal;
+    this.get = boundMethod(this, 'get');
+    this.getText = boundMethod(this, 'getText');
+    this.getAll = boundMethod(this, 'getAll');
+    this.put = boundMethod(this, 'put');
+    this.remove = boundMethod(this, 'remove');
   }
 
   get(key: Bytes): Promise<Uint8Array | undefined> {

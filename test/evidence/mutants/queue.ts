@@ -123,7 +123,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a prefetched job starts under a lost claim',
     file: 'src/queue/worker/prefetch/prefetcher.ts',
-    find: "callUnbound(delivery, 'isHeld')",
+    find: 'delivery.isHeld()',
     replace: 'true',
     test: 'prefetch-lost',
   },
@@ -222,7 +222,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a batch includes a lost job',
     file: 'src/queue/worker/batches/batch-buffer.ts',
-    find: " || !callUnbound(delivery, 'isHeld')",
+    find: ' || !delivery.isHeld()',
     replace: '',
     test: 'batch-filling',
   },

@@ -1,4 +1,3 @@
-import { callUnbound } from '../../../base/destructurable.js';
 import { AsyncResource } from 'node:async_hooks';
 import { sleep } from '../../../base/runtime.js';
 import { whenAborted } from '../../../base/when-aborted.js';
@@ -74,7 +73,7 @@ export class BatchBuffer<T> {
       const { delivery, token } = job;
       // An expired job is dead-lettered by its next claim.
       const isExpired = now > (delivery.job.body.expiresAt ?? Infinity);
-      if (isExpired || delivery.isCancelled || !callUnbound(delivery, 'isHeld')) this.#release(job);
+      if (isExpired || delivery.isCancelled || !delivery.isHeld()) this.#release(job);
       else if (!token || token.spend()) batch.push(delivery);
       else void this.#add(this.#renewToken(delivery, token));
     }

@@ -1,4 +1,3 @@
-import { callUnbound } from '../../../base/destructurable.js';
 import type { Timer } from '../../../base/runtime.js';
 import { whenAborted } from '../../../base/when-aborted.js';
 import type { QueueContext } from '../../model/context.js';
@@ -93,7 +92,7 @@ export class Prefetcher<T> {
   #mayStart({ delivery, deadline }: Prefetched<T>): boolean {
     const { runtime } = this.#context.connection;
     const { expiresAt = Infinity } = delivery.job.body;
-    return runtime.now() < deadline && runtime.wallNow() <= expiresAt && callUnbound(delivery, 'isHeld');
+    return runtime.now() < deadline && runtime.wallNow() <= expiresAt && delivery.isHeld();
   }
 
   #start({ slot, resolve }: Waiter<T>, delivery: Delivery<T>): void {
