@@ -232,9 +232,7 @@ export class ClientContext {
   /** Resolves when no callback of a user is running, except for those that are waiting for `close`. */
   async untilCallbacksEnd(): Promise<void> {
     this.#excuseCallers();
-    // Check only after waiting, because an `onDrain` may still be added in the turn of this call.
-    do await Promise.all(this.#callbacks().map((task) => task.untilDone()));
-    while (this.#callbacks().length > 0);
+    while (this.#callbacks().length > 0) await Promise.all(this.#callbacks().map((task) => task.untilDone()));
   }
 
   /** Returns the titles of the callbacks for which `untilCallbacksEnd` is waiting. */

@@ -63,6 +63,7 @@ export class ClientDrain {
     };
     const timer =
       timeoutMs === Infinity ? undefined : connection.runtime.setTimer(timeoutMs, timeOut, { isLimit: true });
+    // Check only after waiting, because an `onDrain` may still be added in the turn of this call.
     do await raceSignal(connection.untilCallbacksEnd(), ended).catch(() => {});
     while (!ended.aborted && connection.runningCallbacks().length > 0);
     timer?.cancel();

@@ -131,6 +131,7 @@ describe.each(Object.entries(calls))('%s with a signal', (_, call) => {
 describe('an aborted enqueue', () => {
   it('is omitted from a transaction that waits for a session, and the others are not #abort-shared', async () => {
     await using world = await World.open();
+    await (await world.client()).queue('q').enqueue(0); // the first transaction on a new queue is always rebuilt
     const client = await world.client();
     const queue = client.queue('q');
     const { signal, abort } = abortable();
@@ -142,7 +143,7 @@ describe('an aborted enqueue', () => {
 
     expect(await world.run(all)).toMatchObject([{ created: true }, reason, { created: true }]);
     world.latency(client, {});
-    expect(await world.run(takeAll(queue, 2))).toEqual([1, 3]);
+    expect(await world.run(takeAll(queue, 3))).toEqual([0, 1, 3]);
   });
 
   it('has an unknown outcome while its transaction is in flight, which still serves the others #abort-in-flight', async () => {

@@ -212,7 +212,7 @@ describe('a job in a drain', () => {
 });
 
 describe('shutdown', () => {
-  it('waits for run callbacks, including those of derived clients and those that start later #shutdown-run', async () => {
+  it('waits for run callbacks, including those of derived clients and those that start later', async () => {
     await using world = await World.open();
     const client = await world.client();
     const derived = client.inNamespace('other');

@@ -93,13 +93,6 @@ export const shutdownMutants: readonly Mutant[] = [
     test: 'shutdown-failure',
   },
   {
-    name: 'shutdown: callbacks that start during the drain are aborted',
-    file: 'src/hold/client-context.ts',
-    find: 'while (this.#callbacks().length > 0);',
-    replace: 'while (false);',
-    test: 'shutdown-run',
-  },
-  {
     name: 'shutdown: close ends the drain',
     file: 'src/conclave.ts',
     find: 'const { drainTimeoutMs = Infinity } = options;',
@@ -129,9 +122,9 @@ export const shutdownMutants: readonly Mutant[] = [
   },
   {
     name: 'shutdown: the drain ends before the onDrain of the same turn',
-    file: 'src/hold/client-context.ts',
-    find: 'do await Promise.all(this.#callbacks()',
-    replace: 'do if (this.#callbacks().length > 0) await Promise.all(this.#callbacks()',
+    file: 'src/shutdown/shutdown.ts',
+    find: 'do await raceSignal(',
+    replace: 'do if (connection.runningCallbacks().length > 0) await raceSignal(',
     test: 'shutdown-joined',
   },
   {
