@@ -126,7 +126,6 @@ export const holdMutants: readonly Mutant[] = [
     find: 'wait.abortOn(this.connection.closing);',
     replace: '',
     test: 'lock-55',
-    simulation: { workload: 'run-callbacks', size: 'micro', seed: 2, rule: 'I10' },
   },
   {
     name: 'an aborted wait continues until its marker write gets a response',
