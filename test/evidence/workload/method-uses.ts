@@ -157,7 +157,7 @@ export const methodUses: readonly Use[] = [
     const dedicated = await call(conclave, 'withSession');
     if (dedicated) await call(dedicated.mutex('a'), 'run', () => work(desk), wait(desk));
     await dedicated?.close();
-    await call(conclave.inNamespace(conclave.namespace), 'close');
+    await call(conclave.inNamespace(conclave.namespace), oneOf(desk, 'close', 'shutdown'));
   },
 
   async (call, desk) => {
