@@ -18,6 +18,16 @@ describe.each(releasesSince())('the entry points of %s', (_, release) => {
   });
 });
 
+it('a method with a released signature also accepts its options, and nothing else in their place', () => {
+  const program = `import type { Queue } from 'conclave';
+    declare const queue: Queue;
+    void ['a'].map(queue.cancel.bind(queue));
+    void queue.cancel(1, { signal: AbortSignal.abort() });
+    // @ts-expect-error
+    void queue.cancel('a', 5_000);`;
+  expect(objections(program, current.folder)).toEqual([]);
+});
+
 /** An edit to the declarations of a type, which replaces `from` with `to` in a file. */
 type Change = readonly [what: string, type: string, file: string, from: string, to: string];
 
@@ -31,6 +41,7 @@ describe('the generated program', () => {
     ['the choice to leave out an option', 'CloseGateOptions', 'barrier/gate', 'whileAlive?', 'whileAlive'],
     ['an argument of that type', 'Counter', 'counter/counter', 'amount?: bigint | number', 'amount?: bigint'],
     ['the choice to leave out an argument', 'CountDownLatch', 'barrier/latch', 'id?: string', 'id: string'],
+    ['its use as a callback', 'Election', 'election/election', 'leader()', 'leader(name?: string)'],
     ['a method', 'Gate', 'barrier/gate', 'open(): Promise<void>;', ''],
     ['a field', 'Roll', 'membership/roll', 'readonly revision: bigint;', ''],
     ['a result that is always there', 'Ids', 'counter/ids', 'Promise<bigint>', 'Promise<bigint | undefined>'],
@@ -41,7 +52,13 @@ describe('the generated program', () => {
   const gains: readonly Change[] = [
     ['an alias', 'Backoff', 'queue/job', 'interface Backoff {', 'type Backoff = Pauses; interface Pauses {'],
     ['an option', 'RetryOptions', 'queue/delivery', 'delayMs?: number;', 'delayMs?: number; why?: string;'],
-    ['an argument', 'DeadLetters', 'queue/dead-letters', 'retryAll()', 'retryAll(group?: string)'],
+    [
+      'an argument',
+      'DeadLetters',
+      'queue/dead-letters',
+      'retryAll()',
+      'retryAll(group?: string): Promise<number>; retryAll()',
+    ],
     [
       'a field',
       'QueueState',

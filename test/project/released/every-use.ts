@@ -176,11 +176,18 @@ class Uses {
       );
       return this.#within(signature, ['it: unknown'], about);
     }
-    return this.#within(
-      signature,
-      [],
-      calls.map((each) => takes(result ?? this.#text(type!), each)),
-    );
+    const results = calls.map((each) => takes(result ?? this.#text(type!), each));
+    return this.#within(signature, [], [...results, ...this.#asCallback(callee, signature)]);
+  }
+
+  /** Passes a function as a callback that gets one more argument than it declares, as `map` does. */
+  #asCallback(callee: string, signature: ts.SignatureDeclaration): string[] {
+    const { parameters, typeParameters } = signature;
+    const isVariadic = parameters.some((each) => each.dotDotDotToken);
+    // Type arguments would have to satisfy every overload of a generic function.
+    if (ts.isConstructorDeclaration(signature) || isVariadic || typeParameters) return [];
+    const declared = parameters.map((each, index) => `p${index}: ${this.#text(each.type!)}`);
+    return [takes(`(${[...declared, 'extra: unknown'].join(', ')}) => unknown`, callee)];
   }
 
   /** Writes options as an object literal, so that the compiler reports unknown properties. */
