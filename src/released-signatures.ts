@@ -1,7 +1,7 @@
 /*
  * The signatures of methods before they gained an options parameter, as overloads. Without them, code such as
  * `ids.map(queue.cancel.bind(queue))` would no longer compile, because an index is not an options object. At
- * run time, the methods ignore such an argument.
+ * run time, the methods ignore the index.
  *
  * The build copies this file to `dist` instead of compiling it. In one compilation with the classes, tsc would
  * emit only these overloads, and omit the signatures with options.

@@ -25,6 +25,15 @@ export class BarrierEntry implements AsyncDisposable {
     serializable(this.prototype);
   }
 
+  /** An own property, so that a spread copies it, with a getter, so that it is created on first use. */
+  static readonly #signalProperty: PropertyDescriptor = {
+    enumerable: true,
+    configurable: true,
+    get(this: BarrierEntry): AbortSignal {
+      return this.#stopped.signal;
+    },
+  };
+
   /** The key of this party's ticket. */
   readonly key: string;
   /**
@@ -40,9 +49,7 @@ export class BarrierEntry implements AsyncDisposable {
    * `ClosedError` when the Conclave is closing, and is already aborted if the round tripped just before that.
    * Leaving does not abort it.
    */
-  get signal(): AbortSignal {
-    return this.#stopped.signal;
-  }
+  declare readonly signal: AbortSignal;
 
   readonly #arrival: Arrival;
   readonly #ticket: Ticket;
@@ -60,7 +67,13 @@ export class BarrierEntry implements AsyncDisposable {
     this.key = ticket.key;
     this.round = result.round;
     this.index = result.index;
-    this.leave = boundMethod(this, 'leave');
+    Object.defineProperty(this, 'signal', BarrierEntry.#signalProperty);
+    // Not enumerable, because `structuredClone` rejects functions.
+    Object.defineProperty(this, 'leave', {
+      value: boundMethod(this, 'leave'),
+      writable: true,
+      configurable: true,
+    });
     this.#dependent = ticket.session.remember({
       key: ticket.key,
       createRevision: ticket.createRevision,

@@ -185,7 +185,8 @@ export class Delivery<T = unknown> extends Hold {
    *   validation error of `enqueue` for a follow-up job. In these cases the delivery stays unsettled.
    */
   async ack(result?: unknown, options: AckOptions = {}): Promise<void> {
-    checkOptions(options, ['next'], 'ack');
+    // A number is the index that `ack` receives as a callback of `map` or `forEach`.
+    if (typeof options !== 'number') checkOptions(options, ['next'], 'ack');
     const done = completed(result);
     const { next } = options;
     if (next === undefined) return this.#settle('ack', done);
