@@ -45,6 +45,8 @@ export interface TicketFields {
   readonly weight?: number;
   /** For a rate limiter, the time after this write at which any client may remove the ticket. */
   readonly keepMs?: number;
+  /** For a rate limiter, the rate that the ticket's owner enforces. It is informational. */
+  readonly rate?: { readonly max: number; readonly perMs: number };
   /** For an election, the candidate's value. */
   readonly value?: string;
   /** For an election, the candidate's priority. Other candidates yield to a higher priority. */
@@ -59,6 +61,10 @@ export interface TicketFields {
   readonly joined?: string | undefined;
   /** For a job, the progress reported by its worker. */
   readonly progress?: unknown;
+  /** For a job, the wall-clock time of the latest progress report. */
+  readonly progressAt?: number;
+  /** For a job, an idle worker or a `maxRunning` permit, the owner's `WorkerProfile`. */
+  readonly worker?: unknown;
   /** For a barrier, the number of parties that must arrive. */
   readonly parties?: number;
   /** For a double barrier, the ticket with which the leaving party entered. */
@@ -168,6 +174,7 @@ function parse(bytes: Uint8Array): Content | undefined {
       ...(typeof keepMs === 'number' && keepMs >= 0 && { keepMs }),
       ...electionFields(content),
       ...(progress !== undefined && { progress }),
+      ...diagnosticFields(content),
       ...(typeof parties === 'number' && { parties }),
       ...(typeof entered === 'string' && { entered }),
     };
@@ -186,6 +193,23 @@ function electionFields(fields: Fields): TicketFields {
     ...(isSuccessor === true && { isSuccessor }),
     ...(typeof joined === 'string' && /^\d+$/.test(joined) && { joined }),
   };
+}
+
+function diagnosticFields({ progressAt, worker, rate: stored }: Fields): TicketFields {
+  const rate = rateIn(stored);
+  return {
+    ...(isTime(progressAt) && { progressAt }),
+    ...(worker !== undefined && { worker }),
+    ...(rate && { rate }),
+  };
+}
+
+/** Returns undefined unless the stored value is a valid rate. */
+export function rateIn(stored: unknown): TicketFields['rate'] {
+  const { max, perMs } = (stored ?? {}) as { readonly max?: unknown; readonly perMs?: unknown };
+  return typeof max === 'number' && typeof perMs === 'number' && max > 0 && perMs > 0
+    ? { max, perMs }
+    : undefined;
 }
 
 type Fields = Partial<Record<keyof Content, unknown>>;

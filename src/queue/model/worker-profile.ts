@@ -1,0 +1,44 @@
+import { contentOf, rateIn } from '../../line/ticket-value.js';
+import type { KeyValue } from '../../store/model/results.js';
+
+/**
+ * What a process reports about its workers of one queue, in the `worker` field of its own tickets. Only the
+ * dashboard reads it. The figures count from the time the process started to use the queue.
+ */
+export interface WorkerProfile {
+  /** The number of jobs that its `work` calls can run concurrently. Absent if it only calls `receive`. */
+  readonly concurrency?: number;
+  readonly maxRunning?: number;
+  readonly rate?: { readonly max: number; readonly perMs: number };
+  /** A moving average of the duration of its attempts. Absent until an attempt has finished. */
+  readonly usualMs?: number;
+  /** The longest of its recent attempts. */
+  readonly longestMs?: number;
+  /** The total number of failed attempts. Absent if there are none. */
+  readonly failures?: number;
+  /** The number of failed attempts since the last successful one. Absent if there are none. */
+  readonly failureStreak?: number;
+}
+
+const numberFields = [
+  'concurrency',
+  'maxRunning',
+  'usualMs',
+  'longestMs',
+  'failures',
+  'failureStreak',
+] as const;
+
+/** Returns undefined for the ticket of an older release or another application. Ignores invalid fields. */
+export function workerProfileIn(ticket: KeyValue): WorkerProfile | undefined {
+  const worker = contentOf(ticket)?.worker;
+  if (typeof worker !== 'object' || worker === null) return undefined;
+  const fields: Partial<Record<keyof WorkerProfile, unknown>> = worker;
+  const numbers = numberFields.filter((name) => isAmount(fields[name])).map((name) => [name, fields[name]]);
+  const rate = rateIn(fields.rate);
+  return { ...(Object.fromEntries(numbers) as WorkerProfile), ...(rate && { rate }) };
+}
+
+function isAmount(value: unknown): value is number {
+  return typeof value === 'number' && value >= 0 && value <= Number.MAX_SAFE_INTEGER;
+}
