@@ -1,7 +1,7 @@
 import { checkNamespace, encodeName } from '../base/keys.js';
 import { checkOptions } from '../base/wait.js';
 import { checkKind } from '../line/line-kinds.js';
-import type { JobView, Thing, ViewRequest } from './views.js';
+import type { JobView, ResourceId, ViewRequest } from './views.js';
 
 const lists = ['locks', 'elections', 'queues', 'groups', 'gates'];
 const details = ['line', 'queue', 'group'];
@@ -12,7 +12,8 @@ export function checkRequest(request: ViewRequest): void {
   const { view } = (request as { readonly view?: unknown } | null) ?? {};
   if (view === 'home') checkList(request, ['view', 'namespace', 'search']);
   else if (lists.includes(view as string)) checkList(request, ['view', 'namespace', 'search', 'after']);
-  else if (details.includes(view as string)) checkDetails(request as Extract<ViewRequest, { thing: Thing }>);
+  else if (details.includes(view as string))
+    checkDetails(request as Extract<ViewRequest, { thing: ResourceId }>);
   else throw new RangeError(`view must be one of home, ${[...lists, ...details].join(', ')}`);
 }
 
@@ -24,13 +25,13 @@ function checkList(request: object, known: readonly string[]): void {
   checkText(after, 'after');
 }
 
-function checkDetails(request: Extract<ViewRequest, { thing: Thing }>): void {
+function checkDetails(request: Extract<ViewRequest, { thing: ResourceId }>): void {
   checkOptions(
     request,
     ['view', 'thing', ...(request.view === 'queue' ? ['state', 'after'] : [])],
     request.view,
   );
-  const thing = request.thing as Thing | null | undefined;
+  const thing = request.thing as ResourceId | null | undefined;
   if (typeof thing !== 'object' || thing === null)
     throw new TypeError('thing must be { namespace, kind, name }');
   checkNamespace(thing.namespace);

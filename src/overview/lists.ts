@@ -2,15 +2,15 @@ import { holderOf, type Standing, viewOf } from './lines.js';
 import type { Picture } from './snapshot.js';
 import { compareIds, idOf, isSame } from './resource-id.js';
 import type {
-  Circle,
-  FirstOfAll,
+  WaitCycle,
+  TopRows,
   GateView,
   GroupView,
   LineView,
   ListRequest,
   Page,
   QueueView,
-  Thing,
+  ResourceId,
   View,
 } from './views.js';
 
@@ -25,7 +25,7 @@ const ranks = { critical: 0, warning: 1, none: 2 } as const;
 type ListName = 'locks' | 'elections' | 'queues' | 'groups' | 'gates';
 
 /** What a list shows of a thing, and what makes one more interesting than others. */
-interface Rows<Row extends Thing> {
+interface Rows<Row extends ResourceId> {
   readonly all: readonly Row[];
   /** Names of people and programs besides its own, to search in. */
   readonly names: (row: Row) => Iterable<string>;
@@ -90,7 +90,7 @@ export function listView(picture: Picture, request: ListRequest & { readonly vie
 /** Of each list what deserves a look before the rest. */
 export function homeView(picture: Picture, request: Omit<ListRequest, 'after'>): View {
   const { summary, circles } = picture;
-  const first = <Row extends Thing, Shown>(rows: Rows<Row>, show: (row: Row) => Shown): Page<Shown> => {
+  const first = <Row extends ResourceId, Shown>(rows: Rows<Row>, show: (row: Row) => Shown): Page<Shown> => {
     const found = search(rows, request);
     const ranked = found
       .map((row) => ({ row, rank: ranks[picture.problemOf(row)?.severity ?? 'none'], size: rows.size(row) }))
@@ -98,7 +98,7 @@ export function homeView(picture: Picture, request: Omit<ListRequest, 'after'>):
     return { rows: ranked.slice(0, mostFirst).map(({ row }) => show(row)), count: found.length };
   };
   const show = (line: Standing): LineView => lineView(picture, line, mostShown);
-  const all: FirstOfAll = {
+  const all: TopRows = {
     locks: first(linesOf(picture, false), show),
     elections: first(linesOf(picture, true), show),
     queues: first(queuesOf(picture), (queue) => queue),
@@ -109,7 +109,7 @@ export function homeView(picture: Picture, request: Omit<ListRequest, 'after'>):
 }
 
 /** What its holders wait for themselves, and what its waiters hold. */
-export function lineDetails(picture: Picture, thing: Thing & { readonly kind: LineView['kind'] }): View {
+export function lineDetails(picture: Picture, thing: ResourceId & { readonly kind: LineView['kind'] }): View {
   const { summary, circles } = picture;
   const line = picture.lines.find((each) => isSame(each, thing));
   const nobody = { ...thing, holders: [], waiters: [], limit: undefined };
@@ -129,11 +129,11 @@ export function lineDetails(picture: Picture, thing: Thing & { readonly kind: Li
     ...{ view: 'line', summary },
     line: lineView(picture, line ?? nobody, mostTickets),
     blockedBy: others.slice(0, mostFirst).map((other) => viewOf(other, mostShown, shown)),
-    circles: circles.filter(({ links }: Circle) => links.some((link) => isSame(link.thing, thing))),
+    circles: circles.filter(({ links }: WaitCycle) => links.some((link) => isSame(link.thing, thing))),
   };
 }
 
-function pageOf<Row extends Thing, Shown>(
+function pageOf<Row extends ResourceId, Shown>(
   rows: Rows<Row>,
   request: ListRequest,
   show: (row: Row) => Shown,
@@ -148,7 +148,7 @@ function pageOf<Row extends Thing, Shown>(
   return { rows: page.map(show), count: found.length, ...(!isLast && end && { next: idOf(end) }) };
 }
 
-function search<Row extends Thing>(
+function search<Row extends ResourceId>(
   { all, names }: Rows<Row>,
   { namespace, search = '' }: ListRequest,
 ): readonly Row[] {
@@ -159,11 +159,11 @@ function search<Row extends Thing>(
   return all.filter((row) => isThere(row) && isFound(row));
 }
 
-function thingIn(after: string): Thing {
+function thingIn(after: string): ResourceId {
   try {
     const [namespace, name, kind] = JSON.parse(after) as unknown[];
     if ([namespace, name, kind].every((part) => typeof part === 'string'))
-      return { namespace, name, kind } as Thing;
+      return { namespace, name, kind } as ResourceId;
   } catch {
     // The same as any other text.
   }

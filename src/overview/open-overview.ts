@@ -11,7 +11,7 @@ import type { OpenOverview, Overview, OverviewOptions } from './overview.js';
 import type { Picture } from './snapshot.js';
 import { emptyPage, QueuePages, type QueueRequest } from './queue-pages.js';
 import { isSame } from './resource-id.js';
-import type { Thing, View, ViewRequest } from './views.js';
+import type { ResourceId, View, ViewRequest } from './views.js';
 
 /** So long after the last look the copy is kept: whoever collects metrics comes once a minute. */
 const restMs = 120_000;
@@ -105,7 +105,7 @@ class StoreOverview implements Overview {
       case 'home':
         return homeView(picture, request);
       case 'line':
-        return lineDetails(picture, request.thing as Thing & { readonly kind: LineKind });
+        return lineDetails(picture, request.thing as ResourceId & { readonly kind: LineKind });
       case 'queue':
         return this.#queueView(picture, request);
       case 'group': {

@@ -8,7 +8,7 @@ import type { StandingCircle } from './wait-cycles.js';
 import { holderOf, sinceOf, type Standing } from './lines.js';
 import type { Orphaned } from './orphans.js';
 import type { QueueCounts } from './queue-counts.js';
-import type { GateView, GroupView, Problem, StoreView, Thing } from './views.js';
+import type { GateView, GroupView, Problem, StoreView, ResourceId } from './views.js';
 
 const minuteMs = 60_000;
 /** For so long a lock may be waited for, and a gate be closed, before anybody is told. */
@@ -38,7 +38,7 @@ export function problemOfLine(line: Standing, now: number): Judged | undefined {
   const [first] = waiters;
   const ageMs = first ? now - (sinceOf(first) ?? now) : 0;
   if (!first || ageMs < patienceMs) return undefined;
-  const about: Thing = { namespace, kind, name };
+  const about: ResourceId = { namespace, kind, name };
   const behind = waiters.length > 1 ? ` (${counted(waiters.length - 1, 'more waiter')})` : '';
   const wait = `${nameOf(first)} has been waiting ${ageText(ageMs)} for ${name}${behind}`;
   const [holder] = holders;
@@ -85,7 +85,7 @@ export function problemOfCircle({ links, ageMs }: StandingCircle): Judged {
 export function problemOfQueue(queue: QueueCounts, now: number): Judged | undefined {
   const { namespace, name, jobs, paused, workers, keepers, oldestSince, due, idleMs, schedules } = queue;
   const { claims, oldestEnqueuedAt = now } = queue;
-  const about: Thing = { namespace, kind: 'queue', name };
+  const about: ResourceId = { namespace, kind: 'queue', name };
   const waiting = jobs.ready + jobs.grouped;
   const waits = counted(waiting, 'waiting job');
   const oldestMs = oldestSince === undefined ? 0 : now - oldestSince;
@@ -146,7 +146,7 @@ export function problemOfQueue(queue: QueueCounts, now: number): Judged | undefi
 
 export function problemOfGroup(group: GroupView, { forMs, wasFoundSo }: Orphaned): Judged | undefined {
   const { namespace, name, memberCount, shardCount = 0, orphanShards = [] } = group;
-  const about: Thing = { namespace, kind: 'group', name };
+  const about: ResourceId = { namespace, kind: 'group', name };
   if (forMs < changeMs && !wasFoundSo) return undefined;
   if (memberCount === 0)
     return critical(
@@ -259,11 +259,11 @@ export function inOrderOfUrgency(problems: readonly Judged[]): readonly Problem[
     .map(({ problem }) => problem);
 }
 
-function critical(ageMs: number, about: Thing | undefined, text: string, advice: string): Judged {
+function critical(ageMs: number, about: ResourceId | undefined, text: string, advice: string): Judged {
   return { ageMs, problem: { severity: 'critical', ...(about && { about }), text, advice } };
 }
 
-function warning(ageMs: number, about: Thing | undefined, text: string, advice: string): Judged {
+function warning(ageMs: number, about: ResourceId | undefined, text: string, advice: string): Judged {
   return { ageMs, problem: { severity: 'warning', ...(about && { about }), text, advice } };
 }
 

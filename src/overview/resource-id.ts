@@ -1,18 +1,18 @@
-import type { Thing } from './views.js';
+import type { ResourceId } from './views.js';
 
 /** By which the pages of a list go on. */
-export function idOf({ namespace, name, kind }: Thing): string {
+export function idOf({ namespace, name, kind }: ResourceId): string {
   return JSON.stringify([namespace, name, kind]);
 }
 
 /** The order of all lists. */
-export function compareIds(a: Thing, b: Thing): number {
+export function compareIds(a: ResourceId, b: ResourceId): number {
   return (
     compareTexts(a.namespace, b.namespace) || compareTexts(a.name, b.name) || compareTexts(a.kind, b.kind)
   );
 }
 
-export function isSame(a: Thing, b: Thing): boolean {
+export function isSame(a: ResourceId, b: ResourceId): boolean {
   return compareIds(a, b) === 0;
 }
 

@@ -22,7 +22,7 @@ import {
 import type { QueueCounts } from './queue-counts.js';
 import { compareIds, isSame } from './resource-id.js';
 import type {
-  Circle,
+  WaitCycle,
   GateView,
   GroupView,
   LineCounts,
@@ -31,7 +31,7 @@ import type {
   QueueView,
   StoreView,
   Summary,
-  Thing,
+  ResourceId,
 } from './views.js';
 
 const mostProblems = 50;
@@ -55,8 +55,8 @@ export interface Picture {
   readonly queues: readonly QueueView[];
   readonly groups: readonly GroupView[];
   readonly gates: readonly GateView[];
-  readonly circles: readonly Circle[];
-  readonly problemOf: (thing: Thing) => Problem | undefined;
+  readonly circles: readonly WaitCycle[];
+  readonly problemOf: (thing: ResourceId) => Problem | undefined;
 }
 
 export function pictureOf(known: Known): Picture {

@@ -1,5 +1,5 @@
 import { heldSinceOf, holderOf, leaseOf, sinceOf, type Standing } from './lines.js';
-import type { Circle } from './views.js';
+import type { WaitCycle } from './views.js';
 
 /** Processes take and wait for locks all the time, in many tasks: only what has stood so for a while can be a circle that stays. */
 const standingMs = 10_000;
@@ -9,12 +9,12 @@ const mostCircles = 20;
 interface Wait {
   readonly from: string;
   readonly to: string;
-  readonly link: Circle['links'][number];
+  readonly link: WaitCycle['links'][number];
   /** Since when the one waits and the other holds. */
   readonly since: number;
 }
 
-export interface StandingCircle extends Circle {
+export interface StandingCircle extends WaitCycle {
   /** For how long it has been closed. */
   readonly ageMs: number;
 }

@@ -1,12 +1,12 @@
 import { checkNamespace, encodeName } from '../base/keys.js';
 import { checkOptions } from '../base/wait.js';
 import type { Conclave, LineKind } from '../index.js';
-import type { Action, ThingKind } from '../overview/views.js';
+import type { Action, ResourceKind } from '../overview/views.js';
 import { HttpError } from './responses.js';
 
 interface Shape {
   /** What it can be done to. */
-  readonly kinds: readonly ThingKind[];
+  readonly kinds: readonly ResourceKind[];
   /** Its fields besides `do` and `thing`. */
   readonly texts: readonly string[];
 }

@@ -4,4 +4,8 @@
  * @module conclave/ui
  */
 export { createUi, type Ui, type UiOptions } from './ui.js';
-export type { Action as UiAction, Thing as UiTarget, ThingKind as UiTargetKind } from '../overview/views.js';
+export type {
+  Action as UiAction,
+  ResourceId as UiTarget,
+  ResourceKind as UiTargetKind,
+} from '../overview/views.js';

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect } from 'vitest';
 import type { Conclave } from '../../src/index.js';
 import { openOverview } from '../../src/overview/open-overview.js';
 import type { Overview } from '../../src/overview/overview.js';
-import type { Problem, QueueView, Thing, View, ViewRequest } from '../../src/overview/views.js';
+import type { Problem, QueueView, ResourceId, View, ViewRequest } from '../../src/overview/views.js';
 import { put } from '../../src/store/model/operations.js';
 import { World } from '../../src/testing/index.js';
 import { mentioning } from '../support/mentioning.js';
@@ -14,7 +14,7 @@ type Answer<Name, Each = View> = Each extends { readonly view: infer Views }
     : never
   : never;
 
-export const mails: Thing = { namespace: 'conclave', kind: 'queue', name: 'mails' };
+export const mails: ResourceId = { namespace: 'conclave', kind: 'queue', name: 'mails' };
 
 /** Matches an entry of `Scene.problems()` by its severity, and by the names, counts and ages in its text. */
 export function problem(severity: Problem['severity'], ...parts: readonly (string | number)[]): string {

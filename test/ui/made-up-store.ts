@@ -1,6 +1,6 @@
 import type { Overview } from '../../src/overview/overview.js';
 import type {
-  Circle,
+  WaitCycle,
   NamespaceView,
   QueueView,
   Summary,
@@ -25,7 +25,7 @@ export class MadeUpStore implements Overview {
   /** The views that were requested. */
   readonly requests: ViewRequest[] = [];
   queues: readonly QueueView[] = [];
-  circles: readonly Circle[] = [];
+  circles: readonly WaitCycle[] = [];
   summary: Summary = {
     at,
     revision: '17',

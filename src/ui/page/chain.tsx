@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { plural } from '../../base/format.js';
-import type { Circle, LineView, Thing } from '../../overview/views.js';
+import type { WaitCycle, LineView, ResourceId } from '../../overview/views.js';
 import type { Holder } from '../../session/holder.js';
 import { HolderName, ThingLink } from './names.js';
 
@@ -8,8 +8,8 @@ import { HolderName, ThingLink } from './names.js';
 interface Link {
   readonly holder?: Holder | undefined;
   readonly lease?: string | undefined;
-  readonly holds: Thing;
-  readonly wants?: Thing | undefined;
+  readonly holds: ResourceId;
+  readonly wants?: ResourceId | undefined;
 }
 
 interface ChainProps {
@@ -43,7 +43,7 @@ export function Chain({ label, links, isClosed = false }: ChainProps): JSX.Eleme
   );
 }
 
-export function Circles({ circles }: { readonly circles: readonly Circle[] }): JSX.Element | null {
+export function Circles({ circles }: { readonly circles: readonly WaitCycle[] }): JSX.Element | null {
   if (circles.length === 0) return null;
   return (
     <section aria-labelledby="circles">

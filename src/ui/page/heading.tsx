@@ -1,11 +1,11 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useContext } from 'preact/hooks';
-import type { Thing } from '../../overview/views.js';
+import type { ResourceId } from '../../overview/views.js';
 import { ManyNamespaces, Name } from './names.js';
 
 interface HeadingProps {
   readonly kind: string;
-  readonly thing: Thing;
+  readonly thing: ResourceId;
   /** What can be done about it. */
   readonly children?: ComponentChildren;
 }

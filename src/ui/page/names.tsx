@@ -2,10 +2,10 @@ import type { Context, JSX } from 'preact';
 import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
 import type { Holder } from '../../session/holder.js';
-import type { Thing, ThingKind } from '../../overview/views.js';
+import type { ResourceId, ResourceKind } from '../../overview/views.js';
 import { addressOf, placeOf } from './place.js';
 
-export const kindWords: Readonly<Record<ThingKind, string>> = {
+export const kindWords: Readonly<Record<ResourceKind, string>> = {
   mutex: 'lock',
   rwLock: 'read/write lock',
   semaphore: 'semaphore',
@@ -78,7 +78,7 @@ export function HolderName({ holder }: { readonly holder: Holder | undefined }):
   );
 }
 
-export function ThingLink({ thing }: { readonly thing: Thing }): JSX.Element {
+export function ThingLink({ thing }: { readonly thing: ResourceId }): JSX.Element {
   const isNamed = useContext(ManyNamespaces);
   return (
     <a class="thing" href={addressOf(placeOf(thing))}>

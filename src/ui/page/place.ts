@@ -1,4 +1,4 @@
-import type { JobView, Thing, ThingKind, ViewRequest } from '../../overview/views.js';
+import type { JobView, ResourceId, ResourceKind, ViewRequest } from '../../overview/views.js';
 
 /** Where somebody is: what is asked of the server, or the page on etcd, which needs only what every view brings. */
 export type Place = ViewRequest | { readonly view: 'etcd' };
@@ -10,7 +10,7 @@ export interface Filter {
 }
 
 const lists = ['locks', 'elections', 'queues', 'groups', 'gates'] as const;
-const kinds: Readonly<Record<Exclude<ThingKind, 'gate'>, 'line' | 'queue' | 'group'>> = {
+const kinds: Readonly<Record<Exclude<ResourceKind, 'gate'>, 'line' | 'queue' | 'group'>> = {
   mutex: 'line',
   rwLock: 'line',
   semaphore: 'line',
@@ -56,11 +56,11 @@ function partsOf(place: Place): Parts {
   }
 }
 
-function pathOf({ kind, namespace, name }: Thing): string[] {
+function pathOf({ kind, namespace, name }: ResourceId): string[] {
   return [kind, namespace, name];
 }
 
-export function placeOf(thing: Thing): Place {
+export function placeOf(thing: ResourceId): Place {
   const { namespace, name, kind } = thing;
   if (kind === 'gate') return { view: 'gates', namespace, search: name };
   return { view: kinds[kind], thing: { namespace, kind, name } };
@@ -77,7 +77,7 @@ export function placeAt(hash: string): Place {
   if (first === 'etcd') return { view: 'etcd' };
   if (namespace === undefined || name === undefined || !Object.hasOwn(kinds, first))
     return { view: 'home', ...filter };
-  const place = placeOf({ kind: first as ThingKind, namespace, name });
+  const place = placeOf({ kind: first as ResourceKind, namespace, name });
   if (place.view !== 'queue') return place;
   const state = states.find((each) => each === given.get('state'));
   return { ...place, ...(state && { state }), ...pick(given, ['after']) };
@@ -102,6 +102,6 @@ function decode(part: string): string {
   }
 }
 
-export function keyOfThing({ namespace, kind, name }: Thing): string {
+export function keyOfThing({ namespace, kind, name }: ResourceId): string {
   return JSON.stringify([namespace, kind, name]);
 }

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { counted, numberText } from '../../base/format.js';
-import type { Action, JobView, QueueView, ScheduleView, Thing, View } from '../../overview/views.js';
+import type { Action, JobView, QueueView, ScheduleView, ResourceId, View } from '../../overview/views.js';
 import { Age, Until } from './age.js';
 import { ChangeButton } from './changes.js';
 import { Heading } from './heading.js';
@@ -295,7 +295,7 @@ const scheduleColumns: readonly Column<ScheduleView>[] = [
   { title: 'Next run', cell: ({ next }) => (next ? <Until time={next} /> : 'none') },
 ];
 
-function thingOf({ namespace, kind, name }: QueueView): Thing {
+function thingOf({ namespace, kind, name }: QueueView): ResourceId {
   return { namespace, kind, name };
 }
 

@@ -7,7 +7,7 @@ import type {
   Problem,
   QueueView,
   Summary,
-  Thing,
+  ResourceId,
   TicketView,
   View,
 } from '../../../src/overview/views.js';
@@ -136,7 +136,7 @@ export function home(first: Partial<Home['first']> = {}, more: Partial<Home> = {
   };
 }
 
-export const mails: Thing = { namespace: 'shop', kind: 'queue', name: 'mails' };
+export const mails: ResourceId = { namespace: 'shop', kind: 'queue', name: 'mails' };
 
 export const mailsPaused: Problem = {
   severity: 'critical',

@@ -1,5 +1,5 @@
 import { numberText } from '../../../base/format.js';
-import type { FirstOfAll, LineView, Page, Summary, Thing } from '../../../overview/views.js';
+import type { TopRows, LineView, Page, Summary, ResourceId } from '../../../overview/views.js';
 import { wordFor } from '../kinds.js';
 import { ageOf } from '../../io/printing.js';
 
@@ -18,10 +18,14 @@ type Columns<Row> = Readonly<Record<string, (row: Row) => string>>;
 
 /** Returns a table for each non-empty list. @param now the wall-clock time from which ages are computed */
 export function tablesOf(
-  { summary, first }: { readonly summary: Summary; readonly first: FirstOfAll },
+  { summary, first }: { readonly summary: Summary; readonly first: TopRows },
   now: number,
 ): readonly Table[] {
-  const table = <Row extends Thing>(noun: string, { rows, count }: Page<Row>, own: Columns<Row>): Table => {
+  const table = <Row extends ResourceId>(
+    noun: string,
+    { rows, count }: Page<Row>,
+    own: Columns<Row>,
+  ): Table => {
     const columns: Columns<Row> = {
       [noun.toUpperCase()]: ({ name }) => name,
       NAMESPACE: ({ namespace }) => (summary.namespaces.length > 1 ? namespace : ''),
