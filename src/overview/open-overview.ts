@@ -5,11 +5,11 @@ import { checkOptions, raceSignal } from '../base/wait.js';
 import type { Conclave } from '../conclave.js';
 import type { LineKind } from '../line/line-kinds.js';
 import { checkRequest } from './check-request.js';
-import { Copy } from './cache.js';
-import { homeView, lineDetails, listView, mostTickets } from './lists.js';
+import { Copy } from './cache/cache.js';
+import { homeView, lineDetails, listView, mostTickets } from './pages/lists.js';
 import type { OpenOverview, Overview, OverviewOptions } from './overview.js';
 import type { Picture } from './snapshot.js';
-import { emptyPage, QueuePages, type QueueRequest } from './queue-pages.js';
+import { emptyPage, QueuePages, type QueueRequest } from './pages/page-cache.js';
 import { isSame } from './resource-id.js';
 import type { ResourceId, View, ViewRequest } from './views.js';
 

@@ -1,12 +1,12 @@
 import { fromIsoTime, isoTime } from '../base/runtime.js';
 import type { LineKind } from '../line/line-kinds.js';
-import { Sessions } from './sessions.js';
-import { findCircles } from './wait-cycles.js';
+import { Sessions } from './resources/sessions.js';
+import { findCircles } from './diagnosis/wait-cycles.js';
 import type { EtcdState } from './etcd-members.js';
-import { gatesIn, groupsIn } from './groups.js';
-import { holderOf, linesIn, sinceOf, type Standing } from './lines.js';
-import type { NamespaceCopy } from './namespace-cache.js';
-import type { Orphans } from './orphans.js';
+import { gatesIn, groupsIn } from './resources/groups.js';
+import { holderOf, linesIn, sinceOf, type Standing } from './resources/lines.js';
+import type { NamespaceCopy } from './cache/namespace-cache.js';
+import type { Orphans } from './diagnosis/unowned-shards.js';
 import {
   inOrderOfUrgency,
   type Judged,
@@ -18,8 +18,8 @@ import {
   problemOfUnread,
   problemsOfStore,
   type Unread,
-} from './problems.js';
-import type { QueueCounts } from './queue-counts.js';
+} from './diagnosis/etcd.js';
+import type { QueueCounts } from './queues/observed-queue.js';
 import { compareIds, isSame } from './resource-id.js';
 import type {
   WaitCycle,

@@ -1,8 +1,8 @@
 import { once } from 'node:events';
 import { describe, expect, it, vi } from 'vitest';
 import { UnavailableError } from '../../src/index.js';
-import { Orphans } from '../../src/overview/orphans.js';
-import { problemsOfStore } from '../../src/overview/problems.js';
+import { Orphans } from '../../src/overview/diagnosis/unowned-shards.js';
+import { problemsOfStore } from '../../src/overview/diagnosis/etcd.js';
 import type { StoreView } from '../../src/overview/views.js';
 import { mentioning } from '../support/mentioning.js';
 import { mails, problem, sceneForEach, times } from './scene.js';

@@ -1,7 +1,7 @@
 import { describe, expect, expectTypeOf, it, vi } from 'vitest';
 import type { Delivery, JobPage, JobsByState, JobsOptions, Queue } from '../../src/index.js';
-import { JobValueCache } from '../../src/overview/job-value-cache.js';
-import { readQueuePage } from '../../src/overview/queue-page.js';
+import { JobValueCache } from '../../src/overview/pages/job-value-cache.js';
+import { readQueuePage } from '../../src/overview/pages/queue-page.js';
 import { World } from '../../src/testing/index.js';
 import { mentioning } from '../support/mentioning.js';
 

@@ -1,7 +1,7 @@
-import { extendedLeaseIn } from '../session/open-lease.js';
-import type { KeyValue } from '../store/model/results.js';
+import { extendedLeaseIn } from '../../session/open-lease.js';
+import type { KeyValue } from '../../store/model/results.js';
 import type { Standing } from './lines.js';
-import type { Entry, NamespaceCopy } from './namespace-cache.js';
+import type { Entry, NamespaceCopy } from '../cache/namespace-cache.js';
 
 /** The lease of an extension, and the lease of the session that it extends. */
 type Extension = readonly [lease: bigint, session: bigint];

@@ -1,12 +1,12 @@
-import type { Bytes } from '../base/bytes.js';
-import { isConclaveError } from '../base/errors.js';
-import { whenAborted } from '../base/when-aborted.js';
-import type { Store } from '../store/store.js';
-import { lookAround } from './discover.js';
+import type { Bytes } from '../../base/bytes.js';
+import { isConclaveError } from '../../base/errors.js';
+import { whenAborted } from '../../base/when-aborted.js';
+import type { Store } from '../../store/store.js';
+import { lookAround } from '../discover.js';
 import { folders, type Following, NamespaceCopy } from './namespace-cache.js';
-import { NamespaceQueues } from './namespace-queues.js';
-import type { Known } from './snapshot.js';
-import type { Unread } from './problems.js';
+import { NamespaceQueues } from '../queues/namespace-queues.js';
+import type { Known } from '../snapshot.js';
+import type { Unread } from '../diagnosis/etcd.js';
 
 /** In a store with more than so many looks can find, the search goes on the next time. */
 const looksAtATime = 8;

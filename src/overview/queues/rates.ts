@@ -1,4 +1,4 @@
-import type { QueueView } from './views.js';
+import type { QueueView } from '../views.js';
 
 /** Rates are those of the last minute, once so much of it was seen. */
 const windowMs = 60_000;

@@ -1,4 +1,4 @@
-import { hex16 } from '../queue/model/lane.js';
+import { hex16 } from '../../queue/model/lane.js';
 
 /** Looks are kept this part of the backlog's age apart: so an age is that much too low at most, and a year takes some hundred. */
 const precision = 1 / 32;

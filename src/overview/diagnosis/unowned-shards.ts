@@ -1,5 +1,5 @@
-import { idOf } from './resource-id.js';
-import type { GroupView } from './views.js';
+import { idOf } from '../resource-id.js';
+import type { GroupView } from '../views.js';
 
 /** Of a group that has shards without an owner. */
 export interface Orphaned {

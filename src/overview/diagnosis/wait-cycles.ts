@@ -1,5 +1,5 @@
-import { heldSinceOf, holderOf, leaseOf, sinceOf, type Standing } from './lines.js';
-import type { WaitCycle } from './views.js';
+import { heldSinceOf, holderOf, leaseOf, sinceOf, type Standing } from '../resources/lines.js';
+import type { WaitCycle } from '../views.js';
 
 /** Processes take and wait for locks all the time, in many tasks: only what has stood so for a while can be a circle that stays. */
 const standingMs = 10_000;

@@ -1,12 +1,12 @@
-import { toText } from '../base/bytes.js';
-import { decodeName } from '../base/keys.js';
-import { lineAt, type LineKind, lineKinds } from '../line/line-kinds.js';
-import { limitIn } from '../line/rules.js';
-import { contentOf, readTicket } from '../line/ticket-value.js';
-import type { Holder } from '../session/holder.js';
-import type { KeyValue } from '../store/model/results.js';
-import type { Entry, NamespaceCopy } from './namespace-cache.js';
-import type { LineView, TicketView } from './views.js';
+import { toText } from '../../base/bytes.js';
+import { decodeName } from '../../base/keys.js';
+import { lineAt, type LineKind, lineKinds } from '../../line/line-kinds.js';
+import { limitIn } from '../../line/rules.js';
+import { contentOf, readTicket } from '../../line/ticket-value.js';
+import type { Holder } from '../../session/holder.js';
+import type { KeyValue } from '../../store/model/results.js';
+import type { Entry, NamespaceCopy } from '../cache/namespace-cache.js';
+import type { LineView, TicketView } from '../views.js';
 
 /** A lock or an election as it stands: all its tickets, not yet made into text. */
 export interface Standing {

@@ -1,12 +1,12 @@
-import { toText } from '../base/bytes.js';
-import { decodeName } from '../base/keys.js';
-import { compareTickets } from '../line/line.js';
-import { contentOf } from '../line/ticket-value.js';
-import type { KeyValue } from '../store/model/results.js';
+import { toText } from '../../base/bytes.js';
+import { decodeName } from '../../base/keys.js';
+import { compareTickets } from '../../line/line.js';
+import { contentOf } from '../../line/ticket-value.js';
+import type { KeyValue } from '../../store/model/results.js';
 import { holderOf, sinceOf } from './lines.js';
-import { isoTime } from '../base/runtime.js';
-import type { Entry, NamespaceCopy } from './namespace-cache.js';
-import type { GateView, GroupView } from './views.js';
+import { isoTime } from '../../base/runtime.js';
+import type { Entry, NamespaceCopy } from '../cache/namespace-cache.js';
+import type { GateView, GroupView } from '../views.js';
 
 const longestValue = 200;
 

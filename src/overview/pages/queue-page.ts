@@ -1,13 +1,13 @@
-import { isConclaveError } from '../base/errors.js';
-import { errorDetailLines, exactDurationText } from '../base/format.js';
-import type { Conclave } from '../conclave.js';
-import type { DeadLetter } from '../queue/read/dead-letter.js';
-import type { FailedAttempt } from '../queue/model/attempts.js';
-import type { JobInfo } from '../queue/read/job-info.js';
-import { type ListedJob, listJobs, type ValueReader } from '../queue/read/jobs.js';
-import { QueueLayout } from '../queue/model/keys.js';
-import type { Schedule } from '../queue/schedule/schedule.js';
-import type { JobView, Page, Problem, ScheduleView } from './views.js';
+import { isConclaveError } from '../../base/errors.js';
+import { errorDetailLines, exactDurationText } from '../../base/format.js';
+import type { Conclave } from '../../conclave.js';
+import type { DeadLetter } from '../../queue/read/dead-letter.js';
+import type { FailedAttempt } from '../../queue/model/attempts.js';
+import type { JobInfo } from '../../queue/read/job-info.js';
+import { type ListedJob, listJobs, type ValueReader } from '../../queue/read/jobs.js';
+import { QueueLayout } from '../../queue/model/keys.js';
+import type { Schedule } from '../../queue/schedule/schedule.js';
+import type { JobView, Page, Problem, ScheduleView } from '../views.js';
 
 const jobsPerPage = 20;
 const longestValue = 2_000;

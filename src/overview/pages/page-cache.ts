@@ -1,9 +1,9 @@
-import { isConclaveError } from '../base/errors.js';
-import { settledWithin } from '../base/wait.js';
-import type { Conclave } from '../conclave.js';
+import { isConclaveError } from '../../base/errors.js';
+import { settledWithin } from '../../base/wait.js';
+import type { Conclave } from '../../conclave.js';
 import { JobValueCache } from './job-value-cache.js';
 import { type QueuePage, readQueuePage } from './queue-page.js';
-import type { ViewRequest } from './views.js';
+import type { ViewRequest } from '../views.js';
 
 export type QueueRequest = Extract<ViewRequest, { readonly view: 'queue' }>;
 

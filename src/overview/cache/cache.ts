@@ -1,12 +1,12 @@
-import { ClosedError, isConclaveError } from '../base/errors.js';
-import { sessionKey } from '../base/keys.js';
-import { isoTime, type Runtime, sleep, type Timer } from '../base/runtime.js';
-import { raceSignal, settledWithin } from '../base/wait.js';
-import type { Store } from '../store/store.js';
-import { askMembers, unknownEtcd } from './etcd-members.js';
+import { ClosedError, isConclaveError } from '../../base/errors.js';
+import { sessionKey } from '../../base/keys.js';
+import { isoTime, type Runtime, sleep, type Timer } from '../../base/runtime.js';
+import { raceSignal, settledWithin } from '../../base/wait.js';
+import type { Store } from '../../store/store.js';
+import { askMembers, unknownEtcd } from '../etcd-members.js';
 import { Namespaces, type Scope } from './namespaces.js';
-import { Orphans } from './orphans.js';
-import { type Picture, pictureOf } from './snapshot.js';
+import { Orphans } from '../diagnosis/unowned-shards.js';
+import { type Picture, pictureOf } from '../snapshot.js';
 
 /** How often the store is asked for what no watch tells. */
 const countEveryMs = 1_000;

@@ -1,12 +1,12 @@
-import { toText } from '../base/bytes.js';
-import { isConclaveError } from '../base/errors.js';
-import { sleep } from '../base/runtime.js';
-import { keyText, type KeyText } from '../store/model/key-text.js';
-import { mirrorChanges, type RangeChange, type RangeState } from '../store/read/mirror.js';
-import { scanPage } from '../store/read/scan.js';
-import { prefix } from '../store/model/operations.js';
-import type { KeyValue } from '../store/model/results.js';
-import type { Store } from '../store/store.js';
+import { toText } from '../../base/bytes.js';
+import { isConclaveError } from '../../base/errors.js';
+import { sleep } from '../../base/runtime.js';
+import { keyText, type KeyText } from '../../store/model/key-text.js';
+import { mirrorChanges, type RangeChange, type RangeState } from '../../store/read/mirror.js';
+import { scanPage } from '../../store/read/scan.js';
+import { prefix } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
+import type { Store } from '../../store/store.js';
 
 /** What is read whole, and watched. Queues are counted instead: see `queue-counts.ts`. */
 export const folders = ['lock', 'rw', 'semaphore', 'election', 'gate', 'group', 'shards', 'session'] as const;

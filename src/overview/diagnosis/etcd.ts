@@ -1,14 +1,14 @@
-import { isConclaveError } from '../base/errors.js';
-import { counted, durationText, plural } from '../base/format.js';
-import { fullest, isNearQuota, quotaAdvice, usageText } from '../base/quota.js';
-import { fromIsoTime } from '../base/runtime.js';
-import { contentOf } from '../line/ticket-value.js';
-import type { KeyValue } from '../store/model/results.js';
+import { isConclaveError } from '../../base/errors.js';
+import { counted, durationText, plural } from '../../base/format.js';
+import { fullest, isNearQuota, quotaAdvice, usageText } from '../../base/quota.js';
+import { fromIsoTime } from '../../base/runtime.js';
+import { contentOf } from '../../line/ticket-value.js';
+import type { KeyValue } from '../../store/model/results.js';
 import type { StandingCircle } from './wait-cycles.js';
-import { holderOf, sinceOf, type Standing } from './lines.js';
-import type { Orphaned } from './orphans.js';
-import type { QueueCounts } from './queue-counts.js';
-import type { GateView, GroupView, Problem, StoreView, ResourceId } from './views.js';
+import { holderOf, sinceOf, type Standing } from '../resources/lines.js';
+import type { Orphaned } from './unowned-shards.js';
+import type { QueueCounts } from '../queues/observed-queue.js';
+import type { GateView, GroupView, Problem, StoreView, ResourceId } from '../views.js';
 
 const minuteMs = 60_000;
 /** For so long a lock may be waited for, and a gate be closed, before anybody is told. */

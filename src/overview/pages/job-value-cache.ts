@@ -1,8 +1,8 @@
-import { type JobValues, readValues } from '../queue/read/jobs.js';
-import { keyText } from '../store/model/key-text.js';
-import { get, type GetOp } from '../store/model/operations.js';
-import type { KeyValue } from '../store/model/results.js';
-import type { Store } from '../store/store.js';
+import { type JobValues, readValues } from '../../queue/read/jobs.js';
+import { keyText } from '../../store/model/key-text.js';
+import { get, type GetOp } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
+import type { Store } from '../../store/store.js';
 
 /** A page ends once its values have this many bytes. */
 const maxPageBytes = 1_000_000;

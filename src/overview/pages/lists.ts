@@ -1,6 +1,6 @@
-import { holderOf, type Standing, viewOf } from './lines.js';
-import type { Picture } from './snapshot.js';
-import { compareIds, idOf, isSame } from './resource-id.js';
+import { holderOf, type Standing, viewOf } from '../resources/lines.js';
+import type { Picture } from '../snapshot.js';
+import { compareIds, idOf, isSame } from '../resource-id.js';
 import type {
   WaitCycle,
   TopRows,
@@ -12,7 +12,7 @@ import type {
   QueueView,
   ResourceId,
   View,
-} from './views.js';
+} from '../views.js';
 
 const rowsPerPage = 100;
 const mostFirst = 20;

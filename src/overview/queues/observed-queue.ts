@@ -1,13 +1,13 @@
-import { toText } from '../base/bytes.js';
-import type { Runtime } from '../base/runtime.js';
-import { bodyIn } from '../queue/model/records.js';
-import { QueueLayout } from '../queue/model/keys.js';
-import { countReads, countsIn } from '../queue/read/counts.js';
-import { get, type GetOp, prefix } from '../store/model/operations.js';
-import type { GetResult, KeyValue } from '../store/model/results.js';
+import { toText } from '../../base/bytes.js';
+import type { Runtime } from '../../base/runtime.js';
+import { bodyIn } from '../../queue/model/records.js';
+import { QueueLayout } from '../../queue/model/keys.js';
+import { countReads, countsIn } from '../../queue/read/counts.js';
+import { get, type GetOp, prefix } from '../../store/model/operations.js';
+import type { GetResult, KeyValue } from '../../store/model/results.js';
 import { BacklogAges } from './backlog-ages.js';
 import type { Rates } from './rates.js';
-import type { QueueView } from './views.js';
+import type { QueueView } from '../views.js';
 
 /** What a look at a queue has told. */
 export interface QueueCounts {

@@ -1,13 +1,13 @@
-import { toBytes, toText } from '../base/bytes.js';
-import { isConclaveError } from '../base/errors.js';
-import { decodeName, encodeName } from '../base/keys.js';
-import { whenAborted } from '../base/when-aborted.js';
-import { get, type GetOp, type KeyRange, prefix, prefixEnd, range } from '../store/model/operations.js';
-import { readTogether } from '../store/read/read-together.js';
-import type { GetResult } from '../store/model/results.js';
-import type { Store } from '../store/store.js';
-import type { Watch } from '../store/watch/watch.js';
-import { CountedQueue, type QueueCounts } from './queue-counts.js';
+import { toBytes, toText } from '../../base/bytes.js';
+import { isConclaveError } from '../../base/errors.js';
+import { decodeName, encodeName } from '../../base/keys.js';
+import { whenAborted } from '../../base/when-aborted.js';
+import { get, type GetOp, type KeyRange, prefix, prefixEnd, range } from '../../store/model/operations.js';
+import { readTogether } from '../../store/read/read-together.js';
+import type { GetResult } from '../../store/model/results.js';
+import type { Store } from '../../store/store.js';
+import type { Watch } from '../../store/watch/watch.js';
+import { CountedQueue, type QueueCounts } from './observed-queue.js';
 import { Rates } from './rates.js';
 
 /** A transaction may have 128 operations. */
