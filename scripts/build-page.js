@@ -7,6 +7,10 @@ import { fileURLToPath } from 'node:url';
 /** @param {string} path relative to the project root */
 const at = (path) => fileURLToPath(new URL(`../${path}`, import.meta.url));
 
+/** @param {string} name a bundled package */
+const licenseComment = (name) =>
+  `/* With ${name}:\n${readFileSync(at(`node_modules/${name}/LICENSE`), 'utf8')}*/`;
+
 const { outputFiles } = await build({
   entryPoints: [at('src/ui/page/app.tsx'), at('src/ui/page/style.css')],
   outdir: at('dist/ui'),
@@ -16,8 +20,8 @@ const { outputFiles } = await build({
   format: 'iife',
   target: ['chrome118', 'firefox118', 'safari17.4'],
   tsconfig: at('src/ui/page/tsconfig.json'),
-  // Preact's license must be included in every copy.
-  banner: { js: `/* With preact:\n${readFileSync(at('node_modules/preact/LICENSE'), 'utf8')}*/` },
+  // The licenses of the bundled packages must be included in every copy.
+  banner: { js: ['preact', 'uplot'].map(licenseComment).join('\n') },
   logLevel: 'warning',
 });
 const files = {

@@ -64,7 +64,7 @@ export function Until({ time }: { readonly time: string }): JSX.Element {
 }
 
 /** How long the server has known that something is away: this one never stands still. */
-export function AwayFor({ since }: { readonly since: string }): JSX.Element {
+export function Downtime({ since }: { readonly since: string }): JSX.Element {
   useEverySecond();
   return <span class="nowrap">{durationText(serverTime() - Date.parse(since))}</span>;
 }

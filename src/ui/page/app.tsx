@@ -2,50 +2,51 @@ import type { JSX } from 'preact';
 import { render } from 'preact';
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks';
 import type { Summary } from '../../overview/views.js';
-import { Ask, type Question, QuestionDialog } from './changes.js';
+import { Confirm, type Confirmation, ConfirmationDialog } from './confirmation.js';
 import { EtcdPage } from './etcd-page.js';
 import { GroupPage } from './groups.js';
 import { Home } from './home.js';
-import { LinePage } from './line-page.js';
-import { ListPage, listTitles } from './list-page.js';
-import { ManyNamespaces, Searched } from './names.js';
-import { addressOf, type Filter, type Place, placeAt } from './place.js';
+import { LockPage } from './lock-page.js';
+import { ListPage } from './list-page.js';
+import { ShowsNamespaces, SearchText } from './names.js';
+import { hrefOf, type Filter, listTitles, type Route, parseRoute } from './route.js';
 import { problemKey } from './problems.js';
-import { QueuePage } from './queue-page.js';
-import { type Sight, useSight } from './sight.js';
-import { Staleness } from './staleness.js';
-import { SteadyScroll } from './steady-scroll.js';
+import { JobPage } from './queue/job-page.js';
+import { QueuePage } from './queue/queue-page.js';
+import { type ViewState, useViewState } from './view-state.js';
+import { ConnectionNotice } from './connection-notice.js';
+import { ScrollAnchor } from './scroll-anchor.js';
 import { isTokenInAddress, takeToken } from './token.js';
 import { TopBar } from './top-bar.js';
 
 function App(): JSX.Element {
-  const [place, go] = usePlace();
-  const sight = useSight(place);
-  const filter = useFilter(place);
-  const summary = sight.shown?.view.summary;
-  const [question, ask] = useState<Question>();
+  const [route, go] = useRoute();
+  const state = useViewState(route);
+  const filter = useFilter(route);
+  const summary = state.shown?.view.summary;
+  const [confirmation, ask] = useState<Confirmation>();
   const [answer, setAnswer] = useState<string>();
   const close = (done?: string): void => {
     ask(undefined);
     if (done !== undefined) setAnswer(done);
   };
-  useFocusOnHeading(sight);
-  useTitle(place, summary);
+  useFocusOnHeading(state);
+  useTitle(route, summary);
 
   return (
-    <Ask.Provider value={summary?.allowsChanges && sight.lost === undefined ? ask : undefined}>
-      <ManyNamespaces.Provider value={(summary?.namespaces.length ?? 0) > 1}>
-        <SteadyScroll place={addressOf(place)}>
-          <TopBar place={place} filter={filter} summary={summary} go={go} />
-          <Staleness sight={sight} {...(summary && { summary })} />
-          <main aria-busy={sight.shown?.place !== place}>
-            <Searched.Provider value={filter.search ?? ''}>
-              <Content sight={sight} />
-            </Searched.Provider>
+    <Confirm.Provider value={summary?.allowsChanges && state.lost === undefined ? ask : undefined}>
+      <ShowsNamespaces.Provider value={(summary?.namespaces.length ?? 0) > 1}>
+        <ScrollAnchor route={hrefOf(route)}>
+          <TopBar route={route} filter={filter} summary={summary} go={go} />
+          <ConnectionNotice state={state} {...(summary && { summary })} />
+          <main aria-busy={state.shown?.route !== route}>
+            <SearchText.Provider value={filter.search ?? ''}>
+              <Content state={state} />
+            </SearchText.Provider>
           </main>
-        </SteadyScroll>
-        {question && <QuestionDialog question={question} onClose={close} />}
-        <div role="status" class="answer">
+        </ScrollAnchor>
+        {confirmation && <ConfirmationDialog confirmation={confirmation} onClose={close} />}
+        <div role="status" class="toast">
           {answer !== undefined && (
             <p>
               {answer}{' '}
@@ -55,63 +56,64 @@ function App(): JSX.Element {
             </p>
           )}
         </div>
-        <News sight={sight} />
-      </ManyNamespaces.Provider>
-    </Ask.Provider>
+        <News state={state} />
+      </ShowsNamespaces.Provider>
+    </Confirm.Provider>
   );
 }
 
-function Content({ sight: { shown, refusal } }: { readonly sight: Sight }): JSX.Element | null {
-  if (shown === undefined && refusal !== undefined) return null;
-  if (shown === undefined) return <p class="nothing late">Connecting to the server…</p>;
-  const { place, view } = shown;
-  if (place.view === 'etcd') return <EtcdPage summary={view.summary} />;
-  if (view.view === 'home') return <Home view={view} filter={filterOf(place) ?? {}} />;
-  if (view.view === 'line') return <LinePage view={view} />;
+function Content({ state: { shown, rejection } }: { readonly state: ViewState }): JSX.Element | null {
+  if (shown === undefined && rejection !== undefined) return null;
+  if (shown === undefined) return <p class="empty loading">Connecting to the server…</p>;
+  const { route, view } = shown;
+  if (route.view === 'etcd') return <EtcdPage summary={view.summary} />;
+  if (view.view === 'home') return <Home view={view} filter={filterOf(route) ?? {}} />;
+  if (view.view === 'line') return <LockPage view={view} />;
   if (view.view === 'group') return <GroupPage view={view} />;
-  if (view.view === 'queue')
-    return <QueuePage view={view} place={{ ...place, view: 'queue', thing: view.queue }} />;
-  return <ListPage view={view} place={{ ...place, view: view.view }} />;
+  if (view.view === 'queue' && route.view === 'queue') return <QueuePage view={view} route={route} />;
+  if (view.view === 'job') return <JobPage view={view} />;
+  if (!('page' in view)) return null;
+  return <ListPage view={view} route={{ ...route, view: view.view }} />;
 }
 
-/** The place that the address names, and a way to another one. */
-function usePlace(): readonly [Place, (place: Place) => void] {
-  const [place, setPlace] = useState(() => placeAt(location.hash));
+/** The route that the address names, and a way to another one. */
+function useRoute(): readonly [Route, (route: Route) => void] {
+  const [route, setRoute] = useState(() => parseRoute(location.hash));
   useEffect(() => {
-    const look = (): void => (isTokenInAddress() ? location.reload() : setPlace(placeAt(location.hash)));
+    const look = (): void => (isTokenInAddress() ? location.reload() : setRoute(parseRoute(location.hash)));
     addEventListener('hashchange', look);
     return () => removeEventListener('hashchange', look);
   }, []);
-  const go = useCallback((to: Place) => {
+  const go = useCallback((to: Route) => {
     // Each letter of a search would be a step on the way back.
-    const isSearching = placeAt(location.hash).view === 'home' && to.view === 'home';
-    if (!isSearching) location.hash = addressOf(to);
+    const isSearching = parseRoute(location.hash).view === 'home' && to.view === 'home';
+    if (!isSearching) location.hash = hrefOf(to);
     else {
-      history.replaceState(null, '', addressOf(to));
-      setPlace(to);
+      history.replaceState(null, '', hrefOf(to));
+      setRoute(to);
     }
   }, []);
-  return [place, go];
+  return [route, go];
 }
 
-function filterOf(place: Place): Filter | undefined {
-  if (place.view === 'etcd' || 'thing' in place) return undefined;
-  const { namespace, search } = place;
+function filterOf(route: Route): Filter | undefined {
+  if (route.view === 'etcd' || route.view === 'process' || 'thing' in route) return undefined;
+  const { namespace, search } = route;
   return { ...(namespace !== undefined && { namespace }), ...(search !== undefined && { search }) };
 }
 
 /** The namespace stays chosen while somebody looks at a single thing. */
-function useFilter(place: Place): Filter {
+function useFilter(route: Route): Filter {
   const namespace = useRef<string | undefined>(undefined);
-  const filter = filterOf(place);
+  const filter = filterOf(route);
   if (filter) namespace.current = filter.namespace;
   return filter ?? (namespace.current === undefined ? {} : { namespace: namespace.current });
 }
 
 /** On another page, also of one list, those who go by keyboard or by ear begin at its heading. */
-function useFocusOnHeading({ shown }: Sight): void {
-  const after = shown && 'after' in shown.place ? shown.place.after : '';
-  const page = shown && `${addressOf(shown.place).replace(/\?.*/, '')} ${after}`;
+function useFocusOnHeading({ shown }: ViewState): void {
+  const after = shown && 'after' in shown.route ? shown.route.after : '';
+  const page = shown && `${hrefOf(shown.route).replace(/\?.*/, '')} ${after}`;
   const before = useRef<string | undefined>(undefined);
   useEffect(() => {
     const isFirst = before.current === undefined;
@@ -122,8 +124,15 @@ function useFocusOnHeading({ shown }: Sight): void {
   }, [page]);
 }
 
-function useTitle(place: Place, summary: Summary | undefined): void {
-  const name = 'thing' in place ? place.thing.name : place.view === 'home' ? undefined : titles[place.view];
+function useTitle(route: Route, summary: Summary | undefined): void {
+  const name =
+    'thing' in route
+      ? route.thing.name
+      : route.view === 'process'
+        ? route.process.name
+        : route.view === 'home'
+          ? undefined
+          : titles[route.view];
   const count = summary?.problemCount ?? 0;
   useEffect(() => {
     document.title = `${count > 0 ? `(${count}) ` : ''}${name === undefined ? '' : `${name} – `}Conclave`;
@@ -133,7 +142,7 @@ function useTitle(place: Place, summary: Summary | undefined): void {
 const titles = { ...listTitles, etcd: 'etcd' };
 
 /** Tells those who cannot see it what has changed: new problems, and a store that is away or back. */
-function News({ sight: { shown, lost } }: { readonly sight: Sight }): JSX.Element {
+function News({ state: { shown, lost } }: { readonly state: ViewState }): JSX.Element {
   const known = useRef<ReadonlySet<string> | undefined>(undefined);
   const wasThere = useRef(true);
   const [news, setNews] = useState('');
@@ -154,7 +163,7 @@ function News({ sight: { shown, lost } }: { readonly sight: Sight }): JSX.Elemen
     if (changes.length > 0) setNews(changes.join(' '));
   }, [summary, isThere]);
   return (
-    <p class="hidden" role="log" aria-label="Recent changes">
+    <p class="visually-hidden" role="log" aria-label="Recent changes">
       {news}
     </p>
   );

@@ -2,7 +2,7 @@ import type { JSX } from 'preact';
 import { bytesText, numberText } from '../../base/format.js';
 import type { EtcdMemberView, NamespaceView, Summary } from '../../overview/views.js';
 import { Name } from './names.js';
-import { addressOf } from './place.js';
+import { hrefOf } from './route.js';
 import { type Column, Table } from './table.js';
 
 /** The health of the store, and what stands in each namespace. */
@@ -25,7 +25,7 @@ export function EtcdPage({ summary }: { readonly summary: Summary }): JSX.Elemen
           keyOf={({ name, address }) => `${name} ${address}`}
         />
       )}
-      <dl class="figures">
+      <dl class="stats">
         <div>
           <dt>Revision</dt>
           <dd>{revision}</dd>
@@ -82,7 +82,7 @@ const namespaceColumns: readonly Column<NamespaceView>[] = [
   {
     title: 'Namespace',
     cell: ({ name }) => (
-      <a href={addressOf({ view: 'home', namespace: name })}>
+      <a href={hrefOf({ view: 'home', namespace: name })}>
         <Name>{name}</Name>
       </a>
     ),

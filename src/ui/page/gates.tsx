@@ -1,17 +1,17 @@
 import type { JSX } from 'preact';
 import type { GateView } from '../../overview/views.js';
 import { Age } from './age.js';
-import { ChangeButton } from './changes.js';
-import { HolderName, Name, ThingLink } from './names.js';
-import { keyOfThing } from './place.js';
+import { ActionButton } from './confirmation.js';
+import { HolderName, Name, ResourceLink } from './names.js';
+import { resourceKey } from './route.js';
 import { type Column, Table } from './table.js';
 
-export function Gates({ gates }: { readonly gates: readonly GateView[] }): JSX.Element {
-  return <Table label="Closed gates" columns={columns} rows={gates} keyOf={keyOfThing} />;
+export function GateTable({ gates }: { readonly gates: readonly GateView[] }): JSX.Element {
+  return <Table label="Closed gates" columns={columns} rows={gates} keyOf={resourceKey} />;
 }
 
 const columns: readonly Column<GateView>[] = [
-  { title: 'Gate', cell: (gate) => <ThingLink thing={gate} /> },
+  { title: 'Gate', cell: (gate) => <ResourceLink resource={gate} /> },
   { title: 'Closed by', cell: ({ closedBy }) => closedBy && <HolderName holder={closedBy} /> },
   { title: 'Closed for', cell: ({ since }) => since && <Age since={since} /> },
   { title: '', cell: (gate) => <Open gate={gate} /> },
@@ -19,9 +19,9 @@ const columns: readonly Column<GateView>[] = [
 
 function Open({ gate: { namespace, kind, name } }: { readonly gate: GateView }): JSX.Element {
   return (
-    <ChangeButton
+    <ActionButton
       about={name}
-      question={{
+      confirmation={{
         title: (
           <>
             Open <Name>{name}</Name>?
@@ -33,6 +33,6 @@ function Open({ gate: { namespace, kind, name } }: { readonly gate: GateView }):
       }}
     >
       Open
-    </ChangeButton>
+    </ActionButton>
   );
 }

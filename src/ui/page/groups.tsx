@@ -3,18 +3,18 @@ import { counted, numberText } from '../../base/format.js';
 import type { GroupView, View } from '../../overview/views.js';
 import { Age } from './age.js';
 import { Heading } from './heading.js';
-import { HolderName, Name, ThingLink } from './names.js';
-import { keyOfThing } from './place.js';
+import { HolderName, Name, ResourceLink } from './names.js';
+import { resourceKey } from './route.js';
 import { type Column, Table } from './table.js';
 
 type Member = GroupView['members'][number];
 
-export function Groups({ groups }: { readonly groups: readonly GroupView[] }): JSX.Element {
-  return <Table label="Groups" columns={columns} rows={groups} keyOf={keyOfThing} />;
+export function GroupTable({ groups }: { readonly groups: readonly GroupView[] }): JSX.Element {
+  return <Table label="Groups" columns={columns} rows={groups} keyOf={resourceKey} />;
 }
 
 const columns: readonly Column<GroupView>[] = [
-  { title: 'Group', cell: (group) => <ThingLink thing={group} /> },
+  { title: 'Group', cell: (group) => <ResourceLink resource={group} /> },
   { title: 'Members', isNumber: true, cell: ({ memberCount }) => numberText(memberCount) },
   {
     title: 'Shards',
@@ -38,7 +38,7 @@ export function GroupPage({
   const { members, memberCount, shardCount, orphanShards = [] } = group;
   return (
     <>
-      <Heading kind="group" thing={group} />
+      <Heading kind="group" resource={group} />
       <p class="lead">
         {counted(memberCount, 'member')}
         {shardCount !== undefined && `, ${counted(shardCount, 'shard')}`}.

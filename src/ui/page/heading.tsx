@@ -1,26 +1,26 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useContext } from 'preact/hooks';
 import type { ResourceId } from '../../overview/views.js';
-import { ManyNamespaces, Name } from './names.js';
+import { ShowsNamespaces, Name } from './names.js';
 
 interface HeadingProps {
   readonly kind: string;
-  readonly thing: ResourceId;
+  readonly resource: Pick<ResourceId, 'namespace' | 'name'>;
   /** What can be done about it. */
   readonly children?: ComponentChildren;
 }
 
-/** Of the page on one thing. It gets the focus when the page is opened. */
-export function Heading({ kind, thing, children }: HeadingProps): JSX.Element {
-  const isNamed = useContext(ManyNamespaces);
+/** Of the page on one resource. It gets the focus when the page is opened. */
+export function Heading({ kind, resource, children }: HeadingProps): JSX.Element {
+  const isNamed = useContext(ShowsNamespaces);
   return (
     <header class="heading">
       <h1 tabIndex={-1}>
-        <span class="kind">{kind}</span> <Name>{thing.name}</Name>
+        <span class="kind">{kind}</span> <Name>{resource.name}</Name>
         {isNamed && (
           <small>
             {' '}
-            in <Name>{thing.namespace}</Name>
+            in <Name>{resource.namespace}</Name>
           </small>
         )}
       </h1>

@@ -1,14 +1,14 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { counted, numberText } from '../../base/format.js';
 import type { Page, View } from '../../overview/views.js';
-import { Circles } from './chain.js';
-import { Gates } from './gates.js';
-import { Groups } from './groups.js';
-import { Lines } from './lines.js';
+import { WaitCycles } from './wait-chain.js';
+import { GateTable } from './gates.js';
+import { GroupTable } from './groups.js';
+import { LockTable } from './locks.js';
 import { Name } from './names.js';
-import { addressOf, type Filter, type Place } from './place.js';
-import { Problems } from './problems.js';
-import { Queues } from './queues.js';
+import { hrefOf, type Filter, type Route } from './route.js';
+import { ProblemList } from './problems.js';
+import { QueueTable } from './queues.js';
 
 interface HomeProps {
   readonly view: Extract<View, { readonly view: 'home' }>;
@@ -27,8 +27,8 @@ export function Home({ view, filter }: HomeProps): JSX.Element {
       {filter.search === undefined ? (
         <>
           <h1 tabIndex={-1}>{headline(view, found)}</h1>
-          <Problems problems={summary.problems} />
-          <Circles circles={circles} />
+          <ProblemList problems={summary.problems} />
+          <WaitCycles circles={circles} />
           {found === 0 && <Empty />}
         </>
       ) : (
@@ -37,20 +37,20 @@ export function Home({ view, filter }: HomeProps): JSX.Element {
         </h1>
       )}
       <div class="lists">
-        <List title="Locks" place={{ view: 'locks', ...filter }} page={first.locks}>
-          <Lines label="Locks" lines={first.locks.rows} />
+        <List title="Locks" route={{ view: 'locks', ...filter }} page={first.locks}>
+          <LockTable label="Locks" lines={first.locks.rows} />
         </List>
-        <List title="Queues" place={{ view: 'queues', ...filter }} page={first.queues}>
-          <Queues queues={first.queues.rows} />
+        <List title="Queues" route={{ view: 'queues', ...filter }} page={first.queues}>
+          <QueueTable queues={first.queues.rows} />
         </List>
-        <List title="Elections" place={{ view: 'elections', ...filter }} page={first.elections}>
-          <Lines label="Elections" lines={first.elections.rows} />
+        <List title="Elections" route={{ view: 'elections', ...filter }} page={first.elections}>
+          <LockTable label="Elections" lines={first.elections.rows} />
         </List>
-        <List title="Groups" place={{ view: 'groups', ...filter }} page={first.groups}>
-          <Groups groups={first.groups.rows} />
+        <List title="Groups" route={{ view: 'groups', ...filter }} page={first.groups}>
+          <GroupTable groups={first.groups.rows} />
         </List>
-        <List title="Closed gates" place={{ view: 'gates', ...filter }} page={first.gates}>
-          <Gates gates={first.gates.rows} />
+        <List title="Closed gates" route={{ view: 'gates', ...filter }} page={first.gates}>
+          <GateTable gates={first.gates.rows} />
         </List>
       </div>
     </>
@@ -67,7 +67,7 @@ function headline({ summary }: HomeProps['view'], found: number): string {
 
 function Empty(): JSX.Element {
   return (
-    <p class="nothing">
+    <p class="empty">
       There are no locks or queues yet. Locks appear here as soon as they are acquired. To try it, run{' '}
       <code>npx conclave lock orders/42 -- sleep 60</code>
     </p>
@@ -76,17 +76,17 @@ function Empty(): JSX.Element {
 
 interface ListProps {
   readonly title: string;
-  readonly place: Place;
+  readonly route: Route;
   readonly page: Page<unknown>;
   readonly children: ComponentChildren;
 }
 
-function List({ title, place, page, children }: ListProps): JSX.Element | null {
+function List({ title, route, page, children }: ListProps): JSX.Element | null {
   if (page.count === 0) return null;
-  const address = addressOf(place);
+  const address = hrefOf(route);
   return (
-    <section class={place.view} aria-labelledby={place.view}>
-      <h2 id={place.view}>
+    <section class={route.view} aria-labelledby={route.view}>
+      <h2 id={route.view}>
         <a href={address}>{title}</a> <small>{numberText(page.count)}</small>
       </h2>
       {children}

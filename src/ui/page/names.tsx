@@ -1,11 +1,10 @@
 import type { Context, JSX } from 'preact';
 import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
-import type { Holder } from '../../session/holder.js';
-import type { ResourceId, ResourceKind } from '../../overview/views.js';
-import { addressOf, placeOf } from './place.js';
+import type { ProcessId, ResourceId, ResourceKind } from '../../overview/views.js';
+import { hrefOf, routeOf } from './route.js';
 
-export const kindWords: Readonly<Record<ResourceKind, string>> = {
+export const kindLabels: Readonly<Record<ResourceKind, string>> = {
   mutex: 'lock',
   rwLock: 'read/write lock',
   semaphore: 'semaphore',
@@ -13,27 +12,31 @@ export const kindWords: Readonly<Record<ResourceKind, string>> = {
   queue: 'queue',
   group: 'group',
   gate: 'gate',
+  cyclicBarrier: 'barrier',
+  doubleBarrier: 'double barrier',
+  latch: 'latch',
+  rateLimiter: 'rate limiter',
 };
 
 /** What is searched for, to be marked where it stands. */
-export const Searched: Context<string> = createContext('');
-/** Whether there are several namespaces, so that each thing names its own. */
-export const ManyNamespaces: Context<boolean> = createContext(false);
+export const SearchText: Context<string> = createContext('');
+/** Whether there are several namespaces, so that each resource names its own. */
+export const ShowsNamespaces: Context<boolean> = createContext(false);
 
-/** Whether long names and values are cut in the middle: the page of the thing shows all of it. */
-export const Shortened: Context<boolean> = createContext(false);
+/** Whether long names and values are cut in the middle: the page of the resource shows all of it. */
+export const TruncatesNames: Context<boolean> = createContext(false);
 const mostShown = 120;
 
 interface NameProps {
   readonly children: string;
-  readonly isWhole?: boolean;
+  readonly isFull?: boolean;
 }
 
 /** What others have written, as text. What cannot be seen, or would turn the text around it, is spelled out. */
-export function Name({ children, isWhole = false }: NameProps): JSX.Element {
-  const isShort = useContext(Shortened) && !isWhole;
+export function Name({ children, isFull = false }: NameProps): JSX.Element {
+  const isShort = useContext(TruncatesNames) && !isFull;
   const text = isShort ? shortened(children) : children;
-  const searched = useContext(Searched);
+  const searched = useContext(SearchText);
   const at = searched === '' ? -1 : text.toLowerCase().indexOf(searched.toLowerCase());
   if (at < 0) return <bdi class="name">{spelledOut(text)}</bdi>;
   const end = at + searched.length;
@@ -54,40 +57,59 @@ function shortened(text: string): string {
 function spelledOut(text: string): (string | JSX.Element)[] {
   return text
     .split(/((?![\n\t\u200c\u200d])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}])/u)
-    .map((part, index) => (index % 2 === 0 ? part : <i class="unseen">{codeOf(part)}</i>));
+    .map((part, index) => (index % 2 === 0 ? part : <i class="control-character">{codeOf(part)}</i>));
 }
 
 function codeOf(character: string): string {
   return `U+${(character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, '0')}`;
 }
 
-/** `api-7`, and in small where that runs. */
-export function HolderName({ holder }: { readonly holder: Holder | undefined }): JSX.Element {
-  if (holder === undefined) return <span class="holder">another program</span>;
-  const process = `${holder.host}:${holder.pid}`;
+/** Shows the name, host and pid of a process, and links to its page. */
+export function HolderName({ holder }: { readonly holder: ProcessId | undefined }): JSX.Element {
+  if (holder === undefined) return <span class="holder">another client</span>;
+  const address = `${holder.host}:${holder.pid}`;
   return (
     <span class="holder">
-      <Name>{holder.name}</Name>
-      {holder.name !== process && (
+      <ProcessLink process={holder} />
+      {holder.name !== address && (
         <small>
           {' '}
-          <Name>{process}</Name>
+          <Name>{address}</Name>
         </small>
       )}
     </span>
   );
 }
 
-export function ThingLink({ thing }: { readonly thing: ResourceId }): JSX.Element {
-  const isNamed = useContext(ManyNamespaces);
+/** Links to the page of a process, showing only its name. */
+export function ProcessLink({ process: { name, host, pid } }: { readonly process: ProcessId }): JSX.Element {
   return (
-    <a class="thing" href={addressOf(placeOf(thing))}>
-      {isNamed && (
+    <a class="process" href={hrefOf({ view: 'process', process: { name, host, pid } })}>
+      <Name>{name}</Name>
+    </a>
+  );
+}
+
+/** Links to the page of a resource. It includes the namespace if there are several. */
+export function ResourceLink({ resource }: { readonly resource: ResourceId }): JSX.Element {
+  const showsNamespace = useContext(ShowsNamespaces);
+  return (
+    <a class="resource" href={hrefOf(routeOf(resource))}>
+      {showsNamespace && (
         <span class="namespace">
-          <Name>{thing.namespace}</Name>:
+          <Name>{resource.namespace}</Name>:
         </span>
       )}
-      <Name>{thing.name}</Name>
+      <Name>{resource.name}</Name>
+    </a>
+  );
+}
+
+/** Links to the page of a job, showing its id. */
+export function JobIdLink({ queue, id }: { readonly queue: ResourceId; readonly id: string }): JSX.Element {
+  return (
+    <a class="job" href={hrefOf({ view: 'job', thing: queue, id })}>
+      <Name>{id}</Name>
     </a>
   );
 }

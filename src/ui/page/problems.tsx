@@ -1,9 +1,9 @@
 import type { JSX } from 'preact';
 import { useRef } from 'preact/hooks';
-import type { Problem } from '../../overview/views.js';
-import { kindWords } from './names.js';
-import { addressOf, placeOf } from './place.js';
-import { useSteadyRows } from './steady-rows.js';
+import type { Problem, ResourceId } from '../../overview/views.js';
+import { kindLabels } from './names.js';
+import { hrefOf, routeOf } from './route.js';
+import { useStableRows } from './stable-rows.js';
 
 const severityWords = { critical: 'Critical', warning: 'Warning' } as const;
 
@@ -12,18 +12,24 @@ export function problemKey({ about, text, severity }: Problem): string {
   return JSON.stringify([severity, about ?? null, text.replace(/[\d,.]+ ?[dhms]?\b/g, '')]);
 }
 
-export function Problems({ problems }: { readonly problems: readonly Problem[] }): JSX.Element {
+interface ProblemListProps {
+  readonly problems: readonly Problem[];
+  /** The resource whose page shows the list. It is not linked. */
+  readonly subject?: ResourceId;
+}
+
+export function ProblemList({ problems, subject }: ProblemListProps): JSX.Element {
   const list = useRef<HTMLUListElement>(null);
-  const steady = useSteadyRows(problems, problemKey, list);
+  const stable = useStableRows(problems, problemKey, list);
   return (
     <ul class="problems" ref={list}>
-      {steady.rows.map((problem) => (
+      {stable.rows.map((problem) => (
         <li
           key={problemKey(problem)}
           data-key={problemKey(problem)}
-          class={steady.isGone(problem) ? 'gone' : ''}
+          class={stable.isRemoved(problem) ? 'removed' : ''}
         >
-          <ProblemText problem={problem} />
+          <ProblemCard problem={problem} isHere={subject !== undefined} />
         </li>
       ))}
     </ul>
@@ -31,7 +37,7 @@ export function Problems({ problems }: { readonly problems: readonly Problem[] }
 }
 
 /** On the page of the thing itself it needs no link. */
-export function ProblemText({
+function ProblemCard({
   problem,
   isHere = false,
 }: {
@@ -43,8 +49,8 @@ export function ProblemText({
     <div class={`problem ${severity}`}>
       <b class="severity">{severityWords[severity]}</b>
       <p>
-        {about && !isHere ? <a href={addressOf(placeOf(about))}>{text}</a> : text}
-        {about && !isHere && <small> {kindWords[about.kind]}</small>}
+        {about && !isHere ? <a href={hrefOf(routeOf(about))}>{text}</a> : text}
+        {about && !isHere && <small> {kindLabels[about.kind]}</small>}
       </p>
       <p class="advice">{advice}</p>
     </div>

@@ -2,14 +2,14 @@ import type { JSX } from 'preact';
 import { numberText } from '../../base/format.js';
 import type { QueueView } from '../../overview/views.js';
 import { Age } from './age.js';
-import { Name, ThingLink } from './names.js';
-import { keyOfThing } from './place.js';
+import { Name, ResourceLink } from './names.js';
+import { resourceKey } from './route.js';
 import { type Column, Table } from './table.js';
 
 /** Queues, with a bar for the jobs of each that wait: its length compares them. */
-export function Queues({ queues }: { readonly queues: readonly QueueView[] }): JSX.Element {
+export function QueueTable({ queues }: { readonly queues: readonly QueueView[] }): JSX.Element {
   const deepest = Math.max(1, ...queues.map(waitingJobs));
-  return <Table label="Queues" columns={columns(deepest)} rows={queues} keyOf={keyOfThing} />;
+  return <Table label="Queues" columns={columns(deepest)} rows={queues} keyOf={resourceKey} />;
 }
 
 export function waitingJobs({ jobs }: QueueView): number {
@@ -22,7 +22,7 @@ function columns(deepest: number): Column<QueueView>[] {
       title: 'Queue',
       cell: (queue) => (
         <>
-          <ThingLink thing={queue} />
+          <ResourceLink resource={queue} />
           {queue.isPaused && <PausedBy queue={queue} />}
         </>
       ),

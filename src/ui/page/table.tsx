@@ -1,7 +1,7 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useRef } from 'preact/hooks';
-import { Shortened } from './names.js';
-import { useSteadyRows } from './steady-rows.js';
+import { TruncatesNames } from './names.js';
+import { useStableRows } from './stable-rows.js';
 
 export interface Column<Row> {
   readonly title: string;
@@ -21,7 +21,7 @@ interface TableProps<Row> {
 /** The roles are named because a narrow window lays the rows out as blocks, and browsers then forget them. */
 export function Table<Row>({ label, columns, rows, keyOf }: TableProps<Row>): JSX.Element {
   const body = useRef<HTMLTableSectionElement>(null);
-  const steady = useSteadyRows(rows, keyOf, body);
+  const stable = useStableRows(rows, keyOf, body);
   return (
     <table role="table" aria-label={label}>
       <thead role="rowgroup">
@@ -33,14 +33,14 @@ export function Table<Row>({ label, columns, rows, keyOf }: TableProps<Row>): JS
           ))}
         </tr>
       </thead>
-      <Shortened.Provider value>
+      <TruncatesNames.Provider value>
         <tbody role="rowgroup" ref={body}>
-          {steady.rows.map((row) => (
+          {stable.rows.map((row) => (
             <tr
               role="row"
               key={keyOf(row)}
               data-key={keyOf(row)}
-              class={steady.isGone(row) ? 'gone' : undefined}
+              class={stable.isRemoved(row) ? 'removed' : undefined}
             >
               {columns.map((column, index) => (
                 <Cell key={column.title} column={column} row={row} isFirst={index === 0} />
@@ -48,7 +48,7 @@ export function Table<Row>({ label, columns, rows, keyOf }: TableProps<Row>): JS
             </tr>
           ))}
         </tbody>
-      </Shortened.Provider>
+      </TruncatesNames.Provider>
     </table>
   );
 }

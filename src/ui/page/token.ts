@@ -13,14 +13,14 @@ export function isTokenInAddress(): boolean {
  * not in a cookie, which would go to every other port of the host.
  */
 export function takeToken(): void {
-  const [, place = '', token] = withToken.exec(location.hash) ?? [];
+  const [, route = '', token] = withToken.exec(location.hash) ?? [];
   if (token === undefined) return;
   try {
     localStorage.setItem(storageKey, token);
   } catch {
     unstored = token;
   }
-  history.replaceState(null, '', place || '#/');
+  history.replaceState(null, '', route || '#/');
 }
 
 /** Headers for each request. */

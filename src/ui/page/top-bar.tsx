@@ -3,19 +3,19 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { numberText, plural } from '../../base/format.js';
 import type { NamespaceView, Summary } from '../../overview/views.js';
 import { healthText } from './etcd-page.js';
-import { addressOf, type Filter, type Place } from './place.js';
+import { hrefOf, type Filter, type Route } from './route.js';
 
 /** Between the last letter typed and the search for it. */
 const typingMs = 150;
 
 interface TopBarProps {
-  readonly place: Place;
+  readonly route: Route;
   readonly filter: Filter;
   readonly summary: Summary | undefined;
-  readonly go: (place: Place) => void;
+  readonly go: (route: Route) => void;
 }
 
-export function TopBar({ place, filter, summary, go }: TopBarProps): JSX.Element {
+export function TopBar({ route, filter, summary, go }: TopBarProps): JSX.Element {
   const { namespace } = filter;
   const kept = namespace === undefined ? {} : { namespace };
   const namespaces = (summary?.namespaces ?? []).filter(
@@ -23,7 +23,7 @@ export function TopBar({ place, filter, summary, go }: TopBarProps): JSX.Element
   );
   const sum = (of: (each: NamespaceView) => number): number =>
     namespaces.reduce((all, each) => all + of(each), 0);
-  const links: readonly (readonly [Place, string, number?])[] = [
+  const links: readonly (readonly [Route, string, number?])[] = [
     [{ view: 'home', ...kept }, 'Overview'],
     [{ view: 'locks', ...kept }, 'Locks', sum(({ locks }) => locks)],
     [{ view: 'queues', ...kept }, 'Queues', sum(({ queues }) => queues)],
@@ -35,7 +35,7 @@ export function TopBar({ place, filter, summary, go }: TopBarProps): JSX.Element
   return (
     <header class="top">
       <div class="tools">
-        <a class="mark" href={addressOf({ view: 'home' })}>
+        <a class="logo" href={hrefOf({ view: 'home' })}>
           <span aria-hidden="true" class="dots">
             <b />
             <i />
@@ -52,20 +52,23 @@ export function TopBar({ place, filter, summary, go }: TopBarProps): JSX.Element
           />
         )}
         {summary && (
-          <a class={summary.store.isAnswering ? 'health' : 'health away'} href={addressOf({ view: 'etcd' })}>
+          <a
+            class={summary.store.isAnswering ? 'health' : 'health unreachable'}
+            href={hrefOf({ view: 'etcd' })}
+          >
             {healthText(summary)}
           </a>
         )}
       </div>
       <nav aria-label="Pages">
         {links.map(([to, title, count]) => (
-          <a key={title} href={addressOf(to)} aria-current={to.view === place.view ? 'page' : undefined}>
+          <a key={title} href={hrefOf(to)} aria-current={to.view === route.view ? 'page' : undefined}>
             {title}
             {count !== undefined && count > 0 && <small> {numberText(count)}</small>}
             {to.view === 'home' && summary && summary.problemCount > 0 && (
               <strong>
                 {numberText(summary.problemCount)}
-                <span class="hidden"> {plural(summary.problemCount, 'problem')}</span>
+                <span class="visually-hidden"> {plural(summary.problemCount, 'problem')}</span>
               </strong>
             )}
           </a>
@@ -77,7 +80,7 @@ export function TopBar({ place, filter, summary, go }: TopBarProps): JSX.Element
 
 interface FilterProps {
   readonly filter: Filter;
-  readonly go: (place: Place) => void;
+  readonly go: (route: Route) => void;
 }
 
 /** Searches everything, from wherever one is. `/` leads there, Enter to the first that was found. */

@@ -3,7 +3,7 @@ import { delimiter, join } from 'node:path';
 import { type Browser, chromium, type Page } from 'playwright-core';
 import { guardMs } from '../../support/rig/patience.js';
 
-export interface Look {
+export interface WindowOptions {
   readonly width?: number;
   readonly height?: number;
   readonly colorScheme?: 'light' | 'dark';
@@ -35,7 +35,10 @@ export class Chromium implements AsyncDisposable {
     return new Chromium(browser, await browser.newPage());
   }
 
-  async open(url: string, { width = 1280, height = 800, colorScheme = 'light' }: Look = {}): Promise<Page> {
+  async open(
+    url: string,
+    { width = 1280, height = 800, colorScheme = 'light' }: WindowOptions = {},
+  ): Promise<Page> {
     await this.#page.goto('about:blank');
     await this.#page.setViewportSize({ width, height });
     await this.#page.emulateMedia({ colorScheme });

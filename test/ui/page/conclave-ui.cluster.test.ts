@@ -161,7 +161,7 @@ it('keeps the last known state while etcd is unavailable and resumes when etcd r
   await screen(page).toContain('before the outage');
 
   await cli.cluster.kill(0);
-  await page.locator('.health.away').waitFor();
+  await page.locator('.health.unreachable').waitFor();
   await screen(page, '.stale').toContain('etcd');
   await screen(page).toContain('before the outage');
 

@@ -1,7 +1,8 @@
 import { pageFiles } from '#page-files';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
-import type { Action, View, ViewRequest } from '../../../src/overview/views.js';
+import type { Action } from '../../../src/ui/action.js';
+import type { View, ViewRequest } from '../../../src/overview/views.js';
 import { contentPolicy } from '../../../src/ui/responses.js';
 
 const types = { 'index.html': 'text/html', 'app.js': 'text/javascript', 'style.css': 'text/css' } as const;

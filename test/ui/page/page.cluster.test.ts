@@ -1,27 +1,20 @@
 import type { Locator, Page } from 'playwright-core';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import type { View } from '../../../src/overview/views.js';
 import { mentioning } from '../../support/mentioning.js';
-import { Chromium } from './browser.js';
-import { FakeServer } from './fake-server.js';
+import {
+  confirmButton,
+  dashboard,
+  effectsHaveRun,
+  lowContrastText,
+  nextPage,
+  overflow,
+  row,
+  windows,
+} from './fixture.js';
 import * as sample from './sample-views.js';
 
-/** Tests the dashboard in a real browser against a fake server. */
-let browser: Chromium;
-let server: FakeServer;
-
-beforeAll(async () => {
-  browser = await Chromium.launch();
-});
-afterAll(() => browser[Symbol.asyncDispose]());
-
-beforeEach(async () => {
-  server = await FakeServer.start();
-});
-afterEach(async () => {
-  await server.close();
-  expect(browser.complaints.splice(0)).toEqual([]);
-});
+const ui = dashboard();
 
 const { ticket, lock, pageOf } = sample;
 const orders = lock('orders/42', [ticket('api-7', 192)], [ticket('api-3', 120), ticket('api-9', 70)]);
@@ -31,22 +24,7 @@ function orderPage(more: Partial<Extract<View, { readonly view: 'line' }>> = {})
   return { view: 'line', summary: sample.summary(), line: orders, blockedBy: [], circles: [], ...more };
 }
 
-function queuePage(more: Partial<Extract<View, { readonly view: 'queue' }>> = {}): View {
-  const queue = sample.queue(
-    'mails',
-    { ready: 1_204, dead: 2 },
-    { isPaused: true, pausedBy: sample.holder('ops') },
-  );
-  const jobs = { rows: [sample.job('j1'), sample.job('j2')], count: 1_204, next: 'j2' };
-  return { view: 'queue', summary: sample.summary(), queue, schedules: [], jobs, ...more };
-}
-
 const changeable = { summary: sample.summary({ allowsChanges: true }) };
-
-/** Locates the table row whose header matches `name`. */
-function row(page: Page, name: string) {
-  return page.getByRole('row').filter({ has: page.getByRole('rowheader', { name }) });
-}
 
 /** Reads the first age in an element, such as `3 m 12 s`. */
 async function secondsIn(element: Locator): Promise<number> {
@@ -58,25 +36,12 @@ function ageIn(page: Page, name: string): Promise<number> {
   return secondsIn(row(page, name).locator('time'));
 }
 
-const headingButton = '.heading button';
-const confirmButton = 'dialog [type=submit]';
-const nextPage = 'nav.pages a[href*="after="]';
-const emptyHint = '.nothing code';
-
-/**
- * Waits until Preact has run its effects. Preact runs them from a timer after the next frame, and this
- * function schedules the same kind of timer later.
- */
-function effectsHaveRun(page: Page): Promise<void> {
-  return page.evaluate(
-    () => new Promise<void>((resolve) => requestAnimationFrame(() => setTimeout(resolve))),
-  );
-}
+const emptyHint = '.empty code';
 
 describe('the home page', () => {
   it('shows the holder of a lock and why a queue is stuck', async () => {
-    server.show(() => sample.busyHome());
-    const page = await browser.open(server.url);
+    ui.server.show(() => sample.busyHome());
+    const page = await ui.open();
 
     const problems = page.locator('.problems li');
     await expect.poll(() => problems.first().innerText()).toContain('mails is paused by ops');
@@ -88,32 +53,32 @@ describe('the home page', () => {
   });
 
   it('shows the processes and locks of a wait cycle', async () => {
-    server.show(() => sample.busyHome());
-    const page = await browser.open(server.url);
+    ui.server.show(() => sample.busyHome());
+    const page = await ui.open();
 
     const circle = page.locator('.chain.closed').getByRole('listitem');
     await expect.poll(() => circle.allInnerTexts()).toHaveLength(2);
-    expect(await circle.locator('.holder > .name').allInnerTexts()).toEqual(['api-7', 'api-3']);
+    expect(await circle.locator('.process').allInnerTexts()).toEqual(['api-7', 'api-3']);
     expect(await circle.locator('.holds a').allInnerTexts()).toEqual(['orders/42', 'stock/7']);
-    expect(await circle.locator('.wants a').allInnerTexts()).toEqual(['stock/7', 'orders/42']);
+    expect(await circle.locator('.waits a').allInnerTexts()).toEqual(['stock/7', 'orders/42']);
   });
 
   it('shows a hint for an empty etcd', async () => {
-    server.show(() => sample.home());
-    const page = await browser.open(server.url);
+    ui.server.show(() => sample.home());
+    const page = await ui.open();
     expect(await page.locator(emptyHint).innerText()).toContain('conclave lock');
   });
 });
 
 describe('a live update', () => {
   it('appears immediately, and ages keep advancing', async () => {
-    server.show(() => sample.home({ locks: pageOf(lock('orders/42', [ticket('api-7', 58)])) }));
-    const page = await browser.open(server.url);
+    ui.server.show(() => sample.home({ locks: pageOf(lock('orders/42', [ticket('api-7', 58)])) }));
+    const page = await ui.open();
     const age = await ageIn(page, 'orders/42');
     expect(age).toBeGreaterThanOrEqual(58);
     await expect.poll(() => ageIn(page, 'orders/42')).toBeGreaterThan(age);
 
-    server.show(() => sample.home({ locks: pageOf(lock('orders/42', [ticket('api-9', 0)])) }));
+    ui.server.show(() => sample.home({ locks: pageOf(lock('orders/42', [ticket('api-9', 0)])) }));
     await expect.poll(() => row(page, 'orders/42').innerText()).toContain('api-9');
     expect(await ageIn(page, 'orders/42')).toBeLessThan(age);
   });
@@ -121,16 +86,16 @@ describe('a live update', () => {
   it('keeps the rows in place while the pointer is over them', async () => {
     const locks = (...names: string[]): View =>
       sample.home({ locks: pageOf(...names.map((name) => lock(name, [ticket('api-7', 10)]))) });
-    server.show(() => locks('a', 'b', 'c'));
-    const page = await browser.open(server.url);
+    ui.server.show(() => locks('a', 'b', 'c'));
+    const page = await ui.open();
     const names = (): Promise<string[]> => page.getByRole('rowheader').allInnerTexts();
     await row(page, 'c').waitFor();
     await effectsHaveRun(page); // the table listens for pointer events only after this
     await row(page, 'c').hover();
 
-    server.show(() => locks('new', 'c', 'a'));
+    ui.server.show(() => locks('new', 'c', 'a'));
     await expect.poll(names).toEqual(['a', 'b', 'c', 'new']);
-    expect(await row(page, 'b').getAttribute('class')).toBe('gone');
+    expect(await row(page, 'b').getAttribute('class')).toBe('removed');
 
     await page.mouse.move(1, 1);
     await expect.poll(names).toEqual(['new', 'c', 'a']);
@@ -139,33 +104,33 @@ describe('a live update', () => {
   it('preserves the focus', async () => {
     const locks = (...names: string[]): View =>
       sample.home({ locks: pageOf(...names.map((name) => lock(name, [ticket('api-7', 10)]))) });
-    server.show(() => locks('a', 'b', 'c'));
-    const page = await browser.open(server.url);
+    ui.server.show(() => locks('a', 'b', 'c'));
+    const page = await ui.open();
     await page.getByRole('link', { name: 'b', exact: true }).focus();
 
-    server.show(() => locks('new', 'c', 'b'));
+    ui.server.show(() => locks('new', 'c', 'b'));
     await row(page, 'new').waitFor();
     expect(await page.locator(':focus').innerText()).toBe('b');
   });
 
   it('is announced to screen readers', async () => {
-    server.show(() => sample.home());
-    const page = await browser.open(server.url);
+    ui.server.show(() => sample.home());
+    const page = await ui.open();
     await page.locator(emptyHint).waitFor();
 
-    server.show(() => sample.busyHome());
+    ui.server.show(() => sample.busyHome());
     await expect.poll(() => page.getByRole('log').textContent()).toContain('mails is paused by ops');
   });
 });
 
 describe('keyboard navigation', () => {
   it('finds a lock, opens it and focuses its heading', async () => {
-    server.show((request) =>
+    ui.server.show((request) =>
       request.view === 'home'
         ? sample.home({ locks: pageOf(request.search === '42' ? orders : stock) })
         : orderPage(),
     );
-    const page = await browser.open(server.url);
+    const page = await ui.open();
     await row(page, 'stock/7').waitFor();
 
     await page.keyboard.press('/');
@@ -180,47 +145,19 @@ describe('keyboard navigation', () => {
     expect(await page.locator(':focus').innerText()).toContain('orders/42');
     expect(page.url()).toContain('#/mutex/shop/orders%2F42');
   });
-
-  it('shows a focus outline on every focusable element', async () => {
-    server.show(() => queuePage(changeable));
-    const page = await browser.open(`${server.url}#/queue/shop/mails`);
-    await row(page, 'j1').waitFor();
-
-    const reached = new Set<string>();
-    for (let step = 0; step < 60; step += 1) {
-      await page.keyboard.press('Tab');
-      const [text, outline] = await page.evaluate(() => {
-        const element = document.activeElement ?? document.body;
-        if (element === document.body) return ['the end', 'solid'];
-        return [
-          element.getAttribute('aria-label') ?? element.textContent,
-          getComputedStyle(element).outlineStyle,
-        ];
-      });
-      if (text === 'the end') break;
-      reached.add(text);
-      expect([text, outline]).toEqual([text, 'solid']);
-    }
-    const wanted = [
-      await page.locator(headingButton).getAttribute('aria-label'),
-      await row(page, 'j1').getByRole('button').getAttribute('aria-label'),
-      await page.locator(nextPage).textContent(),
-    ];
-    expect([...reached]).toEqual(expect.arrayContaining(wanted));
-  });
 });
 
 describe('a change', () => {
   it('is not offered unless changes are allowed', async () => {
-    server.show(() => orderPage());
-    const page = await browser.open(`${server.url}#/mutex/shop/orders%2F42`);
+    ui.server.show(() => orderPage());
+    const page = await ui.open('#/mutex/shop/orders%2F42');
     await page.getByRole('heading', { name: 'orders/42' }).waitFor();
     expect(await page.getByRole('button').count()).toBe(0);
   });
 
   it('asks for confirmation and defaults to cancel', async () => {
-    server.show(() => orderPage(changeable));
-    const page = await browser.open(`${server.url}#/mutex/shop/orders%2F42`);
+    ui.server.show(() => orderPage(changeable));
+    const page = await ui.open('#/mutex/shop/orders%2F42');
 
     await row(page, 'api-7').getByRole('button').click();
     const question = page.getByRole('dialog', { name: mentioning('orders/42', 'api-7') });
@@ -232,13 +169,13 @@ describe('a change', () => {
     await question.waitFor(); // the dialog opens one frame after the click
     await page.keyboard.press('Escape');
     await page.locator('dialog').waitFor({ state: 'detached' });
-    expect(server.actions).toEqual([]);
+    expect(ui.server.actions).toEqual([]);
   });
 
   it('targets the exact ticket and shows the response', async () => {
-    server.show(() => orderPage(changeable));
-    server.answerAction = () => ({ status: 200, body: { text: 'orders/42 was taken away from api-7.' } });
-    const page = await browser.open(`${server.url}#/mutex/shop/orders%2F42`);
+    ui.server.show(() => orderPage(changeable));
+    ui.server.answerAction = () => ({ status: 200, body: { text: 'orders/42 was taken away from api-7.' } });
+    const page = await ui.open('#/mutex/shop/orders%2F42');
 
     await row(page, 'api-7').getByRole('button').click();
     await page.getByRole('dialog').getByRole('textbox').fill('it hangs');
@@ -247,35 +184,7 @@ describe('a change', () => {
     await page.getByRole('status').getByText('orders/42 was taken away from api-7.').waitFor();
     const { key, fencingToken } = orders.holders[0]!;
     const thing = { namespace: 'shop', kind: 'mutex', name: 'orders/42' };
-    expect(server.actions).toEqual([{ do: 'force', thing, reason: 'it hangs', key, fencingToken }]);
-  });
-
-  it('whose response is lost is not reported as failed', async () => {
-    server.show(() => queuePage(changeable));
-    const page = await browser.open(`${server.url}#/queue/shop/mails`);
-    await page.route('**/do', (route) => route.fetch().then(() => route.abort()), { times: 1 });
-
-    await page.locator(headingButton).click();
-    await page.locator(confirmButton).click();
-
-    expect(await page.getByRole('alert').innerText()).toContain('may have been made');
-    expect(server.actions).toMatchObject([{ do: 'resume' }]);
-  });
-
-  it('that failed shows the reason and can be retried', async () => {
-    server.show(() => queuePage(changeable));
-    server.answerAction = () => ({ status: 503, body: { error: 'etcd does not answer: nothing was done.' } });
-    const page = await browser.open(`${server.url}#/queue/shop/mails`);
-
-    await page.locator(headingButton).click();
-    await page.locator(confirmButton).click();
-    await expect
-      .poll(() => page.getByRole('alert').innerText())
-      .toBe('etcd does not answer: nothing was done.');
-
-    server.answerAction = () => ({ status: 200, body: { text: 'mails goes on.' } });
-    await page.locator(confirmButton).click();
-    await page.getByText('mails goes on.').waitFor();
+    expect(ui.server.actions).toEqual([{ do: 'force', thing, reason: 'it hangs', key, fencingToken }]);
   });
 });
 
@@ -286,8 +195,8 @@ describe('the dashboard', () => {
     // The dashboard sets its clock from each view, so create both views now, however long the browser takes
     // to open.
     const [away, back] = [sample.home(locks, { summary: sample.summary({ store }) }), sample.home(locks)];
-    server.show(() => away);
-    const page = await browser.open(server.url);
+    ui.server.show(() => away);
+    const page = await ui.open();
     const notice = page.locator('.stale');
     const awayFor = await secondsIn(notice);
     expect(awayFor).toBeGreaterThanOrEqual(70);
@@ -295,28 +204,28 @@ describe('the dashboard', () => {
     await expect.poll(() => secondsIn(notice)).toBeGreaterThan(awayFor + 1);
     expect(await row(page, 'orders/42').innerText()).toContain('30 s');
 
-    server.show(() => back);
+    ui.server.show(() => back);
     await expect.poll(() => ageIn(page, 'orders/42')).toBeGreaterThanOrEqual(100);
     expect(await notice.count()).toBe(0);
   });
 
   it('keeps its data while the server is down and reconnects automatically', async () => {
-    server.show(() => sample.home({ locks: pageOf(orders) }));
-    const page = await browser.open(server.url);
+    ui.server.show(() => sample.home({ locks: pageOf(orders) }));
+    const page = await ui.open();
     await row(page, 'orders/42').waitFor();
 
-    await server.close();
+    await ui.server.close();
     await page.locator('.stale').waitFor();
     expect(await row(page, 'orders/42').innerText()).toContain('api-7');
 
-    await server.open();
+    await ui.server.open();
     await page.locator('.stale').waitFor({ state: 'hidden' });
   });
 
   it('closes its stream while the tab is hidden', async () => {
-    server.show(() => sample.home());
-    const page = await browser.open(server.url);
-    await expect.poll(() => server.streams).toBe(1);
+    ui.server.show(() => sample.home());
+    const page = await ui.open();
+    await expect.poll(() => ui.server.streams).toBe(1);
     const hide = (hidden: boolean): Promise<void> =>
       page.evaluate((value) => {
         Object.defineProperty(document, 'hidden', { value, configurable: true });
@@ -324,23 +233,23 @@ describe('the dashboard', () => {
       }, hidden);
 
     await hide(true);
-    await expect.poll(() => server.streams).toBe(0);
+    await expect.poll(() => ui.server.streams).toBe(0);
     await hide(false);
-    await expect.poll(() => server.streams).toBe(1);
+    await expect.poll(() => ui.server.streams).toBe(1);
   });
 });
 
 it('shows why the server rejected a request', async () => {
-  server.show(() => ({ refusal: 'This user may not read the namespace shop.' }));
-  const page = await browser.open(`${server.url}#/mutex/shop/orders%2F42`);
+  ui.server.show(() => ({ refusal: 'This user may not read the namespace shop.' }));
+  const page = await ui.open('#/mutex/shop/orders%2F42');
   await expect.poll(() => page.getByRole('alert').innerText()).toContain('may not read the namespace shop');
 });
 
 describe('untrusted names', () => {
   it('are rendered as text', async () => {
     const name = '<img src=x onerror=alert(1)><script>alert(1)</script>';
-    server.show(() => sample.home({ locks: pageOf(lock(name, [ticket('"><b>api', 3)])) }));
-    const page = await browser.open(server.url);
+    ui.server.show(() => sample.home({ locks: pageOf(lock(name, [ticket('"><b>api', 3)])) }));
+    const page = await ui.open();
     await page.getByRole('link', { name }).waitFor();
     expect(await page.locator('main img, main script').count()).toBe(0);
     expect(await page.getByRole('cell').first().innerText()).toContain('"><b>api');
@@ -350,18 +259,13 @@ describe('untrusted names', () => {
     const backwards = 'pay\u202Egpj.exe';
     const long = `${'x'.repeat(480)}-the-end`;
     const found = pageOf(lock(backwards, [ticket(long, 3)]), lock(long, []));
-    server.show(() => sample.home({ locks: found }));
-    const page = await browser.open(server.url, { width: 360, height: 700 });
+    ui.server.show(() => sample.home({ locks: found }));
+    const page = await ui.open('', { width: 360, height: 700 });
     await page.getByText('payU+202Egpj.exe').waitFor();
     expect(await page.getByRole('rowheader').nth(1).innerText()).toMatch(/^x{90}….*-the-end$/);
     expect(await overflow(page)).toBe(0);
   });
 });
-
-/** Returns the horizontal overflow of the page in pixels. */
-function overflow(page: Page): Promise<number> {
-  return page.evaluate(() => document.documentElement.scrollWidth - innerWidth);
-}
 
 const pages: readonly (readonly [string, string, () => View])[] = [
   ['the overview', '#/', () => sample.busyHome()],
@@ -370,56 +274,22 @@ const pages: readonly (readonly [string, string, () => View])[] = [
     '#/mutex/shop/orders%2F42',
     () => orderPage({ ...changeable, blockedBy: [stock], circles: sample.busyHome().circles }),
   ],
-  ['a queue', '#/queue/shop/mails', () => queuePage(changeable)],
   ['etcd', '#/etcd', () => sample.busyHome()],
 ];
 
 describe.each(pages)('%s', (_, address, view) => {
-  it.each([
-    ['a narrow window', { width: 360, height: 700 }],
-    ['twice the size', { width: 640, height: 400 }],
-    ['the dark', { colorScheme: 'dark' as const }],
-  ])('is readable in %s', async (__, options) => {
-    server.show(view);
-    const page = await browser.open(server.url + address, options);
+  it.each(windows)('is readable in %s', async (__, options) => {
+    ui.server.show(view);
+    const page = await ui.open(address, options);
     await page.getByRole('heading', { level: 1 }).waitFor();
     expect(await overflow(page)).toBe(0);
-    expect(await page.evaluate(faintTexts)).toEqual([]);
+    expect(await lowContrastText(page)).toEqual([]);
   });
 });
 
-/** Returns the text with a contrast ratio below 4.5 (WCAG AA). Runs in the browser. */
-function faintTexts(): string[] {
-  const pen = document.createElement('canvas').getContext('2d', { willReadFrequently: true })!;
-  const luminance = (color: string): number => {
-    pen.fillStyle = color;
-    pen.fillRect(0, 0, 1, 1);
-    const [red = 0, green = 0, blue = 0] = [...pen.getImageData(0, 0, 1, 1).data].map((value) => {
-      const part = value / 255;
-      return part <= 0.04045 ? part / 12.92 : ((part + 0.055) / 1.055) ** 2.4;
-    });
-    return 0.2126 * red + 0.7152 * green + 0.0722 * blue;
-  };
-  const groundOf = (element: Element): string => {
-    const { backgroundColor } = getComputedStyle(element);
-    if (backgroundColor !== 'rgba(0, 0, 0, 0)') return backgroundColor;
-    return element.parentElement ? groundOf(element.parentElement) : 'white';
-  };
-  return [...document.querySelectorAll('#app *')].flatMap((element) => {
-    const text = [...element.childNodes]
-      .filter((node) => node.nodeType === 3)
-      .map((node) => node.textContent);
-    if (text.join('').trim() === '') return [];
-    const [dark = 0, light = 0] = [getComputedStyle(element).color, groundOf(element)]
-      .map(luminance)
-      .sort((a, b) => a - b);
-    return (light + 0.05) / (dark + 0.05) < 4.5 ? [text.join('')] : [];
-  });
-}
-
 it('has accessible names for all landmarks, tables and controls', async () => {
-  server.show(() => sample.busyHome());
-  const page = await browser.open(server.url);
+  ui.server.show(() => sample.busyHome());
+  const page = await ui.open();
   await row(page, 'orders/42').waitFor();
   const tree = await page.locator('body').ariaSnapshot();
   for (const part of [
@@ -438,12 +308,12 @@ it('has accessible names for all landmarks, tables and controls', async () => {
 });
 
 it('scrolls to the top for the next page of a list', async () => {
-  server.show((request) => {
+  ui.server.show((request) => {
     const first = 'after' in request ? 100 : 0;
     const rows = Array.from({ length: 100 }, (_, i) => lock(`orders/${first + i}`, [ticket('api-7', 1)]));
     return { view: 'locks', summary: sample.summary(), page: { rows, count: 300, next: String(first) } };
   });
-  const page = await browser.open(`${server.url}#/locks`);
+  const page = await ui.open('#/locks');
 
   await page.locator(nextPage).click();
 
@@ -454,16 +324,16 @@ it('scrolls to the top for the next page of a list', async () => {
 it('shows the number of held permits, and that not all etcd members were queried', async () => {
   const members = [{ name: 'one', address: 'one:2379', isLeader: true }];
   const summary = sample.summary({ store: { ...sample.summary().store, members, memberCount: 3 } });
-  server.show(() => orderPage({ summary, line: { ...orders, kind: 'semaphore', limit: 5, used: 4 } }));
-  const page = await browser.open(`${server.url}#/semaphore/shop/orders%2F42`);
+  ui.server.show(() => orderPage({ summary, line: { ...orders, kind: 'semaphore', limit: 5, used: 4 } }));
+  const page = await ui.open('#/semaphore/shop/orders%2F42');
 
   expect(await page.locator('.health').innerText()).toMatch(mentioning(1, 2));
   expect(await page.locator('.lead').innerText()).toMatch(/\b4\D+5\b/);
 });
 
 it('works in a browser that blocks site data, with and without a token', async () => {
-  server.show(() => orderPage());
-  const page = await browser.open('about:blank');
+  ui.server.show(() => orderPage());
+  const page = await ui.browser.open('about:blank');
   await page.addInitScript(() => {
     if (location.search !== '?blocked') return; // other tests share this window
     Object.defineProperty(window, 'localStorage', {
@@ -472,7 +342,7 @@ it('works in a browser that blocks site data, with and without a token', async (
       },
     });
   });
-  await page.goto(`${server.url}?blocked#/mutex/shop/orders%2F42`);
+  await page.goto(`${ui.server.url}?blocked#/mutex/shop/orders%2F42`);
   await page.getByText('api-7').first().waitFor();
 
   const asked = page.waitForRequest((request) => 'authorization' in request.headers());

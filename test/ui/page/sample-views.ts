@@ -62,6 +62,7 @@ export function queue(
     name,
     jobs: { ready: 0, grouped: 0, delayed: 0, held: 0, running: 0, dead: 0, ...jobs },
     workers: 0,
+    processes: 0,
     claims: 0,
     isPaused: false,
     ...more,
@@ -102,6 +103,7 @@ export function summary(more: Partial<Summary> = {}): Summary {
     },
     namespaces: [namespace('shop')],
     problems: [],
+    causes: [],
     problemCount: 0,
     criticalCount: 0,
     allowsChanges: false,
@@ -120,6 +122,8 @@ export function namespace(name: string): Summary['namespaces'][number] {
     dead: 2,
     members: 3,
     sessions: 12,
+    barriers: 0,
+    rateLimiters: 0,
   };
 }
 
@@ -131,19 +135,44 @@ export function home(first: Partial<Home['first']> = {}, more: Partial<Home> = {
     view: 'home',
     summary: summary(),
     circles: [],
-    first: { locks: none, elections: none, queues: none, groups: none, gates: none, ...first },
+    first: {
+      locks: none,
+      elections: none,
+      queues: none,
+      groups: none,
+      gates: none,
+      barriers: none,
+      rateLimiters: none,
+      processes: none,
+      ...first,
+    },
     ...more,
   };
 }
 
 export const mails: ResourceId = { namespace: 'shop', kind: 'queue', name: 'mails' };
 
-export const mailsPaused: Problem = {
-  severity: 'critical',
+/** Returns a critical problem without consequences, unless `fields` specifies otherwise. */
+export function problem(fields: Pick<Problem, 'cause' | 'title' | 'text'> & Partial<Problem>): Problem {
+  const consequenceCount = fields.consequences?.length ?? 0;
+  return {
+    severity: 'critical',
+    advice: 'Check the process.',
+    resources: [],
+    processes: [],
+    consequences: [],
+    consequenceCount,
+    ...fields,
+  };
+}
+
+export const mailsPaused: Problem = problem({
+  cause: 'paused',
+  title: 'Paused',
   about: mails,
   text: 'mails is paused by ops since 3 m 12 s, 1,204 jobs wait',
   advice: 'If that is no longer wanted: conclave queue resume mails',
-};
+});
 
 /** Returns a home view with many resources, a stuck queue and a wait cycle between two sessions. */
 export function busyHome(): Home {
@@ -196,18 +225,21 @@ export function busyHome(): Home {
       summary: summary({
         problems: [
           mailsPaused,
-          {
-            severity: 'critical',
+          problem({
+            cause: 'deadlock',
+            title: 'Deadlock',
             about: locks[0]!,
             text: 'api-7 and api-3 wait for each other since 1 m 5 s',
             advice: 'Take one of the locks away from one of them.',
-          },
-          {
+          }),
+          problem({
+            cause: 'dead-letters',
+            title: 'Dead letters',
             severity: 'warning',
             about: mails,
             text: '2 jobs of mails are dead letters',
             advice: 'See their errors, then retry or drop them.',
-          },
+          }),
         ],
         problemCount: 3,
         criticalCount: 2,

@@ -2,7 +2,7 @@ import type { JSX } from 'preact';
 import { plural } from '../../base/format.js';
 import type { WaitCycle, LineView, ResourceId } from '../../overview/views.js';
 import type { Holder } from '../../session/holder.js';
-import { HolderName, ThingLink } from './names.js';
+import { HolderName, ResourceLink } from './names.js';
 
 /** Somebody who holds one thing, and waits for that of the next. */
 interface Link {
@@ -12,7 +12,7 @@ interface Link {
   readonly wants?: ResourceId | undefined;
 }
 
-interface ChainProps {
+interface WaitChainProps {
   readonly label: string;
   readonly links: readonly Link[];
   /** Whether the last one waits for the first: a circle. */
@@ -20,7 +20,7 @@ interface ChainProps {
 }
 
 /** Who blocks whom, as boxes from left to right. Read aloud, it is a list of sentences. */
-export function Chain({ label, links, isClosed = false }: ChainProps): JSX.Element {
+export function WaitChain({ label, links, isClosed = false }: WaitChainProps): JSX.Element {
   return (
     <div class={isClosed ? 'chain closed' : 'chain'}>
       <ol aria-label={label}>
@@ -28,11 +28,11 @@ export function Chain({ label, links, isClosed = false }: ChainProps): JSX.Eleme
           <li key={`${lease ?? ''} ${holds.namespace} ${holds.kind} ${holds.name}`}>
             <HolderName holder={holder} />
             <span class="holds">
-              holds <ThingLink thing={holds} />
+              holds <ResourceLink resource={holds} />
             </span>
             {wants && (
-              <span class="wants">
-                waits for <ThingLink thing={wants} />
+              <span class="waits">
+                waits for <ResourceLink resource={wants} />
               </span>
             )}
           </li>
@@ -43,13 +43,13 @@ export function Chain({ label, links, isClosed = false }: ChainProps): JSX.Eleme
   );
 }
 
-export function Circles({ circles }: { readonly circles: readonly WaitCycle[] }): JSX.Element | null {
+export function WaitCycles({ circles }: { readonly circles: readonly WaitCycle[] }): JSX.Element | null {
   if (circles.length === 0) return null;
   return (
     <section aria-labelledby="circles">
       <h2 id="circles">{plural(circles.length, 'Wait cycle')}</h2>
       {circles.map(({ links }) => (
-        <Chain
+        <WaitChain
           key={links.map(({ lease, thing }) => `${lease} ${thing.name}`).join()}
           label="Processes in the wait cycle"
           isClosed

@@ -2,12 +2,12 @@ import { Component } from 'preact';
 import type { ComponentChildren } from 'preact';
 
 /** When something above it grows, the row that somebody points at stays where it is, as far as the window can scroll. */
-export class SteadyScroll extends Component<{
+export class ScrollAnchor extends Component<{
   readonly children: ComponentChildren;
-  readonly place: string;
+  readonly route: string;
 }> {
-  override getSnapshotBeforeUpdate(before: { readonly place: string }): readonly [Element, number] | null {
-    const row = before.place === this.props.place ? document.querySelector('main [data-key]:hover') : null;
+  override getSnapshotBeforeUpdate(before: { readonly route: string }): readonly [Element, number] | null {
+    const row = before.route === this.props.route ? document.querySelector('main [data-key]:hover') : null;
     return row && [row, row.getBoundingClientRect().top];
   }
 

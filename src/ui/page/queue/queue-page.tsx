@@ -1,23 +1,23 @@
 import type { JSX } from 'preact';
-import { counted, numberText } from '../../base/format.js';
-import type { Action, JobView, QueueView, ScheduleView, ResourceId, View } from '../../overview/views.js';
-import { Age, Until } from './age.js';
-import { ChangeButton } from './changes.js';
-import { Heading } from './heading.js';
-import { HolderName, Name } from './names.js';
-import { Pages } from './pages.js';
-import { addressOf, type Place } from './place.js';
-import { ProblemText } from './problems.js';
-import { waitingJobs } from './queues.js';
-import { type Column, Table } from './table.js';
+import { counted, numberText } from '../../../base/format.js';
+import type { JobView, QueueView, ScheduleView, View } from '../../../overview/views.js';
+import type { Action, Target } from '../../action.js';
+import { Age, Until } from '../age.js';
+import { ActionButton } from '../confirmation.js';
+import { Heading } from '../heading.js';
+import { HolderName, Name } from '../names.js';
+import { Pagination } from '../pagination.js';
+import { hrefOf, type QueueRoute } from '../route.js';
+import { ProblemList } from '../problems.js';
+import { waitingJobs } from '../queues.js';
+import { type Column, Table } from '../table.js';
 
 type QueuePageView = Extract<View, { readonly view: 'queue' }>;
-export type QueuePlace = Extract<Place, { readonly view: 'queue' }>;
-type State = JobView['state'];
+type State = keyof QueueView['jobs'];
 
 interface QueuePageProps {
   readonly view: QueuePageView;
-  readonly place: QueuePlace;
+  readonly route: QueueRoute;
 }
 
 /** In the order in which a job goes through them. */
@@ -39,27 +39,24 @@ const meanings: Readonly<Record<State, string>> = {
   dead: 'In the dead-letter queue',
 };
 
-/** What is shown where nobody has chosen. */
-export const usualState: State = 'ready';
-
-export function QueuePage({ view, place }: QueuePageProps): JSX.Element {
+export function QueuePage({ view, route }: QueuePageProps): JSX.Element {
   const { queue, schedules, jobs } = view;
-  const state = place.state ?? usualState;
+  const state = view.state as State;
   return (
     <>
-      <Heading kind="queue" thing={queue}>
+      <Heading kind="queue" resource={queue}>
         <PauseOrResume queue={queue} />
       </Heading>
       <Lead queue={queue} />
-      {queue.problem && <ProblemText problem={queue.problem} isHere />}
+      <ProblemList problems={view.problems} subject={queue} />
       <Figures queue={queue} />
       <nav class="states" aria-label="Jobs by state">
         {(Object.keys(states) as State[]).map((each) => (
-          <StateLink key={each} state={each} queue={queue} place={place} isHere={each === state} />
+          <StateLink key={each} state={each} queue={queue} route={route} isHere={each === state} />
         ))}
       </nav>
       {jobs.rows.length === 0 ? (
-        <p class="nothing">{jobs.count === 0 ? 'No jobs in this state.' : 'No more jobs.'}</p>
+        <p class="empty">{jobs.count === 0 ? 'No jobs in this state.' : 'No more jobs.'}</p>
       ) : (
         <Table
           label={`Jobs: ${states[state]}`}
@@ -68,7 +65,7 @@ export function QueuePage({ view, place }: QueuePageProps): JSX.Element {
           keyOf={({ id }) => id}
         />
       )}
-      <Pages place={place} page={jobs} />
+      <Pagination route={route} page={jobs} />
       {schedules.length > 0 && (
         <section aria-labelledby="schedules">
           <h2 id="schedules">
@@ -116,7 +113,7 @@ function Lead({ queue }: { readonly queue: QueueView }): JSX.Element {
 
 function Figures({ queue: { perMinute, oldestSince, workers } }: { readonly queue: QueueView }): JSX.Element {
   return (
-    <dl class="figures">
+    <dl class="stats">
       <div>
         <dt>Oldest ready job</dt>
         <dd>{oldestSince ? <Age since={oldestSince} /> : '–'}</dd>
@@ -144,16 +141,16 @@ function rate(perMinute: number): string {
 interface StateLinkProps {
   readonly state: State;
   readonly queue: QueueView;
-  readonly place: QueuePlace;
+  readonly route: QueueRoute;
   readonly isHere: boolean;
 }
 
-function StateLink({ state, queue, place, isHere }: StateLinkProps): JSX.Element {
+function StateLink({ state, queue, route, isHere }: StateLinkProps): JSX.Element {
   const count = queue.jobs[state];
   const deepest = Math.max(1, ...Object.values(queue.jobs));
   return (
     <a
-      href={addressOf({ view: 'queue', thing: place.thing, state })}
+      href={hrefOf({ view: 'queue', thing: route.thing, state })}
       title={meanings[state]}
       aria-current={isHere ? 'true' : undefined}
       class={count === 0 ? 'none' : state}
@@ -214,7 +211,7 @@ function Value({ job: { value, nextValue, errors, progress } }: { readonly job: 
           </code>
         </summary>
         <pre>
-          <Name isWhole>{indented(value)}</Name>
+          <Name isFull>{indented(value)}</Name>
         </pre>
         {(errors.length > 1 || last?.details !== undefined) && (
           <ol class="errors">
@@ -225,12 +222,12 @@ function Value({ job: { value, nextValue, errors, progress } }: { readonly job: 
                     <Age since={at} /> ago{' '}
                   </small>
                 )}
-                <Name isWhole>{error}</Name>
+                <Name isFull>{error}</Name>
                 {details !== undefined && (
                   <pre>
                     {details.split('\n').map((line, i) => (
                       <div key={i}>
-                        <Name isWhole>{line}</Name>
+                        <Name isFull>{line}</Name>
                       </div>
                     ))}
                   </pre>
@@ -295,16 +292,16 @@ const scheduleColumns: readonly Column<ScheduleView>[] = [
   { title: 'Next run', cell: ({ next }) => (next ? <Until time={next} /> : 'none') },
 ];
 
-function thingOf({ namespace, kind, name }: QueueView): ResourceId {
+function targetOf({ namespace, kind, name }: QueueView): Target {
   return { namespace, kind, name };
 }
 
 function PauseOrResume({ queue }: { readonly queue: QueueView }): JSX.Element {
   const verb = queue.isPaused ? 'Resume' : 'Pause';
   return (
-    <ChangeButton
+    <ActionButton
       about={queue.name}
-      question={{
+      confirmation={{
         title: (
           <>
             {verb} <Name>{queue.name}</Name>?
@@ -314,11 +311,11 @@ function PauseOrResume({ queue }: { readonly queue: QueueView }): JSX.Element {
           ? `Workers will start claiming jobs again. The queue has ${counted(waitingJobs(queue), 'waiting job')}.`
           : `Workers will not claim jobs until the queue is resumed. ${counted(queue.jobs.running, 'running job')} will continue.`,
         verb,
-        action: { do: queue.isPaused ? 'resume' : 'pause', thing: thingOf(queue) },
+        action: { do: queue.isPaused ? 'resume' : 'pause', thing: targetOf(queue) },
       }}
     >
       {verb}
-    </ChangeButton>
+    </ActionButton>
   );
 }
 
@@ -360,11 +357,11 @@ const changes: Readonly<Record<State, readonly Change[]>> = {
 function JobChanges({ queue, job }: { readonly queue: QueueView; readonly job: JobView }): JSX.Element {
   return (
     <>
-      {changes[job.state].map(({ do: what, verb, consequence }) => (
-        <ChangeButton
+      {changes[job.state as State].map(({ do: what, verb, consequence }) => (
+        <ActionButton
           key={verb}
           about={job.id}
-          question={{
+          confirmation={{
             title: (
               <>
                 {verb}: job <Name>{job.id}</Name> in queue <Name>{queue.name}</Name>?
@@ -372,11 +369,11 @@ function JobChanges({ queue, job }: { readonly queue: QueueView; readonly job: J
             ),
             consequence,
             verb,
-            action: { do: what, thing: thingOf(queue), id: job.id },
+            action: { do: what, thing: targetOf(queue), id: job.id },
           }}
         >
           {verb}
-        </ChangeButton>
+        </ActionButton>
       ))}
     </>
   );

@@ -2,35 +2,35 @@ import type { JSX } from 'preact';
 import { counted, numberText } from '../../base/format.js';
 import type { LineView, TicketView, View } from '../../overview/views.js';
 import { Age } from './age.js';
-import { blockingChain, Chain, Circles, hasLease } from './chain.js';
-import { ChangeButton } from './changes.js';
-import { HeldFor, permitsText } from './lines.js';
-import { HolderName, kindWords, Name, ThingLink } from './names.js';
-import { ProblemText } from './problems.js';
+import { blockingChain, WaitChain, WaitCycles, hasLease } from './wait-chain.js';
+import { ActionButton } from './confirmation.js';
+import { HeldFor, permitsText } from './locks.js';
+import { HolderName, kindLabels, Name, ResourceLink } from './names.js';
+import { ProblemList } from './problems.js';
 import { type Column, Table } from './table.js';
 import { Heading } from './heading.js';
 
-type LinePageView = Extract<View, { readonly view: 'line' }>;
+type LockPageView = Extract<View, { readonly view: 'line' }>;
 
-export function LinePage({
+export function LockPage({
   view: { line, blockedBy, circles },
 }: {
-  readonly view: LinePageView;
+  readonly view: LockPageView;
 }): JSX.Element {
   const chain = blockingChain(line, blockedBy);
   const holds = line.kind === 'election' ? 'Leader' : 'Holders';
   return (
     <>
-      <Heading kind={kindWords[line.kind]} thing={line}>
-        <AskToRelease line={line} />
+      <Heading kind={kindLabels[line.kind]} resource={line}>
+        <RequestRelease line={line} />
       </Heading>
       <Lead line={line} />
-      {line.problem && <ProblemText problem={line.problem} isHere />}
-      <Circles circles={circles} />
+      {line.problem && <ProblemList problems={[line.problem]} subject={line} />}
+      <WaitCycles circles={circles} />
       {circles.length === 0 && chain.length > 1 && (
         <section aria-labelledby="chain">
           <h2 id="chain">The holder is waiting for another lock</h2>
-          <Chain label="Wait chain" links={chain} />
+          <WaitChain label="Wait chain" links={chain} />
         </section>
       )}
       {line.holderCount > 0 && (
@@ -103,7 +103,7 @@ function Lead({ line }: { readonly line: LineView }): JSX.Element {
   );
 }
 
-function AskToRelease({ line }: { readonly line: LineView }): JSX.Element | null {
+function RequestRelease({ line }: { readonly line: LineView }): JSX.Element | null {
   const [first] = line.holders;
   if (first === undefined) return null;
   const whom =
@@ -113,9 +113,9 @@ function AskToRelease({ line }: { readonly line: LineView }): JSX.Element | null
       <HolderName holder={first.holder} />
     );
   return (
-    <ChangeButton
+    <ActionButton
       about={line.name}
-      question={{
+      confirmation={{
         title: (
           <>
             Request the release of <Name>{line.name}</Name>?
@@ -128,15 +128,15 @@ function AskToRelease({ line }: { readonly line: LineView }): JSX.Element | null
           </>
         ),
         verb: 'Request release',
-        action: { do: 'ask', thing: thingOf(line), reason: '' },
+        action: { do: 'ask', thing: targetOf(line), reason: '' },
       }}
     >
       Request release
-    </ChangeButton>
+    </ActionButton>
   );
 }
 
-function thingOf({
+function targetOf({
   namespace,
   kind,
   name,
@@ -181,12 +181,12 @@ function elsewhere({ lease }: TicketView, others: readonly LineView[]): JSX.Elem
     <>
       {held.map((other) => (
         <span class="holds" key={`held ${other.kind} ${other.name}`}>
-          holds <ThingLink thing={other} />{' '}
+          holds <ResourceLink resource={other} />{' '}
         </span>
       ))}
       {wanted.map((other) => (
-        <span class="wants" key={`wanted ${other.kind} ${other.name}`}>
-          waits for <ThingLink thing={other} />{' '}
+        <span class="waits" key={`wanted ${other.kind} ${other.name}`}>
+          waits for <ResourceLink resource={other} />{' '}
           {other.holders[0] && (
             <small>
               (held by <HolderName holder={other.holders[0].holder} />){' '}
@@ -201,9 +201,9 @@ function elsewhere({ lease }: TicketView, others: readonly LineView[]): JSX.Elem
 function Force({ line, ticket }: { readonly line: LineView; readonly ticket: TicketView }): JSX.Element {
   const { key, fencingToken } = ticket;
   return (
-    <ChangeButton
+    <ActionButton
       about={ticket.holder?.name ?? key}
-      question={{
+      confirmation={{
         title: (
           <>
             Force-release <Name>{line.name}</Name> from <HolderName holder={ticket.holder} />?
@@ -223,10 +223,10 @@ function Force({ line, ticket }: { readonly line: LineView; readonly ticket: Tic
           </>
         ),
         verb: 'Force-release',
-        action: { do: 'force', thing: thingOf(line), reason: '', key, fencingToken },
+        action: { do: 'force', thing: targetOf(line), reason: '', key, fencingToken },
       }}
     >
       Force-release
-    </ChangeButton>
+    </ActionButton>
   );
 }

@@ -4,21 +4,21 @@ import type { RefObject } from 'preact';
 /** A hand that has not moved for so long is not about to click. */
 const handRestsMs = 5_000;
 
-interface Steady<Row> {
+interface StableRows<Row> {
   readonly rows: readonly Row[];
   /** Whether this one is shown only because somebody is pointing at the list. */
-  readonly isGone: (row: Row) => boolean;
+  readonly isRemoved: (row: Row) => boolean;
 }
 
 /**
  * The rows of a list that changes, in the order that they are to be shown in: while somebody points at the list or has the focus in it, no row
- * changes its place. New ones come last; those that have gone stay until the hand has.
+ * changes its route. New ones come last; those that have gone stay until the hand has.
  */
-export function useSteadyRows<Row>(
+export function useStableRows<Row>(
   fresh: readonly Row[],
   keyOf: (row: Row) => string,
   list: RefObject<HTMLElement | null>,
-): Steady<Row> {
+): StableRows<Row> {
   const isPointing = useIsPointing(list);
   const shown = useRef<readonly Row[]>([]);
   const byKey = new Map(fresh.map((row) => [keyOf(row), row]));
@@ -32,7 +32,7 @@ export function useSteadyRows<Row>(
       ...fresh.filter((row) => !before.has(keyOf(row))),
     ];
   } else shown.current = fresh;
-  return { rows: shown.current, isGone: (row) => !byKey.has(keyOf(row)) };
+  return { rows: shown.current, isRemoved: (row) => !byKey.has(keyOf(row)) };
 }
 
 function useIsPointing(list: RefObject<HTMLElement | null>): boolean {

@@ -1,12 +1,12 @@
 import type { ComponentChildren, Context, JSX } from 'preact';
 import { createContext } from 'preact';
 import { useContext, useEffect, useRef, useState } from 'preact/hooks';
-import type { Action } from '../../overview/views.js';
-import { failureOf } from './live.js';
+import type { Action } from '../action.js';
+import { failureOf } from './view-stream.js';
 import { authorization } from './token.js';
 
 /** What is asked before something is changed. */
-export interface Question {
+export interface Confirmation {
   /** "Take orders/42 away from api-7?" */
   readonly title: ComponentChildren;
   /** What will happen, and to whom. */
@@ -17,40 +17,40 @@ export interface Question {
 }
 
 /** Asks; absent where nothing may be changed. */
-export const Ask: Context<((question: Question) => void) | undefined> = createContext<
-  ((question: Question) => void) | undefined
+export const Confirm: Context<((confirmation: Confirmation) => void) | undefined> = createContext<
+  ((confirmation: Confirmation) => void) | undefined
 >(undefined);
 
-interface ChangeButtonProps {
-  readonly question: Question;
+interface ActionButtonProps {
+  readonly confirmation: Confirmation;
   /** What it is about, for those who meet the button alone. */
   readonly about: string;
   readonly children: string;
 }
 
-export function ChangeButton({ question, about, children }: ChangeButtonProps): JSX.Element | null {
-  const ask = useContext(Ask);
+export function ActionButton({ confirmation, about, children }: ActionButtonProps): JSX.Element | null {
+  const ask = useContext(Confirm);
   if (ask === undefined) return null;
   return (
-    <button type="button" aria-label={`${children}: ${about}`} onClick={() => ask(question)}>
+    <button type="button" aria-label={`${children}: ${about}`} onClick={() => ask(confirmation)}>
       {children}…
     </button>
   );
 }
 
-interface QuestionDialogProps {
-  readonly question: Question;
+interface ConfirmationDialogProps {
+  readonly confirmation: Confirmation;
   /** With what was done, or nothing if nothing was. */
   readonly onClose: (answer?: string) => void;
 }
 
-export function QuestionDialog({ question, onClose }: QuestionDialogProps): JSX.Element {
+export function ConfirmationDialog({ confirmation, onClose }: ConfirmationDialogProps): JSX.Element {
   const dialog = useRef<HTMLDialogElement>(null);
   const cancel = useRef<HTMLButtonElement>(null);
   const [reason, setReason] = useState('');
   const [isBusy, setIsBusy] = useState(false);
   const [error, setError] = useState<string>();
-  const needsReason = 'reason' in question.action;
+  const needsReason = 'reason' in confirmation.action;
 
   useEffect(() => {
     dialog.current?.showModal();
@@ -61,7 +61,7 @@ export function QuestionDialog({ question, onClose }: QuestionDialogProps): JSX.
     event.preventDefault();
     setIsBusy(true);
     setError(undefined);
-    const action = needsReason ? { ...question.action, reason: reason.trim() } : question.action;
+    const action = needsReason ? { ...confirmation.action, reason: reason.trim() } : confirmation.action;
     change(action)
       .then(onClose, (failure: unknown) =>
         setError(failure instanceof Error ? failure.message : String(failure)),
@@ -70,10 +70,15 @@ export function QuestionDialog({ question, onClose }: QuestionDialogProps): JSX.
   };
 
   return (
-    <dialog ref={dialog} aria-labelledby="question" aria-describedby="consequence" onClose={() => onClose()}>
+    <dialog
+      ref={dialog}
+      aria-labelledby="confirmation"
+      aria-describedby="consequence"
+      onClose={() => onClose()}
+    >
       <form onSubmit={submit}>
-        <h2 id="question">{question.title}</h2>
-        <p id="consequence">{question.consequence}</p>
+        <h2 id="confirmation">{confirmation.title}</h2>
+        <p id="consequence">{confirmation.consequence}</p>
         {needsReason && (
           <label>
             Reason (sent to the holder)
@@ -94,8 +99,8 @@ export function QuestionDialog({ question, onClose }: QuestionDialogProps): JSX.
           <button type="button" ref={cancel} onClick={() => dialog.current?.close()}>
             Cancel
           </button>
-          <button type="submit" class="does" disabled={isBusy}>
-            {question.verb}
+          <button type="submit" class="danger" disabled={isBusy}>
+            {confirmation.verb}
           </button>
         </p>
       </form>

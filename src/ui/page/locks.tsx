@@ -2,15 +2,15 @@ import type { JSX } from 'preact';
 import { counted, numberText } from '../../base/format.js';
 import type { LineView, TicketView } from '../../overview/views.js';
 import { Age } from './age.js';
-import { HolderName, kindWords, ThingLink } from './names.js';
+import { HolderName, kindLabels, ResourceLink } from './names.js';
 import { type Column, Table } from './table.js';
-import { keyOfThing } from './place.js';
+import { resourceKey } from './route.js';
 
 /** More dots than that say no more than the number beside them. */
 const mostDots = 12;
 
 /** Locks or elections: who has each, for how long, and who stands behind. */
-export function Lines({
+export function LockTable({
   label,
   lines,
 }: {
@@ -22,22 +22,22 @@ export function Lines({
       label={label}
       columns={label === 'Elections' ? elections : locks}
       rows={lines}
-      keyOf={keyOfThing}
+      keyOf={resourceKey}
     />
   );
 }
 
 const name: Column<LineView>['cell'] = (line) => (
   <>
-    <ThingLink thing={line} />
-    {(line.kind === 'rwLock' || line.kind === 'semaphore') && <small> {kindWords[line.kind]}</small>}
+    <ResourceLink resource={line} />
+    {(line.kind === 'rwLock' || line.kind === 'semaphore') && <small> {kindLabels[line.kind]}</small>}
   </>
 );
 const age: Column<LineView> = {
   title: 'Held for',
   cell: ({ holders: [first] }) => <HeldFor ticket={first} />,
 };
-const waiting: Column<LineView> = { title: 'Waiters', cell: (line) => <WaitingLine line={line} /> };
+const waiting: Column<LineView> = { title: 'Waiters', cell: (line) => <WaiterDots line={line} /> };
 
 const locks: readonly Column<LineView>[] = [
   { title: 'Lock', cell: name },
@@ -85,7 +85,7 @@ export function permitsText(used: number, limit: number): string {
 }
 
 /** A dot for each that waits, and the number. */
-function WaitingLine({ line: { waiters, waiterCount } }: { readonly line: LineView }): JSX.Element | null {
+function WaiterDots({ line: { waiters, waiterCount } }: { readonly line: LineView }): JSX.Element | null {
   if (waiterCount === 0) return null;
   const [first] = waiters;
   return (

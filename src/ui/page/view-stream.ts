@@ -10,11 +10,11 @@ export interface Listener {
   /** The server is away; it is asked again until the signal ends that. */
   readonly onLost: (reason: string) => void;
   /** It has said no, and would say so again. */
-  readonly onRefused: (reason: string) => void;
+  readonly onRejected: (reason: string) => void;
 }
 
-/** A refusal: asking again would not help. */
-class RefusedError extends Error {}
+/** A rejection: asking again would not help. */
+class RejectedError extends Error {}
 
 /** Follows a view until the signal ends it, through all connections that takes. */
 export async function watchView(
@@ -29,8 +29,8 @@ export async function watchView(
       listener.onView(view);
     }).catch((error: unknown) => error);
     if (isOver(signal)) return;
-    if (reason instanceof RefusedError) {
-      listener.onRefused(reason.message);
+    if (reason instanceof RejectedError) {
+      listener.onRejected(reason.message);
       return;
     }
     // A server that is started again, or a proxy that ends old connections, is nothing to speak of.
@@ -95,7 +95,7 @@ export async function failureOf(response: Response): Promise<Error> {
 function errorOf(status: number, content: unknown): Error {
   const { error } = (content ?? {}) as { readonly error?: unknown };
   const text = typeof error === 'string' ? error : `The server responded with status ${status}.`;
-  return status >= 400 && status < 500 ? new RefusedError(text) : new Error(text);
+  return status >= 400 && status < 500 ? new RejectedError(text) : new Error(text);
 }
 
 function sleep(ms: number, signal: AbortSignal): Promise<void> {

@@ -1,0 +1,159 @@
+import type {
+  ListedState,
+  ListName,
+  ProcessId,
+  ResourceId,
+  ResourceKind,
+  ViewRequest,
+} from '../../overview/views.js';
+
+/** Identifies a page. It is the request for its view, except that the etcd page needs only the summary. */
+export type Route = ViewRequest | { readonly view: 'etcd' };
+export type QueueRoute = Extract<Route, { readonly view: 'queue' }>;
+export type ListRoute = Extract<Route, { readonly view: ListName }>;
+
+/** The values of the search field and the namespace selector. */
+export interface Filter {
+  readonly namespace?: string;
+  readonly search?: string;
+}
+
+export const listTitles: Readonly<Record<ListName, string>> = {
+  queues: 'Queues',
+  locks: 'Locks',
+  barriers: 'Barriers and latches',
+  rateLimiters: 'Rate limiters',
+  elections: 'Elections',
+  groups: 'Groups',
+  gates: 'Closed gates',
+  processes: 'Processes',
+};
+export const listNames = Object.keys(listTitles) as readonly ListName[];
+
+const viewsByKind = {
+  mutex: 'line',
+  rwLock: 'line',
+  semaphore: 'line',
+  election: 'line',
+  queue: 'queue',
+  group: 'group',
+  cyclicBarrier: 'barrier',
+  doubleBarrier: 'barrier',
+  latch: 'barrier',
+  rateLimiter: 'rateLimiter',
+} as const satisfies Record<Exclude<ResourceKind, 'gate'>, Route['view']>;
+
+const states: readonly ListedState[] = [
+  'ready',
+  'grouped',
+  'delayed',
+  'held',
+  'running',
+  'dead',
+  'completed',
+];
+
+/** Returns the URL fragment of a route, such as `#/locks?search=42` or `#/mutex/shop/orders%2F42`. */
+export function hrefOf(route: Route): string {
+  const { path, query = {} } = partsOf(route);
+  const given = Object.entries(query).filter((entry): entry is [string, string] => Boolean(entry[1]));
+  const text = new URLSearchParams(given).toString();
+  return `#/${path.map((part) => encodeURIComponent(part.toWellFormed())).join('/')}${text && `?${text}`}`;
+}
+
+interface Parts {
+  readonly path: readonly string[];
+  readonly query?: Readonly<Record<string, string | undefined>>;
+}
+
+function partsOf(route: Route): Parts {
+  if (route.view === 'home') return { path: [], query: { namespace: route.namespace, search: route.search } };
+  if (route.view === 'etcd') return { path: ['etcd'] };
+  if (route.view === 'job') return { path: [...pathOf(route.thing), 'job', route.id] };
+  if (route.view === 'process') {
+    const { name, host, pid } = route.process;
+    return { path: ['process', host, String(pid), name] };
+  }
+  if (route.view === 'queue') {
+    const { thing, state, order, errorGroup, after } = route;
+    return {
+      path: pathOf(thing),
+      query: { state: state === 'auto' ? undefined : state, order, errorGroup, after },
+    };
+  }
+  if ('thing' in route) return { path: pathOf(route.thing) };
+  const { view, namespace, search, after } = route;
+  return { path: [view], query: { namespace, search, after } };
+}
+
+function pathOf({ kind, namespace, name }: ResourceId): string[] {
+  return [kind, namespace, name];
+}
+
+/** Returns the route of a resource's page. A gate has no page, so its route is a search in the list. */
+export function routeOf({ namespace, kind, name }: ResourceId): Route {
+  if (kind === 'gate') return { view: 'gates', namespace, search: name };
+  return { view: viewsByKind[kind], thing: { namespace, kind, name } };
+}
+
+/** Returns the route of a URL fragment, or the route of the overview if the fragment is not valid. */
+export function parseRoute(hash: string): Route {
+  const [path = '', queryText] = hash.replace(/^#?\/?/, '').split('?', 2);
+  const query = new URLSearchParams(queryText);
+  const [first = '', ...rest] = path.split('/').map(decode);
+  const filter = pick(query, ['namespace', 'search']);
+  const list = listNames.find((each) => each === first);
+  if (list !== undefined) return { view: list, ...filter, ...pick(query, ['after']) };
+  if (first === 'etcd') return { view: 'etcd' };
+  const route = first === 'process' ? parseProcess(rest) : parseResource([first, ...rest], query);
+  return route ?? { view: 'home', ...filter };
+}
+
+function parseProcess([host, pid = '', name]: readonly string[]): Route | undefined {
+  if (host === undefined || name === undefined || !/^\d+$/.test(pid)) return undefined;
+  return { view: 'process', process: { name, host, pid: Number(pid) } };
+}
+
+function parseResource(path: readonly string[], query: URLSearchParams): Route | undefined {
+  const [kind = '', namespace, name, child, id] = path;
+  if (namespace === undefined || name === undefined || !Object.hasOwn(viewsByKind, kind)) return undefined;
+  const route = routeOf({ kind: kind as ResourceKind, namespace, name });
+  if (route.view !== 'queue') return route;
+  if (child === 'job' && id !== undefined) return { view: 'job', thing: route.thing, id };
+  const state = states.find((each) => each === query.get('state'));
+  return {
+    ...route,
+    ...(state && { state }),
+    ...(query.get('order') === 'newest' && { order: 'newest' }),
+    ...pick(query, ['errorGroup', 'after']),
+  };
+}
+
+function pick<Name extends string>(
+  query: URLSearchParams,
+  names: readonly Name[],
+): { [Key in Name]?: string } {
+  const found = names.flatMap((name) => {
+    const value = query.get(name);
+    return value ? [[name, value]] : [];
+  });
+  return Object.fromEntries(found) as { [Key in Name]?: string };
+}
+
+function decode(part: string): string {
+  try {
+    return decodeURIComponent(part);
+  } catch {
+    return part; // A URL that was typed by hand can contain a bare percent sign.
+  }
+}
+
+/** Returns a string that identifies a resource, for use as a list key. */
+export function resourceKey({ namespace, kind, name }: ResourceId): string {
+  return JSON.stringify([namespace, kind, name]);
+}
+
+/** Returns a string that identifies a process, for use as a list key. */
+export function processKey({ name, host, pid }: ProcessId): string {
+  return JSON.stringify([name, host, pid]);
+}
