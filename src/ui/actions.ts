@@ -1,62 +1,69 @@
+import { counted } from '../base/format.js';
 import { checkNamespace, encodeName } from '../base/keys.js';
 import { checkOptions } from '../base/wait.js';
 import type { Conclave, LineKind } from '../index.js';
-import type { Action, ResourceKind } from '../overview/views.js';
+import type { Action, TargetKind } from './action.js';
 import { HttpError } from './responses.js';
 
 interface Shape {
-  /** What it can be done to. */
-  readonly kinds: readonly ResourceKind[];
-  /** Its fields besides `do` and `thing`. */
-  readonly texts: readonly string[];
+  /** The kinds of resource that the action applies to. */
+  readonly kinds: readonly TargetKind[];
+  /** The action's string fields, besides `do`. */
+  readonly fields: readonly string[];
 }
 
-const lines: readonly LineKind[] = ['mutex', 'rwLock', 'semaphore', 'election'];
-const ofQueue: Shape = { kinds: ['queue'], texts: [] };
-const ofJob: Shape = { kinds: ['queue'], texts: ['id'] };
+const lineKinds: readonly LineKind[] = ['mutex', 'rwLock', 'semaphore', 'election'];
+const queueAction: Shape = { kinds: ['queue'], fields: [] };
+const jobAction: Shape = { kinds: ['queue'], fields: ['id'] };
 const shapes: Readonly<Record<Action['do'], Shape>> = {
-  ask: { kinds: lines, texts: ['reason'] },
-  force: { kinds: lines, texts: ['reason', 'key', 'fencingToken'] },
-  pause: ofQueue,
-  resume: ofQueue,
-  retry: ofJob,
-  drop: ofJob,
-  run: ofJob,
-  cancel: ofJob,
-  open: { kinds: ['gate'], texts: [] },
+  ask: { kinds: lineKinds, fields: ['reason'] },
+  force: { kinds: lineKinds, fields: ['reason', 'key', 'fencingToken'] },
+  pause: queueAction,
+  resume: queueAction,
+  retry: jobAction,
+  drop: jobAction,
+  run: jobAction,
+  cancel: jobAction,
+  retryAll: queueAction,
+  dropAll: queueAction,
+  unschedule: { kinds: ['queue'], fields: ['schedule'] },
+  open: { kinds: ['gate'], fields: [] },
 };
 
-/** @throws TypeError, RangeError for one that means nothing */
-export function checkAction(sent: object): Action {
-  const action = sent as Action & Readonly<Record<string, unknown>>;
+/** Validates the body of a request, without I/O. @throws TypeError, RangeError if the action is invalid */
+export function checkAction(body: object): Action {
+  const action = body as Action & Readonly<Record<string, unknown>>;
   if (typeof action.do !== 'string' || !Object.hasOwn(shapes, action.do))
     throw new RangeError(`do must be one of ${Object.keys(shapes).join(', ')}`);
-  const { kinds, texts } = shapes[action.do];
-  checkOptions(action, ['do', 'thing', ...texts], action.do);
+  const { kinds, fields } = shapes[action.do];
+  checkOptions(action, ['do', 'thing', ...fields], action.do);
   checkOptions(action.thing, ['namespace', 'kind', 'name'], 'thing');
   checkNamespace(action.thing.namespace);
   encodeName(action.thing.name);
   if (!kinds.includes(action.thing.kind)) throw new RangeError(`thing.kind must be ${kinds.join(' or ')}`);
-  for (const name of texts)
+  for (const name of fields)
     if (typeof action[name] !== 'string' || action[name] === '')
       throw new TypeError(`${name} must be a non-empty string`);
+  if (action.do === 'unschedule') encodeName(action.schedule);
   if (action.do === 'force' && !/^\d{1,19}$/.test(action.fencingToken))
     throw new RangeError('fencingToken must be a string of decimal digits');
   return action;
 }
 
 /**
- * @param conclave of the action's namespace
- * @returns what was done, in a sentence
- * @throws HttpError if what the page had shown is gone; otherwise as the method that does it
+ * Performs an action.
+ *
+ * @param conclave a client in the action's namespace
+ * @returns a sentence that describes the result
+ * @throws HttpError with status 409 if there is nothing to act on, and any error of the underlying method
  */
 export async function perform(conclave: Conclave, action: Action): Promise<string> {
   const { kind, name } = action.thing;
   switch (action.do) {
     case 'ask': {
-      const asked = await conclave.requestRelease(kind as LineKind, name, { reason: action.reason });
-      if (asked.length === 0) throw overtaken(`${name} is not held`);
-      return `Asked ${asked.map(({ holder }) => holder?.name ?? 'its holder').join(', ')} to release ${name}.`;
+      const holders = await conclave.requestRelease(kind as LineKind, name, { reason: action.reason });
+      if (holders.length === 0) throw conflict(`${name} is not held`);
+      return `Asked ${holders.map(({ holder }) => holder?.name ?? 'its holder').join(', ')} to release ${name}.`;
     }
     case 'force': {
       const options = {
@@ -64,9 +71,9 @@ export async function perform(conclave: Conclave, action: Action): Promise<strin
         ticket: action.key,
         fencingToken: BigInt(action.fencingToken),
       };
-      const hit = await conclave.forceRelease(kind as LineKind, name, options);
-      if (!hit) throw overtaken(`That process no longer holds or waits for ${name}`);
-      return `Force-released ${name} from ${hit.holder?.name ?? 'another program'}.`;
+      const released = await conclave.forceRelease(kind as LineKind, name, options);
+      if (!released) throw conflict(`That process no longer holds or waits for ${name}`);
+      return `Force-released ${name} from ${released.holder?.name ?? 'another client'}.`;
     }
     case 'pause':
       await conclave.queue(name).pause();
@@ -77,24 +84,38 @@ export async function perform(conclave: Conclave, action: Action): Promise<strin
     case 'retry':
       if (await conclave.queue(name).deadLetters.retry(action.id))
         return `Moved job ${action.id} back to queue ${name}.`;
-      throw overtaken(`Queue ${name} has no dead-letter job ${action.id}`);
+      throw conflict(`Queue ${name} has no dead-letter job ${action.id}`);
     case 'drop':
       if (await conclave.queue(name).deadLetters.drop(action.id))
         return `Dropped job ${action.id} from queue ${name}.`;
-      throw overtaken(`Queue ${name} has no dead-letter job ${action.id}`);
+      throw conflict(`Queue ${name} has no dead-letter job ${action.id}`);
     case 'run':
       if (await conclave.queue(name).change(action.id, { delayMs: 0 }))
         return `Removed the delay of job ${action.id} in queue ${name}.`;
-      throw overtaken(`Queue ${name} has no waiting job ${action.id}`);
+      throw conflict(`Queue ${name} has no waiting job ${action.id}`);
     case 'cancel':
       if (await conclave.queue(name).cancel(action.id)) return `Canceled job ${action.id} in queue ${name}.`;
-      throw overtaken(`Queue ${name} has no waiting or running job ${action.id}`);
+      throw conflict(`Queue ${name} has no waiting or running job ${action.id}`);
+    case 'retryAll': {
+      const count = await conclave.queue(name).deadLetters.retryAll();
+      if (count === 0) throw conflict(`Queue ${name} has no dead-letter jobs that can be retried`);
+      return `Moved ${counted(count, 'dead-letter job')} back to queue ${name}.`;
+    }
+    case 'dropAll': {
+      const count = await conclave.queue(name).deadLetters.dropAll();
+      if (count === 0) throw conflict(`Queue ${name} has no dead-letter jobs`);
+      return `Dropped ${counted(count, 'dead-letter job')} from queue ${name}.`;
+    }
+    case 'unschedule':
+      if (await conclave.queue(name).unschedule(action.schedule))
+        return `Deleted schedule ${action.schedule} of queue ${name}. Jobs that it already enqueued stay in the queue.`;
+      throw conflict(`Queue ${name} has no schedule ${action.schedule}`);
     case 'open':
       await conclave.gate(name).open();
       return `Opened ${name}.`;
   }
 }
 
-function overtaken(why: string): HttpError {
-  return new HttpError(409, `${why}. Nothing was changed.`);
+function conflict(reason: string): HttpError {
+  return new HttpError(409, `${reason}. Nothing was changed.`);
 }

@@ -2,32 +2,37 @@ import type { Runtime, Timer } from '../base/runtime.js';
 import { whenAborted } from '../base/when-aborted.js';
 import { commonHeaders, httpErrorOf } from './responses.js';
 
-/** Proxies end connections that are silent, and the page takes 40 s of silence for a server that is gone. */
+/** Proxies close idle connections, and the page treats 40 s without data as a lost connection. */
 const heartbeatMs = 15_000;
-/** Then the page asks anew, and so passes the service's login again: who has been logged out does not go on watching. */
+/** The page then reconnects and is authenticated again, so a user who was logged out stops receiving data. */
 const lifetimeMs = 300_000;
+
+const closeSignals = new WeakMap<Response, AbortSignal>();
 
 export interface EventStreamOptions {
   readonly runtime: Runtime;
-  /** The signal of each ends the stream. They are kept until then: that of a `Request` which was collected never aborts. */
+  /**
+   * The stream closes when the signal of any source aborts. The sources are retained until then, because the
+   * signal of a garbage-collected `Request` never aborts.
+   */
   readonly sources: readonly { readonly signal: AbortSignal }[];
 }
 
 /**
- * Values as server-sent events. The next one is asked for when the last has been taken: for a slow browser nothing piles up, it skips to the
- * latest.
+ * Sends values as server-sent events. The next value is requested only after the previous one was consumed, so
+ * a slow browser skips to the latest value and nothing accumulates.
  */
 export function eventStream(
   values: (signal: AbortSignal) => AsyncIterable<unknown>,
   { runtime, sources }: EventStreamOptions,
 ): Response {
-  const ending = new AbortController();
-  const end = (): void => ending.abort();
-  const events = eventsOf(values(ending.signal));
-  const followed = sources.map((source) => ({ source, forget: whenAborted(source.signal, end) }));
-  const lifetime = runtime.setTimer(lifetimeMs, end, { background: true });
+  const closing = new AbortController();
+  const close = (): void => closing.abort();
+  const events = eventsOf(values(closing.signal));
+  const subscriptions = sources.map((source) => ({ source, unsubscribe: whenAborted(source.signal, close) }));
+  const lifetime = runtime.setTimer(lifetimeMs, close, { background: true });
   let heartbeat: Timer | undefined;
-  let isCancelled = false;
+  let isCanceled = false;
 
   const body = new ReadableStream<Uint8Array>({
     start(stream) {
@@ -36,29 +41,39 @@ export function eventStream(
         heartbeat = runtime.setTimer(heartbeatMs, beat, { background: true });
       };
       beat();
-      whenAborted(ending.signal, () => {
+      whenAborted(closing.signal, () => {
         heartbeat?.cancel();
         lifetime.cancel();
-        for (const { forget } of followed) forget();
+        for (const { unsubscribe } of subscriptions) unsubscribe();
         void events.return();
-        if (!isCancelled) stream.close();
+        if (!isCanceled) stream.close();
       });
     },
     async pull(stream) {
       const { done, value } = await events.next();
-      if (done || ending.signal.aborted) end();
+      if (done || closing.signal.aborted) close();
       else stream.enqueue(Buffer.from(value));
     },
     cancel() {
-      isCancelled = true;
-      end();
+      isCanceled = true;
+      close();
     },
   });
-  const headers = { 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' }; // the latter for nginx
-  return new Response(body, { headers: { ...commonHeaders, ...headers } });
+  const headers = { 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' }; // disables buffering in nginx
+  const response = new Response(body, { headers: { ...commonHeaders, ...headers } });
+  closeSignals.set(response, closing.signal);
+  return response;
 }
 
-/** Never throws: a failure is its last event. */
+/**
+ * Returns the signal that aborts when an event stream closes, or undefined for any other response. The body
+ * itself reports the close only after the client has read all earlier events.
+ */
+export function closeSignalOf(response: Response): AbortSignal | undefined {
+  return closeSignals.get(response);
+}
+
+/** Formats values as events. Never throws: an error becomes the last event. */
 async function* eventsOf(values: AsyncIterable<unknown>): AsyncGenerator<string, void, undefined> {
   try {
     for await (const value of values) yield `data: ${JSON.stringify(value)}\n\n`;

@@ -4,8 +4,4 @@
  * @module conclave/ui
  */
 export { createUi, type Ui, type UiOptions } from './ui.js';
-export type {
-  Action as UiAction,
-  ResourceId as UiTarget,
-  ResourceKind as UiTargetKind,
-} from '../overview/views.js';
+export type { Action as UiAction, Target as UiTarget, TargetKind as UiTargetKind } from './action.js';

@@ -1,5 +1,5 @@
 /**
- * `#page-files`: what a browser loads, by file name. scripts/build-page.js makes it of `page/`. A module, and not files that are read from the
- * disk, so that it goes into the bundle of a service that mounts the page.
+ * The files that a browser loads, by name. scripts/build-page.js generates `#page-files` from `page/`. It is a
+ * module instead of files on disk, so that it is included in the bundle of a service that mounts the dashboard.
  */
 export declare const pageFiles: Readonly<Record<'index.html' | 'app.js' | 'style.css', string>>;

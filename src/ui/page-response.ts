@@ -2,7 +2,7 @@ import { pageFiles } from '#page-files';
 import { commonHeaders, HttpError, textResponse } from './responses.js';
 
 /**
- * The page and what it loads. None of it tells anything of the store.
+ * Serves the page, its script and its style sheet. None of them contains data from etcd.
  *
  * @param name the last segment of the path
  * @throws HttpError
@@ -13,6 +13,6 @@ export function pageResponse(name: string): Response {
   if (name === 'style.css') return textResponse(pageFiles[name], 'text/css; charset=utf-8');
   if (name === 'index.html') return pageResponse('');
   if (name.includes('.')) throw new HttpError(404, 'File not found.');
-  // The path at which it is mounted: the page's addresses are relative, and need the slash.
+  // This is the mount path. The page uses relative URLs, which require a trailing slash.
   return new Response(null, { status: 307, headers: { ...commonHeaders, location: `./${name}/` } });
 }

@@ -1,6 +1,6 @@
 import { HttpError } from './responses.js';
 
-/** An action is a name, a key and a reason. */
+/** An action contains little more than a name, a key and a reason. */
 const maxBodyBytes = 65_536;
 
 /** @throws HttpError */
@@ -12,8 +12,8 @@ export function checkMethod({ method }: Request, ...allowed: readonly string[]):
 }
 
 /**
- * A browser sends the user's cookies also where another site makes the request. It says so in `Sec-Fetch-Site`, but only over HTTPS and on
- * loopback; elsewhere `Origin` tells. Programs send neither.
+ * Rejects cross-site requests, to which a browser also attaches the user's cookies. Browsers send
+ * `Sec-Fetch-Site` only over HTTPS and on loopback, so `Origin` is the fallback. Other clients send neither.
  *
  * @throws HttpError
  */
@@ -48,7 +48,7 @@ export function parseObject(json: string, what: string): object {
     const value = JSON.parse(json) as unknown;
     if (typeof value === 'object' && value !== null) return value;
   } catch {
-    // The same is said of all that is no object.
+    // Invalid JSON gets the same error as a value that is not an object.
   }
   throw new TypeError(`${what} must be a JSON object`);
 }

@@ -1,6 +1,9 @@
 import { isConclaveError } from '../base/errors.js';
 
-/** The page runs its own script, and speaks with its own server. With Trusted Types no text can become markup, whatever that script does. */
+/**
+ * The page may run only its own script and connect only to its own server. Trusted Types prevent that script
+ * from turning any string into markup.
+ */
 export const contentPolicy: string = [
   "default-src 'none'",
   "script-src 'self'",
@@ -14,7 +17,7 @@ export const contentPolicy: string = [
   "trusted-types 'none'",
 ].join('; ');
 
-/** Of every response. `no-transform` keeps compressing proxies from holding events back. */
+/** The headers of every response. `no-transform` keeps compressing proxies from buffering events. */
 export const commonHeaders: Readonly<Record<string, string>> = {
   'cache-control': 'no-store, no-transform',
   'content-security-policy': contentPolicy,
@@ -23,7 +26,7 @@ export const commonHeaders: Readonly<Record<string, string>> = {
   'x-content-type-options': 'nosniff',
 };
 
-/** A request is refused. The page shows the message. */
+/** An error that rejects a request with an HTTP status. The page shows the message. */
 export class HttpError extends Error {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
@@ -44,7 +47,7 @@ export function errorResponse(error: unknown): Response {
   return Response.json({ error: message }, { status, headers: { ...commonHeaders, ...headers } });
 }
 
-/** Below 500 if asking again would not help: the page goes by that. */
+/** Converts any error. The status is below 500 if a retry would not help, and the page then does not retry. */
 export function httpErrorOf(error: unknown): HttpError {
   if (error instanceof HttpError) return error;
   return new HttpError(statusOf(error), error instanceof Error ? error.message : String(error));

@@ -5,12 +5,12 @@ import { type AddressInfo, isIPv6 } from 'node:net';
 import type { Conclave } from '../index.js';
 import { nodeListener } from './node-listener.js';
 import { HttpError } from './responses.js';
-import { createUi, isForData, type UiOptions } from './ui.js';
+import { createUi, isDataRequest, type UiOptions } from './ui.js';
 
 export interface UiServerOptions extends UiOptions {
   readonly host: string;
   readonly port: number;
-  /** Without one, only requests for a loopback address are answered. */
+  /** The access token. Without it, only requests whose Host header is a loopback address are served. */
   readonly token?: string;
 }
 
@@ -19,7 +19,7 @@ export interface UiServer {
   close(): Promise<void>;
 }
 
-/** The server of `conclave ui`. @throws what `listen` of Node fails with */
+/** Starts the HTTP server of `conclave ui`. @throws the error of Node's `server.listen` */
 export async function serveUi(
   conclave: Conclave,
   { host, port, token, ...options }: UiServerOptions,
@@ -28,7 +28,7 @@ export async function serveUi(
   const server = createServer(
     nodeListener(async (request) => {
       if (token === undefined) checkHost(request);
-      else if (isForData(request)) checkToken(request, token);
+      else if (isDataRequest(request)) checkToken(request, token);
       return ui.fetch(request);
     }),
   );
@@ -48,7 +48,7 @@ export function isLoopback(host: string): boolean {
   return /^(localhost|127(\.\d{1,3}){3}|::1|\[::1\])$/i.test(host);
 }
 
-/** Any site can let its own name stand for 127.0.0.1, and is then the same origin to the browser (DNS rebinding). */
+/** Prevents DNS rebinding, in which a site resolves its own name to 127.0.0.1 to become the same origin. */
 function checkHost({ headers }: Request): void {
   if (isLoopback(headers.get('host')?.replace(/:\d+$/, '') ?? '')) return;
   throw new HttpError(
@@ -59,7 +59,7 @@ function checkHost({ headers }: Request): void {
 
 function checkToken({ headers }: Request, token: string): void {
   const [, sent = ''] = /^Bearer +(.+)$/i.exec(headers.get('authorization') ?? '') ?? [];
-  // How long it takes to compare hashes tells nothing of the token.
+  // Hashes are compared, so that the timing reveals nothing about the token.
   if (sha256(sent) === sha256(token)) return;
   const what = sent === '' ? 'A token is required' : 'The token is invalid';
   const advice = 'append #token=TOKEN to the URL, or send "Authorization: Bearer TOKEN"';

@@ -4,7 +4,8 @@ import type { Conclave } from '../index.js';
 import { checkRequest } from '../overview/check-request.js';
 import { openOverview } from '../overview/open-overview.js';
 import type { Overview } from '../overview/overview.js';
-import type { Action, View, ViewRequest } from '../overview/views.js';
+import type { View, ViewRequest } from '../overview/views.js';
+import type { Action } from './action.js';
 import { checkAction, perform } from './actions.js';
 import { eventStream } from './event-stream.js';
 import { Metrics, metricsType } from './metrics.js';
@@ -17,7 +18,7 @@ import { commonHeaders, errorResponse, HttpError, textResponse } from './respons
 export interface UiOptions {
   /**
    * Lets anyone who can open the dashboard make changes, such as requesting or forcing a release, pausing a
-   * queue, and retrying or dropping a job.
+   * queue, retrying or dropping jobs, and deleting a schedule.
    *
    * @default false
    */
@@ -78,8 +79,8 @@ export function createUi(conclave: Conclave, options: UiOptions = {}): Ui {
 
 const dataRoutes = ['live', 'do', 'metrics'] as const;
 
-/** Whether the answer tells of the store, or changes it. */
-export function isForData(request: Request): boolean {
+/** Returns whether the request reads or changes data in etcd. */
+export function isDataRequest(request: Request): boolean {
   return dataRouteOf(request) !== undefined;
 }
 
@@ -88,7 +89,7 @@ function dataRouteOf(request: Request): (typeof dataRoutes)[number] | undefined 
   return dataRoutes.find((route) => route === name);
 }
 
-/** It alone chooses the route: so nobody has to say where the page is mounted, or what a proxy cuts off. */
+/** Only the last segment selects the route, so neither the mount path nor a proxy prefix has to be configured. */
 function lastSegment({ url }: Request): string {
   return new URL(url).pathname.split('/').at(-1) ?? '';
 }
@@ -106,7 +107,7 @@ class Routes implements Ui {
   readonly #overview: Overview;
   readonly #metrics: Metrics;
   readonly #closing = new AbortController();
-  /** By namespace. They stay open: a request for a release ends with the session that has made it. */
+  /** One client per namespace. They stay open, because a release request expires with the session that sent it. */
   readonly #writers = new Map<string, Conclave>();
 
   constructor(conclave: Conclave, options: UiOptions) {
@@ -149,23 +150,23 @@ class Routes implements Ui {
   }
 
   #live(request: Request): Response {
-    const wanted = parseObject(
+    const viewRequest = parseObject(
       new URL(request.url).searchParams.get('request') ?? '',
       'request',
     ) as ViewRequest;
-    checkRequest(wanted);
-    if ('thing' in wanted) this.#checkShown(wanted.thing.namespace);
+    checkRequest(viewRequest);
+    if ('thing' in viewRequest) this.#checkEnabled(viewRequest.thing.namespace);
     const { store, stopping } = this.#conclave;
     if (stopping.aborted) throw shuttingDown();
-    return eventStream((ended) => this.#views(wanted, ended), {
+    return eventStream((closed) => this.#views(viewRequest, closed), {
       runtime: store.runtime,
       sources: [request, this.#closing, { signal: stopping }],
     });
   }
 
-  async *#views(wanted: ViewRequest, signal: AbortSignal): AsyncGenerator<View, void, undefined> {
+  async *#views(viewRequest: ViewRequest, signal: AbortSignal): AsyncGenerator<View, void, undefined> {
     const allowsChanges = this.#options.allowChanges ?? false;
-    for await (const view of this.#overview.watch(wanted, signal))
+    for await (const view of this.#overview.watch(viewRequest, signal))
       yield { ...view, summary: { ...view.summary, allowsChanges } };
   }
 
@@ -175,16 +176,16 @@ class Routes implements Ui {
         403,
         'This dashboard is read-only. To enable changes, use --allow-changes or the allowChanges option.',
       );
-    // No form can send a header: this holds also for a browser that tells nothing of the site.
+    // A form cannot set a header, so this also protects browsers that send neither Origin nor Sec-Fetch-Site.
     if (!request.headers.has('x-conclave'))
       throw new HttpError(403, 'Changes require the X-Conclave header.');
     const action = checkAction(parseObject(await readBody(request), 'an action'));
-    this.#checkShown(action.thing.namespace);
+    this.#checkEnabled(action.thing.namespace);
     await this.#options.beforeChange?.(action, request);
     return perform(this.#writerIn(action.thing.namespace), action);
   }
 
-  #checkShown(namespace: string): void {
+  #checkEnabled(namespace: string): void {
     if (this.#options.namespaces?.includes(namespace) === false)
       throw new HttpError(403, `Namespace ${namespace} is not enabled for this dashboard.`);
   }

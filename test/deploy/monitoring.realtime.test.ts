@@ -8,7 +8,7 @@ import { Metrics } from '../../src/ui/metrics.js';
 import { documentedTable } from '../project/operations/document.js';
 import { root, run } from '../project/program.js';
 import { snippetsOf } from '../project/snippets.js';
-import { MadeUpStore } from '../ui/made-up-store.js';
+import { FakeOverview } from '../ui/fake-overview.js';
 import { parseMetrics } from '../ui/metrics-text.js';
 import { etcdSeries } from './etcd-series.js';
 import { programSeries } from './program-series.js';
@@ -47,7 +47,7 @@ function filled(expr: string): string {
 }
 
 async function uiSeries(): Promise<readonly Series[]> {
-  const metrics = parseMetrics(await new Metrics(MadeUpStore.withOneOfEach()).text());
+  const metrics = parseMetrics(await new Metrics(FakeOverview.withOneOfEach()).text());
   return [...metrics].flatMap(([name, { samples }]) =>
     samples.map(({ labels }) => ({ __name__: name, ...labels })),
   );

@@ -29,10 +29,10 @@ it('works when mounted under an Express path, after Express has parsed the body'
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/admin/conclave`;
 
   expect(await fetch(url)).toMatchObject({ status: 200, url: `${url}/` });
-  const answer = await fetch(`${url}/do`, {
+  const response = await fetch(`${url}/do`, {
     method: 'POST',
     headers: { 'content-type': 'application/json', 'x-conclave': '1' },
     body: JSON.stringify({ do: 'pause', thing: { namespace: 'shop', kind: 'queue', name: 'mails' } }),
   });
-  expect(await answer.json()).toEqual({ text: expect.stringContaining('mails') as string });
+  expect(await response.json()).toEqual({ text: expect.stringContaining('mails') as string });
 });

@@ -17,7 +17,7 @@ const sample = new RegExp(
  * @throws Error if a line is invalid
  */
 export function parseMetrics(text: string): ReadonlyMap<string, Metric> {
-  if (!text.endsWith('\n')) throw new Error('the last line does not end');
+  if (!text.endsWith('\n')) throw new Error('the last line has no newline');
   const metrics = new Map<string, { help: string; type: string; samples: Metric['samples'][number][] }>();
   const seen = new Set<string>();
   for (const line of text.split('\n').slice(0, -1)) {
@@ -29,7 +29,7 @@ export function parseMetrics(text: string): ReadonlyMap<string, Metric> {
       metrics.set(described, metric);
     } else {
       const series = `${measured}{${labels}}`;
-      if (measured === '' || metric.type === '' || seen.has(series)) throw new Error(`wrong: ${line}`);
+      if (measured === '' || metric.type === '' || seen.has(series)) throw new Error(`invalid line: ${line}`);
       seen.add(series);
       const pairs = [...labels.matchAll(new RegExp(label, 'g'))];
       metric.samples.push({

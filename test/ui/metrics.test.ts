@@ -2,31 +2,31 @@ import { expect, it } from 'vitest';
 
 import { documentedTable } from '../project/operations/document.js';
 import { Metrics } from '../../src/ui/metrics.js';
-import { madeUpNamespace, madeUpQueue, MadeUpStore } from './made-up-store.js';
+import { fakeNamespace, fakeQueue, FakeOverview } from './fake-overview.js';
 import { parseMetrics } from './metrics-text.js';
 
 type Values = Readonly<Record<string, number>>;
 
 /** Returns the values of a metric, keyed by their label values. */
-async function valuesOf(store: MadeUpStore, name: string): Promise<Values> {
-  const metric = parseMetrics(await new Metrics(store).text()).get(name);
+async function valuesOf(overview: FakeOverview, name: string): Promise<Values> {
+  const metric = parseMetrics(await new Metrics(overview).text()).get(name);
   const entries = metric?.samples.map(({ labels, value }) => [Object.values(labels).join(' '), value]) ?? [];
   return Object.fromEntries(entries) as Values;
 }
 
 it('reports the job counts by state and the age of the oldest job for each queue', async () => {
-  const store = new MadeUpStore();
-  store.queues = [
-    madeUpQueue('shop', 'mails', {
+  const overview = new FakeOverview();
+  overview.queues = [
+    fakeQueue('shop', 'mails', {
       jobs: { ready: 3, grouped: 4, delayed: 5, held: 6, running: 7, dead: 8 },
       workers: 2,
       claims: 1,
       isPaused: true,
       oldestSince: '2026-01-02T03:03:04.500Z',
     }),
-    madeUpQueue('shop', 'bills'),
+    fakeQueue('shop', 'bills'),
   ];
-  expect(await valuesOf(store, 'conclave_jobs')).toMatchObject({
+  expect(await valuesOf(overview, 'conclave_jobs')).toMatchObject({
     'shop mails ready': 3,
     'shop mails grouped': 4,
     'shop mails delayed': 5,
@@ -35,18 +35,21 @@ it('reports the job counts by state and the age of the oldest job for each queue
     'shop mails dead': 8,
     'shop bills ready': 0,
   });
-  const ages = await valuesOf(store, 'conclave_queue_oldest_job_age_seconds');
+  const ages = await valuesOf(overview, 'conclave_queue_oldest_job_age_seconds');
   expect(ages).toEqual({ 'shop mails': 60.5, 'shop bills': 0 });
-  expect(await valuesOf(store, 'conclave_queue_waiting_workers')).toEqual({
+  expect(await valuesOf(overview, 'conclave_queue_waiting_workers')).toEqual({
     'shop mails': 2,
     'shop bills': 0,
   });
-  expect(await valuesOf(store, 'conclave_queue_claimed_jobs')).toEqual({ 'shop mails': 1, 'shop bills': 0 });
-  expect(await valuesOf(store, 'conclave_queue_paused')).toEqual({ 'shop mails': 1, 'shop bills': 0 });
+  expect(await valuesOf(overview, 'conclave_queue_claimed_jobs')).toEqual({
+    'shop mails': 1,
+    'shop bills': 0,
+  });
+  expect(await valuesOf(overview, 'conclave_queue_paused')).toEqual({ 'shop mails': 1, 'shop bills': 0 });
 });
 
 it('aggregates locks by kind and namespace, and does not count election candidates as waiters', async () => {
-  const store = new MadeUpStore();
+  const overview = new FakeOverview();
   const lines = [
     { kind: 'mutex', holders: 2, waiters: 5, oldestSince: '2026-01-02T03:00:00.000Z' },
     { kind: 'semaphore', holders: 1, waiters: 1 },
@@ -54,11 +57,17 @@ it('aggregates locks by kind and namespace, and does not count election candidat
     { kind: 'election', holders: 1, waiters: 2, oldestSince: '2025-01-02T03:00:00.000Z' },
   ] as const;
   const counts = { lines, members: 4, orphanShards: 3, closedGates: 2, sessions: 9 };
-  store.summary = { ...store.summary, namespaces: [madeUpNamespace('shop', counts), madeUpNamespace('new')] };
+  overview.summary = { ...store.summary, namespaces: [fakeNamespace('shop', counts), fakeNamespace('new')] };
 
-  expect(await valuesOf(store, 'conclave_lock_holders')).toMatchObject({ 'shop mutex': 2, 'new mutex': 0 });
-  expect(await valuesOf(store, 'conclave_lock_waiters')).toMatchObject({ 'shop mutex': 5, 'shop rwLock': 1 });
-  expect(await valuesOf(store, 'conclave_lock_longest_wait_seconds')).toEqual({
+  expect(await valuesOf(overview, 'conclave_lock_holders')).toMatchObject({
+    'shop mutex': 2,
+    'new mutex': 0,
+  });
+  expect(await valuesOf(overview, 'conclave_lock_waiters')).toMatchObject({
+    'shop mutex': 5,
+    'shop rwLock': 1,
+  });
+  expect(await valuesOf(overview, 'conclave_lock_longest_wait_seconds')).toEqual({
     'shop mutex': 245,
     'shop semaphore': Number.NaN, // a waiter has not recorded its start time
     'shop rwLock': 0, // the waiter's clock is ahead
@@ -66,45 +75,45 @@ it('aggregates locks by kind and namespace, and does not count election candidat
     'new rwLock': 0,
     'new semaphore': 0,
   });
-  expect(await valuesOf(store, 'conclave_election_leaders')).toEqual({ shop: 1, new: 0 });
-  expect(await valuesOf(store, 'conclave_election_candidates')).toEqual({ shop: 2, new: 0 });
-  expect(await valuesOf(store, 'conclave_group_members')).toEqual({ shop: 4, new: 0 });
-  expect(await valuesOf(store, 'conclave_group_orphan_shards')).toEqual({ shop: 3, new: 0 });
-  expect(await valuesOf(store, 'conclave_closed_gates')).toEqual({ shop: 2, new: 0 });
-  expect(await valuesOf(store, 'conclave_sessions')).toEqual({ shop: 9, new: 0 });
+  expect(await valuesOf(overview, 'conclave_election_leaders')).toEqual({ shop: 1, new: 0 });
+  expect(await valuesOf(overview, 'conclave_election_candidates')).toEqual({ shop: 2, new: 0 });
+  expect(await valuesOf(overview, 'conclave_group_members')).toEqual({ shop: 4, new: 0 });
+  expect(await valuesOf(overview, 'conclave_group_orphan_shards')).toEqual({ shop: 3, new: 0 });
+  expect(await valuesOf(overview, 'conclave_closed_gates')).toEqual({ shop: 2, new: 0 });
+  expect(await valuesOf(overview, 'conclave_sessions')).toEqual({ shop: 9, new: 0 });
 });
 
 it('counts all problems, although the summary lists only the first few', async () => {
-  const store = new MadeUpStore();
-  store.summary = { ...store.summary, criticalCount: 60, problemCount: 70 };
-  expect(await valuesOf(store, 'conclave_problems')).toEqual({ critical: 60, warning: 10 });
+  const overview = new FakeOverview();
+  overview.summary = { ...store.summary, criticalCount: 60, problemCount: 70 };
+  expect(await valuesOf(overview, 'conclave_problems')).toEqual({ critical: 60, warning: 10 });
 
-  store.circles = [{ links: [] }];
-  expect(await valuesOf(store, 'conclave_wait_circles')).toEqual({ '': 1 });
+  overview.cycles = [{ links: [] }];
+  expect(await valuesOf(overview, 'conclave_wait_circles')).toEqual({ '': 1 });
 });
 
 it('reports the state of the etcd members', async () => {
-  const store = new MadeUpStore();
+  const overview = new FakeOverview();
   const members = [
     { name: 'etcd-0', address: 'https://etcd-0:2379', isLeader: true, databaseBytes: 4096 },
     { name: 'etcd-1', address: 'https://etcd-1:2379', isLeader: false, error: 'refused' },
   ];
-  store.summary = { ...store.summary, store: { ...store.summary.store, members, alarms: ['NOSPACE'] } };
-  expect(await valuesOf(store, 'conclave_etcd_member_up')).toEqual({ 'etcd-0': 1, 'etcd-1': 0 });
-  expect(await valuesOf(store, 'conclave_etcd_database_size_bytes')).toEqual({ 'etcd-0': 4096 });
-  expect(await valuesOf(store, 'conclave_etcd_alarms')).toEqual({ '': 1 });
+  overview.summary = { ...store.summary, store: { ...store.summary.store, members, alarms: ['NOSPACE'] } };
+  expect(await valuesOf(overview, 'conclave_etcd_member_up')).toEqual({ 'etcd-0': 1, 'etcd-1': 0 });
+  expect(await valuesOf(overview, 'conclave_etcd_database_size_bytes')).toEqual({ 'etcd-0': 4096 });
+  expect(await valuesOf(overview, 'conclave_etcd_alarms')).toEqual({ '': 1 });
 });
 
 it('escapes names that contain Prometheus syntax', async () => {
   const names = ['a"b', 'a\\', 'a\\n', 'a\nb 1\n# TYPE x gauge', '} 5', 'ä🔒'];
-  const store = new MadeUpStore();
-  store.queues = names.map((name) => madeUpQueue('shop', name));
-  const paused = parseMetrics(await new Metrics(store).text()).get('conclave_queue_paused');
+  const overview = new FakeOverview();
+  overview.queues = names.map((name) => fakeQueue('shop', name));
+  const paused = parseMetrics(await new Metrics(overview).text()).get('conclave_queue_paused');
   expect(paused?.samples.map(({ labels }) => labels['queue'])).toEqual(names);
 });
 
 it('gives each metric a help text and a name that follows Prometheus conventions', async () => {
-  const metrics = parseMetrics(await new Metrics(new MadeUpStore()).text());
+  const metrics = parseMetrics(await new Metrics(new FakeOverview()).text());
   for (const [name, { help, type }] of metrics) {
     expect(name).toMatch(/^conclave(_[a-z]+)+$/);
     expect(name).not.toMatch(/_(total|count|sum|bucket|info)$/); // suffixes reserved for other metric types
@@ -116,7 +125,7 @@ it('gives each metric a help text and a name that follows Prometheus conventions
 
 // monitoring.md: observability
 it('has exactly the metrics and labels that the manual lists', async () => {
-  const metrics = parseMetrics(await new Metrics(MadeUpStore.withOneOfEach()).text());
+  const metrics = parseMetrics(await new Metrics(FakeOverview.withOneOfEach()).text());
   const actual = [...metrics].map(([name, { samples }]) => [name, Object.keys(samples[0]!.labels)] as const);
   const documented = documentedTable('ui-metric-table').flatMap(([names = '', labels = '']) =>
     wordsIn(names).map((name) => [name, wordsIn(labels)] as const),
@@ -129,43 +138,43 @@ function wordsIn(cell: string): readonly string[] {
 }
 
 it('reports no stale values while etcd is unavailable', async () => {
-  const store = new MadeUpStore();
-  store.queues = [madeUpQueue('shop', 'mails')];
-  store.summary = { ...store.summary, store: { ...store.summary.store, isAnswering: false } };
-  const metrics = parseMetrics(await new Metrics(store).text());
+  const overview = new FakeOverview();
+  overview.queues = [fakeQueue('shop', 'mails')];
+  overview.summary = { ...store.summary, store: { ...store.summary.store, isAnswering: false } };
+  const metrics = parseMetrics(await new Metrics(overview).text());
   expect([...metrics.keys()]).toEqual(['conclave_up']);
-  expect(await valuesOf(store, 'conclave_up')).toEqual({ '': 0 });
+  expect(await valuesOf(overview, 'conclave_up')).toEqual({ '': 0 });
 });
 
 it('emits at most a few thousand series and counts the omitted queues and namespaces', async () => {
-  const store = new MadeUpStore();
-  store.queues = Array.from({ length: 5_050 }, (_, i) => madeUpQueue('shop', `q${i}`));
-  const namespaces = Array.from({ length: 1_000 }, (_, i) => madeUpNamespace(`n${i}`));
-  store.summary = { ...store.summary, namespaces };
-  const metrics = parseMetrics(await new Metrics(store).text());
+  const overview = new FakeOverview();
+  overview.queues = Array.from({ length: 5_050 }, (_, i) => fakeQueue('shop', `q${i}`));
+  const namespaces = Array.from({ length: 1_000 }, (_, i) => fakeNamespace(`n${i}`));
+  overview.summary = { ...store.summary, namespaces };
+  const metrics = parseMetrics(await new Metrics(overview).text());
   const series = [...metrics.values()].reduce((sum, { samples }) => sum + samples.length, 0);
   expect(series).toBeLessThan(6_000);
-  expect(await valuesOf(store, 'conclave_omitted')).toEqual({ queues: 4_650, namespaces: 900 });
+  expect(await valuesOf(overview, 'conclave_omitted')).toEqual({ queues: 4_650, namespaces: 900 });
 });
 
 it('reads only counts, not jobs or locks, and shares one read among concurrent scrapes', async () => {
-  const store = new MadeUpStore();
-  store.queues = Array.from({ length: 150 }, (_, i) => madeUpQueue('shop', `q${i}`));
-  const metrics = new Metrics(store);
+  const overview = new FakeOverview();
+  overview.queues = Array.from({ length: 150 }, (_, i) => fakeQueue('shop', `q${i}`));
+  const metrics = new Metrics(overview);
   const texts = await Promise.all([metrics.text(), metrics.text(), metrics.text()]);
   expect(new Set(texts).size).toBe(1);
-  expect(store.requests).toEqual([{ view: 'home' }, { view: 'queues' }, { view: 'queues', after: '100' }]);
+  expect(overview.requests).toEqual([{ view: 'home' }, { view: 'queues' }, { view: 'queues', after: '100' }]);
   await metrics.text();
-  expect(store.requests).toHaveLength(6);
+  expect(overview.requests).toHaveLength(6);
 });
 
 it('rejects all concurrent scrapes if the read fails, and reads again for the next scrape', async () => {
-  const store = new MadeUpStore();
-  const metrics = new Metrics(store);
-  const read = store.read.bind(store);
-  store.read = () => Promise.reject(new Error('may not read'));
+  const overview = new FakeOverview();
+  const metrics = new Metrics(overview);
+  const read = overview.read.bind(overview);
+  overview.read = () => Promise.reject(new Error('may not read'));
   const [first, second] = await Promise.allSettled([metrics.text(), metrics.text()]);
   expect([first.status, second.status]).toEqual(['rejected', 'rejected']);
-  store.read = read;
+  overview.read = read;
   expect(await metrics.text()).toContain('conclave_up 1');
 });

@@ -44,11 +44,11 @@ function live(request: unknown = { view: 'locks' }, init?: RequestInit): Promise
 }
 
 /** Starts collecting the chunks of a response body. */
-function follow({ body }: Response): { readonly chunks: string[]; hasEnded: boolean } {
-  const seen = { chunks: [] as string[], hasEnded: false };
+function collect({ body }: Response): { readonly chunks: string[]; isClosed: boolean } {
+  const seen = { chunks: [] as string[], isClosed: false };
   void (async () => {
     for await (const chunk of body!) seen.chunks.push(Buffer.from(chunk as Uint8Array).toString());
-    seen.hasEnded = true;
+    seen.isClosed = true;
   })();
   return seen;
 }
@@ -89,7 +89,7 @@ describe('the dashboard', () => {
 
 describe('a stream of views', () => {
   it('sends each change, and a comment every 15 s', async () => {
-    const { chunks } = follow(await live());
+    const { chunks } = collect(await live());
     await world.advance(1_000);
     await world.run(shop.mutex('orders/42').acquire());
     await world.advance(10_000);
@@ -104,44 +104,44 @@ describe('a stream of views', () => {
       await world.run(shop.mutex(`m${i}`).acquire());
       await world.advance(1_000);
     }
-    const { chunks } = follow(response);
+    const { chunks } = collect(response);
     await world.advance(2_000);
     expect(chunks.length).toBeLessThanOrEqual(3);
     expect(chunks.at(-1)).toContain('"count":50');
   });
 
-  it('ends after five minutes, so that authentication is checked again', async () => {
-    const seen = follow(await live());
+  it('closes after five minutes, so that authentication is checked again', async () => {
+    const seen = collect(await live());
     await world.advance(299_000);
-    expect(seen.hasEnded).toBe(false);
+    expect(seen.isClosed).toBe(false);
     await world.advance(2_000);
-    expect(seen.hasEnded).toBe(true);
+    expect(seen.isClosed).toBe(true);
   });
 
-  it('ends when its request aborts and on close', async () => {
-    const leaving = new AbortController();
-    const streams = [follow(await live(undefined, { signal: leaving.signal })), follow(await live())];
+  it('closes when its request aborts and on close', async () => {
+    const disconnect = new AbortController();
+    const streams = [collect(await live(undefined, { signal: disconnect.signal })), collect(await live())];
     await new Promise((resolve) => setImmediate(resolve));
     setFlagsFromString('--expose-gc');
     (runInNewContext('gc') as () => void)(); // a framework may drop its reference to the Request
-    leaving.abort();
+    disconnect.abort();
     await world.advance(1_000);
-    expect(streams.map(({ hasEnded }) => hasEnded)).toEqual([true, false]);
+    expect(streams.map(({ isClosed }) => isClosed)).toEqual([true, false]);
     await world.run(ui.close());
     await world.advance(1);
-    expect(streams.map(({ hasEnded }) => hasEnded)).toEqual([true, true]);
+    expect(streams.map(({ isClosed }) => isClosed)).toEqual([true, true]);
     expect((await live()).status).toBe(503);
   });
 
-  it('ends when the client starts to shut down, and cannot be reopened during the drain', async () => {
-    const seen = follow(await live());
+  it('closes when the client starts to shut down, and cannot be reopened during the drain', async () => {
+    const seen = collect(await live());
     await world.advance(1_000);
     let endDrain = (): void => {};
     const shutdown = admin.shutdown({ onDrain: () => new Promise<void>((resolve) => (endDrain = resolve)) });
 
     await world.advance(1);
 
-    expect(seen.hasEnded).toBe(true);
+    expect(seen.isClosed).toBe(true);
     expect((await live()).status).toBe(503); // The page retries after a 5xx status.
     expect((await send('/metrics')).status).toBe(200);
     expect(await change(pause)).toMatchObject({ status: 200 });
@@ -189,6 +189,8 @@ describe('a change', () => {
   it('is rejected outside the configured namespaces, as are reads', async () => {
     ui = createUi(admin, { allowChanges: true, namespaces: ['billing'] });
     expect(await change(pause)).toMatchObject({ status: 403 });
+    for (const action of [{ do: 'retryAll' }, { do: 'dropAll' }, { do: 'unschedule', schedule: 'daily' }])
+      expect(await change({ ...action, thing: mails })).toMatchObject({ status: 403 });
     expect((await live({ view: 'queue', thing: mails })).status).toBe(403);
   });
 
@@ -208,6 +210,9 @@ describe('a change', () => {
     [{ do: 'pause' }, 'thing'],
     [{ do: 'pause', thing: orders }, 'thing.kind'],
     [{ do: 'drop', thing: mails }, 'id'],
+    [{ do: 'dropAll', thing: mails, id: 'only-this' }, 'id'],
+    [{ do: 'retryAll', thing: orders }, 'thing.kind'],
+    [{ do: 'unschedule', thing: mails }, 'schedule'],
     [{ do: 'force', thing: orders, reason: 'r' }, 'key'],
     [{ do: 'force', thing: orders, reason: 'r', key: 'k', fencingToken: '0x1' }, 'fencingToken'],
   ])('is rejected with 400 for the body %j', async (action, why) => {
@@ -230,6 +235,36 @@ describe('a change', () => {
 
   it.each(['retry', 'drop', 'run', 'cancel'])('responds with 409 if there is no job to %s', async (what) => {
     expect(await change({ do: what, thing: mails, id: 'gone' })).toMatchObject({ status: 409 });
+  });
+
+  it.each([
+    ['retryAll', 'Moved 20 dead-letter jobs back to queue mails.', 20],
+    ['dropAll', 'Dropped 20 dead-letter jobs from queue mails.', 0],
+  ])('%s acts on every dead letter, and responds with 409 once none is left', async (what, text, ready) => {
+    const queue = shop.queue('mails');
+    for (let i = 0; i < 20; i++) {
+      await world.run(queue.enqueue(i));
+      await world.run((await world.run(queue.take())).fail(new Error('bounced')));
+    }
+
+    expect(await change({ do: what, thing: mails })).toEqual({ status: 200, text });
+
+    expect(await world.run(queue.inspect())).toMatchObject({ ready, dead: 0 });
+    expect(await change({ do: what, thing: mails })).toMatchObject({ status: 409 });
+  });
+
+  it('deletes only the named schedule, and responds with 409 once it is gone', async () => {
+    const queue = shop.queue('mails');
+    for (const name of ['daily', 'digest']) await world.run(queue.schedule(name, '0 3 * * *'));
+    const action = { do: 'unschedule', thing: mails, schedule: 'daily' };
+
+    expect(await change(action)).toMatchObject({ status: 200 });
+
+    expect(await world.run(queue.schedules())).toMatchObject([{ name: 'digest' }]);
+    expect(await change(action)).toEqual({
+      status: 409,
+      error: 'Queue mails has no schedule daily. Nothing was changed.',
+    });
   });
 });
 

@@ -10,22 +10,32 @@ import type {
 
 const at = '2026-01-02T03:04:05.000Z';
 
-export function madeUpNamespace(name: string, more: Partial<NamespaceView> = {}): NamespaceView {
+export function fakeNamespace(name: string, overrides: Partial<NamespaceView> = {}): NamespaceView {
   const none = { locks: 0, elections: 0, waiters: 0, queues: 0, jobs: 0, dead: 0, members: 0, sessions: 0 };
-  return { name, ...none, ...more };
+  return { name, ...none, barriers: 0, rateLimiters: 0, ...overrides };
 }
 
-export function madeUpQueue(namespace: string, name: string, more: Partial<QueueView> = {}): QueueView {
+export function fakeQueue(namespace: string, name: string, overrides: Partial<QueueView> = {}): QueueView {
   const jobs = { ready: 0, grouped: 0, delayed: 0, held: 0, running: 0, dead: 0 };
-  return { namespace, kind: 'queue', name, jobs, workers: 0, claims: 0, isPaused: false, ...more };
+  return {
+    namespace,
+    kind: 'queue',
+    name,
+    jobs,
+    workers: 0,
+    processes: 0,
+    claims: 0,
+    isPaused: false,
+    ...overrides,
+  };
 }
 
 /** A fake overview that serves data set by the test and records each read. */
-export class MadeUpStore implements Overview {
+export class FakeOverview implements Overview {
   /** The views that were requested. */
   readonly requests: ViewRequest[] = [];
   queues: readonly QueueView[] = [];
-  circles: readonly WaitCycle[] = [];
+  cycles: readonly WaitCycle[] = [];
   summary: Summary = {
     at,
     revision: '17',
@@ -34,29 +44,39 @@ export class MadeUpStore implements Overview {
     problems: [],
     problemCount: 0,
     criticalCount: 0,
+    causes: [],
     allowsChanges: false,
   };
 
   /** Creates a fake with enough data for every metric to have a series. */
-  static withOneOfEach(): MadeUpStore {
-    const made = new MadeUpStore();
+  static withOneOfEach(): FakeOverview {
+    const fake = new FakeOverview();
     const member = { name: 'etcd-0', address: 'https://etcd-0:2379', isLeader: true, databaseBytes: 1 };
-    made.queues = [madeUpQueue('shop', 'mails')];
-    made.summary = {
-      ...made.summary,
-      namespaces: [madeUpNamespace('shop')],
-      store: { ...made.summary.store, members: [member] },
+    fake.queues = [fakeQueue('shop', 'mails')];
+    fake.summary = {
+      ...fake.summary,
+      namespaces: [fakeNamespace('shop')],
+      store: { ...fake.summary.store, members: [member] },
     };
-    return made;
+    return fake;
   }
 
   async read(request: ViewRequest): Promise<View> {
     this.requests.push(request);
-    const { summary, circles } = this;
+    const { summary, cycles } = this;
     const none = { rows: [], count: 0 };
-    const first = { locks: none, elections: none, queues: none, groups: none, gates: none };
-    if (request.view === 'home') return { view: 'home', summary, circles, first };
-    if (request.view !== 'queues') throw new Error(`nothing is made up for ${request.view}`);
+    const first = {
+      locks: none,
+      elections: none,
+      queues: none,
+      groups: none,
+      gates: none,
+      barriers: none,
+      rateLimiters: none,
+      processes: none,
+    };
+    if (request.view === 'home') return { view: 'home', summary, circles: cycles, first };
+    if (request.view !== 'queues') throw new Error(`the fake has no ${request.view} view`);
     const start = Number(request.after ?? 0);
     const end = start + 100;
     const next = end < this.queues.length ? { next: String(end) } : {};
@@ -65,7 +85,7 @@ export class MadeUpStore implements Overview {
   }
 
   async *watch(): AsyncGenerator<View, void, undefined> {
-    throw new Error('nobody watches what is made up');
+    throw new Error('the fake does not support watch');
   }
 
   async [Symbol.asyncDispose](): Promise<void> {}
