@@ -1,7 +1,95 @@
 import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import { durationText, numberText } from '../../base/format.js';
 import type { History } from '../../overview/views.js';
+import { Plot } from './chart-plot.js';
 
-/** Shows the throughput, failures and backlog over time. */
-export function HistoryCharts({ history }: { readonly history: History }): JSX.Element {
-  return <div class="charts" data-start={history.start} />;
+interface Series {
+  readonly field: 'completed' | 'failed' | 'backlog';
+  readonly title: string;
+  readonly unit: string;
+}
+
+const allSeries: readonly Series[] = [
+  { field: 'completed', title: 'Throughput', unit: 'jobs/min' },
+  { field: 'failed', title: 'Failures', unit: 'attempts/min' },
+  { field: 'backlog', title: 'Backlog', unit: 'waiting' },
+];
+
+/** A line needs two points. */
+const minPoints = 2;
+
+/** Shows throughput, failures and backlog side by side. Hovering over one shows that time in all three. */
+export function HistoryCharts({ history }: { readonly history: History | undefined }): JSX.Element | null {
+  const [hovered, setHovered] = useState<number>();
+  if (history === undefined) return null;
+  return (
+    <div class="charts" role="group" aria-label="History">
+      {allSeries.map((series) => (
+        <Chart key={series.field} series={series} history={history} hovered={hovered} onHover={setHovered} />
+      ))}
+    </div>
+  );
+}
+
+interface ChartProps {
+  readonly series: Series;
+  readonly history: History;
+  /** The index of the point under the pointer. */
+  readonly hovered: number | undefined;
+  readonly onHover: (index: number | undefined) => void;
+}
+
+function Chart({ series, history, hovered, onHover }: ChartProps): JSX.Element {
+  const values = history[series.field];
+  const start = Date.parse(history.start);
+  const times = values.map((_, index) => start + index * history.stepMs);
+  const observed = values.filter((value) => value !== null);
+  const hoveredTime = hovered === undefined ? undefined : times[hovered];
+  // The last point may be incomplete, so the point before it also counts as current.
+  const current = values.at(-1) ?? values.at(-2);
+  const shown = (hovered === undefined ? current : values[hovered]) ?? undefined;
+  return (
+    <figure class={`chart chart-${series.field}`}>
+      <figcaption>
+        <span class="chart-title">{series.title}</span>{' '}
+        <span class="chart-value">
+          {shown === undefined ? (
+            'no data'
+          ) : (
+            <>
+              <b>{figureText(shown)}</b> {series.unit}
+            </>
+          )}
+          {hoveredTime !== undefined && ` at ${clockText(hoveredTime)}`}
+        </span>
+      </figcaption>
+      {observed.length < minPoints ? (
+        <p class="chart-collecting">Collecting data. History starts when the dashboard is first viewed.</p>
+      ) : (
+        <Plot
+          times={times}
+          values={values}
+          label={description(series, observed, values.length * history.stepMs)}
+          onHover={onHover}
+        />
+      )}
+    </figure>
+  );
+}
+
+/** Describes a chart for screen readers. */
+function description({ title, unit }: Series, observed: readonly number[], spanMs: number): string {
+  const average = observed.reduce((sum, value) => sum + value, 0) / observed.length;
+  const [min, mean, max] = [Math.min(...observed), average, Math.max(...observed)].map(figureText);
+  return `${title} in the last ${durationText(spanMs)}: minimum ${min}, average ${mean}, maximum ${max} ${unit}`;
+}
+
+function clockText(time: number): string {
+  return new Date(time).toLocaleTimeString('en', { hourCycle: 'h23' });
+}
+
+/** Formats a rate or a count, with one decimal place below 10. */
+export function figureText(value: number): string {
+  return numberText(value < 10 ? Math.round(value * 10) / 10 : Math.round(value));
 }

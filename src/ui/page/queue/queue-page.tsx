@@ -4,6 +4,7 @@ import type { JobView, QueueView, ScheduleView, View } from '../../../overview/v
 import type { Action, Target } from '../../action.js';
 import { Age, Until } from '../age.js';
 import { ActionButton } from '../confirmation.js';
+import { HistoryCharts } from '../chart.js';
 import { Heading } from '../heading.js';
 import { HolderName, Name } from '../names.js';
 import { Pagination } from '../pagination.js';
@@ -50,6 +51,7 @@ export function QueuePage({ view, route }: QueuePageProps): JSX.Element {
       <Lead queue={queue} />
       <ProblemList problems={view.problems} subject={queue} />
       <Figures queue={queue} />
+      <HistoryCharts history={view.history} />
       <nav class="states" aria-label="Jobs by state">
         {(Object.keys(states) as State[]).map((each) => (
           <StateLink key={each} state={each} queue={queue} route={route} isHere={each === state} />
