@@ -24,6 +24,11 @@ export interface AtRevision<Location> {
   readonly location: Location;
 }
 
+/** The part of a `QueueContext` that `locate` needs. */
+export interface LocateContext extends Pick<QueueContext, 'layout'> {
+  readonly connection: Pick<QueueContext['connection'], 'store' | 'closing'>;
+}
+
 /**
  * Finds a job at one revision, with its body and its pending next run. Costs one read, or two for a job that
  * is ready, grouped or delayed.
@@ -32,7 +37,7 @@ export interface AtRevision<Location> {
  * @throws ConflictError if a newer version of Conclave wrote the job
  */
 export async function locate(
-  context: QueueContext,
+  context: LocateContext,
   id: string,
   options: { readonly signal?: AbortSignal } = {},
 ): Promise<AtRevision<JobLocation>> {

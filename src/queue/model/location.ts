@@ -86,6 +86,8 @@ export interface DeadLocation extends Located {
 export interface OutcomeLocation extends Located {
   readonly state: 'completed' | 'cancelled';
   readonly result?: unknown;
+  /** Undefined for a job that was canceled while waiting, whose key is read without its value. */
+  readonly finishedAt?: number | undefined;
 }
 
 /** Also the source of an enqueue that has read nothing: the transition then compares that the id is free. */
@@ -168,9 +170,9 @@ export function deadAt(kv: KeyValue): DeadLocation {
 
 /** Decodes a key in `results`. */
 export function outcomeAt(kv: KeyValue): OutcomeLocation {
-  const { state, result } = (decode(kv) ?? {}) as Partial<EndRecord>;
+  const { state, result, at: finishedAt } = (decode(kv) ?? {}) as Partial<EndRecord>;
   const id = idIn(toText(kv.key));
-  return state === 'cancelled' ? { id, state } : { id, state: 'completed', result };
+  return state === 'cancelled' ? { id, state, finishedAt } : { id, state: 'completed', result, finishedAt };
 }
 
 /** Decodes a key in `held`. @returns undefined unless it is a pending next run */

@@ -3,6 +3,7 @@ import { toDate } from '../../base/runtime.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { type FailedAttempt, failedAttemptsIn } from '../model/attempts.js';
 import { idIn } from '../model/lane.js';
+import type { DeadLocation } from '../model/location.js';
 import { deadIn, type DeadReason, type DeadRecord } from '../model/records.js';
 
 /** A job that failed permanently. It does not run again unless you call `deadLetters.retry`. */
@@ -42,26 +43,27 @@ export interface DeadLetter {
   readonly diedAt: Date;
 }
 
+const foreignError = "the job's data was written by another application";
+
 /** Decodes a dead letter. Never throws, so that a list also shows the ones that are unreadable. */
 export function letterIn(kv: KeyValue): DeadLetter {
   const id = idIn(toText(kv.key));
-  let error = "the job's data was written by another application";
   try {
     const dead = deadIn(kv);
-    if (dead) return readable(id, dead);
+    return dead ? readable(id, dead) : unreadable(id, toText(kv.value), foreignError);
   } catch (cause) {
-    error = String(cause);
+    return unreadable(id, toText(kv.value), String(cause));
   }
-  return {
-    id,
-    value: toText(kv.value),
-    reason: 'unreadable',
-    error,
-    errors: [],
-    attempts: 0,
-    enqueuedAt: toDate(0),
-    diedAt: toDate(0),
-  };
+}
+
+/** Describes a dead letter that was located. */
+export function letterAt({ id, letter }: DeadLocation): DeadLetter {
+  return letter ? readable(id, letter) : unreadable(id, undefined, foreignError);
+}
+
+function unreadable(id: string, value: unknown, error: string): DeadLetter {
+  const epoch = { enqueuedAt: toDate(0), diedAt: toDate(0) };
+  return { id, value, reason: 'unreadable', error, errors: [], attempts: 0, ...epoch };
 }
 
 function readable(id: string, { body, record, reason, at }: DeadRecord): DeadLetter {
