@@ -4,11 +4,11 @@ import { statusDeniedMs } from '../store/storage-monitor.js';
 import type { Store } from '../store/store.js';
 import type { EtcdMemberView, StoreView } from './views.js';
 
-/** What the members of an etcd say of themselves. There are none in memory, or if this user may not ask. */
+/** The status of the etcd members. There are none in memory, or if the user may not request it. */
 export type EtcdState = Pick<StoreView, 'members' | 'memberCount' | 'alarms'>;
 
-/** What was heard at one address; without an id if that was nothing. */
-type Answer = Omit<EtcdMemberView, 'name'> & { readonly id?: bigint };
+/** The status at one endpoint. It has no id if the endpoint is unreachable. */
+type MemberStatus = Omit<EtcdMemberView, 'name'> & { readonly id?: bigint };
 
 const timeoutMs = 2_000;
 
@@ -18,33 +18,34 @@ const deniedUntil = new WeakMap<Store, number>();
 export const unknownEtcd: EtcdState = { members: [], alarms: [] };
 
 /**
- * Asks each address that this process was given, and no other: what members advertise may mean nothing here. Never rejects.
+ * Queries only the configured endpoints, because the addresses that members advertise may be unreachable from
+ * here. Never rejects.
  *
- * @param before a member that falls silent keeps its name, which is also the label of its metrics
+ * @param before the previous state. An unreachable member keeps its name, which is also the label of its metrics
  */
-export async function askMembers(store: Store, before: EtcdState): Promise<EtcdState> {
-  let answers = await askAll(store);
-  if (answers.length === 0 && !isStatusDenied(store)) return unknownEtcd;
+export async function readEtcdState(store: Store, before: EtcdState): Promise<EtcdState> {
+  let statuses = await readAll(store);
+  if (statuses.length === 0 && !isStatusDenied(store)) return unknownEtcd;
   const [list, raised] = await Promise.all([
     store.cluster.list({ linearizable: false, timeoutMs }).catch(() => undefined),
     store.maintenance.alarms({ timeoutMs }).catch(() => undefined),
   ]);
   // The first call loads the client for administration, which on a busy machine takes all of its time.
-  if (list && before === unknownEtcd && answers.some(({ id }) => id === undefined))
-    answers = await askAll(store);
+  if (list && before === unknownEtcd && statuses.some(({ id }) => id === undefined))
+    statuses = await readAll(store);
   const named = (list?.members ?? []).filter(({ name }) => name !== '');
-  const members = new Map<string, EtcdMemberView>(); // several addresses may lead to one
-  for (const { id, ...answer } of answers) {
-    const { address } = answer;
+  const members = new Map<string, EtcdMemberView>(); // several endpoints may reach one member
+  for (const { id, ...status } of statuses) {
+    const { address } = status;
     const known =
       named.find((member) => member.id === id) ??
       before.members.find((member) => member.address === address) ??
       named.find(({ clientUrls }) => clientUrls.includes(address));
     const name = known?.name ?? address;
-    if (members.get(name)?.error === undefined) members.set(name, { name, ...answer });
+    if (members.get(name)?.error === undefined) members.set(name, { name, ...status });
   }
   return {
-    ...before, // what was not answered stays as it was
+    ...before, // a failed request leaves its part unchanged
     members: [...members.values()],
     ...(list && { memberCount: list.members.length }),
     ...(raised && { alarms: [...new Set(raised.alarms.map(({ type }) => type))] }),
@@ -56,16 +57,16 @@ function isStatusDenied(store: Store): boolean {
   return until !== undefined && store.runtime.now() < until;
 }
 
-async function askAll(store: Store): Promise<readonly Answer[]> {
+async function readAll(store: Store): Promise<readonly MemberStatus[]> {
   if (isStatusDenied(store)) return [];
-  const answers = await Promise.all(store.endpoints.map((endpoint) => ask(store, endpoint)));
-  return answers.filter((answer) => answer !== undefined);
+  const statuses = await Promise.all(store.endpoints.map((endpoint) => readStatus(store, endpoint)));
+  return statuses.filter((status) => status !== undefined);
 }
 
-/** @returns undefined if it cannot be asked, or not by this user */
-async function ask(store: Store, address: string): Promise<Answer | undefined> {
+/** @returns undefined if the backend has no status, or the user may not request it */
+async function readStatus(store: Store, address: string): Promise<MemberStatus | undefined> {
   try {
-    // Not its `errors`: they repeat the alarms of the whole cluster.
+    // `errors` is omitted, because it repeats the alarms of the whole cluster.
     const { header, leader, version, dbSizeBytes, dbSizeQuotaBytes } = await store.maintenance.status({
       endpoint: address,
       timeoutMs,

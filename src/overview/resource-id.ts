@@ -1,22 +1,38 @@
-import type { ResourceId } from './views.js';
+import type { ProcessId, ResourceId } from './views.js';
 
-/** By which the pages of a list go on. */
+/** Returns a unique string for a resource. It is also the cursor of a list. */
 export function idOf({ namespace, name, kind }: ResourceId): string {
   return JSON.stringify([namespace, name, kind]);
 }
 
-/** The order of all lists. */
+/** Returns only the identifying fields of a resource. */
+export function resourceOf({ namespace, kind, name }: ResourceId): ResourceId {
+  return { namespace, kind, name };
+}
+
+/** Defines the order of all lists. */
 export function compareIds(a: ResourceId, b: ResourceId): number {
   return (
-    compareTexts(a.namespace, b.namespace) || compareTexts(a.name, b.name) || compareTexts(a.kind, b.kind)
+    compareStrings(a.namespace, b.namespace) ||
+    compareStrings(a.name, b.name) ||
+    compareStrings(a.kind, b.kind)
   );
 }
 
 export function isSame(a: ResourceId, b: ResourceId): boolean {
-  return compareIds(a, b) === 0;
+  return a.name === b.name && a.kind === b.kind && a.namespace === b.namespace;
 }
 
-function compareTexts(a: string, b: string): number {
+/** Returns a unique string for a process. Such strings sort by name. */
+export function processKey({ name, host, pid }: ProcessId): string {
+  return `${name}\n${host}\n${pid}`;
+}
+
+export function isSameProcess(a: ProcessId | undefined, b: ProcessId): boolean {
+  return a?.name === b.name && a.host === b.host && a.pid === b.pid;
+}
+
+export function compareStrings(a: string, b: string): number {
   if (a === b) return 0;
   return a < b ? -1 : 1;
 }

@@ -2,7 +2,7 @@ import type { RunCoordinator } from 'node-cron';
 import { expect, it } from 'vitest';
 import { prefix, toText } from '../../src/index.js';
 import { runCoordinator } from '../../src/node-cron/index.js';
-import { lookAround } from '../../src/overview/discover.js';
+import { discoverNamespaces } from '../../src/overview/discover.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
 import { mentioning } from '../support/mentioning.js';
 import { collectWarnings } from '../support/warnings.js';
@@ -115,7 +115,7 @@ it('does not hide the other resources of a namespace from the overview when it h
   await using world = await World.open();
   for (let i = 0; i < 250; i++) await world.store.put(`conclave/cron/task-${i}/${instant(0)}`, '');
   await (await world.client()).queue('mails').enqueue(1);
-  expect((await lookAround(world.store)).found.get('conclave')?.has('queue')).toBe(true);
+  expect((await discoverNamespaces(world.store)).found.get('conclave')?.has('queue')).toBe(true);
 });
 
 it('rejects invalid input before any I/O', async () => {

@@ -1,5 +1,5 @@
 import type { Conclave } from '../../index.js';
-import type { Things } from '../../overview/discover.js';
+import type { ResourceNames } from '../../overview/discover.js';
 import { exitStatus, Failure } from '../failure.js';
 
 /** The maximum number of namespaces to list by name. The rest are only counted. */
@@ -27,9 +27,9 @@ const nouns: Readonly<Record<string, readonly [string, string]>> = {
  */
 export async function namespaceHint({ namespace, store }: Conclave): Promise<string> {
   const here = `in namespace ${namespace} at ${store.endpoints.join(', ')}`;
-  const { lookAround } = await import('../../overview/discover.js');
-  const around = await lookAround(store, { own: namespace }).catch(() => undefined);
-  const others = around?.found;
+  const { discoverNamespaces } = await import('../../overview/discover.js');
+  const discovered = await discoverNamespaces(store, { own: namespace }).catch(() => undefined);
+  const others = discovered?.found;
   if (!others || others.size === 0) return here;
   const named = [...others].slice(0, maxListed).map(([name, resources]) => `${name}${describe(resources)}`);
   const more = others.size > maxListed ? ` and ${others.size - maxListed} more` : '';
@@ -44,7 +44,7 @@ export async function notFoundFailure(conclave: Conclave, nothing: string): Prom
   return new Failure(exitStatus.missing, `${nothing} ${await namespaceHint(conclave)}`);
 }
 
-function describe(resources: Things): string {
+function describe(resources: ResourceNames): string {
   const counts = Object.entries(nouns).flatMap(([folder, [one, several]]) => {
     const names = resources.get(folder);
     if (!names) return [];

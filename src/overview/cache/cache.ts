@@ -3,116 +3,132 @@ import { sessionKey } from '../../base/keys.js';
 import { isoTime, type Runtime, sleep, type Timer } from '../../base/runtime.js';
 import { raceSignal, settledWithin } from '../../base/wait.js';
 import type { Store } from '../../store/store.js';
-import { askMembers, unknownEtcd } from '../etcd-members.js';
+import { FirstSeen } from '../diagnosis/first-seen.js';
+import { readEtcdState, unknownEtcd } from '../etcd-members.js';
+import type { Histories } from '../queues/history.js';
+import { type Snapshot, snapshotOf } from '../snapshot.js';
 import { Namespaces, type Scope } from './namespaces.js';
-import { Orphans } from '../diagnosis/unowned-shards.js';
-import { type Picture, pictureOf } from '../snapshot.js';
 
-/** How often the store is asked for what no watch tells. */
+/** The polling intervals for the data that is not watched. */
 const countEveryMs = 1_000;
+const indexEveryMs = 2_000;
 const discoverEveryMs = 5_000;
-const askMembersEveryMs = 10_000;
-/** A slow store is asked less often: each kind of question keeps it busy for this part of the time at most. */
-const greatestShare = 0.05;
-const pulseEveryMs = 1_000;
-const pulseTimeoutMs = 3_000;
-/** So long readers wait for all of a store that answers. Then they get a part, and a problem that says so. */
-const firstLookMs = 20_000;
-/** There is another picture at most so often. */
-const tellEveryMs = 250;
+const membersEveryMs = 10_000;
+/** A slow etcd is polled less often, so that each kind of poll takes at most this share of the time. */
+export const maxDutyCycle = 0.05;
+const healthCheckEveryMs = 1_000;
+const healthCheckTimeoutMs = 3_000;
+/** Readers wait this long for the initial load. They then get partial data, and a problem that says so. */
+const initialLoadMs = 20_000;
+/** The minimum interval between snapshots. */
+const notifyEveryMs = 250;
 
-/** What stands in a store, kept up to date until `close`: one for all who look. */
-export class Copy {
+/** The contents of etcd, kept current until `close`. All readers share one cache. */
+export class Cache {
   readonly #store: Store;
   readonly #runtime: Runtime;
-  readonly #over = new AbortController();
+  readonly #closing = new AbortController();
   readonly #namespaces: Namespaces;
-  /** Never exists. */
-  readonly #pulseKey: string;
+  readonly #histories: Histories;
+  /** A key that never exists. */
+  readonly #healthCheckKey: string;
   readonly #listeners = new Set<() => void>();
-  readonly #orphans = new Orphans();
-  #hasLooked = false;
+  readonly #firstSeen = new FirstSeen();
+  #isLoaded = false;
   #etcd = unknownEtcd;
   #revision = 0n;
-  #answeredAt: number;
-  /** Why the last pulse had no answer. */
+  #respondedAt: number;
+  /** The reason why the latest health check failed. */
   #error: string | undefined;
-  #picture: Picture | undefined;
-  #toldAt = -Infinity;
-  #telling: Timer | undefined;
+  #snapshot: Snapshot | undefined;
+  #notifiedAt = -Infinity;
+  #notification: Timer | undefined;
 
-  static open(store: Store, scope: Scope): Copy {
-    const copy = new Copy(store, scope);
-    void copy.#begin();
-    return copy;
+  /** @param histories receives the job counts, and outlives the cache */
+  static open(store: Store, scope: Scope, histories: Histories): Cache {
+    const cache = new Cache(store, scope, histories);
+    void cache.#start();
+    return cache;
   }
 
-  private constructor(store: Store, scope: Scope) {
+  private constructor(store: Store, scope: Scope, histories: Histories) {
     this.#store = store;
     this.#runtime = store.runtime;
+    this.#histories = histories;
     this.#namespaces = new Namespaces(store, scope, {
       onChange: () => this.#changed(),
-      signal: this.#over.signal,
+      signal: this.#closing.signal,
     });
-    this.#pulseKey = sessionKey(scope.namespaces?.[0] ?? scope.own, 0n);
-    this.#answeredAt = this.#runtime.wallNow();
+    this.#healthCheckKey = sessionKey(scope.namespaces?.[0] ?? scope.own, 0n);
+    this.#respondedAt = this.#runtime.wallNow();
   }
 
   /**
-   * Waits until all was looked at once, unless the store is away: half a picture would look like locks that are free.
+   * Waits for the initial load unless etcd is unavailable, because partial data would show held locks as free.
    *
-   * @throws AuthError if this user may read none of it; ClosedError
+   * @throws AuthError if the user may read nothing; ClosedError
    */
-  async picture(): Promise<Picture> {
-    const { signal } = this.#over;
-    while (!this.#hasLooked && this.#error === undefined) await this.#nextChange(signal);
+  async snapshot(): Promise<Snapshot> {
+    const { signal } = this.#closing;
+    while (!this.#isLoaded && this.#error === undefined) await this.#nextChange(signal);
     signal.throwIfAborted();
-    this.#namespaces.throwIfRefused();
-    return (this.#picture ??= this.#paint());
+    this.#namespaces.throwIfDenied();
+    return (this.#snapshot ??= this.#createSnapshot());
   }
 
-  /** Resolves when there is a newer one, or this is closed. @throws the signal's reason */
-  async outdated(picture: Picture, signal: AbortSignal): Promise<void> {
-    if (picture === this.#picture) await this.#nextChange(signal);
+  /** Resolves when a newer snapshot is available or the cache is closed. @throws the signal's reason */
+  async outdated(snapshot: Snapshot, signal: AbortSignal): Promise<void> {
+    if (snapshot === this.#snapshot) await this.#nextChange(signal);
   }
 
   close(reason: Error = new ClosedError('the overview is closed')): void {
-    this.#over.abort(reason);
-    this.#tell();
+    this.#closing.abort(reason);
+    this.#notify();
   }
 
   /** Never rejects. */
-  async #begin(): Promise<void> {
-    const { signal } = this.#over;
+  async #start(): Promise<void> {
+    const { signal } = this.#closing;
     const members = this.#repeat(async () => {
-      this.#etcd = await askMembers(this.#store, this.#etcd);
-      return askMembersEveryMs;
+      this.#etcd = await readEtcdState(this.#store, this.#etcd);
+      return membersEveryMs;
     });
-    await this.#repeat(() => this.#feelPulse().then(() => pulseEveryMs));
+    await this.#repeat(() => this.#checkHealth().then(() => healthCheckEveryMs));
     while (this.#error !== undefined && !signal.aborted) await this.#nextChange(signal).catch(() => {});
-    const all = Promise.all([members, this.#follow()]);
-    await settledWithin(this.#runtime, raceSignal(all, signal), firstLookMs);
-    this.#hasLooked = true;
-    this.#tell();
+    const all = Promise.all([members, this.#startPolling()]);
+    await settledWithin(this.#runtime, raceSignal(all, signal), initialLoadMs);
+    this.#isLoaded = true;
+    this.#notify();
   }
 
-  /** @returns resolves when all was read once */
-  async #follow(): Promise<void> {
+  /** Resolves when everything has been read once. */
+  async #startPolling(): Promise<void> {
     await this.#repeat(this.#paced(discoverEveryMs, () => this.#namespaces.discover()));
-    await this.#repeat(this.#paced(countEveryMs, () => this.#namespaces.count()));
+    await this.#repeat(this.#paced(countEveryMs, () => this.#countJobs()));
+    await this.#repeat(this.#paced(indexEveryMs, () => this.#namespaces.indexDeadLetters()));
     await this.#namespaces.ready();
   }
 
-  /** Again and again until the end. @param work never rejects; says how long to pause @returns resolves after the first time */
+  async #countJobs(): Promise<void> {
+    await this.#namespaces.countJobs();
+    const queues = this.#namespaces.shown.flatMap((namespace) => namespace.queues);
+    this.#histories.record(queues, this.#runtime.wallNow());
+  }
+
+  /**
+   * Runs `work` until the cache closes, and resolves after the first run.
+   *
+   * @param work returns the delay before its next run, and never rejects
+   */
   #repeat(work: () => Promise<number>): Promise<void> {
-    const { signal } = this.#over;
+    const { signal } = this.#closing;
     return new Promise((resolve) => {
       const run = async (): Promise<void> => {
         while (!signal.aborted) {
-          const pauseMs = await work();
+          const delayMs = await work();
           this.#changed();
           resolve();
-          await sleep(this.#runtime, pauseMs, { background: true, signal }).catch(() => {});
+          await sleep(this.#runtime, delayMs, { background: true, signal }).catch(() => {});
         }
         resolve();
       };
@@ -120,34 +136,37 @@ export class Copy {
     });
   }
 
-  /** Left out while the store is away. It is slow only if it was twice in a row: no long pause is to follow an outage. */
+  /**
+   * Skips `work` while etcd is unavailable. It counts as slow only after two slow runs, so that no long delay
+   * follows an outage.
+   */
   #paced(everyMs: number, work: () => Promise<void>): () => Promise<number> {
     let tookMs = 0;
     return async () => {
-      const [beforeMs, startedAt] = [tookMs, this.#runtime.now()];
+      const [previousMs, startedAt] = [tookMs, this.#runtime.now()];
       if (this.#error === undefined) await work();
       tookMs = this.#runtime.now() - startedAt;
-      return Math.max(everyMs, Math.min(beforeMs, tookMs) / greatestShare);
+      return Math.max(everyMs, Math.min(previousMs, tookMs) / maxDutyCycle);
     };
   }
 
-  async #feelPulse(): Promise<void> {
-    const options = { countOnly: true, timeoutMs: pulseTimeoutMs, signal: this.#over.signal };
+  async #checkHealth(): Promise<void> {
+    const options = { countOnly: true, timeoutMs: healthCheckTimeoutMs, signal: this.#closing.signal };
     try {
-      this.#revision = (await this.#store.get(this.#pulseKey, options)).header.revision;
+      this.#revision = (await this.#store.get(this.#healthCheckKey, options)).header.revision;
     } catch (error) {
       if (isConclaveError(error, 'CLOSED')) {
         this.close(error);
         return;
       }
-      // A refusal is an answer too.
+      // An authorization error also shows that etcd is reachable.
       if (!isConclaveError(error, 'AUTH')) {
         this.#error = error instanceof Error ? error.message : String(error);
         return;
       }
     }
     this.#error = undefined;
-    this.#answeredAt = this.#runtime.wallNow();
+    this.#respondedAt = this.#runtime.wallNow();
   }
 
   async #nextChange(signal: AbortSignal): Promise<void> {
@@ -157,36 +176,36 @@ export class Copy {
   }
 
   #changed(): void {
-    if (this.#over.signal.aborted || this.#telling) return;
-    const waitMs = this.#toldAt + tellEveryMs - this.#runtime.now();
-    // Whoever waits for the first picture may have nothing else that keeps the process alive.
-    const background = this.#hasLooked;
-    if (waitMs <= 0) this.#tell();
-    else this.#telling = this.#runtime.setTimer(waitMs, () => this.#tell(), { background });
+    if (this.#closing.signal.aborted || this.#notification) return;
+    const waitMs = this.#notifiedAt + notifyEveryMs - this.#runtime.now();
+    // A caller that waits for the first snapshot may have nothing else that keeps the process alive.
+    const background = this.#isLoaded;
+    if (waitMs <= 0) this.#notify();
+    else this.#notification = this.#runtime.setTimer(waitMs, () => this.#notify(), { background });
   }
 
-  #tell(): void {
-    this.#telling?.cancel();
-    this.#telling = undefined;
-    this.#picture = undefined;
-    this.#toldAt = this.#runtime.now();
+  #notify(): void {
+    this.#notification?.cancel();
+    this.#notification = undefined;
+    this.#snapshot = undefined;
+    this.#notifiedAt = this.#runtime.now();
     for (const listener of this.#listeners) listener();
   }
 
-  #paint(): Picture {
-    return pictureOf({
+  #createSnapshot(): Snapshot {
+    return snapshotOf({
       now: this.#runtime.wallNow(),
       revision: this.#revision,
       store: {
         isAnswering: this.#error === undefined,
-        asOf: isoTime(this.#answeredAt),
+        asOf: isoTime(this.#respondedAt),
         ...(this.#error !== undefined && { error: this.#error }),
         endpoints: this.#store.endpoints,
+        ...this.#etcd,
       },
-      etcd: this.#etcd,
       namespaces: this.#namespaces.shown,
       unread: this.#namespaces.unread,
-      orphans: this.#orphans,
+      firstSeen: this.#firstSeen,
     });
   }
 }

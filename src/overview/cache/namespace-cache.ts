@@ -2,61 +2,72 @@ import { toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
 import { keyText, type KeyText } from '../../store/model/key-text.js';
-import { mirrorChanges, type RangeChange, type RangeState } from '../../store/read/mirror.js';
-import { scanPage } from '../../store/read/scan.js';
 import { prefix } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
+import { mirrorChanges, type RangeChange, type RangeState } from '../../store/read/mirror.js';
+import { scanPage } from '../../store/read/scan.js';
 import type { Store } from '../../store/store.js';
 
-/** What is read whole, and watched. Queues are counted instead: see `queue-counts.ts`. */
-export const folders = ['lock', 'rw', 'semaphore', 'election', 'gate', 'group', 'shards', 'session'] as const;
+/** The key prefixes of a namespace that are read in full and watched. Queues are counted instead. */
+export const folders = [
+  'lock',
+  'rw',
+  'semaphore',
+  'election',
+  'gate',
+  'group',
+  'shards',
+  'session',
+  'cyclic-barrier',
+  'double-barrier',
+  'latch',
+  'rate',
+] as const;
 export type Folder = (typeof folders)[number];
 
-/** Between two reads the process can do something else. */
+/** Limits the time for which one response blocks the event loop. */
 const keysPerRead = 1_000;
 const retryMs = 1_000;
 /** A permission may be granted later. */
-const retryRefusedMs = 30_000;
+const retryDeniedMs = 30_000;
 
-export interface Following {
+export interface WatchContext {
   /** Called after each change. */
   readonly onChange: () => void;
-  /** Ends all reads and watches. */
+  /** Stops all reads and watches. */
   readonly signal: AbortSignal;
 }
 
-/** All that stands below one name of a folder. Another object after each change. */
+/** The keys of one resource. Each change creates a new entry, so decoded values can be cached by entry. */
 export interface Entry {
   readonly kvs: Map<KeyText, KeyValue>;
 }
 
-export type Entries = ReadonlyMap<string, Entry>;
-
-/** What stands in one namespace but for its queues, kept up to date by a watch for each folder. */
-export class NamespaceCopy {
+/** The keys of a namespace, except for its queues, kept current by one watch per folder. */
+export class NamespaceCache {
   readonly name: string;
-  /** By folder, and there by the name as it stands in the key. */
-  readonly folders: Readonly<Record<Folder, Entries>>;
-  /** Resolves when each folder was read once, or refused. Never rejects. */
+  /** The entries of each folder, by encoded name. */
+  readonly folders: Readonly<Record<Folder, ReadonlyMap<string, Entry>>>;
+  /** Resolves when each folder has been read once, or access to it was denied. Never rejects. */
   readonly ready: Promise<void>;
   /** Whether `ready` has resolved. */
   isReady = false;
-  /** Why a folder is not shown, or not up to date. */
+  /** The reason why a folder is missing or outdated. */
   readonly failures: Map<Folder, unknown> = new Map();
   readonly #store: Store;
-  readonly #begunAt: number;
+  readonly #startedAt: number;
   readonly #folders: Record<Folder, Map<string, Entry>>;
   readonly #onChange: () => void;
 
-  constructor(store: Store, name: string, { onChange, signal }: Following) {
+  constructor(store: Store, name: string, { onChange, signal }: WatchContext) {
     this.#store = store;
-    this.#begunAt = store.runtime.now();
+    this.#startedAt = store.runtime.now();
     this.name = name;
     this.#onChange = onChange;
     this.#folders = Object.fromEntries(folders.map((folder) => [folder, new Map()])) as typeof this.folders &
       Record<Folder, Map<string, Entry>>;
     this.folders = this.#folders;
-    this.ready = Promise.all(folders.map((folder) => this.#follow(folder, signal))).then(() => {
+    this.ready = Promise.all(folders.map((folder) => this.#watch(folder, signal))).then(() => {
       this.isReady = true;
       onChange();
     });
@@ -66,39 +77,36 @@ export class NamespaceCopy {
     return folders.every((folder) => this.#folders[folder].size === 0);
   }
 
-  /** Whether it should have been read by now. */
+  /** Whether the first read is overdue. */
   get isLate(): boolean {
-    return !this.isReady && this.#store.runtime.now() - this.#begunAt >= this.#store.timeoutMs;
+    return !this.isReady && this.#store.runtime.now() - this.#startedAt >= this.#store.timeoutMs;
   }
 
-  /** Resolves when it was read once, or refused, and goes on. */
-  #follow(folder: Folder, signal: AbortSignal): Promise<void> {
+  /** Keeps a folder current. Resolves after the first read, or when access is denied. */
+  #watch(folder: Folder, signal: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
-      const tell = (): void => {
+      const notify = (): void => {
         this.#onChange();
         resolve();
       };
       const run = async (): Promise<void> => {
         while (!signal.aborted) {
-          const error = await this.#mirror(folder, { onChange: tell, signal }).catch(
+          const error = await this.#mirror(folder, { onChange: notify, signal }).catch(
             (cause: unknown) => cause,
           );
-          const isRefused = isConclaveError(error, 'AUTH');
-          if (isRefused) this.#folders[folder].clear(); // what may not be read any longer is not shown either
+          const isDenied = isConclaveError(error, 'AUTH');
+          if (isDenied) this.#folders[folder].clear(); // data that may no longer be read is not shown
           this.failures.set(folder, error);
-          if (isRefused) tell();
-          await sleep(this.#store.runtime, isRefused ? retryRefusedMs : retryMs, {
-            background: true,
-            signal,
-          });
+          if (isDenied) notify();
+          await sleep(this.#store.runtime, isDenied ? retryDeniedMs : retryMs, { background: true, signal });
         }
       };
       run().then(resolve, () => resolve());
     });
   }
 
-  /** Ends only by an error. Once the folder was read, an outage is none. */
-  async #mirror(folder: Folder, { onChange, signal }: Following): Promise<void> {
+  /** Runs until it throws. After the first read, it outlasts outages. */
+  async #mirror(folder: Folder, { onChange, signal }: WatchContext): Promise<void> {
     const start = `${this.name}/${folder}/`;
     const known = await readByPages(this.#store, start, signal);
     const kvs = new Map(known.kvs.map((kv) => [keyText(kv.key), kv]));
@@ -125,16 +133,16 @@ export class NamespaceCopy {
     }
     for (const { type, kv } of events) {
       const name = nameOf(kv);
-      const stands = entries.get(name)?.kvs ?? new Map<KeyText, KeyValue>();
-      if (type === 'put') stands.set(keyText(kv.key), kv);
-      else stands.delete(keyText(kv.key));
-      if (stands.size === 0) entries.delete(name);
-      else entries.set(name, { kvs: stands });
+      const stored = entries.get(name)?.kvs ?? new Map<KeyText, KeyValue>();
+      if (type === 'put') stored.set(keyText(kv.key), kv);
+      else stored.delete(keyText(kv.key));
+      if (stored.size === 0) entries.delete(name);
+      else entries.set(name, { kvs: stored });
     }
   }
 }
 
-/** All at the revision of the first page. @throws as `Store.get` */
+/** Reads all keys at the revision of the first page. @throws the same errors as `Store.get` */
 async function readByPages(store: Store, start: string, signal: AbortSignal): Promise<RangeState> {
   const all = prefix(start);
   const options = { pageSize: keysPerRead, signal };

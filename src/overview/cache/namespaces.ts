@@ -2,132 +2,135 @@ import type { Bytes } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
 import { whenAborted } from '../../base/when-aborted.js';
 import type { Store } from '../../store/store.js';
-import { lookAround } from '../discover.js';
-import { folders, type Following, NamespaceCopy } from './namespace-cache.js';
-import { NamespaceQueues } from '../queues/namespace-queues.js';
-import type { Known } from '../snapshot.js';
 import type { Unread } from '../diagnosis/etcd.js';
+import { discoverNamespaces } from '../discover.js';
+import { NamespaceQueues } from '../queues/namespace-queues.js';
+import type { NamespaceState } from '../snapshot.js';
+import { folders, NamespaceCache, type WatchContext } from './namespace-cache.js';
 
-/** In a store with more than so many looks can find, the search goes on the next time. */
-const looksAtATime = 8;
-/** Other programs have keys such as `app/config/x` too: a namespace is worth its watches only if it has one of these. */
+/** If this many scans do not cover etcd, the next discovery continues where they stopped. */
+const scansPerDiscovery = 8;
+/** Other applications have keys such as `app/config/x` too, so a namespace must have one of these folders. */
 const shownFolders: readonly string[] = [...folders, 'queue'];
 
 export interface Scope {
-  /** Shown even if nothing is there, and to a user who may not look for others. */
+  /** The namespace that is shown even if it is empty, or if the user may not search for others. */
   readonly own: string;
-  /** Only these. @default all that this user may read */
+  /** The only namespaces to show. @default all that the user may read */
   readonly namespaces: readonly string[] | undefined;
 }
 
-interface Followed {
-  readonly copy: NamespaceCopy;
+interface Watched {
+  readonly cache: NamespaceCache;
   readonly queues: NamespaceQueues;
-  readonly leave: () => void;
+  readonly stop: () => void;
 }
 
-/** The namespaces of a store, as they come and go. No method rejects: what has failed is `unread`. */
+/** Tracks the namespaces in etcd as they come and go. No method rejects: failures appear in `unread`. */
 export class Namespaces {
   readonly #store: Store;
   readonly #scope: Scope;
-  readonly #following: Following;
-  readonly #followed = new Map<string, Followed>();
-  /** Where the search goes on, and what it has found since it began. */
+  readonly #context: WatchContext;
+  readonly #watched = new Map<string, Watched>();
+  /** The key at which the current search continues, and the namespaces that it has found. */
   #from: Bytes | undefined;
   readonly #found = new Set<string>();
   #hasSearched: boolean;
 
-  /** No I/O. */
-  constructor(store: Store, scope: Scope, following: Following) {
+  constructor(store: Store, scope: Scope, context: WatchContext) {
     this.#store = store;
     this.#scope = scope;
-    this.#following = following;
+    this.#context = context;
     this.#hasSearched = scope.namespaces !== undefined;
   }
 
-  /** In the order of their names. */
-  get shown(): Known['namespaces'] {
-    return [...this.#followed.values()]
-      .filter((each) => each.copy.isReady && !isRefused(each))
-      .map(({ copy, queues }) => ({ copy, queues: queues.counts }))
-      .sort((a, b) => (a.copy.name < b.copy.name ? -1 : 1));
+  /** The readable namespaces, ordered by name. */
+  get shown(): readonly NamespaceState[] {
+    return [...this.#watched.values()]
+      .filter((each) => each.cache.isReady && !isDenied(each))
+      .map(({ cache, queues }) => ({ cache, queues: queues.states }))
+      .sort((a, b) => (a.cache.name < b.cache.name ? -1 : 1));
   }
 
   get unread(): readonly Unread[] {
-    const unread = [...this.#followed].flatMap(([name, { copy, queues }]) => {
-      const [error = queues.failure] = copy.failures.values();
-      return error !== undefined || copy.isLate ? [{ what: `namespace ${name}`, error }] : [];
+    const unread = [...this.#watched].flatMap(([name, { cache, queues }]) => {
+      const [error = queues.failure] = cache.failures.values();
+      return error !== undefined || cache.isLate ? [{ what: `namespace ${name}`, error }] : [];
     });
     return this.#hasSearched ? unread : [{ what: 'the list of namespaces', error: undefined }, ...unread];
   }
 
-  /** @throws AuthError if this user may read nothing at all */
-  throwIfRefused(): void {
-    const all = [...this.#followed.values()];
-    if (all[0] && all.every(isRefused)) throw all[0].queues.failure;
+  /** @throws AuthError if the user may read nothing at all */
+  throwIfDenied(): void {
+    const all = [...this.#watched.values()];
+    if (all[0] && all.every(isDenied)) throw all[0].queues.failure;
   }
 
-  /** Resolves when all that are known were read once. */
+  /** Resolves when all known namespaces have been read once. */
   async ready(): Promise<void> {
-    await Promise.all([...this.#followed.values()].map(({ copy }) => copy.ready));
+    await Promise.all([...this.#watched.values()].map(({ cache }) => cache.ready));
   }
 
   async discover(): Promise<void> {
     const { own, namespaces } = this.#scope;
-    for (const name of namespaces ?? [own]) this.#follow(name);
+    for (const name of namespaces ?? [own]) this.#watch(name);
     if (!namespaces)
       await this.#search().catch((error: unknown) => {
         if (isConclaveError(error, 'AUTH')) this.#hasSearched = true;
       });
-    for (const { queues } of this.#followed.values()) await queues.discover();
+    for (const { queues } of this.#watched.values()) await queues.discover();
   }
 
-  async count(): Promise<void> {
-    for (const { queues } of this.#followed.values()) await queues.count();
+  async countJobs(): Promise<void> {
+    for (const { queues } of this.#watched.values()) await queues.count();
+  }
+
+  async indexDeadLetters(): Promise<void> {
+    for (const { queues } of this.#watched.values()) await queues.indexDeadLetters();
   }
 
   async #search(): Promise<void> {
-    const { signal } = this.#following;
-    for (let looks = 0; looks < looksAtATime; looks++) {
-      const { found, next } = await lookAround(this.#store, { from: this.#from, signal });
+    const { signal } = this.#context;
+    for (let scans = 0; scans < scansPerDiscovery; scans++) {
+      const { found, next } = await discoverNamespaces(this.#store, { from: this.#from, signal });
       this.#from = next;
-      for (const [name, things] of found) {
-        if (!shownFolders.some((folder) => things.has(folder))) continue;
+      for (const [name, resources] of found) {
+        if (!shownFolders.some((folder) => resources.has(folder))) continue;
         this.#found.add(name);
-        this.#follow(name);
+        this.#watch(name);
       }
       if (next === undefined) {
-        this.#endSearch();
+        this.#finishSearch();
         return;
       }
     }
   }
 
-  #endSearch(): void {
-    for (const [name, { copy, queues, leave }] of this.#followed) {
-      const isGone = !this.#found.has(name) && copy.isEmpty && queues.counts.length === 0;
-      if (isGone && name !== this.#scope.own) leave();
+  #finishSearch(): void {
+    for (const [name, { cache, queues, stop }] of this.#watched) {
+      const isGone = !this.#found.has(name) && cache.isEmpty && queues.states.length === 0;
+      if (isGone && name !== this.#scope.own) stop();
     }
     this.#found.clear();
     this.#hasSearched = true;
   }
 
-  #follow(name: string): void {
-    const { onChange, signal } = this.#following;
-    if (signal.aborted || this.#followed.has(name)) return;
-    const over = new AbortController();
-    const leave = (): void => {
+  #watch(name: string): void {
+    const { onChange, signal } = this.#context;
+    if (signal.aborted || this.#watched.has(name)) return;
+    const stopping = new AbortController();
+    const stop = (): void => {
       forget();
-      over.abort();
-      this.#followed.delete(name);
+      stopping.abort();
+      this.#watched.delete(name);
     };
-    const forget = whenAborted(signal, leave);
-    const copy = new NamespaceCopy(this.#store, name, { onChange, signal: over.signal });
-    this.#followed.set(name, { copy, queues: new NamespaceQueues(this.#store, name, over.signal), leave });
+    const forget = whenAborted(signal, stop);
+    const cache = new NamespaceCache(this.#store, name, { onChange, signal: stopping.signal });
+    this.#watched.set(name, { cache, queues: new NamespaceQueues(this.#store, name, stopping.signal), stop });
   }
 }
 
-function isRefused({ copy, queues }: Followed): boolean {
-  const errors = [queues.failure, ...folders.map((folder) => copy.failures.get(folder))];
+function isDenied({ cache, queues }: Watched): boolean {
+  const errors = [queues.failure, ...folders.map((folder) => cache.failures.get(folder))];
   return errors.every((error) => isConclaveError(error, 'AUTH'));
 }

@@ -1,36 +1,38 @@
 import { toBytes, toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
-import { decodeName, encodeName } from '../../base/keys.js';
+import { decodeName } from '../../base/keys.js';
 import { whenAborted } from '../../base/when-aborted.js';
-import { get, type GetOp, type KeyRange, prefix, prefixEnd, range } from '../../store/model/operations.js';
+import { get, type KeyRange, prefix, prefixEnd, range } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
-import type { GetResult } from '../../store/model/results.js';
 import type { Store } from '../../store/store.js';
 import type { Watch } from '../../store/watch/watch.js';
-import { CountedQueue, type QueueCounts } from './observed-queue.js';
+import { isValidName } from '../resources/decode-entries.js';
+import { ObservedQueue } from './observed-queue.js';
+import type { QueueState } from './queue-state.js';
 import { Rates } from './rates.js';
+import { readInBatches } from './read-in-batches.js';
 
-/** A transaction may have 128 operations. */
-const opsPerRead = 110;
-/** Each is counted at one revision, by some twenty of them. */
-const queuesPerRead = 5;
-/** How many names the search for queues reads at a time. */
+/** A queue is counted at one revision, with 25 of the 128 operations that a transaction may have. */
+const queuesPerRead = 4;
+/** The number of keys that the search for queues reads at a time. */
 const keysPerRead = 200;
-/** The ends of jobs are watched in so many queues at most: more have no rates. */
-const mostWatched = 200;
+/** The maximum number of queues whose finishing jobs are watched. Further queues have no rates. */
+const maxWatched = 200;
 
-/** The queues of one namespace: found by their names, counted by the store. */
+type Task = 'discover' | 'count' | 'index';
+
+/** Finds the queues of one namespace, and keeps their state current. */
 export class NamespaceQueues {
   readonly #store: Store;
   readonly #start: string;
   readonly #namespace: string;
   readonly #signal: AbortSignal;
-  /** By their prefixes. */
-  readonly #queues = new Map<string, CountedQueue>();
-  readonly #watches = new Map<CountedQueue, Watch>();
-  readonly #failures = new Map<'discover' | 'count', unknown>();
+  /** By key prefix. */
+  readonly #queues = new Map<string, ObservedQueue>();
+  readonly #watches = new Map<ObservedQueue, Watch>();
+  readonly #failures = new Map<Task, unknown>();
 
-  /** No I/O. @param signal ends all reads and watches */
+  /** @param signal stops all reads and watches */
   constructor(store: Store, namespace: string, signal: AbortSignal) {
     this.#store = store;
     this.#namespace = namespace;
@@ -39,23 +41,22 @@ export class NamespaceQueues {
     whenAborted(signal, () => this.#forget(this.#queues.values()));
   }
 
-  get counts(): readonly QueueCounts[] {
-    return [...this.#queues.values()].flatMap(({ counts }) => counts ?? []);
+  get states(): readonly QueueState[] {
+    return [...this.#queues.values()].flatMap(({ state }) => state ?? []);
   }
 
-  /** Why `counts` is not all, or not up to date; undefined if it is. */
+  /** The reason why `states` is incomplete or outdated, if it is. */
   get failure(): unknown {
-    return this.#failures.get('discover') ?? this.#failures.get('count');
+    return this.#failures.get('discover') ?? this.#failures.get('count') ?? this.#failures.get('index');
   }
 
-  /** Finds new ones in the gaps between those that are known, and forgets those that are gone. Never rejects. */
+  /** Finds new queues in the gaps between the known ones, and forgets deleted queues. Never rejects. */
   discover(): Promise<void> {
     return this.#attempt('discover', async () => {
       for (let gaps = this.#gaps(); gaps.length > 0;) gaps = await this.#search(gaps);
-      const empty = [...this.#queues.values()].filter(({ counts }) => counts && isEmpty(counts));
-      const left = await this.#read(
-        empty.map(({ layout }) => get(prefix(layout.prefix), { countOnly: true })),
-      );
+      const empty = [...this.#queues.values()].filter(({ state }) => state && isEmpty(state));
+      const reads = empty.map(({ layout }) => get(prefix(layout.prefix), { countOnly: true }));
+      const left = await readInBatches(this.#store, reads, this.#signal);
       this.#forget(empty.filter((_, i) => left[i]?.count === 0));
     });
   }
@@ -64,65 +65,70 @@ export class NamespaceQueues {
   count(): Promise<void> {
     return this.#attempt('count', async () => {
       const queues = [...this.#queues.values()];
-      for (const queue of queues) this.#countEnds(queue);
+      for (const queue of queues) this.#watchFinishingJobs(queue);
       while (queues.length > 0) await this.#count(queues.splice(0, queuesPerRead));
     });
   }
 
-  async #attempt(what: 'discover' | 'count', work: () => Promise<void>): Promise<void> {
+  /** Never rejects. */
+  indexDeadLetters(): Promise<void> {
+    return this.#attempt('index', async () => {
+      for (const queue of [...this.#queues.values()]) await queue.indexDeadLetters(this.#signal);
+    });
+  }
+
+  async #attempt(task: Task, work: () => Promise<void>): Promise<void> {
     try {
       await work();
-      this.#failures.delete(what);
+      this.#failures.delete(task);
     } catch (error) {
-      this.#failures.set(what, error);
+      this.#failures.set(task, error);
       if (isConclaveError(error, 'AUTH')) this.#forget(this.#queues.values());
     }
   }
 
-  async #count(queues: readonly CountedQueue[]): Promise<void> {
+  async #count(queues: readonly ObservedQueue[]): Promise<void> {
     const reads = queues.map((queue) => queue.reads());
-    const answer = await readTogether(this.#store, reads.flat(), { signal: this.#signal });
-    const all = [...answer.results];
-    const looks = queues.map((queue, i) => {
-      const results = all.splice(0, reads[i]?.length ?? 0);
-      return { queue, results, oldest: queue.readOfOldest(results, answer.revision) };
-    });
-    const bodies = await this.#read(looks.flatMap(({ oldest }) => oldest ?? []));
-    for (const { queue, results, oldest } of looks)
-      queue.take(results, answer.revision, oldest && bodies.shift()?.kvs[0]);
+    const { revision, results } = await readTogether(this.#store, reads.flat(), { signal: this.#signal });
+    const first = [...results];
+    const pending = queues.map((queue, i) => queue.prepare(first.splice(0, reads[i]?.length ?? 0), revision));
+    const moreReads = pending.flatMap((count) => count.reads);
+    const second = await readInBatches(this.#store, moreReads, this.#signal);
+    for (const count of pending) count.finish(second.splice(0, count.reads.length));
   }
 
-  /** In the order of keys, which is not that of names: `mails-eu/` stands before `mails/`. */
+  /** Returns the gaps in key order, which differs from name order: `mails-eu/` sorts before `mails/`. */
   #gaps(): readonly KeyRange[] {
     const known = [...this.#queues.keys()].sort();
-    return [this.#start, ...known.map(behind)].map((from, i) => range(from, known[i] ?? behind(this.#start)));
+    return [this.#start, ...known.map(endOf)].map((from, i) => range(from, known[i] ?? endOf(this.#start)));
   }
 
-  /** @returns what is left of the gaps */
+  /** @returns the parts of the gaps that are left to search */
   async #search(gaps: readonly KeyRange[]): Promise<readonly KeyRange[]> {
-    const results = await this.#read(gaps.map((gap) => get(gap, { limit: keysPerRead, keysOnly: true })));
+    const reads = gaps.map((gap) => get(gap, { limit: keysPerRead, keysOnly: true }));
+    const results = await readInBatches(this.#store, reads, this.#signal);
     this.#signal.throwIfAborted();
     return gaps.flatMap((gap, i) => {
       let rest = gap.key;
       for (const { key } of results[i]?.kvs ?? []) {
         const found = this.#add(toText(key));
-        rest = found === undefined ? new Uint8Array([...key, 0]) : behind(found);
+        rest = found === undefined ? new Uint8Array([...key, 0]) : endOf(found);
       }
       return results[i]?.more ? [{ ...gap, key: rest }] : [];
     });
   }
 
-  /** @returns the prefix of the queue that this key belongs to, if any */
+  /** @returns the prefix of the queue that the key belongs to, if any */
   #add(key: string): string | undefined {
     const [name = '', below] = key.slice(this.#start.length).split('/', 2);
-    if (below === undefined || !isName(name)) return undefined;
+    if (below === undefined || !isValidName(name)) return undefined;
     const start = `${this.#start}${name}/`;
     if (!this.#queues.has(start))
-      this.#queues.set(start, new CountedQueue(this.#store.runtime, this.#namespace, decodeName(name)));
+      this.#queues.set(start, new ObservedQueue(this.#store, this.#namespace, decodeName(name)));
     return start;
   }
 
-  #forget(queues: Iterable<CountedQueue>): void {
+  #forget(queues: Iterable<ObservedQueue>): void {
     for (const queue of queues) {
       this.#watches.get(queue)?.cancel();
       this.#watches.delete(queue);
@@ -130,15 +136,15 @@ export class NamespaceQueues {
     }
   }
 
-  /** By the deletions of their bodies, whose values are not sent. After a compaction the next count begins anew. */
-  #countEnds(queue: CountedQueue): void {
-    if (this.#watches.has(queue) || this.#watches.size >= mostWatched) return;
+  /** Watches the deletion of job bodies, which sends no values. After a compaction, the next count restarts it. */
+  #watchFinishingJobs(queue: ObservedQueue): void {
+    if (this.#watches.has(queue) || this.#watches.size >= maxWatched) return;
     const watch = this.#store.listen(
       prefix(queue.layout.jobs),
       { exclude: ['put'] },
       {
         created: () => (queue.rates = new Rates()),
-        events: (_, { length }) => queue.rates?.countEnds(length),
+        events: (_, events) => queue.rates?.onFinished(events.map(({ kv }) => kv.key)),
         ended: () => {
           queue.rates = undefined;
           this.#watches.delete(queue);
@@ -147,33 +153,14 @@ export class NamespaceQueues {
     );
     this.#watches.set(queue, watch);
   }
-
-  async #read(ops: readonly GetOp[]): Promise<GetResult[]> {
-    const all: GetResult[] = [];
-    for (let i = 0; i < ops.length; i += opsPerRead) {
-      const { results } = await readTogether(this.#store, ops.slice(i, i + opsPerRead), {
-        signal: this.#signal,
-      });
-      all.push(...results);
-    }
-    return all;
-  }
 }
 
-function behind(start: string): Uint8Array {
+function endOf(start: string): Uint8Array {
   return prefixEnd(toBytes(start));
 }
 
-function isEmpty({ jobs, workers, keepers, schedules, paused }: QueueCounts): boolean {
-  const all = [...Object.values(jobs), workers, keepers, schedules];
-  return !paused && all.every((count) => count === 0);
-}
-
-/** What another program has put below the queues may have no name that a queue could have. */
-function isName(name: string): boolean {
-  try {
-    return encodeName(decodeName(name)) === name;
-  } catch {
-    return false;
-  }
+function isEmpty({ jobs, idleWorkers, maintainers, schedules, paused }: QueueState): boolean {
+  return (
+    !paused && [...Object.values(jobs), idleWorkers, maintainers, schedules].every((count) => count === 0)
+  );
 }

@@ -1,140 +1,152 @@
-import { toText } from '../../base/bytes.js';
-import type { Runtime } from '../../base/runtime.js';
-import { bodyIn } from '../../queue/model/records.js';
 import { QueueLayout } from '../../queue/model/keys.js';
+import { bodyIn } from '../../queue/model/records.js';
 import { countReads, countsIn } from '../../queue/read/counts.js';
 import { get, type GetOp, prefix } from '../../store/model/operations.js';
 import type { GetResult, KeyValue } from '../../store/model/results.js';
+import type { Store } from '../../store/store.js';
+import { ActivityReader } from './activity.js';
 import { BacklogAges } from './backlog-ages.js';
+import { DeadLetterIndex } from './dead-letter-index.js';
+import type { Interval, QueueState } from './queue-state.js';
 import type { Rates } from './rates.js';
-import type { QueueView } from '../views.js';
+import { WorkerStatistics } from './worker-statistics.js';
 
-/** What a look at a queue has told. */
-export interface QueueCounts {
-  readonly namespace: string;
-  readonly name: string;
-  readonly jobs: QueueView['jobs'];
-  /** Processes that wait for a job. */
-  readonly workers: number;
-  /** Running jobs whose worker is still there. */
-  readonly claims: number;
-  /** Processes that would look after the queue: those that have taken a job of it, or scheduled one, and are still there. */
-  readonly keepers: number;
-  readonly schedules: number;
-  readonly paused: KeyValue | undefined;
-  /** Since when the job that has waited longest could run. Wall clock, milliseconds since 1970. */
-  readonly oldestSince: number | undefined;
-  /** When that job was enqueued, which is earlier if it was delayed or tried before. */
-  readonly oldestEnqueuedAt: number | undefined;
-  /** When the first delayed job is due, by the same clock. */
-  readonly due: number | undefined;
-  readonly perMinute: QueueView['perMinute'];
-  /** For how long each look has found jobs that could run, and nobody who works or waits for one. */
-  readonly idleMs: number;
-}
+/** A longer time between two counts is an outage, and is left as a gap in the charts. */
+const maxIntervalMs = 60_000;
 
-/** Running jobs are told from the claims on them by their keys; of more keys than that, half are jobs. */
-const mostRunningKeys = 1_000;
-
-/** The job that has waited longest. */
+/** The ready job that has waited longest. */
 interface Oldest {
   readonly key: string;
   readonly since: number;
   readonly enqueuedAt: number;
 }
 
-/** One queue, by counting: the store sends names of single keys, and of the jobs only the one that has waited longest. */
-export class CountedQueue {
-  readonly layout: QueueLayout;
-  readonly #runtime: Runtime;
-  readonly #namespace: string;
-  readonly #name: string;
-  readonly #ages = new BacklogAges();
-  /** Undefined while nobody watches its jobs end. */
-  rates: Rates | undefined;
-  counts: QueueCounts | undefined;
-  #oldest: Oldest | undefined;
-  #idleSince: number | undefined;
+/** The totals at a count, from which the next `Interval` is computed. */
+interface Totals {
+  readonly at: number;
+  readonly dead: number;
+  readonly rates: Rates | undefined;
+  readonly finished: number;
+}
 
-  /** @throws RangeError for a name that no queue has */
-  constructor(runtime: Runtime, namespace: string, name: string) {
+/** The second phase of a count: more reads, and the function that takes their responses. */
+export interface PendingCount {
+  readonly reads: readonly GetOp[];
+  readonly finish: (responses: readonly GetResult[]) => void;
+}
+
+/** Observes one queue. etcd counts its jobs, and sends the value of only the oldest one, once. */
+export class ObservedQueue {
+  readonly layout: QueueLayout;
+  /** Undefined while the queue's finishing jobs are not watched. */
+  rates: Rates | undefined;
+  /** Undefined before the first count. */
+  state: QueueState | undefined;
+  readonly #store: Store;
+  readonly #namespace: string;
+  readonly #ages = new BacklogAges();
+  readonly #statistics = new WorkerStatistics();
+  readonly #activity: ActivityReader;
+  readonly #deadLetters: DeadLetterIndex;
+  #oldest: Oldest | undefined;
+  #unattendedSince: number | undefined;
+  #totals: Totals | undefined;
+
+  /** @throws RangeError for an invalid name */
+  constructor(store: Store, namespace: string, name: string) {
     this.layout = new QueueLayout(namespace, name);
-    this.#runtime = runtime;
+    this.#store = store;
     this.#namespace = namespace;
-    this.#name = name;
+    this.#activity = new ActivityReader(this.layout);
+    this.#deadLetters = new DeadLetterIndex(store, this.layout);
   }
 
+  /** Returns the reads of the first phase of a count. */
   reads(): readonly GetOp[] {
     const { layout } = this;
-    const count = (start: string): GetOp => get(prefix(start), { countOnly: true });
+    const counted = [layout.jobs, layout.maintenance, layout.legacyMaintenance, layout.schedules];
     return [
-      count(layout.jobs),
-      get(prefix(layout.active), { limit: mostRunningKeys, keysOnly: true }),
-      count(layout.maintenance),
-      count(layout.legacyMaintenance),
-      count(layout.schedules),
+      ...counted.map((start) => get(prefix(start), { countOnly: true })),
       get(layout.paused),
       ...countReads(layout),
+      ...this.#activity.reads(),
     ];
   }
 
-  /** @param results of `reads` @returns the read of the job that has waited longest, if it is another one than before */
-  readOfOldest(results: readonly GetResult[], revision: bigint): GetOp | undefined {
-    const key = this.#oldestIn(results);
-    if (key === undefined || key === this.#oldest?.key) return undefined;
-    // At the revision of the results: in a busy queue it has ended since.
-    return get(this.layout.relatedTo(key).body, { revision });
-  }
-
-  /** @param results of `reads` @param body what `readOfOldest` has found */
-  take(results: readonly GetResult[], revision: bigint, body: KeyValue | undefined): void {
-    const [all, active, keepers, upkeep, schedules, paused, ...counted] = results;
-    const { jobs: queued, workers, due } = countsIn(this.layout, counted);
-    const now = this.#runtime.now();
-    const numberOf = (result: GetResult | undefined): number => result?.count ?? 0;
-    const { ready, grouped, delayed, held, dead } = queued;
-    const jobs = { ready, grouped, delayed, held, running: this.#runningIn(active), dead };
-    const pause = paused?.kvs[0];
-    const claims = numberOf(active) - jobs.running;
-    const isIdle = jobs.ready > 0 && claims + workers === 0 && !pause;
-    this.#idleSince = isIdle ? (this.#idleSince ?? now) : undefined;
-    const key = this.#oldestIn(results);
-    const seenAt = this.#ages.see(key && this.layout.arrivalIn(key), revision, this.#runtime.wallNow());
-    if (key !== this.#oldest?.key) this.#oldest = key === undefined ? undefined : oldestOf(key, body, seenAt);
-    this.counts = {
-      ...{ namespace: this.#namespace, name: this.#name, jobs, claims, paused: pause },
-      workers,
-      keepers: numberOf(keepers) + numberOf(upkeep),
-      schedules: numberOf(schedules),
-      oldestSince: this.#oldest?.since,
-      oldestEnqueuedAt: this.#oldest?.enqueuedAt,
-      due,
-      perMinute: this.rates?.sample(now, numberOf(all)),
-      idleMs: this.#idleSince === undefined ? 0 : now - this.#idleSince,
-    };
-  }
-
-  #runningIn(active: GetResult | undefined): number {
-    if (!active) return 0;
-    const isJob = ({ key }: KeyValue): boolean => this.layout.parse(toText(key))?.role === 'running';
-    return active.more ? Math.ceil(active.count / 2) : active.kvs.filter(isJob).length;
-  }
-
-  #oldestIn(results: readonly GetResult[]): string | undefined {
+  /** @param results the responses to `reads`, at `revision` */
+  prepare(results: readonly GetResult[], revision: bigint): PendingCount {
     const { layout } = this;
-    const { firstReady } = countsIn(layout, results.slice(-countReads(layout).length));
-    return [...firstReady].sort((a, b) => (layout.arrivalIn(a) < layout.arrivalIn(b) ? -1 : 1))[0];
+    const now = this.#store.runtime.wallNow();
+    const [all, maintainers, legacyMaintainers, schedules, pause, ...rest] = results;
+    const counts = countsIn(layout, rest.splice(0, countReads(layout).length));
+    const activity = this.#activity.prepare(rest, revision, now);
+    const [oldest] = counts.firstReady.toSorted((a, b) =>
+      layout.arrivalIn(a) < layout.arrivalIn(b) ? -1 : 1,
+    );
+    // In a busy queue the job may have finished since, so its body is read at the same revision.
+    const isNew = oldest !== undefined && oldest !== this.#oldest?.key;
+    const bodyReads = isNew ? [get(layout.relatedTo(oldest).body, { revision })] : [];
+    const finish = (responses: readonly GetResult[]): void => {
+      const seenAt = this.#ages.observe(oldest && layout.arrivalIn(oldest), revision, now);
+      if (isNew) this.#oldest = oldestOf(oldest, responses[0]?.kvs[0], seenAt);
+      else if (oldest === undefined) this.#oldest = undefined;
+      const current = activity.finish(responses.slice(bodyReads.length));
+      const { ready, grouped, delayed, held, dead } = counts.jobs;
+      const paused = pause?.kvs[0];
+      const isUnattended = ready > 0 && current.workers.length === 0 && !paused;
+      this.#unattendedSince = isUnattended ? (this.#unattendedSince ?? now) : undefined;
+      const interval = this.#intervalUntil(now, dead, this.#statistics.observe(current.workers, now));
+      this.state = {
+        ...{ namespace: this.#namespace, kind: 'queue', name: layout.name, paused, interval },
+        jobs: { ready, grouped, delayed, held, running: current.runningCount, dead },
+        idleWorkers: counts.workers,
+        maintainers: (maintainers?.count ?? 0) + (legacyMaintainers?.count ?? 0),
+        schedules: schedules?.count ?? 0,
+        oldestSince: this.#oldest?.since,
+        oldestEnqueuedAt: this.#oldest?.enqueuedAt,
+        due: counts.due,
+        perMinute: this.rates?.sample(this.#store.runtime.now(), all?.count ?? 0),
+        unattendedMs: now - (this.#unattendedSince ?? now),
+        activity: current,
+        durations: this.#statistics.durations,
+        deadLetters: this.#deadLetters.current,
+        recentlyFinished: this.rates?.recent ?? [],
+      };
+    };
+    return { reads: [...bodyReads, ...activity.reads], finish };
+  }
+
+  /** @throws the same errors as `Store.txn` */
+  async indexDeadLetters(signal: AbortSignal): Promise<void> {
+    if (!this.state) return;
+    await this.#deadLetters.refresh(this.state.jobs, signal);
+    this.state = { ...this.state, deadLetters: this.#deadLetters.current };
+  }
+
+  /** @param reported the failed attempts that the workers reported. Older releases report none */
+  #intervalUntil(now: number, dead: number, reported: number): Interval | undefined {
+    const { rates } = this;
+    const previous = this.#totals;
+    this.#totals = { at: now, dead, rates, finished: rates?.finished ?? 0 };
+    if (!previous || now <= previous.at || now - previous.at > maxIntervalMs) return undefined;
+    const died = Math.max(0, dead - previous.dead);
+    const finished = rates && rates.finished - (rates === previous.rates ? previous.finished : 0);
+    return {
+      ...{ from: previous.at, to: now },
+      completed: finished === undefined ? undefined : Math.max(0, finished - died),
+      failed: Math.max(reported, died),
+    };
   }
 }
 
-/** A job that was not put right where it waits counts from `seenAt`. */
+/** A job that was not enqueued directly at its key has been ready since `seenAt`. */
 function oldestOf(key: string, kv: KeyValue | undefined, seenAt: number): Oldest {
   try {
     const { place, enqueuedAt = NaN } = bodyIn(kv) ?? {};
     if (enqueuedAt > 0 && enqueuedAt < seenAt)
       return { key, enqueuedAt, since: place === key ? enqueuedAt : seenAt };
   } catch {
-    // A newer version has put it.
+    // A newer version wrote it.
   }
   return { key, enqueuedAt: seenAt, since: seenAt };
 }

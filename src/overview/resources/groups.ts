@@ -3,20 +3,20 @@ import { decodeName } from '../../base/keys.js';
 import { compareTickets } from '../../line/line.js';
 import { contentOf } from '../../line/ticket-value.js';
 import type { KeyValue } from '../../store/model/results.js';
-import { holderOf, sinceOf } from './lines.js';
+import { holderOf, sinceOf } from './tickets.js';
 import { isoTime } from '../../base/runtime.js';
-import type { Entry, NamespaceCopy } from '../cache/namespace-cache.js';
+import type { Entry, NamespaceCache } from '../cache/namespace-cache.js';
 import type { GateView, GroupView } from '../views.js';
 
-const longestValue = 200;
+const maxValueLength = 200;
 
-/** All groups that have members, or shards that members should have. */
-export function groupsIn(copy: NamespaceCopy): readonly GroupView[] {
-  const { group, shards } = copy.folders;
-  return [...new Set([...group.keys(), ...shards.keys()])].map((name) => groupOf(copy, name));
+/** Returns the groups that have members or a shard plan. */
+export function groupsIn(cache: NamespaceCache): readonly GroupView[] {
+  const { group, shards } = cache.folders;
+  return [...new Set([...group.keys(), ...shards.keys()])].map((name) => groupOf(cache, name));
 }
 
-function groupOf({ name: namespace, folders }: NamespaceCopy, encoded: string): GroupView {
+function groupOf({ name: namespace, folders }: NamespaceCache, encoded: string): GroupView {
   const members = membersIn(folders.group.get(encoded));
   const name = decodeName(encoded);
   const shardCount = shardCountIn(folders.shards.get(encoded));
@@ -33,7 +33,7 @@ function groupOf({ name: namespace, folders }: NamespaceCopy, encoded: string): 
       const [holder, since] = [holderOf(ticket), sinceOf(ticket)];
       const value = contentOf(ticket)?.value ?? '';
       return {
-        ...{ id, value: value.slice(0, longestValue) },
+        ...{ id, value: value.slice(0, maxValueLength) },
         ...(holder && { holder }),
         ...(since !== undefined && { since: isoTime(since) }),
         shards: owned.get(ticket.lease) ?? [],
@@ -54,26 +54,26 @@ function membersIn(entry: Entry | undefined): readonly { readonly id: string; re
   return [...members].map(([id, ticket]) => ({ id: decodeName(id), ticket }));
 }
 
-/** As the last plan says. */
+/** Returns the number of shards in the latest plan. */
 function shardCountIn(entry: Entry | undefined): number | undefined {
   for (const { value } of entry?.kvs.values() ?? []) {
     try {
       const { owners } = JSON.parse(toText(value)) as { readonly owners?: unknown };
       if (Array.isArray(owners)) return owners.length;
     } catch {
-      // Another program has written it.
+      // Another application wrote it.
     }
   }
   return undefined;
 }
 
-/** The lease of who has the shard. */
+/** Returns the lease of the shard's owner. */
 function ownerIn(entry: Entry | undefined): bigint | undefined {
   return [...(entry?.kvs.values() ?? [])].sort(compareTickets)[0]?.lease;
 }
 
-/** All gates that are closed. */
-export function gatesIn({ name: namespace, folders }: NamespaceCopy): readonly GateView[] {
+/** Returns the closed gates. */
+export function gatesIn({ name: namespace, folders }: NamespaceCache): readonly GateView[] {
   return [...folders.gate].map(([name, { kvs }]) => {
     const [closure] = kvs.values();
     const closedBy = closure && holderOf(closure);

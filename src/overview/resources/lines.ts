@@ -1,44 +1,38 @@
-import { toText } from '../../base/bytes.js';
 import { decodeName } from '../../base/keys.js';
 import { lineAt, type LineKind, lineKinds } from '../../line/line-kinds.js';
 import { limitIn } from '../../line/rules.js';
-import { contentOf, readTicket } from '../../line/ticket-value.js';
-import type { Holder } from '../../session/holder.js';
 import type { KeyValue } from '../../store/model/results.js';
-import type { Entry, NamespaceCopy } from '../cache/namespace-cache.js';
-import type { LineView, TicketView } from '../views.js';
+import type { Entry, NamespaceCache } from '../cache/namespace-cache.js';
+import type { LineView, ResourceId, TicketView } from '../views.js';
+import { ticketView, weightOf } from './tickets.js';
 
-/** A lock or an election as it stands: all its tickets, not yet made into text. */
-export interface Standing {
-  readonly namespace: string;
+/** The wait queue of a lock or an election, divided into holders and waiters. */
+export interface WaitQueue extends ResourceId {
   readonly kind: LineKind;
-  readonly name: string;
   readonly holders: readonly KeyValue[];
   readonly waiters: readonly KeyValue[];
   readonly limit: number | undefined;
 }
 
 const kinds = Object.keys(lineKinds) as readonly LineKind[];
-const longestValue = 200;
 
-/** An entry is another object after each change, so each state of a line is divided once. */
-const known = new WeakMap<Entry, Standing>();
+const decoded = new WeakMap<Entry, WaitQueue>();
 
-/** All lines of a namespace in which somebody stands, in no order. */
-export function linesIn({ name: namespace, folders }: NamespaceCopy): readonly Standing[] {
-  const lines: Standing[] = [];
+/** Returns the locks and elections of a namespace that have a holder or a waiter. */
+export function linesIn({ name: namespace, folders }: NamespaceCache): readonly WaitQueue[] {
+  const lines: WaitQueue[] = [];
   for (const kind of kinds) {
     const { folder } = lineKinds[kind] as { readonly folder: 'lock' | 'rw' | 'semaphore' | 'election' };
     for (const [name, entry] of folders[folder]) {
-      const line = known.get(entry) ?? divide(namespace, kind, name, entry);
-      known.set(entry, line);
-      if (line.holders.length + line.waiters.length > 0) lines.push(line); // else a semaphore that nobody uses
+      let line = decoded.get(entry);
+      if (!line) decoded.set(entry, (line = divide(namespace, kind, name, entry)));
+      if (line.holders.length + line.waiters.length > 0) lines.push(line); // an unused semaphore has a key
     }
   }
   return lines;
 }
 
-function divide(namespace: string, kind: LineKind, name: string, { kvs }: Entry): Standing {
+function divide(namespace: string, kind: LineKind, name: string, { kvs }: Entry): WaitQueue {
   const { folder, divide: byRule } = lineKinds[kind];
   const line = lineAt(kind, { prefix: `${namespace}/${folder}/${name}/`, title: name });
   const state = line.stateOf(0n, [...kvs.values()]);
@@ -47,68 +41,26 @@ function divide(namespace: string, kind: LineKind, name: string, { kvs }: Entry)
 }
 
 /**
- * @param most how many holders and waiters are shown of it
- * @param leases of each of these one is shown too, however far back it stands
+ * @param maxTickets the number of holders, and of waiters, to show
+ * @param leases sessions of which one ticket is shown regardless of its position
  */
-export function viewOf(
-  { holders, waiters, limit, ...thing }: Standing,
-  most: number,
+export function lineView(
+  { holders, waiters, limit, ...resource }: WaitQueue,
+  maxTickets: number,
   leases: readonly bigint[] = [],
-): Omit<LineView, 'problem'> {
+): LineView {
   const show = (tickets: readonly KeyValue[]): readonly TicketView[] => {
     const missing = new Set(leases);
     return tickets
-      .filter(({ lease }, i) => missing.delete(lease) || i < most)
-      .map((ticket) => ticketView(thing.kind, ticket));
+      .filter(({ lease }, i) => missing.delete(lease) || i < maxTickets)
+      .map((ticket) => ticketView(resource.kind, ticket));
   };
   return {
-    ...thing,
+    ...resource,
     holders: show(holders),
     holderCount: holders.length,
     waiters: show(waiters),
     waiterCount: waiters.length,
-    ...(limit !== undefined && {
-      limit,
-      used: holders.reduce((sum, ticket) => sum + (contentOf(ticket)?.weight ?? 1), 0),
-    }),
+    ...(limit !== undefined && { limit, used: weightOf(holders) }),
   };
-}
-
-/** Whatever is written on it: other programs and newer versions write what they like. */
-export function ticketView(kind: LineKind, ticket: KeyValue): TicketView {
-  const content = contentOf(ticket);
-  const shown = content && readTicket(ticket);
-  // Go writes the value of a candidate, and nothing else.
-  const value = kind === 'election' ? (content ? content.value : toText(ticket.value)) : undefined;
-  return {
-    key: toText(ticket.key),
-    fencingToken: String(ticket.createRevision),
-    ...(shown?.holder && { holder: shown.holder }),
-    ...(ticket.lease !== 0n && { lease: leaseOf(ticket) }),
-    ...(shown?.since !== undefined && { since: shown.since }),
-    ...(shown?.heldSince !== undefined && { heldSince: shown.heldSince }),
-    ...(shown?.mode && { mode: shown.mode }),
-    ...(shown?.permits !== undefined && { permits: shown.permits }),
-    ...(value !== undefined && { value: value.slice(0, longestValue) }),
-  };
-}
-
-export function holderOf(ticket: KeyValue): Holder | undefined {
-  return contentOf(ticket)?.holder;
-}
-
-/** Since when it stands in line, by its owner's wall clock. */
-export function sinceOf(ticket: KeyValue): number | undefined {
-  return contentOf(ticket)?.since;
-}
-
-/** Of a holder: since when it holds; versions that do not write that down have stood in line since then. */
-export function heldSinceOf(ticket: KeyValue): number | undefined {
-  const content = contentOf(ticket);
-  return content?.heldSince ?? content?.since;
-}
-
-/** As in the key of its session. */
-export function leaseOf({ lease }: KeyValue): string {
-  return BigInt.asUintN(64, lease).toString(16).padStart(16, '0');
 }

@@ -1,26 +1,36 @@
 import { extendedLeaseIn } from '../../session/open-lease.js';
+import type { Holder } from '../../session/holder.js';
 import type { KeyValue } from '../../store/model/results.js';
-import type { Standing } from './lines.js';
-import type { Entry, NamespaceCopy } from '../cache/namespace-cache.js';
+import type { NamespaceCache } from '../cache/namespace-cache.js';
+import { decodeEntries } from './decode-entries.js';
+import type { WaitQueue } from './lines.js';
+import { holderOf } from './tickets.js';
 
-/** The lease of an extension, and the lease of the session that it extends. */
-type Extension = readonly [lease: bigint, session: bigint];
-
-/** Caches the parsed session keys. An entry is a new object after each change. */
-const known = new WeakMap<Entry, readonly Extension[]>();
+interface SessionLease {
+  readonly lease: bigint;
+  readonly holder: Holder | undefined;
+  /** The lease of the session that this lease extends. */
+  readonly extended: bigint | undefined;
+}
 
 /** The sessions of a namespace. An extension (see `Session.extend`) counts as the session that it extends. */
 export class Sessions {
   readonly count: number;
+  /** The owner of each lease. */
+  readonly holders: ReadonlyMap<bigint, Holder>;
   readonly #extended: ReadonlyMap<bigint, bigint>;
 
-  constructor({ folders: { session } }: NamespaceCopy) {
-    this.#extended = new Map([...session.values()].flatMap(extensionsIn));
-    this.count = session.size - this.#extended.size;
+  constructor(cache: NamespaceCache) {
+    const leases = decodeEntries(cache, 'session', (_, kvs) => leaseIn(kvs));
+    this.holders = new Map(leases.flatMap(({ lease, holder }) => (holder ? [[lease, holder]] : [])));
+    this.#extended = new Map(
+      leases.flatMap(({ lease, extended }) => (extended === undefined ? [] : [[lease, extended]])),
+    );
+    this.count = leases.length - this.#extended.size;
   }
 
   /** Returns the wait queue with each ticket's lease replaced by the lease of its session. */
-  attribute(line: Standing): Standing {
+  attribute(line: WaitQueue): WaitQueue {
     if (this.#extended.size === 0) return line;
     const toSession = (ticket: KeyValue): KeyValue => {
       const lease = this.#extended.get(ticket.lease);
@@ -30,13 +40,8 @@ export class Sessions {
   }
 }
 
-function extensionsIn(entry: Entry): readonly Extension[] {
-  const extensions =
-    known.get(entry) ??
-    [...entry.kvs.values()].flatMap((kv): Extension[] => {
-      const session = extendedLeaseIn(kv);
-      return session === undefined ? [] : [[kv.lease, session]];
-    });
-  known.set(entry, extensions);
-  return extensions;
+/** The session key is the shortest. The others are release requests and notices. */
+function leaseIn(kvs: readonly KeyValue[]): SessionLease | undefined {
+  const [session] = kvs.toSorted((a, b) => a.key.length - b.key.length);
+  return session && { lease: session.lease, holder: holderOf(session), extended: extendedLeaseIn(session) };
 }
