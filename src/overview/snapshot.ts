@@ -1,169 +1,80 @@
 import { fromIsoTime, isoTime } from '../base/runtime.js';
-import type { LineKind } from '../line/line-kinds.js';
-import { Sessions } from './resources/sessions.js';
-import { findCircles } from './diagnosis/wait-cycles.js';
-import type { EtcdState } from './etcd-members.js';
+import type { Holder } from '../session/holder.js';
+import type { NamespaceCache } from './cache/namespace-cache.js';
+import { diagnose, type FullDiagnosis, type Resources } from './diagnosis/diagnose.js';
+import { checkEtcd, type Unread, unreadFinding } from './diagnosis/etcd.js';
+import type { FirstSeen } from './diagnosis/first-seen.js';
+import type { QueueState } from './queues/queue-state.js';
+import { compareIds } from './resource-id.js';
+import { barriersIn } from './resources/barriers.js';
 import { gatesIn, groupsIn } from './resources/groups.js';
-import { holderOf, linesIn, sinceOf, type Standing } from './resources/lines.js';
-import type { NamespaceCopy } from './cache/namespace-cache.js';
-import type { Orphans } from './diagnosis/unowned-shards.js';
-import {
-  inOrderOfUrgency,
-  type Judged,
-  problemOfCircle,
-  problemOfGate,
-  problemOfGroup,
-  problemOfLine,
-  problemOfQueue,
-  problemOfUnread,
-  problemsOfStore,
-  type Unread,
-} from './diagnosis/etcd.js';
-import type { QueueCounts } from './queues/observed-queue.js';
-import { compareIds, isSame } from './resource-id.js';
-import type {
-  WaitCycle,
-  GateView,
-  GroupView,
-  LineCounts,
-  NamespaceView,
-  Problem,
-  QueueView,
-  StoreView,
-  Summary,
-  ResourceId,
-} from './views.js';
+import { linesIn } from './resources/lines.js';
+import { rateLimitersIn } from './resources/rate-limiters.js';
+import { Sessions } from './resources/sessions.js';
+import { causeCounts, namespaceView } from './totals.js';
+import type { ResourceId, StoreView, Summary } from './views.js';
 
-const mostProblems = 50;
+const maxProblems = 50;
 
-/** All that is known of a store at a time. */
-export interface Known {
+export interface NamespaceState {
+  readonly cache: NamespaceCache;
+  readonly queues: readonly QueueState[];
+}
+
+/** The contents of the cache at one moment. */
+export interface CacheState {
   readonly now: number;
   readonly revision: bigint;
-  readonly store: Omit<StoreView, 'members' | 'alarms'>;
-  readonly etcd: EtcdState;
-  readonly namespaces: readonly { readonly copy: NamespaceCopy; readonly queues: readonly QueueCounts[] }[];
+  readonly store: StoreView;
+  readonly namespaces: readonly NamespaceState[];
   readonly unread: readonly Unread[];
-  readonly orphans: Orphans;
+  readonly firstSeen: FirstSeen;
 }
 
-/** The same, judged and in order: what all views are made of. */
-export interface Picture {
+/** The decoded and diagnosed contents of etcd, from which all views are built. Lists are in `compareIds` order. */
+export interface Snapshot extends Resources, FullDiagnosis {
   readonly summary: Summary;
-  /** All lists are in the order of namespaces, names and kinds. */
-  readonly lines: readonly Standing[];
-  readonly queues: readonly QueueView[];
-  readonly groups: readonly GroupView[];
-  readonly gates: readonly GateView[];
-  readonly circles: readonly WaitCycle[];
-  readonly problemOf: (thing: ResourceId) => Problem | undefined;
+  /** The owner of each session lease. */
+  readonly holders: ReadonlyMap<bigint, Holder>;
 }
 
-export function pictureOf(known: Known): Picture {
-  const { revision, store, etcd, namespaces, unread, orphans } = known;
-  // While the store is away nothing grows older: nobody knows whether it is still so.
-  const now = store.isAnswering ? known.now : fromIsoTime(store.asOf);
-  const parts = namespaces.map(({ copy, queues }) => {
-    const sessions = new Sessions(copy);
+export function snapshotOf(state: CacheState): Snapshot {
+  const { revision, store, namespaces, unread, firstSeen } = state;
+  const parts = namespaces.map(({ cache, queues }) => {
+    const sessions = new Sessions(cache);
+    const lines = linesIn(cache).map((line) => sessions.attribute(line));
     return {
-      ...{ name: copy.name, queues, sessions: sessions.count },
-      lines: linesIn(copy).map((line) => sessions.attribute(line)),
-      groups: groupsIn(copy),
-      gates: gatesIn(copy),
+      ...{ name: cache.name, sessions, lines, queues, groups: groupsIn(cache), gates: gatesIn(cache) },
+      ...{ barriers: barriersIn(cache), rateLimiters: rateLimitersIn(cache) },
     };
   });
-  const lines = parts.flatMap((part) => part.lines).sort(compareIds);
-  const groups = parts.flatMap((part) => part.groups).sort(compareIds);
-  const gates = parts.flatMap((part) => part.gates).sort(compareIds);
-  const counts = parts.flatMap((part) => part.queues);
-  const circles = findCircles(lines, now);
-  const judged = [
-    ...(store.isAnswering ? unread.map(problemOfUnread) : []),
-    ...circles.map(problemOfCircle),
-    ...lines.map((line) => problemOfLine(line, now)),
-    ...counts.map((queue) => problemOfQueue(queue, now)),
-    ...orphans.see(groups, now).map(([group, orphaned]) => problemOfGroup(group, orphaned)),
-    ...gates.map((gate) => problemOfGate(gate, now)),
-  ].filter((each): each is Judged => each !== undefined);
-  const view: StoreView = { ...store, ...etcd };
-  const problems = inOrderOfUrgency([...problemsOfStore(view, known.now), ...judged]);
-  const problemOf = indexOf(problems);
+  const all = <Row extends ResourceId>(rowsOf: (part: Resources) => readonly Row[]): readonly Row[] =>
+    parts.flatMap(rowsOf).sort(compareIds);
+  const resources: Resources = {
+    lines: all(({ lines }) => lines),
+    queues: all(({ queues }) => queues),
+    groups: all(({ groups }) => groups),
+    gates: all(({ gates }) => gates),
+    barriers: all(({ barriers }) => barriers),
+    rateLimiters: all(({ rateLimiters }) => rateLimiters),
+  };
+  const etcd = [...checkEtcd(store, state.now), ...(store.isAnswering ? unread.map(unreadFinding) : [])];
+  // During an outage nothing ages, because it is unknown whether it is still true.
+  const now = store.isAnswering ? state.now : fromIsoTime(store.asOf);
+  const diagnosis = diagnose(resources, etcd, { firstSeen, now });
+  const { problems } = diagnosis;
   return {
+    ...resources,
+    ...diagnosis,
+    holders: new Map(parts.flatMap(({ sessions }) => [...sessions.holders])),
     summary: {
-      ...{ at: isoTime(known.now), revision: String(revision), store: view },
-      namespaces: parts.map(namespaceView),
-      problems: problems.slice(0, mostProblems),
+      ...{ at: isoTime(state.now), revision: String(revision), store },
+      namespaces: parts.map((part) => namespaceView(part.name, part, part.sessions.count)),
+      problems: problems.slice(0, maxProblems),
       problemCount: problems.length,
       criticalCount: problems.filter(({ severity }) => severity === 'critical').length,
+      causes: causeCounts(problems),
       allowsChanges: false,
     },
-    ...{ lines, groups, gates, problemOf },
-    queues: counts.map((queue) => queueView(queue, problemOf)).sort(compareIds),
-    circles: circles.map(({ links }) => ({ links })),
   };
-}
-
-/** Finds the first problem of a thing. By its name, which costs nothing to make: it is asked for each row of each list. */
-function indexOf(problems: readonly Problem[]): Picture['problemOf'] {
-  const byName = new Map<string | undefined, readonly Problem[]>();
-  for (const problem of problems)
-    byName.set(problem.about?.name, [...(byName.get(problem.about?.name) ?? []), problem]);
-  return (thing) => byName.get(thing.name)?.find(({ about }) => about && isSame(about, thing));
-}
-
-function queueView(queue: QueueCounts, problemOf: Picture['problemOf']): QueueView {
-  const { namespace, name, jobs, workers, claims, paused, oldestSince, perMinute } = queue;
-  const thing = { namespace, kind: 'queue', name } as const;
-  const problem = problemOf(thing);
-  const [pausedBy, since] = paused ? [holderOf(paused), sinceOf(paused)] : [];
-  return {
-    ...{ ...thing, jobs, workers, claims, isPaused: paused !== undefined },
-    ...(pausedBy && { pausedBy }),
-    ...(since !== undefined && { pausedSince: isoTime(since) }),
-    ...(oldestSince !== undefined && { oldestSince: isoTime(oldestSince) }),
-    ...(perMinute && { perMinute }),
-    ...(problem && { problem }),
-  };
-}
-
-interface Part {
-  readonly name: string;
-  readonly lines: readonly Standing[];
-  readonly queues: readonly QueueCounts[];
-  readonly groups: readonly GroupView[];
-  readonly gates: readonly GateView[];
-  readonly sessions: number;
-}
-
-function namespaceView({ name, lines, queues, groups, gates, sessions }: Part): NamespaceView {
-  const sum = <T>(all: readonly T[], of: (each: T) => number): number =>
-    all.reduce((total, each) => total + of(each), 0);
-  const elections = lines.filter(({ kind }) => kind === 'election').length;
-  return {
-    ...{ name, sessions, elections, locks: lines.length - elections },
-    lines: lineCounts(lines),
-    orphanShards: sum(groups, ({ orphanShards = [] }) => orphanShards.length),
-    closedGates: gates.length,
-    waiters: sum(lines, ({ kind, waiters }) => (kind === 'election' ? 0 : waiters.length)),
-    queues: queues.length,
-    jobs: sum(queues, ({ jobs }) => sum(Object.values(jobs), (number) => number) - jobs.dead),
-    dead: sum(queues, ({ jobs }) => jobs.dead),
-    members: sum(groups, ({ memberCount }) => memberCount),
-  };
-}
-
-function lineCounts(lines: readonly Standing[]): readonly LineCounts[] {
-  const kinds = new Map<LineKind, { holders: number; waiters: number; oldest: number }>();
-  for (const { kind, holders, waiters } of lines) {
-    const counts = kinds.get(kind) ?? { holders: 0, waiters: 0, oldest: Infinity };
-    kinds.set(kind, counts);
-    counts.holders += holders.length;
-    counts.waiters += waiters.length;
-    const [first] = waiters;
-    counts.oldest = Math.min(counts.oldest, (first && sinceOf(first)) ?? Infinity);
-  }
-  return [...kinds].map(([kind, { holders, waiters, oldest }]) => ({
-    ...{ kind, holders, waiters },
-    ...(oldest !== Infinity && { oldestSince: isoTime(oldest) }),
-  }));
 }

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { ConclaveError, connect } from '../../src/index.js';
-import { askMembers, unknownEtcd } from '../../src/overview/etcd-members.js';
+import { readEtcdState, unknownEtcd } from '../../src/overview/etcd-members.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { guardMs } from '../support/rig/patience.js';
 
@@ -11,9 +11,9 @@ it('reports a member that is down by name, separately from a NOSPACE alarm', asy
   await using one = await connect({
     endpoints: [endpoints[0]!, endpoints[0]!.replace('127.0.0.1', 'localhost')],
   });
-  // `askMembers` waits 2 s for each member, and an overview calls it periodically.
+  // `readEtcdState` waits 2 s for each member, and an overview calls it periodically.
   await expect
-    .poll(() => askMembers(one.store, unknownEtcd), { timeout: guardMs })
+    .poll(() => readEtcdState(one.store, unknownEtcd), { timeout: guardMs })
     .toMatchObject({ members: { length: 1 }, memberCount: 3 });
 
   await expect(all.store.put('large', 'x'.repeat(600_000))).rejects.toThrow(ConclaveError);
@@ -21,7 +21,7 @@ it('reports a member that is down by name, separately from a NOSPACE alarm', asy
   await cluster.kill(follower);
 
   const state = async (): Promise<unknown> => {
-    const { members, alarms } = await askMembers(all.store, unknownEtcd);
+    const { members, alarms } = await readEtcdState(all.store, unknownEtcd);
     return { alarms, down: members.filter(({ error }) => error !== undefined).map(({ name }) => name) };
   };
   await expect.poll(state, { timeout: guardMs }).toEqual({ alarms: ['nospace'], down: [`m${follower}`] });

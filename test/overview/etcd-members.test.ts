@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest';
 import { UnavailableError } from '../../src/index.js';
-import { askMembers, unknownEtcd } from '../../src/overview/etcd-members.js';
+import { readEtcdState, unknownEtcd } from '../../src/overview/etcd-members.js';
 import type { Store } from '../../src/store/store.js';
 import { TransportError } from '../../src/store/transport.js';
 
@@ -14,7 +14,9 @@ it('does not report a member as down because its own first request was slow', as
     cluster: { list: async () => ({ members: [{ id: 1n, name: 'one', clientUrls: [] }] }) },
     maintenance: { status, alarms: async () => ({ alarms: [] }) },
   } as unknown as Store;
-  expect(await askMembers(store, unknownEtcd)).toMatchObject({ members: [{ name: 'one', isLeader: true }] });
+  expect(await readEtcdState(store, unknownEtcd)).toMatchObject({
+    members: [{ name: 'one', isLeader: true }],
+  });
 });
 
 it('reports the alarms, and does not repeat the request, if etcd reports its status only to root', async () => {
@@ -25,7 +27,7 @@ it('reports the alarms, and does not repeat the request, if etcd reports its sta
     cluster: { list: async () => ({ members: [] }) },
     maintenance: { status, alarms: async () => ({ alarms: [{ type: 'nospace' }] }) },
   } as unknown as Store;
-  const state = await askMembers(store, await askMembers(store, unknownEtcd));
+  const state = await readEtcdState(store, await readEtcdState(store, unknownEtcd));
   expect(state).toMatchObject({ members: [], alarms: ['nospace'] });
   expect(status).toHaveBeenCalledOnce();
 });

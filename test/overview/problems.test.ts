@@ -1,8 +1,9 @@
 import { once } from 'node:events';
 import { describe, expect, it, vi } from 'vitest';
 import { UnavailableError } from '../../src/index.js';
-import { Orphans } from '../../src/overview/diagnosis/unowned-shards.js';
-import { problemsOfStore } from '../../src/overview/diagnosis/etcd.js';
+import { FirstSeen } from '../../src/overview/diagnosis/first-seen.js';
+import { checkShards } from '../../src/overview/diagnosis/unowned-shards.js';
+import { checkEtcd } from '../../src/overview/diagnosis/etcd.js';
 import type { StoreView } from '../../src/overview/views.js';
 import { mentioning } from '../support/mentioning.js';
 import { mails, problem, sceneForEach, times } from './scene.js';
@@ -223,17 +224,14 @@ describe('shards', () => {
   });
 
   it('that lack an owner at different times do not accumulate an age', () => {
-    const orphans = new Orphans();
+    const firstSeen = new FirstSeen();
     const group = { namespace: 'conclave', kind: 'group', name: 'g', members: [], memberCount: 0 } as const;
-    const ageAt = (now: number, ...orphanShards: number[]): number | undefined =>
-      orphans.see([{ ...group, orphanShards }], now)[0]?.[1].forMs;
-    expect([ageAt(0, 1), ageAt(60, 7), ageAt(90, 1, 7), ageAt(100, 1), ageAt(110)]).toEqual([
-      0,
-      0,
-      30,
-      10,
-      undefined,
-    ]);
+    const ageAt = (seconds: number, ...orphanShards: number[]): number | undefined => {
+      firstSeen.startRound(seconds * 1_000);
+      return checkShards({ ...group, orphanShards }, firstSeen, seconds * 1_000)?.ageMs;
+    };
+    const ages = [ageAt(0), ageAt(10, 1), ageAt(60, 7), ageAt(90, 1, 7), ageAt(110, 1), ageAt(120)];
+    expect(ages).toEqual([undefined, undefined, undefined, 30_000, 20_000, undefined]);
   });
 
   it('without an owner on the first read are reported without an age', async () => {
@@ -274,7 +272,7 @@ it.each<[string, string, Partial<StoreView>]>([
   ['1.8 GiB', 'warning', { members: [{ ...member, databaseBytes: 1.8 * 2 ** 30 }] }],
 ])('the etcd problem "%s" has the severity %s', (text, severity, state) => {
   const store = { isAnswering: true, asOf: '', endpoints: [], members: [], alarms: [], ...state };
-  const problems = problemsOfStore(store, 0).map((each) => each.problem);
+  const problems = checkEtcd(store, 0);
   expect(problems).toMatchObject([{ severity }]);
   expect(JSON.stringify(problems)).toContain(text);
 });

@@ -1,35 +1,42 @@
+import { counted, plural } from '../../base/format.js';
 import { idOf } from '../resource-id.js';
 import type { GroupView } from '../views.js';
+import { ageText, type Finding, handoverMs } from './finding.js';
+import type { FirstSeen } from './first-seen.js';
 
-/** Of a group that has shards without an owner. */
-export interface Orphaned {
-  /** For how long that was seen of one and the same shard. */
-  readonly forMs: number;
-  /** It was so at the first look, and may have been for months. */
-  readonly wasFoundSo: boolean;
-}
-
-/** The store does not say since when a shard has no owner: this remembers it from look to look. */
-export class Orphans {
-  /** By shard and group: one shard after the other may be found while it is handed over. */
-  #since = new Map<string, number>();
-  #firstLookAt: number | undefined;
-
-  /** @param groups all that there are @returns those with shards that nobody owns */
-  see(groups: readonly GroupView[], now: number): readonly (readonly [GroupView, Orphaned])[] {
-    this.#firstLookAt ??= now;
-    const before = this.#since;
-    this.#since = new Map();
-    return groups.flatMap((group) => {
-      let earliest = Infinity;
-      for (const shard of group.orphanShards ?? []) {
-        const id = `${shard} ${idOf(group)}`;
-        const since = before.get(id) ?? now;
-        this.#since.set(id, since);
-        earliest = Math.min(earliest, since);
-      }
-      if (earliest === Infinity) return [];
-      return [[group, { forMs: now - earliest, wasFoundSo: earliest === this.#firstLookAt }] as const];
-    });
-  }
+/** Reports shards without an owner. Each shard has its own age, because a rebalance moves them one by one. */
+export function checkShards(group: GroupView, firstSeen: FirstSeen, now: number): Finding | undefined {
+  const { name, memberCount, shardCount = 0, orphanShards = [] } = group;
+  const id = idOf(group);
+  const since = orphanShards.reduce(
+    (min, shard) => Math.min(min, firstSeen.since(`${shard} ${id}`)),
+    Infinity,
+  );
+  const ageMs = now - since;
+  const isAgeUnknown = since === firstSeen.startedAt;
+  if (ageMs < handoverMs && !isAgeUnknown) return undefined;
+  const finding = { cause: 'unowned-shards', about: group, ageMs, severity: 'critical' } as const;
+  if (memberCount === 0)
+    return {
+      ...{ ...finding, title: 'No members' },
+      text: `group ${name} has no members, so its ${counted(shardCount, 'shard')} ${plural(shardCount, 'is', 'are')} not being processed`,
+      advice:
+        'Start the members. If the group is no longer used, delete its shard plan (see "shards" in docs/reference/keys.md).',
+    };
+  const title = 'Shards without an owner';
+  const some = orphanShards.slice(0, 5).join(', ') + (orphanShards.length > 5 ? ' and more' : '');
+  const shards = `${counted(orphanShards.length, 'shard')} of group ${name} (${some}) ${plural(orphanShards.length, 'has', 'have')}`;
+  if (ageMs < handoverMs)
+    return {
+      ...{ ...finding, title, severity: 'warning', text: `${shards} no owner` },
+      advice: 'Check again in a few seconds. The members may be rebalancing.',
+    };
+  return {
+    ...{
+      ...finding,
+      title,
+      text: `${shards} had no owner for ${isAgeUnknown ? 'at least ' : ''}${ageText(ageMs)}`,
+    },
+    advice: 'Check the members for errors. A shard handler that throws is restarted only after a backoff.',
+  };
 }

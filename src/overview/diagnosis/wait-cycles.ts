@@ -1,71 +1,71 @@
-import { heldSinceOf, holderOf, leaseOf, sinceOf, type Standing } from '../resources/lines.js';
+import type { WaitQueue } from '../resources/lines.js';
+import { heldSinceOf, holderOf, leaseOf, sinceOf } from '../resources/tickets.js';
 import type { WaitCycle } from '../views.js';
 
-/** Processes take and wait for locks all the time, in many tasks: only what has stood so for a while can be a circle that stays. */
-const standingMs = 10_000;
-const mostCircles = 20;
+/** Processes acquire and wait for locks all the time, in many tasks, so only older waits form a cycle. */
+const minAgeMs = 10_000;
+const maxCycles = 20;
 
-/** A session waits for what another one holds. */
-interface Wait {
+/** One session waits for a lock that another session holds. */
+interface Edge {
   readonly from: string;
   readonly to: string;
   readonly link: WaitCycle['links'][number];
-  /** Since when the one waits and the other holds. */
+  /** The time since which both the wait and the hold have existed. */
   readonly since: number;
 }
 
-export interface StandingCircle extends WaitCycle {
-  /** For how long it has been closed. */
+export interface AgedCycle extends WaitCycle {
   readonly ageMs: number;
 }
 
-/** Sessions that wait for each other, each circle once and the shortest first. @param now wall clock */
-export function findCircles(lines: readonly Standing[], now: number): readonly StandingCircle[] {
-  const waits = new Map<string, Wait[]>();
-  for (const wait of waitsIn(lines, now)) {
-    const own = waits.get(wait.from) ?? [];
-    own.push(wait);
-    waits.set(wait.from, own);
+/** Finds sessions that wait for each other. Returns each cycle once, the shortest first. */
+export function findCycles(lines: readonly WaitQueue[], now: number): readonly AgedCycle[] {
+  const graph = new Map<string, Edge[]>();
+  for (const edge of edgesIn(lines, now)) {
+    const own = graph.get(edge.from) ?? [];
+    own.push(edge);
+    graph.set(edge.from, own);
   }
-  const circles = new Map<string, readonly Wait[]>();
-  for (const start of waits.keys()) {
-    const circle = shortestCircle(waits, start);
-    if (!circle) continue;
-    const id = circle
+  const cycles = new Map<string, readonly Edge[]>();
+  for (const start of graph.keys()) {
+    const cycle = shortestCycle(graph, start);
+    if (!cycle) continue;
+    const id = cycle
       .map(({ from }) => from)
       .sort()
       .join();
-    if (!circles.has(id)) circles.set(id, circle);
-    if (circles.size === mostCircles) break;
+    if (!cycles.has(id)) cycles.set(id, cycle);
+    if (cycles.size === maxCycles) break;
   }
-  return [...circles.values()]
+  return [...cycles.values()]
     .sort((a, b) => a.length - b.length)
-    .map((circle) => ({
-      links: circle.map(({ link }) => link),
-      ageMs: now - Math.max(...circle.map(({ since }) => since)),
+    .map((cycle) => ({
+      links: cycle.map(({ link }) => link),
+      ageMs: now - Math.max(...cycle.map(({ since }) => since)),
     }));
 }
 
-/** Only sessions that hold and wait can be part of a circle. */
-function waitsIn(lines: readonly Standing[], now: number): readonly Wait[] {
-  const isOld = (since: number | undefined): boolean => since !== undefined && now - since >= standingMs;
-  const crowded = lines
-    .filter(({ kind, waiters }) => kind !== 'election' && waiters.length > 0) // a candidate does its work all the same
+/** Only sessions that both hold and wait can be part of a cycle. */
+function edgesIn(lines: readonly WaitQueue[], now: number): readonly Edge[] {
+  const isOld = (since: number | undefined): boolean => since !== undefined && now - since >= minAgeMs;
+  const contended = lines
+    .filter(({ kind, waiters }) => kind !== 'election' && waiters.length > 0) // a candidate is not blocked
     .map(({ namespace, kind, name, holders, waiters }) => ({
       thing: { namespace, kind, name },
       holders: holders.filter((ticket) => isOld(heldSinceOf(ticket))),
       waiters: waiters.filter((ticket) => isOld(sinceOf(ticket))),
     }));
-  const holding = new Set(crowded.flatMap(({ holders }) => holders.map(leaseOf)));
-  const waiting = new Set(crowded.flatMap(({ waiters }) => waiters.map(leaseOf)));
-  return crowded.flatMap(({ thing, holders, waiters }) => {
-    const blocking = holders.filter((ticket) => waiting.has(leaseOf(ticket)));
-    const blocked = waiters.filter((ticket) => holding.has(leaseOf(ticket)));
+  const holding = new Set(contended.flatMap(({ holders }) => holders.map(({ lease }) => lease)));
+  const waiting = new Set(contended.flatMap(({ waiters }) => waiters.map(({ lease }) => lease)));
+  return contended.flatMap(({ thing, holders, waiters }) => {
+    const blocking = holders.filter(({ lease }) => waiting.has(lease));
+    const blocked = waiters.filter(({ lease }) => holding.has(lease));
     return blocked.flatMap((waiter) =>
       blocking.flatMap((ticket) => {
         const [from, to, holder] = [leaseOf(waiter), leaseOf(ticket), holderOf(ticket)];
         const since = Math.max(sinceOf(waiter) ?? now, heldSinceOf(ticket) ?? now);
-        // Two tasks of one process may wait for each other's locks as any two do.
+        // It is normal for one task of a process to wait for another.
         return from === to
           ? []
           : [{ from, to, since, link: { thing, lease: to, ...(holder && { holder }) } }];
@@ -74,27 +74,31 @@ function waitsIn(lines: readonly Standing[], now: number): readonly Wait[] {
   });
 }
 
-/** Breadth first, back to where it began. */
-function shortestCircle(
-  waits: ReadonlyMap<string, readonly Wait[]>,
+/** Searches breadth-first for a path back to `start`. */
+function shortestCycle(
+  graph: ReadonlyMap<string, readonly Edge[]>,
   start: string,
-): readonly Wait[] | undefined {
-  const cameBy = new Map<string, Wait>();
+): readonly Edge[] | undefined {
+  const reachedBy = new Map<string, Edge>();
   const sessions = [start];
   for (const session of sessions) {
-    for (const wait of waits.get(session) ?? []) {
-      if (cameBy.has(wait.to)) continue;
-      cameBy.set(wait.to, wait);
-      if (wait.to === start) return wayTo(start, cameBy);
-      sessions.push(wait.to);
+    for (const edge of graph.get(session) ?? []) {
+      if (reachedBy.has(edge.to)) continue;
+      reachedBy.set(edge.to, edge);
+      if (edge.to === start) return pathTo(start, reachedBy);
+      sessions.push(edge.to);
     }
   }
   return undefined;
 }
 
-function wayTo(start: string, cameBy: ReadonlyMap<string, Wait>): readonly Wait[] {
-  const way: Wait[] = [];
-  for (let wait = cameBy.get(start); wait; wait = wait.from === start ? undefined : cameBy.get(wait.from))
-    way.unshift(wait);
-  return way;
+function pathTo(start: string, reachedBy: ReadonlyMap<string, Edge>): readonly Edge[] {
+  const path: Edge[] = [];
+  for (
+    let edge = reachedBy.get(start);
+    edge;
+    edge = edge.from === start ? undefined : reachedBy.get(edge.from)
+  )
+    path.unshift(edge);
+  return path;
 }

@@ -1,0 +1,55 @@
+import type { QueueState } from '../queues/queue-state.js';
+import type { GateView, GroupView, WaitCycle } from '../views.js';
+import { checkBarrier, checkGate } from './barriers.js';
+import type { Finding } from './finding.js';
+import type { FirstSeen } from './first-seen.js';
+import { checkLocks } from './locks.js';
+import { checkQueues } from './queues.js';
+import { checkRateLimiter } from './rate-limiters.js';
+import { type Diagnosis, rootCauses } from './root-causes.js';
+import { type StalledJob, stalledJobs } from './stalled-jobs.js';
+import { checkShards } from './unowned-shards.js';
+import { findCycles } from './wait-cycles.js';
+import { type Blockers, type Wait, waitsByProcess } from './waits.js';
+
+/** The resources of one namespace, or of all. */
+export interface Resources extends Blockers {
+  readonly queues: readonly QueueState[];
+  readonly groups: readonly GroupView[];
+  readonly gates: readonly GateView[];
+}
+
+/** The problems, and the intermediate results that pages show. */
+export interface FullDiagnosis extends Diagnosis {
+  readonly cycles: readonly WaitCycle[];
+  /** By `processKey`. */
+  readonly waits: ReadonlyMap<string, readonly Wait[]>;
+  readonly stalled: readonly StalledJob[];
+}
+
+/**
+ * Runs all checks, and groups their findings by root cause. Performs no I/O.
+ *
+ * @param etcd the findings about etcd itself
+ */
+export function diagnose(
+  resources: Resources,
+  etcd: readonly Finding[],
+  { firstSeen, now }: { readonly firstSeen: FirstSeen; readonly now: number },
+): FullDiagnosis {
+  const { lines, queues, barriers, rateLimiters, groups, gates } = resources;
+  const cycles = findCycles(lines, now);
+  const waits = waitsByProcess(resources);
+  const stalled = stalledJobs(queues, waits, now);
+  firstSeen.startRound(now);
+  const findings = [
+    ...etcd,
+    ...checkLocks(lines, { cycles, waits, stalled, now }),
+    ...checkQueues(queues, stalled, now),
+    ...barriers.map((barrier) => checkBarrier(barrier, firstSeen, now)),
+    ...rateLimiters.map((limiter) => checkRateLimiter(limiter, now)),
+    ...groups.map((group) => checkShards(group, firstSeen, now)),
+    ...gates.map((gate) => checkGate(gate, now)),
+  ].filter((finding) => finding !== undefined);
+  return { ...rootCauses(findings), cycles: cycles.map(({ links }) => ({ links })), waits, stalled };
+}
