@@ -1,49 +1,74 @@
 import { checkNamespace, encodeName } from '../base/keys.js';
 import { checkOptions } from '../base/wait.js';
-import { checkKind } from '../line/line-kinds.js';
-import type { JobView, ResourceId, ViewRequest } from './views.js';
+import type { ProcessId, QueueRequest, ResourceId, ResourceKind, ViewRequest } from './views.js';
 
-const lists = ['locks', 'elections', 'queues', 'groups', 'gates'];
-const details = ['line', 'queue', 'group'];
-const states: readonly JobView['state'][] = ['ready', 'grouped', 'delayed', 'held', 'running', 'dead'];
+interface Shape {
+  /** The fields besides `view`. */
+  readonly fields: readonly string[];
+  /** The allowed values of `thing.kind`. */
+  readonly kinds?: readonly ResourceKind[];
+}
 
-/** A request may come from anywhere, as JSON. @throws TypeError, RangeError for one that means nothing */
+const list: Shape = { fields: ['namespace', 'search', 'after'] };
+const shapes: Readonly<Record<ViewRequest['view'], Shape>> = {
+  home: { fields: ['namespace', 'search', 'history'] },
+  ...{ locks: list, elections: list, queues: list, groups: list, gates: list },
+  ...{ barriers: list, rateLimiters: list, processes: list },
+  line: { fields: ['thing'], kinds: ['mutex', 'rwLock', 'semaphore', 'election'] },
+  queue: { fields: ['thing', 'state', 'after', 'order', 'errorGroup', 'history'], kinds: ['queue'] },
+  job: { fields: ['thing', 'id'], kinds: ['queue'] },
+  group: { fields: ['thing'], kinds: ['group'] },
+  barrier: { fields: ['thing'], kinds: ['cyclicBarrier', 'doubleBarrier', 'latch'] },
+  rateLimiter: { fields: ['thing'], kinds: ['rateLimiter'] },
+  process: { fields: ['process'] },
+};
+
+const states: readonly QueueRequest['state'][] = [
+  ...(['ready', 'grouped', 'delayed', 'held', 'running'] as const),
+  ...(['dead', 'completed', 'auto'] as const),
+];
+
+/** Validates a request, which may be arbitrary JSON. @throws TypeError, RangeError */
 export function checkRequest(request: ViewRequest): void {
-  const { view } = (request as { readonly view?: unknown } | null) ?? {};
-  if (view === 'home') checkList(request, ['view', 'namespace', 'search']);
-  else if (lists.includes(view as string)) checkList(request, ['view', 'namespace', 'search', 'after']);
-  else if (details.includes(view as string))
-    checkDetails(request as Extract<ViewRequest, { thing: ResourceId }>);
-  else throw new RangeError(`view must be one of home, ${[...lists, ...details].join(', ')}`);
+  const fields = (request as Readonly<Record<string, unknown>> | null) ?? {};
+  const { view } = fields;
+  if (typeof view !== 'string' || !Object.hasOwn(shapes, view))
+    throw new RangeError(`view must be one of ${Object.keys(shapes).join(', ')}`);
+  const shape = shapes[request.view];
+  checkOptions(request, ['view', ...shape.fields], `the ${view} view`);
+  for (const name of ['search', 'after', 'errorGroup'])
+    if (fields[name] !== undefined && typeof fields[name] !== 'string')
+      throw new TypeError(`${name} must be a string`);
+  if (fields['namespace'] !== undefined) checkNamespace(fields['namespace'] as string);
+  checkChoice(fields['state'], 'state', states);
+  checkChoice(fields['order'], 'order', ['newest']);
+  checkChoice(fields['history'], 'history', [true, false]);
+  if (shape.kinds) checkResource(fields['thing'], shape.kinds);
+  if (request.view === 'job') checkJobId(request.id);
+  if (request.view === 'process') checkProcess(request.process);
 }
 
-function checkList(request: object, known: readonly string[]): void {
-  checkOptions(request, known, 'a list');
-  const { namespace, search, after } = request as Readonly<Record<string, unknown>>;
-  if (namespace !== undefined) checkNamespace(namespace as string);
-  checkText(search, 'search');
-  checkText(after, 'after');
+function checkChoice(value: unknown, name: string, choices: readonly unknown[]): void {
+  if (value !== undefined && !choices.includes(value))
+    throw new RangeError(`${name} must be one of ${choices.join(', ')}`);
 }
 
-function checkDetails(request: Extract<ViewRequest, { thing: ResourceId }>): void {
-  checkOptions(
-    request,
-    ['view', 'thing', ...(request.view === 'queue' ? ['state', 'after'] : [])],
-    request.view,
-  );
-  const thing = request.thing as ResourceId | null | undefined;
-  if (typeof thing !== 'object' || thing === null)
+function checkResource(value: unknown, kinds: readonly ResourceKind[]): void {
+  if (typeof value !== 'object' || value === null)
     throw new TypeError('thing must be { namespace, kind, name }');
-  checkNamespace(thing.namespace);
-  encodeName(thing.name);
-  if (request.view === 'line') checkKind(thing.kind as Parameters<typeof checkKind>[0]);
-  else if (thing.kind !== request.view) throw new RangeError(`thing.kind must be ${request.view}`);
-  if (request.view !== 'queue') return;
-  checkText(request.after, 'after');
-  if (request.state !== undefined && !states.includes(request.state))
-    throw new RangeError(`state must be one of ${states.join(', ')}`);
+  const { namespace, kind, name } = value as ResourceId;
+  checkNamespace(namespace);
+  encodeName(name);
+  if (!kinds.includes(kind)) throw new RangeError(`thing.kind must be ${kinds.join(' or ')}`);
 }
 
-function checkText(value: unknown, what: string): void {
-  if (value !== undefined && typeof value !== 'string') throw new TypeError(`${what} must be a string`);
+function checkJobId(id: unknown): void {
+  if (typeof id !== 'string') throw new TypeError('id must be a string');
+  encodeName(id);
+}
+
+function checkProcess(value: unknown): void {
+  const { name, host, pid } = (value ?? {}) as Partial<Record<keyof ProcessId, unknown>>;
+  if (typeof name !== 'string' || typeof host !== 'string' || typeof pid !== 'number')
+    throw new TypeError('process must be { name, host, pid }, with a numeric pid');
 }

@@ -2,21 +2,26 @@ import type { Conclave } from '../conclave.js';
 import type { View, ViewRequest } from './views.js';
 
 export interface OverviewOptions {
-  /** No others are read, and every view of another one is empty. @default all that this user may read */
+  /** The only namespaces that are read. Views of other namespaces are empty. @default all readable ones */
   readonly namespaces?: readonly string[];
 }
 
 /**
- * What stands in a store, in all its namespaces, for people who look: one copy of it, kept up to date by watches, serves all of them.
- * Nothing is read or watched while nobody looks.
+ * A read model of all namespaces in etcd. One cache, kept current by watches, serves all readers. Nothing is
+ * read or watched while it is not in use.
  */
 export interface Overview extends AsyncDisposable {
-  /** While etcd is away: as it was, and `summary.store` says so. @throws AuthError; TypeError, RangeError for a bad request; ClosedError */
+  /**
+   * Returns a view. While etcd is unavailable, it has the last known state, and `summary.store` reports that.
+   *
+   * @throws TypeError or RangeError for an invalid request; AuthError; ClosedError
+   */
   read(request: ViewRequest): Promise<View>;
   /**
-   * A view, and again when it has changed, at most four times a second. Goes on while etcd is away. Ends with the signal, or the overview.
+   * Yields a view, and then each change of it, at most four times per second. Continues while etcd is
+   * unavailable, and ends when the signal aborts or the overview closes.
    *
-   * @throws as `read`
+   * @throws the same errors as `read`
    */
   watch(request: ViewRequest, signal: AbortSignal): AsyncIterable<View>;
 }

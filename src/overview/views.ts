@@ -196,7 +196,7 @@ export interface JobDetails extends JobView {
   readonly stepCount: number;
   /** The first 100 jobs of `after`. */
   readonly dependencies: readonly JobLink[];
-  /** The jobs that are waiting for this one, among the first 200 held jobs of the queue. */
+  /** The jobs that are waiting for this one, among the first 1,000 held jobs of the queue. */
   readonly dependents: readonly JobLink[];
   /** The lock, barrier or rate limiter for which the handler is probably waiting. */
   readonly blockedBy?: WaitView;
@@ -252,6 +252,7 @@ export interface GroupView extends ResourceId {
   readonly shardCount?: number;
   /** The shards that have no owner. */
   readonly orphanShards?: readonly number[];
+  readonly problem?: Problem;
 }
 
 /** A closed gate. An open gate has no key. */
@@ -259,6 +260,7 @@ export interface GateView extends ResourceId {
   readonly kind: 'gate';
   readonly closedBy?: Holder;
   readonly since?: string;
+  readonly problem?: Problem;
 }
 
 /** A barrier that has parties, or a latch. */

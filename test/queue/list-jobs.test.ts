@@ -1,7 +1,6 @@
 import { describe, expect, expectTypeOf, it, vi } from 'vitest';
 import type { Delivery, JobPage, JobsByState, JobsOptions, Queue } from '../../src/index.js';
-import { JobValueCache } from '../../src/overview/pages/job-value-cache.js';
-import { readQueuePage } from '../../src/overview/pages/queue-page.js';
+import { openOverview } from '../../src/overview/open-overview.js';
 import { World } from '../../src/testing/index.js';
 import { mentioning } from '../support/mentioning.js';
 
@@ -132,11 +131,17 @@ describe('a dashboard page of large jobs', () => {
     const client = await world.client();
     for (let i = 0; i < 20; i++) await client.queue('q').enqueue('x'.repeat(400_000), { id: `job-${i}` });
     const txn = vi.spyOn(client.store, 'txn');
-    const cache = new JobValueCache();
+    await using overview = openOverview(client);
+    await world.run(overview.read({ view: 'home' }));
     const refresh = async (): Promise<object> => {
       txn.mockClear();
-      const request = { state: 'ready', after: undefined } as const;
-      const { jobs } = await readQueuePage(client, 'q', request, (...args) => cache.read(...args));
+      await world.advance(1_500);
+      const view = await overview.read({
+        view: 'queue',
+        thing: { namespace: 'conclave', kind: 'queue', name: 'q' },
+      });
+      if (view.view !== 'queue') throw new Error('expected the queue view');
+      const { jobs } = view;
       const kvs = txn.mock.settledResults
         .flatMap(({ value }) => (value as { responses: { kvs: { value: Uint8Array }[] }[] }).responses)
         .flatMap((response) => response.kvs);

@@ -1,8 +1,8 @@
 import { type JobValues, readValues } from '../../queue/read/jobs.js';
-import { keyText } from '../../store/model/key-text.js';
 import { get, type GetOp } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import type { Store } from '../../store/store.js';
+import { versionId } from '../queues/version-cache.js';
 
 /** A page ends once its values have this many bytes. */
 const maxPageBytes = 1_000_000;
@@ -24,20 +24,16 @@ export class JobValueCache {
     while (page.length < keys.length && bytes < maxPageBytes) {
       const batch = keys.slice(page.length, page.length + jobsPerRead);
       const wanted = batch.flat().filter((kv) => kv !== undefined);
-      const known = wanted.map((kv) => this.#values.get(versionOf(kv)));
+      const known = wanted.map((kv) => this.#values.get(versionId(kv)));
       const reads = wanted.filter((_, i) => !known[i]).map(({ key }) => get(key, { revision }));
       const [fetched = []] = reads.length > 0 ? await readValues(store, [reads]) : [];
       for (const kv of [...known, ...fetched].filter((each) => each !== undefined)) {
-        values.set(versionOf(kv), kv);
+        values.set(versionId(kv), kv);
         bytes += kv.value.length;
       }
-      page.push(...batch.map((job) => job.map((kv) => kv && values.get(versionOf(kv)))));
+      page.push(...batch.map((job) => job.map((kv) => kv && values.get(versionId(kv)))));
     }
     this.#values = values;
     return page;
   }
-}
-
-function versionOf({ key, modRevision }: KeyValue): string {
-  return `${modRevision} ${keyText(key)}`;
 }

@@ -1,171 +1,161 @@
-import { holderOf, type Standing, viewOf } from '../resources/lines.js';
-import type { Picture } from '../snapshot.js';
-import { compareIds, idOf, isSame } from '../resource-id.js';
-import type {
-  WaitCycle,
-  TopRows,
-  GateView,
-  GroupView,
-  LineView,
-  ListRequest,
-  Page,
-  QueueView,
-  ResourceId,
-  View,
-} from '../views.js';
+import type { KeyValue } from '../../store/model/results.js';
+import { compareIds, compareStrings, idOf, processKey } from '../resource-id.js';
+import { barrierView } from '../resources/barriers.js';
+import { lineView } from '../resources/lines.js';
+import { rateLimiterView } from '../resources/rate-limiters.js';
+import { holderOf } from '../resources/tickets.js';
+import type { Snapshot } from '../snapshot.js';
+import type { ListName, ListRequest, ListRows, Page, ResourceId, TopRows } from '../views.js';
+import { processesIn } from './processes.js';
+import { maxInRow, queueView, withProblem } from './rows.js';
 
 const rowsPerPage = 100;
-const mostFirst = 20;
-/** Of holders and waiters in a list, and of members. */
-const mostShown = 5;
-/** Of one that somebody looks at. */
-export const mostTickets = 100;
+const maxTopRows = 20;
 const ranks = { critical: 0, warning: 1, none: 2 } as const;
 
-type ListName = 'locks' | 'elections' | 'queues' | 'groups' | 'gates';
-
-/** What a list shows of a thing, and what makes one more interesting than others. */
-interface Rows<Row extends ResourceId> {
-  readonly all: readonly Row[];
-  /** Names of people and programs besides its own, to search in. */
-  readonly names: (row: Row) => Iterable<string>;
-  readonly size: (row: Row) => number;
+/** The items of a list that match a request, in order. Only the items that are shown become rows. */
+interface Matches<Item, Row> {
+  readonly items: readonly Item[];
+  readonly rowOf: (item: Item) => Row;
+  /** Among the top rows, a lower rank and then a greater size come first. */
+  readonly rankOf: (item: Item) => number;
+  readonly sizeOf: (item: Item) => number;
+  readonly cursorOf: (item: Item) => string;
+  /** Returns a function that checks whether an item follows a cursor. */
+  readonly follows: (cursor: string) => (item: Item) => boolean;
 }
 
-export function lineView(picture: Picture, line: Standing, most: number): LineView {
-  const problem = picture.problemOf(line);
-  return { ...viewOf(line, most), ...(problem && { problem }) };
-}
+type Select = <Item, Row>(matches: Matches<Item, Row>) => Page<Row>;
+type Lists = { readonly [Name in ListName]: () => Page<ListRows[Name]> };
 
-function linesOf({ lines }: Picture, isElection: boolean): Rows<Standing> {
-  return {
-    all: lines.filter(({ kind }) => (kind === 'election') === isElection),
-    names: ({ holders, waiters }) => [...holders, ...waiters].map((ticket) => holderOf(ticket)?.name ?? ''),
-    size: ({ waiters }) => waiters.length,
-  };
-}
-
-function queuesOf({ queues }: Picture): Rows<QueueView> {
-  return {
-    all: queues,
-    names: ({ pausedBy }) => (pausedBy ? [pausedBy.name] : []),
-    size: ({ jobs }) => Object.values(jobs).reduce((sum, count) => sum + count, 0),
-  };
-}
-
-function groupsOf({ groups }: Picture): Rows<GroupView> {
-  return {
-    all: groups,
-    names: ({ members }) => members.flatMap(({ id, holder }) => [id, holder?.name ?? '']),
-    size: ({ memberCount }) => memberCount,
-  };
-}
-
-function gatesOf({ gates }: Picture): Rows<GateView> {
-  return { all: gates, names: ({ closedBy }) => (closedBy ? [closedBy.name] : []), size: () => 0 };
-}
-
-function shortGroup(group: GroupView): GroupView {
-  return { ...group, members: group.members.slice(0, mostShown) };
-}
-
-/** A page of a list, in the order of namespaces and names. @throws RangeError for an `after` that no page has given */
-export function listView(picture: Picture, request: ListRequest & { readonly view: ListName }): View {
-  const { summary } = picture;
-  const { view } = request;
-  const show = (line: Standing): LineView => lineView(picture, line, mostShown);
-  switch (view) {
-    case 'locks':
-    case 'elections':
-      return { view, summary, page: pageOf(linesOf(picture, view === 'elections'), request, show) };
-    case 'queues':
-      return { view, summary, page: pageOf(queuesOf(picture), request, (queue) => queue) };
-    case 'groups':
-      return { view, summary, page: pageOf(groupsOf(picture), request, shortGroup) };
-    case 'gates':
-      return { view, summary, page: pageOf(gatesOf(picture), request, (gate) => gate) };
-  }
-}
-
-/** Of each list what deserves a look before the rest. */
-export function homeView(picture: Picture, request: Omit<ListRequest, 'after'>): View {
-  const { summary, circles } = picture;
-  const first = <Row extends ResourceId, Shown>(rows: Rows<Row>, show: (row: Row) => Shown): Page<Shown> => {
-    const found = search(rows, request);
-    const ranked = found
-      .map((row) => ({ row, rank: ranks[picture.problemOf(row)?.severity ?? 'none'], size: rows.size(row) }))
-      .sort((a, b) => a.rank - b.rank || b.size - a.size); // stable: equals stay in the order of their names
-    return { rows: ranked.slice(0, mostFirst).map(({ row }) => show(row)), count: found.length };
-  };
-  const show = (line: Standing): LineView => lineView(picture, line, mostShown);
-  const all: TopRows = {
-    locks: first(linesOf(picture, false), show),
-    elections: first(linesOf(picture, true), show),
-    queues: first(queuesOf(picture), (queue) => queue),
-    groups: first(groupsOf(picture), shortGroup),
-    gates: first(gatesOf(picture), (gate) => gate),
-  };
-  return { view: 'home', summary, circles, first: all };
-}
-
-/** What its holders wait for themselves, and what its waiters hold. */
-export function lineDetails(picture: Picture, thing: ResourceId & { readonly kind: LineView['kind'] }): View {
-  const { summary, circles } = picture;
-  const line = picture.lines.find((each) => isSame(each, thing));
-  const nobody = { ...thing, holders: [], waiters: [], limit: undefined };
-  const sessions = new Set((line?.holders ?? []).map(({ lease }) => lease));
-  const waiting = new Set((line?.waiters ?? []).map(({ lease }) => lease));
-  const locks = picture.lines.filter((other) => other !== line && other.kind !== 'election');
-  const wanted = locks.filter(({ waiters }) =>
-    waiters.some(({ lease }) => lease !== 0n && sessions.has(lease)),
-  );
-  const held = locks.filter(({ holders }) => holders.some(({ lease }) => lease !== 0n && waiting.has(lease)));
-  const others = [...new Set([...wanted, ...held])]; // in this order: a waiter may hold thousands
-  const { holders, waiters } = line ?? nobody;
-  const shown = [...holders.slice(0, mostTickets), ...waiters.slice(0, mostTickets)].map(
-    ({ lease }) => lease,
-  );
-  return {
-    ...{ view: 'line', summary },
-    line: lineView(picture, line ?? nobody, mostTickets),
-    blockedBy: others.slice(0, mostFirst).map((other) => viewOf(other, mostShown, shown)),
-    circles: circles.filter(({ links }: WaitCycle) => links.some((link) => isSame(link.thing, thing))),
-  };
-}
-
-function pageOf<Row extends ResourceId, Shown>(
-  rows: Rows<Row>,
+/** Returns a page of a list, ordered by namespace and name. @throws RangeError for an invalid `after` */
+export function listPage<Name extends ListName>(
+  snapshot: Snapshot,
+  name: Name,
   request: ListRequest,
-  show: (row: Row) => Shown,
-): Page<Shown> {
-  const found = search(rows, request);
+): Page<ListRows[Name]> {
   const { after } = request;
-  const last = after === undefined ? undefined : thingIn(after);
-  const start = last ? found.findIndex((row) => compareIds(row, last) > 0) : 0;
-  const page = start < 0 ? [] : found.slice(start, start + rowsPerPage);
-  const end = page.at(-1);
-  const isLast = start < 0 || start + page.length === found.length;
-  return { rows: page.map(show), count: found.length, ...(!isLast && end && { next: idOf(end) }) };
+  return listsOf(snapshot, request, ({ items, rowOf, cursorOf, follows }) => {
+    const start = after === undefined ? 0 : items.findIndex(follows(after));
+    const page = start < 0 ? [] : items.slice(start, start + rowsPerPage);
+    const last = page.at(-1);
+    const next = last !== undefined && last !== items.at(-1) && { next: cursorOf(last) };
+    return { rows: page.map(rowOf), count: items.length, ...next };
+  })[name]();
 }
 
-function search<Row extends ResourceId>(
-  { all, names }: Rows<Row>,
-  { namespace, search = '' }: ListRequest,
-): readonly Row[] {
+/** Returns the most important rows of each list. */
+export function topRows(snapshot: Snapshot, request: ListRequest): TopRows {
+  const lists = listsOf(snapshot, request, ({ items, rowOf, rankOf, sizeOf }) => {
+    const ranked = items
+      .map((item) => ({ item, rank: rankOf(item), size: sizeOf(item) }))
+      .sort((a, b) => a.rank - b.rank || b.size - a.size); // stable, so ties stay in name order
+    return { rows: ranked.slice(0, maxTopRows).map(({ item }) => rowOf(item)), count: items.length };
+  });
+  return {
+    ...{ locks: lists.locks(), elections: lists.elections(), queues: lists.queues() },
+    ...{ groups: lists.groups(), gates: lists.gates(), barriers: lists.barriers() },
+    ...{ rateLimiters: lists.rateLimiters(), processes: lists.processes() },
+  };
+}
+
+/** How to search and show one kind of resource. */
+interface Traits<Item, Row> {
+  /** Returns the names of the processes that the search also matches. */
+  readonly namesOf: (item: Item) => readonly (string | undefined)[];
+  readonly sizeOf: (item: Item) => number;
+  readonly rowOf: (item: Item) => Row;
+}
+
+function listsOf(snapshot: Snapshot, { namespace, search = '' }: ListRequest, select: Select): Lists {
   const wanted = search.trim().toLowerCase();
-  const has = (name: string): boolean => name.toLowerCase().includes(wanted);
-  const isThere = (row: Row): boolean => namespace === undefined || row.namespace === namespace;
-  const isFound = (row: Row): boolean => wanted === '' || has(row.name) || [...names(row)].some(has);
-  return all.filter((row) => isThere(row) && isFound(row));
+  const matches = (name: string | undefined): boolean => name?.toLowerCase().includes(wanted) ?? false;
+  const resources = <Item extends ResourceId, Row extends ResourceId>(
+    all: readonly Item[],
+    { namesOf, sizeOf, rowOf }: Traits<Item, Row>,
+  ): Page<Row> =>
+    select({
+      items: all.filter(
+        (item) =>
+          (namespace === undefined || item.namespace === namespace) &&
+          (wanted === '' || matches(item.name) || namesOf(item).some(matches)),
+      ),
+      rowOf: (item) => withProblem(snapshot, rowOf(item)),
+      rankOf: (item) => ranks[snapshot.problemsOf(item)[0]?.severity ?? 'none'],
+      ...{ sizeOf, cursorOf: idOf, follows: followsResource },
+    });
+  const lines = (isElection: boolean): Page<ListRows['locks']> =>
+    resources(
+      snapshot.lines.filter(({ kind }) => (kind === 'election') === isElection),
+      {
+        namesOf: ({ holders, waiters }) => namesIn([...holders, ...waiters]),
+        sizeOf: ({ waiters }) => waiters.length,
+        rowOf: (line) => lineView(line, maxInRow),
+      },
+    );
+  return {
+    locks: () => lines(false),
+    elections: () => lines(true),
+    queues: () =>
+      resources(snapshot.queues, {
+        namesOf: ({ paused, activity }) => [
+          paused && holderOf(paused)?.name,
+          ...activity.workers.map(({ holder }) => holder?.name),
+        ],
+        sizeOf: ({ jobs }) => Object.values(jobs).reduce((sum, count) => sum + count, 0),
+        rowOf: queueView,
+      }),
+    groups: () =>
+      resources(snapshot.groups, {
+        namesOf: ({ members }) => members.flatMap(({ id, holder }) => [id, holder?.name]),
+        sizeOf: ({ memberCount }) => memberCount,
+        rowOf: (group) => ({ ...group, members: group.members.slice(0, maxInRow) }),
+      }),
+    gates: () =>
+      resources(snapshot.gates, {
+        namesOf: ({ closedBy }) => [closedBy?.name],
+        sizeOf: () => 0,
+        rowOf: (gate) => gate,
+      }),
+    barriers: () =>
+      resources(snapshot.barriers, {
+        namesOf: ({ parties }) => namesIn(parties),
+        sizeOf: ({ phase, parties }) => (phase === 'open' ? -1 : parties.length),
+        rowOf: (barrier) => barrierView(barrier, maxInRow),
+      }),
+    rateLimiters: () =>
+      resources(snapshot.rateLimiters, {
+        namesOf: ({ waiters }) => namesIn(waiters),
+        sizeOf: ({ waiters }) => waiters.length,
+        rowOf: (limiter) => rateLimiterView(limiter, maxInRow),
+      }),
+    processes: () =>
+      select({
+        items: processesIn(snapshot).filter(
+          ({ name, host, namespaces }) =>
+            (namespace === undefined || namespaces.includes(namespace)) && (matches(name) || matches(host)),
+        ),
+        rowOf: (process) => process,
+        rankOf: ({ waitCount }) => -waitCount,
+        sizeOf: ({ holdCount, jobCount }) => holdCount + jobCount,
+        cursorOf: processKey,
+        follows: (cursor) => (process) => compareStrings(processKey(process), cursor) > 0,
+      }),
+  };
 }
 
-function thingIn(after: string): ResourceId {
+function namesIn(tickets: readonly KeyValue[]): readonly (string | undefined)[] {
+  return tickets.map((ticket) => holderOf(ticket)?.name);
+}
+
+function followsResource(cursor: string): (item: ResourceId) => boolean {
   try {
-    const [namespace, name, kind] = JSON.parse(after) as unknown[];
-    if ([namespace, name, kind].every((part) => typeof part === 'string'))
-      return { namespace, name, kind } as ResourceId;
+    const [namespace, name, kind] = JSON.parse(cursor) as unknown[];
+    const last = { namespace, name, kind } as ResourceId;
+    if (Object.values(last).every((part) => typeof part === 'string'))
+      return (item) => compareIds(item, last) > 0;
   } catch {
-    // The same as any other text.
+    // Rejected below, like any other invalid cursor.
   }
   throw new RangeError('after must be the `next` value of a previous page');
 }

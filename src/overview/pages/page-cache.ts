@@ -1,80 +1,82 @@
 import { isConclaveError } from '../../base/errors.js';
+import type { Runtime } from '../../base/runtime.js';
 import { settledWithin } from '../../base/wait.js';
-import type { Conclave } from '../../conclave.js';
-import { JobValueCache } from './job-value-cache.js';
-import { type QueuePage, readQueuePage } from './queue-page.js';
-import type { ViewRequest } from '../views.js';
+import { maxDutyCycle } from '../cache/cache.js';
 
-export type QueueRequest = Extract<ViewRequest, { readonly view: 'queue' }>;
-
-/** For so long a page is shown to all who look at the same one. */
+/** All viewers of a page share one read for at least this long. */
 const freshMs = 900;
-/** So long a newer page is waited for: the store may be away, and that is not known yet. */
-const patienceMs = 1_000;
-const mostKept = 100;
-/** Only this many of the most recently viewed pages keep the stored values of their jobs. */
-const maxCachedPages = 10;
+/** How long to wait for a refresh. etcd may be unavailable, which is not known yet. */
+const refreshTimeoutMs = 1_000;
+const maxPages = 100;
+/** Only this many of the most recently viewed pages keep their reader, which caches stored values. */
+const maxReaders = 10;
 
-export const emptyPage: QueuePage = { schedules: [], jobs: { rows: [] } };
-
-interface Kept {
-  page?: QueuePage;
-  values?: JobValueCache | undefined;
-  /** The latest read, and when it has ended: Infinity while it is under way. */
-  reading?: Promise<void>;
-  readAt: number;
+/** Reads one page repeatedly. */
+export interface PageReader<Input, Page> {
+  read(input: Input): Promise<Page>;
 }
 
-/** The pages of jobs that were looked at last: each is read once for all who look, and outlasts an outage. */
-export class QueuePages {
-  readonly #conclave: Conclave;
+interface Entry<Input, Page> {
+  page?: Page;
+  reader?: PageReader<Input, Page> | undefined;
+  /** The latest read. */
+  reading?: Promise<void>;
+  /** When the next read is due, or Infinity while one is in flight. */
+  staleAt: number;
+  /** The duration of the previous read. */
+  tookMs: number;
+}
+
+/** The pages that were viewed last. Each is read once for all its viewers, and outlasts an outage. */
+export class PageCache<Input, Page> {
+  readonly #runtime: Runtime;
+  readonly #createReader: () => PageReader<Input, Page>;
   /** The least recently used first. */
-  readonly #kept = new Map<string, Kept>();
+  readonly #entries = new Map<string, Entry<Input, Page>>();
 
-  constructor(conclave: Conclave) {
-    this.#conclave = conclave;
+  constructor(runtime: Runtime, createReader: () => PageReader<Input, Page>) {
+    this.#runtime = runtime;
+    this.#createReader = createReader;
   }
 
-  /** No I/O. Empty if it was never read. */
-  last(request: QueueRequest): QueuePage {
-    return this.#kept.get(idOf(request))?.page ?? emptyPage;
+  /** Returns the page as it was last read, without I/O. */
+  last(id: string): Page | undefined {
+    return this.#entries.get(id)?.page;
   }
 
-  /** The last one if the store does not answer. @throws AuthError; RangeError for an `after` of another list */
-  async read(request: QueueRequest): Promise<QueuePage> {
-    const { runtime } = this.#conclave.store;
-    const kept = this.#use(idOf(request));
-    if (!kept.reading || runtime.now() - kept.readAt >= freshMs) kept.reading = this.#refresh(kept, request);
-    if (kept.page) await settledWithin(runtime, kept.reading, patienceMs);
-    if (!kept.page || kept.readAt !== Infinity) await kept.reading;
-    return kept.page ?? emptyPage;
+  /** Returns the last page if etcd does not respond. @throws the other errors of the reader */
+  async read(id: string, input: Input): Promise<Page | undefined> {
+    const entry = this.#use(id);
+    if (this.#runtime.now() >= entry.staleAt) entry.reading = this.#refresh(entry, input);
+    if (entry.page && entry.reading) await settledWithin(this.#runtime, entry.reading, refreshTimeoutMs);
+    if (!entry.page || entry.staleAt !== Infinity) await entry.reading;
+    return entry.page;
   }
 
-  #use(id: string): Kept {
-    const kept = this.#kept.get(id) ?? { readAt: Infinity };
-    this.#kept.delete(id);
-    this.#kept.set(id, kept);
-    const [oldest = id] = this.#kept.keys();
-    if (this.#kept.size > mostKept) this.#kept.delete(oldest);
-    const stale = [...this.#kept.values()].at(-1 - maxCachedPages);
-    if (stale) stale.values = undefined;
-    return kept;
+  #use(id: string): Entry<Input, Page> {
+    const entry = this.#entries.get(id) ?? { staleAt: -Infinity, tookMs: 0 };
+    this.#entries.delete(id);
+    this.#entries.set(id, entry);
+    const [oldest = id] = this.#entries.keys();
+    if (this.#entries.size > maxPages) this.#entries.delete(oldest);
+    const unused = [...this.#entries.values()].at(-1 - maxReaders);
+    if (unused) unused.reader = undefined;
+    return entry;
   }
 
-  async #refresh(kept: Kept, { thing, state = 'ready', after }: QueueRequest): Promise<void> {
-    kept.readAt = Infinity;
+  /** A page counts as slow only after two slow reads, so that no long delay follows an outage. */
+  async #refresh(entry: Entry<Input, Page>, input: Input): Promise<void> {
+    const [previousMs, startedAt] = [entry.tookMs, this.#runtime.now()];
+    entry.staleAt = Infinity;
     try {
-      await using there = this.#conclave.inNamespace(thing.namespace);
-      const values = (kept.values ??= new JobValueCache());
-      kept.page = await readQueuePage(there, thing.name, { state, after }, (...args) => values.read(...args));
+      entry.page = await (entry.reader ??= this.#createReader()).read(input);
+      entry.tookMs = this.#runtime.now() - startedAt;
     } catch (error) {
+      entry.tookMs = 0;
       if (!isConclaveError(error, 'UNAVAILABLE')) throw error;
     } finally {
-      kept.readAt = this.#conclave.store.runtime.now();
+      entry.staleAt =
+        this.#runtime.now() + Math.max(freshMs, Math.min(previousMs, entry.tookMs) / maxDutyCycle);
     }
   }
-}
-
-function idOf({ thing, state = 'ready', after }: QueueRequest): string {
-  return JSON.stringify([thing.namespace, thing.name, state, after]);
 }
