@@ -4,8 +4,8 @@ import { durationText } from '../../base/format.js';
 import type { Summary } from '../../overview/views.js';
 
 /**
- * The clock of whoever has looked at the store: that of the browser may be wrong. Ages stand still while nobody knows what has become of
- * things: "held for 3 m" would be a guess.
+ * The offset of the server's clock, which is used because the browser's clock may be wrong. Ages freeze while
+ * the data is stale, because "held for 3 m" would then be a guess.
  */
 let aheadMs = 0;
 let stoppedAt: number | undefined;
@@ -32,7 +32,7 @@ setInterval(() => {
   for (const listener of listeners) listener();
 }, 1_000);
 
-/** Draws the component again every second. */
+/** Renders the component again every second. */
 export function useEverySecond(): void {
   const [, draw] = useState(0);
   useEffect(() => {
@@ -42,7 +42,7 @@ export function useEverySecond(): void {
   }, []);
 }
 
-/** How long ago, or until when: `3 m 12 s`. */
+/** Shows the time between now and `since`, such as `3 m 12 s`. */
 export function Age({ since }: { readonly since: string }): JSX.Element {
   useEverySecond();
   return (
@@ -52,7 +52,7 @@ export function Age({ since }: { readonly since: string }): JSX.Element {
   );
 }
 
-/** "in 3 m 12 s", "since 4 s" if it is late. */
+/** Shows "in 3 m 12 s", or "overdue by 4 s" once the time has passed. */
 export function Until({ time }: { readonly time: string }): JSX.Element {
   useEverySecond();
   return (
@@ -63,7 +63,7 @@ export function Until({ time }: { readonly time: string }): JSX.Element {
   );
 }
 
-/** How long the server has known that something is away: this one never stands still. */
+/** Shows the duration of an outage. Unlike `Age`, it never freezes. */
 export function Downtime({ since }: { readonly since: string }): JSX.Element {
   useEverySecond();
   return <span class="nowrap">{durationText(serverTime() - Date.parse(since))}</span>;

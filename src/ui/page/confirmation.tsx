@@ -5,34 +5,34 @@ import type { Action } from '../action.js';
 import { failureOf } from './view-stream.js';
 import { authorization } from './token.js';
 
-/** What is asked before something is changed. */
+/** An action and the dialog that confirms it. */
 export interface Confirmation {
-  /** "Take orders/42 away from api-7?" */
+  /** A question, such as "Force-release orders/42 from api-7?" */
   readonly title: ComponentChildren;
-  /** What will happen, and to whom. */
+  /** What will happen, and to which processes. */
   readonly consequence: ComponentChildren;
-  /** On the button that does it. */
+  /** The label of the button that confirms. */
   readonly verb: string;
   readonly action: Action;
 }
 
-/** Asks; absent where nothing may be changed. */
+/** Opens the confirmation dialog. It is undefined if actions are not allowed. */
 export const Confirm: Context<((confirmation: Confirmation) => void) | undefined> = createContext<
   ((confirmation: Confirmation) => void) | undefined
 >(undefined);
 
 interface ActionButtonProps {
   readonly confirmation: Confirmation;
-  /** What it is about, for those who meet the button alone. */
+  /** The name of the target, which screen readers announce with the button. */
   readonly about: string;
   readonly children: string;
 }
 
 export function ActionButton({ confirmation, about, children }: ActionButtonProps): JSX.Element | null {
-  const ask = useContext(Confirm);
-  if (ask === undefined) return null;
+  const confirm = useContext(Confirm);
+  if (confirm === undefined) return null;
   return (
-    <button type="button" aria-label={`${children}: ${about}`} onClick={() => ask(confirmation)}>
+    <button type="button" aria-label={`${children}: ${about}`} onClick={() => confirm(confirmation)}>
       {children}…
     </button>
   );
@@ -40,8 +40,8 @@ export function ActionButton({ confirmation, about, children }: ActionButtonProp
 
 interface ConfirmationDialogProps {
   readonly confirmation: Confirmation;
-  /** With what was done, or nothing if nothing was. */
-  readonly onClose: (answer?: string) => void;
+  /** Receives the server's response, or nothing if the user canceled. */
+  readonly onClose: (result?: string) => void;
 }
 
 export function ConfirmationDialog({ confirmation, onClose }: ConfirmationDialogProps): JSX.Element {
@@ -62,7 +62,7 @@ export function ConfirmationDialog({ confirmation, onClose }: ConfirmationDialog
     setIsBusy(true);
     setError(undefined);
     const action = needsReason ? { ...confirmation.action, reason: reason.trim() } : confirmation.action;
-    change(action)
+    submitAction(action)
       .then(onClose, (failure: unknown) =>
         setError(failure instanceof Error ? failure.message : String(failure)),
       )
@@ -108,18 +108,18 @@ export function ConfirmationDialog({ confirmation, onClose }: ConfirmationDialog
   );
 }
 
-async function change(action: Action): Promise<string> {
+async function submitAction(action: Action): Promise<string> {
   const response = await fetch('do', {
     method: 'POST',
     headers: { 'content-type': 'application/json', 'x-conclave': '1', ...authorization() },
     body: JSON.stringify(action),
-  }).catch(unanswered);
+  }).catch(throwUnknownOutcome);
   if (!response.ok) throw await failureOf(response);
-  const { text } = (await response.json().catch(unanswered)) as { readonly text: string };
+  const { text } = (await response.json().catch(throwUnknownOutcome)) as { readonly text: string };
   return text;
 }
 
-function unanswered(cause: unknown): never {
+function throwUnknownOutcome(cause: unknown): never {
   throw new Error(
     'The server did not respond, so the change may have been made. Check the current state before you retry.',
     { cause },

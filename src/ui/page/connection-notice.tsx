@@ -1,16 +1,12 @@
 import type { JSX } from 'preact';
 import type { Summary } from '../../overview/views.js';
 import { Downtime } from './age.js';
+import { hasData } from './summary.js';
 import type { ViewState } from './view-state.js';
 
-/** Says since when what is shown may be out of date. */
-export function ConnectionNotice({
-  state,
-  summary,
-}: {
-  readonly state: ViewState;
-  readonly summary?: Summary;
-}): JSX.Element | null {
+/** Explains why the page may be out of date, and since when. */
+export function ConnectionNotice({ state }: { readonly state: ViewState }): JSX.Element | null {
+  const summary = state.shown?.view.summary;
   if (state.rejection !== undefined)
     return (
       <div class="stale" role="alert">
@@ -40,6 +36,6 @@ export function ConnectionNotice({
 }
 
 function AsOf({ summary }: { readonly summary: Summary | undefined }): JSX.Element | null {
-  if (summary === undefined) return null;
+  if (summary === undefined || !hasData(summary)) return null;
   return <>Showing data as of {new Date(summary.store.asOf).toLocaleTimeString()}.</>;
 }

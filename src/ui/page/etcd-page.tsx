@@ -2,19 +2,21 @@ import type { JSX } from 'preact';
 import { bytesText, numberText } from '../../base/format.js';
 import type { EtcdMemberView, NamespaceView, Summary } from '../../overview/views.js';
 import { Name } from './names.js';
+import { ProblemList } from './problems.js';
 import { hrefOf } from './route.js';
 import { type Column, Table } from './table.js';
 
-/** The health of the store, and what stands in each namespace. */
+/** Shows the health of etcd and the totals of each namespace. */
 export function EtcdPage({ summary }: { readonly summary: Summary }): JSX.Element {
   const { store, namespaces, revision } = summary;
   return (
     <>
       <h1 tabIndex={-1}>etcd</h1>
       <p class="lead">{healthText(summary)}</p>
+      <ProblemList problems={summary.problems.filter(({ about }) => about === undefined)} />
       {store.alarms.map((alarm) => (
-        <p key={alarm} class="problem critical">
-          <b class="severity">Alarm</b> <Name>{alarm}</Name>
+        <p key={alarm} class="dead">
+          Alarm: <Name>{alarm}</Name>
         </p>
       ))}
       {store.members.length > 0 && (
@@ -45,15 +47,15 @@ export function EtcdPage({ summary }: { readonly summary: Summary }): JSX.Elemen
   );
 }
 
-/** "3 of 3 members answer". */
+/** Returns a summary such as "3 of 3 etcd members healthy". */
 export function healthText({ store: { isAnswering, members, memberCount = 0, alarms } }: Summary): string {
   if (!isAnswering) return 'etcd is unreachable';
-  const answering = members.filter(({ error }) => error === undefined).length;
+  const healthy = members.filter(({ error }) => error === undefined).length;
   const alarm = alarms.length > 0 ? ', alarm active' : '';
-  const unasked = memberCount > members.length ? ` (${memberCount - members.length} more not checked)` : '';
+  const unchecked = memberCount > members.length ? ` (${memberCount - members.length} more not checked)` : '';
   return members.length === 0
     ? `Connected${alarm}`
-    : `${answering} of ${members.length} etcd members healthy${unasked}${alarm}`;
+    : `${healthy} of ${members.length} etcd members healthy${unchecked}${alarm}`;
 }
 
 const memberColumns: readonly Column<EtcdMemberView>[] = [
@@ -89,10 +91,12 @@ const namespaceColumns: readonly Column<NamespaceView>[] = [
   },
   number('Locks', ({ locks }) => locks),
   number('Waiters', ({ waiters }) => waiters),
+  number('Barriers', ({ barriers }) => barriers),
+  number('Rate limiters', ({ rateLimiters }) => rateLimiters),
   number('Elections', ({ elections }) => elections),
   number('Queues', ({ queues }) => queues),
   number('Jobs', ({ jobs }) => jobs),
-  number('Dead-letter', ({ dead }) => dead),
+  number('Dead letters', ({ dead }) => dead),
   number('Members', ({ members }) => members),
   number('Sessions', ({ sessions }) => sessions),
 ];

@@ -66,7 +66,7 @@ function memberColumns(hasShards: boolean): Column<Member>[] {
   ];
 }
 
-/** `0–3, 7`. */
+/** Formats numbers as ranges, such as `0–3, 7`. */
 export function rangesText(numbers: readonly number[]): string {
   const ranges: [number, number][] = [];
   for (const number of [...numbers].sort((a, b) => a - b)) {

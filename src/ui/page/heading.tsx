@@ -6,18 +6,18 @@ import { ShowsNamespaces, Name } from './names.js';
 interface HeadingProps {
   readonly kind: string;
   readonly resource: Pick<ResourceId, 'namespace' | 'name'>;
-  /** What can be done about it. */
+  /** The action buttons. */
   readonly children?: ComponentChildren;
 }
 
-/** Of the page on one resource. It gets the focus when the page is opened. */
+/** Shows the heading of a resource's page. It receives the focus when the page opens. */
 export function Heading({ kind, resource, children }: HeadingProps): JSX.Element {
-  const isNamed = useContext(ShowsNamespaces);
+  const showsNamespace = useContext(ShowsNamespaces);
   return (
     <header class="heading">
       <h1 tabIndex={-1}>
         <span class="kind">{kind}</span> <Name>{resource.name}</Name>
-        {isNamed && (
+        {showsNamespace && (
           <small>
             {' '}
             in <Name>{resource.namespace}</Name>

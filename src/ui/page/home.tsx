@@ -1,98 +1,130 @@
-import type { ComponentChildren, JSX } from 'preact';
+import type { JSX } from 'preact';
 import { counted, numberText } from '../../base/format.js';
-import type { Page, View } from '../../overview/views.js';
-import { WaitCycles } from './wait-chain.js';
-import { GateTable } from './gates.js';
-import { GroupTable } from './groups.js';
-import { LockTable } from './locks.js';
-import { Name } from './names.js';
-import { hrefOf, type Filter, type Route } from './route.js';
+import type { JobLink, ListName, TopRows, View } from '../../overview/views.js';
+import { HistoryCharts } from './chart.js';
+import { ListTable } from './list-page.js';
+import { JobIdLink, Name, ResourceLink } from './names.js';
 import { ProblemList } from './problems.js';
-import { QueueTable } from './queues.js';
+import { type Filter, hrefOf, listNames, listTitles, resourceKey } from './route.js';
+import { Section } from './section.js';
+import { SummaryStrip } from './summary-strip.js';
+import { isSelected, problemCounts, problemsIn } from './summary.js';
+import { type Column, Table } from './table.js';
+import { WaitCycles } from './wait-chain.js';
 
 interface HomeProps {
   readonly view: Extract<View, { readonly view: 'home' }>;
   readonly filter: Filter;
 }
 
-/** What is the matter, then the first of everything; or what a search has found. */
+/** Shows the overview or the search results, followed by the top rows of each list. */
 export function Home({ view, filter }: HomeProps): JSX.Element {
-  const { first, summary, circles } = view;
-  const found = [first.locks, first.queues, first.elections, first.groups, first.gates].reduce(
-    (sum, { count }) => sum + count,
-    0,
+  const list = (name: ListName): JSX.Element => (
+    <TopList key={name} name={name} lists={view.first} filter={filter} />
   );
   return (
     <>
       {filter.search === undefined ? (
-        <>
-          <h1 tabIndex={-1}>{headline(view, found)}</h1>
-          <ProblemList problems={summary.problems} />
-          <WaitCycles circles={circles} />
-          {found === 0 && <Empty />}
-        </>
+        <Overview view={view} filter={filter} />
       ) : (
-        <h1 tabIndex={-1}>
-          {found === 0 ? 'No results' : counted(found, 'result')} for <Name>{filter.search}</Name>
-        </h1>
+        <SearchResults view={view} search={filter.search} />
       )}
+      {list('queues')}
       <div class="lists">
-        <List title="Locks" route={{ view: 'locks', ...filter }} page={first.locks}>
-          <LockTable label="Locks" lines={first.locks.rows} />
-        </List>
-        <List title="Queues" route={{ view: 'queues', ...filter }} page={first.queues}>
-          <QueueTable queues={first.queues.rows} />
-        </List>
-        <List title="Elections" route={{ view: 'elections', ...filter }} page={first.elections}>
-          <LockTable label="Elections" lines={first.elections.rows} />
-        </List>
-        <List title="Groups" route={{ view: 'groups', ...filter }} page={first.groups}>
-          <GroupTable groups={first.groups.rows} />
-        </List>
-        <List title="Closed gates" route={{ view: 'gates', ...filter }} page={first.gates}>
-          <GateTable gates={first.gates.rows} />
-        </List>
+        <div>{list('locks')}</div>
+        <div>{listNames.filter((name) => name !== 'queues' && name !== 'locks').map(list)}</div>
       </div>
     </>
   );
 }
 
-function headline({ summary }: HomeProps['view'], found: number): string {
-  const { problemCount, criticalCount: standing } = summary;
-  if (problemCount === 0) return found === 0 ? 'No resources in use' : 'No problems found';
-  const others = problemCount - standing;
-  if (standing === 0) return counted(others, 'warning');
-  return `${counted(standing, 'critical problem')}${others === 0 ? '' : `, ${counted(others, 'warning')}`}`;
+function rowCount(lists: TopRows): number {
+  return listNames.reduce((sum, name) => sum + lists[name].count, 0);
 }
 
-function Empty(): JSX.Element {
+function Overview({ view, filter: { namespace } }: HomeProps): JSX.Element {
+  const { summary, first, history, circles } = view;
+  const problems = problemsIn(summary, namespace);
+  const { critical, warning } = problemCounts(summary, namespace);
+  const unlisted = critical + warning - problems.length;
+  const isEmpty = rowCount(first) === 0;
   return (
-    <p class="empty">
-      There are no locks or queues yet. Locks appear here as soon as they are acquired. To try it, run{' '}
-      <code>npx conclave lock orders/42 -- sleep 60</code>
-    </p>
+    <>
+      <SummaryStrip summary={summary} namespace={namespace} isEmpty={isEmpty} />
+      <ProblemList problems={problems} />
+      {unlisted > 0 && (
+        <p class="muted">
+          {counted(unlisted, 'less urgent problem is', 'less urgent problems are')} not listed here. See the
+          Why column of the tables.
+        </p>
+      )}
+      {history && first.queues.count > 0 && <HistoryCharts history={history} />}
+      <WaitCycles
+        cycles={circles.filter(({ links }) =>
+          links.some(({ thing }) => isSelected(thing.namespace, namespace)),
+        )}
+      />
+      {isEmpty && summary.store.isAnswering && (
+        <p class="empty">
+          There are no locks or queues yet. Locks appear here as soon as they are acquired. To try it, run{' '}
+          <code>npx conclave lock orders/42 -- sleep 60</code>
+        </p>
+      )}
+    </>
   );
 }
 
-interface ListProps {
-  readonly title: string;
-  readonly route: Route;
-  readonly page: Page<unknown>;
-  readonly children: ComponentChildren;
+function SearchResults({
+  view: { first, jobs = [] },
+  search,
+}: Pick<HomeProps, 'view'> & { readonly search: string }): JSX.Element {
+  const count = rowCount(first) + jobs.length;
+  return (
+    <>
+      <h1 tabIndex={-1}>
+        {count === 0 ? 'No results' : counted(count, 'result')} for <Name>{search}</Name>
+      </h1>
+      {count === 0 && <p class="empty">Any part of a name matches. To find a job, enter its complete id.</p>}
+      <Section title="Jobs" shown={jobs.length}>
+        <Table label="Jobs" columns={jobColumns} rows={jobs} keyOf={({ queue }) => resourceKey(queue)} />
+      </Section>
+    </>
+  );
 }
 
-function List({ title, route, page, children }: ListProps): JSX.Element | null {
+const jobStates: Readonly<Record<JobLink['state'], string>> = {
+  waiting: 'Waiting',
+  running: 'Running',
+  dead: 'Dead letter',
+  ended: 'Finished',
+  unknown: 'Unknown',
+};
+
+const jobColumns: readonly Column<JobLink>[] = [
+  { title: 'Job', cell: ({ queue, id }) => <JobIdLink queue={queue} id={id} /> },
+  { title: 'Queue', cell: ({ queue }) => <ResourceLink resource={queue} /> },
+  { title: 'State', cell: ({ state }) => jobStates[state] },
+];
+
+interface TopListProps {
+  readonly name: ListName;
+  readonly lists: TopRows;
+  readonly filter: Filter;
+}
+
+function TopList({ name, lists, filter }: TopListProps): JSX.Element | null {
+  const page = lists[name];
   if (page.count === 0) return null;
-  const address = hrefOf(route);
+  const href = hrefOf({ view: name, ...filter });
   return (
-    <section class={route.view} aria-labelledby={route.view}>
-      <h2 id={route.view}>
-        <a href={address}>{title}</a> <small>{numberText(page.count)}</small>
+    <section class={name} aria-labelledby={name}>
+      <h2 id={name}>
+        <a href={href}>{listTitles[name]}</a> <small>{numberText(page.count)}</small>
       </h2>
-      {children}
+      <ListTable name={name} rows={page.rows} />
       {page.rows.length < page.count && (
         <p>
-          <a href={address}>View all {numberText(page.count)}</a>
+          <a href={href}>View all {numberText(page.count)}</a>
         </p>
       )}
     </section>

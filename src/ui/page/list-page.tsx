@@ -1,27 +1,27 @@
 import type { JSX } from 'preact';
 import { numberText } from '../../base/format.js';
-import type { View } from '../../overview/views.js';
+import type { ListName, ListRows, View } from '../../overview/views.js';
+import { BarrierTable } from './barriers.js';
 import { GateTable } from './gates.js';
 import { GroupTable } from './groups.js';
-import { LockTable } from './locks.js';
+import { ElectionTable, LockTable } from './locks.js';
 import { Name } from './names.js';
 import { Pagination } from './pagination.js';
-import { type ListRoute, listTitles } from './route.js';
+import { ProcessTable } from './processes.js';
 import { QueueTable } from './queues.js';
+import { RateLimiterTable } from './rate-limiters.js';
+import { type ListRoute, listTitles } from './route.js';
 
-type ListView = Extract<View, { readonly page: unknown }>;
-
-export function ListPage({
-  view,
-  route,
-}: {
-  readonly view: ListView;
+interface ListPageProps {
+  readonly view: Extract<View, { readonly page: unknown }>;
   readonly route: ListRoute;
-}): JSX.Element {
+}
+
+export function ListPage({ view: { view: name, page }, route }: ListPageProps): JSX.Element {
   return (
     <>
       <h1 tabIndex={-1}>
-        {listTitles[view.view]} <small>{numberText(view.page.count)}</small>
+        {listTitles[name]} <small>{numberText(page.count)}</small>
         {route.search !== undefined && (
           <small>
             {' '}
@@ -29,22 +29,33 @@ export function ListPage({
           </small>
         )}
       </h1>
-      {view.page.rows.length === 0 ? <p class="empty">Nothing to show.</p> : <Rows view={view} />}
-      <Pagination route={route} page={view.page} />
+      {page.rows.length === 0 ? (
+        <p class="empty">Nothing to show.</p>
+      ) : (
+        <ListTable name={name} rows={page.rows} />
+      )}
+      <Pagination route={route} page={page} />
     </>
   );
 }
 
-function Rows({ view }: { readonly view: ListView }): JSX.Element {
-  switch (view.view) {
-    case 'locks':
-    case 'elections':
-      return <LockTable label={listTitles[view.view]} lines={view.page.rows} />;
-    case 'queues':
-      return <QueueTable queues={view.page.rows} />;
-    case 'groups':
-      return <GroupTable groups={view.page.rows} />;
-    case 'gates':
-      return <GateTable gates={view.page.rows} />;
-  }
+const tables: { readonly [List in ListName]: (rows: readonly ListRows[List][]) => JSX.Element } = {
+  queues: (rows) => <QueueTable queues={rows} />,
+  locks: (rows) => <LockTable locks={rows} />,
+  barriers: (rows) => <BarrierTable barriers={rows} />,
+  rateLimiters: (rows) => <RateLimiterTable rateLimiters={rows} />,
+  elections: (rows) => <ElectionTable elections={rows} />,
+  groups: (rows) => <GroupTable groups={rows} />,
+  gates: (rows) => <GateTable gates={rows} />,
+  processes: (rows) => <ProcessTable processes={rows} />,
+};
+
+interface ListTableProps<List extends ListName> {
+  readonly name: List;
+  readonly rows: readonly ListRows[List][];
+}
+
+/** Shows rows in the table of the list with this name. */
+export function ListTable<List extends ListName>({ name, rows }: ListTableProps<List>): JSX.Element {
+  return tables[name](rows);
 }

@@ -1,12 +1,14 @@
 import type { JSX } from 'preact';
 import { counted, numberText } from '../../base/format.js';
 import type { LineView, TicketView, View } from '../../overview/views.js';
+import type { Target } from '../action.js';
 import { Age } from './age.js';
 import { blockingChain, WaitChain, WaitCycles, hasLease } from './wait-chain.js';
 import { ActionButton } from './confirmation.js';
-import { HeldFor, permitsText } from './locks.js';
+import { HeldFor, permitsText, ticketKey } from './locks.js';
 import { HolderName, kindLabels, Name, ResourceLink } from './names.js';
 import { ProblemList } from './problems.js';
+import { Section } from './section.js';
 import { type Column, Table } from './table.js';
 import { Heading } from './heading.js';
 
@@ -26,55 +28,29 @@ export function LockPage({
       </Heading>
       <Lead line={line} />
       {line.problem && <ProblemList problems={[line.problem]} subject={line} />}
-      <WaitCycles circles={circles} />
+      <WaitCycles cycles={circles} />
       {circles.length === 0 && chain.length > 1 && (
         <section aria-labelledby="chain">
           <h2 id="chain">The holder is waiting for another lock</h2>
           <WaitChain label="Wait chain" links={chain} />
         </section>
       )}
-      {line.holderCount > 0 && (
-        <section aria-labelledby="holders">
-          <h2 id="holders">
-            {holds} <Shown rows={line.holders} count={line.holderCount} />
-          </h2>
-          <Table
-            label={holds}
-            columns={holderColumns(line, blockedBy)}
-            rows={line.holders}
-            keyOf={keyOfTicket}
-          />
-        </section>
-      )}
-      {line.waiterCount > 0 && (
-        <section aria-labelledby="waiters">
-          <h2 id="waiters">
-            Wait queue <Shown rows={line.waiters} count={line.waiterCount} />
-          </h2>
-          <Table
-            label="Waiters"
-            columns={waiterColumns(line, blockedBy)}
-            rows={line.waiters}
-            keyOf={keyOfTicket}
-          />
-        </section>
-      )}
+      <Section title={holds} shown={line.holders.length} count={line.holderCount}>
+        <Table label={holds} columns={holderColumns(line, blockedBy)} rows={line.holders} keyOf={ticketKey} />
+      </Section>
+      <Section title="Wait queue" shown={line.waiters.length} count={line.waiterCount}>
+        <Table
+          label="Waiters"
+          columns={waiterColumns(line, blockedBy)}
+          rows={line.waiters}
+          keyOf={ticketKey}
+        />
+      </Section>
     </>
   );
 }
 
-function Shown({ rows, count }: { readonly rows: readonly unknown[]; readonly count: number }): JSX.Element {
-  const isPart = rows.length < count;
-  return (
-    <small>{isPart ? `first ${numberText(rows.length)} of ${numberText(count)}` : numberText(count)}</small>
-  );
-}
-
-function keyOfTicket({ key, fencingToken }: TicketView): string {
-  return `${fencingToken} ${key}`;
-}
-
-/** The answer to "who has it?" in a sentence. */
+/** Summarizes the holders and waiters in a sentence. */
 function Lead({ line }: { readonly line: LineView }): JSX.Element {
   const { holders, holderCount, waiters, waiterCount, limit, used = holderCount } = line;
   const [first] = holders;
@@ -106,7 +82,7 @@ function Lead({ line }: { readonly line: LineView }): JSX.Element {
 function RequestRelease({ line }: { readonly line: LineView }): JSX.Element | null {
   const [first] = line.holders;
   if (first === undefined) return null;
-  const whom =
+  const recipients =
     line.holderCount > 1 ? (
       `its ${numberText(line.holderCount)} holders`
     ) : (
@@ -123,8 +99,8 @@ function RequestRelease({ line }: { readonly line: LineView }): JSX.Element | nu
         ),
         consequence: (
           <>
-            This sends a release request to {whom}. Applications that handle release requests finish their
-            current work first. Other applications ignore the request.
+            This sends a release request to {recipients}. Applications that handle release requests finish
+            their current work first. Other applications ignore the request.
           </>
         ),
         verb: 'Request release',
@@ -136,11 +112,7 @@ function RequestRelease({ line }: { readonly line: LineView }): JSX.Element | nu
   );
 }
 
-function targetOf({
-  namespace,
-  kind,
-  name,
-}: LineView): LineView extends infer T ? Pick<T & LineView, 'namespace' | 'kind' | 'name'> : never {
+function targetOf({ namespace, kind, name }: LineView): Target {
   return { namespace, kind, name };
 }
 
@@ -148,10 +120,10 @@ function holderColumns(line: LineView, others: readonly LineView[]): Column<Tick
   return [
     { title: 'Process', cell: ({ holder }) => <HolderName holder={holder} /> },
     { title: 'Held for', cell: (ticket) => <HeldFor ticket={ticket} /> },
-    ...ownColumns(line),
-    { title: 'Other locks', cell: (ticket) => elsewhere(ticket, others) },
+    ...kindColumns(line),
+    { title: 'Other locks', cell: (ticket) => otherLocks(ticket, others) },
     { title: 'Fencing token', isNumber: true, cell: ({ fencingToken }) => fencingToken },
-    { title: '', cell: (ticket) => <Force line={line} ticket={ticket} /> },
+    { title: '', cell: (ticket) => <ForceRelease line={line} ticket={ticket} /> },
   ];
 }
 
@@ -159,12 +131,12 @@ function waiterColumns(line: LineView, others: readonly LineView[]): Column<Tick
   return [
     { title: 'Process', cell: ({ holder }) => <HolderName holder={holder} /> },
     { title: 'Wait time', cell: ({ since }) => since && <Age since={since} /> },
-    ...ownColumns(line),
-    { title: 'Other locks', cell: (ticket) => elsewhere(ticket, others) },
+    ...kindColumns(line),
+    { title: 'Other locks', cell: (ticket) => otherLocks(ticket, others) },
   ];
 }
 
-function ownColumns({ kind }: LineView): Column<TicketView>[] {
+function kindColumns({ kind }: LineView): Column<TicketView>[] {
   if (kind === 'rwLock') return [{ title: 'Mode', cell: ({ mode }) => mode }];
   if (kind === 'semaphore') return [{ title: 'Permits', isNumber: true, cell: ({ permits }) => permits }];
   if (kind === 'election')
@@ -172,8 +144,8 @@ function ownColumns({ kind }: LineView): Column<TicketView>[] {
   return [];
 }
 
-/** What the same session holds and waits for in other lines. */
-function elsewhere({ lease }: TicketView, others: readonly LineView[]): JSX.Element | undefined {
+/** Shows the other locks that the ticket's session holds or waits for. */
+function otherLocks({ lease }: TicketView, others: readonly LineView[]): JSX.Element | undefined {
   const held = others.filter(({ holders }) => hasLease(holders, lease));
   const wanted = others.filter(({ waiters }) => hasLease(waiters, lease));
   if (held.length + wanted.length === 0) return undefined;
@@ -198,7 +170,13 @@ function elsewhere({ lease }: TicketView, others: readonly LineView[]): JSX.Elem
   );
 }
 
-function Force({ line, ticket }: { readonly line: LineView; readonly ticket: TicketView }): JSX.Element {
+function ForceRelease({
+  line,
+  ticket,
+}: {
+  readonly line: LineView;
+  readonly ticket: TicketView;
+}): JSX.Element {
   const { key, fencingToken } = ticket;
   return (
     <ActionButton

@@ -3,56 +3,62 @@ import { counted, numberText } from '../../base/format.js';
 import type { LineView, TicketView } from '../../overview/views.js';
 import { Age } from './age.js';
 import { HolderName, kindLabels, ResourceLink } from './names.js';
-import { type Column, Table } from './table.js';
+import { whyColumn } from './problems.js';
 import { resourceKey } from './route.js';
+import { type Column, Table } from './table.js';
 
-/** More dots than that say no more than the number beside them. */
-const mostDots = 12;
+/** The maximum number of dots that illustrate the number of waiters. */
+const maxDots = 8;
 
-/** Locks or elections: who has each, for how long, and who stands behind. */
-export function LockTable({
-  label,
-  lines,
-}: {
-  readonly label: string;
-  readonly lines: readonly LineView[];
-}): JSX.Element {
+export function LockTable({ locks }: { readonly locks: readonly LineView[] }): JSX.Element {
   return (
     <Table
-      label={label}
-      columns={label === 'Elections' ? elections : locks}
-      rows={lines}
+      label="Locks"
+      columns={columns(locks, ['Lock', 'Holder', 'Waiters'])}
+      rows={locks}
       keyOf={resourceKey}
     />
   );
 }
 
-const name: Column<LineView>['cell'] = (line) => (
-  <>
-    <ResourceLink resource={line} />
-    {(line.kind === 'rwLock' || line.kind === 'semaphore') && <small> {kindLabels[line.kind]}</small>}
-  </>
-);
-const age: Column<LineView> = {
-  title: 'Held for',
-  cell: ({ holders: [first] }) => <HeldFor ticket={first} />,
-};
-const waiting: Column<LineView> = { title: 'Waiters', cell: (line) => <WaiterDots line={line} /> };
+export function ElectionTable({ elections }: { readonly elections: readonly LineView[] }): JSX.Element {
+  return (
+    <Table
+      label="Elections"
+      columns={columns(elections, ['Election', 'Leader', 'Candidates'])}
+      rows={elections}
+      keyOf={resourceKey}
+    />
+  );
+}
 
-const locks: readonly Column<LineView>[] = [
-  { title: 'Lock', cell: name },
-  { title: 'Holder', cell: (line) => <HeldBy line={line} /> },
-  age,
-  waiting,
-];
-const elections: readonly Column<LineView>[] = [
-  { title: 'Election', cell: name },
-  { title: 'Leader', cell: (line) => <HeldBy line={line} /> },
-  age,
-  { ...waiting, title: 'Candidates' },
-];
+function columns(
+  rows: readonly LineView[],
+  [name, holder, waiters]: readonly [string, string, string],
+): Column<LineView>[] {
+  return [
+    {
+      title: name,
+      cell: (line) => (
+        <>
+          <ResourceLink resource={line} />
+          {(line.kind === 'rwLock' || line.kind === 'semaphore') && <small> {kindLabels[line.kind]}</small>}
+        </>
+      ),
+    },
+    ...whyColumn(rows),
+    { title: holder, cell: (line) => <HeldBy line={line} /> },
+    { title: 'Held for', cell: ({ holders: [first] }) => <HeldFor ticket={first} /> },
+    { title: waiters, cell: (line) => line.waiterCount > 0 && <Waiters of={line} /> },
+  ];
+}
 
-/** Since when it holds, or stands in line if that is not known. */
+/** Returns a string that identifies a ticket, for use as a list key. */
+export function ticketKey({ key, fencingToken }: TicketView): string {
+  return `${fencingToken} ${key}`;
+}
+
+/** Shows how long a ticket has been held, or an upper bound if only the time of its creation is known. */
 export function HeldFor({ ticket }: { readonly ticket: TicketView | undefined }): JSX.Element | null {
   if (ticket?.heldSince !== undefined) return <Age since={ticket.heldSince} />;
   if (ticket?.since === undefined) return null;
@@ -84,15 +90,18 @@ export function permitsText(used: number, limit: number): string {
   return `${numberText(used)} of ${counted(limit, 'permit')}`;
 }
 
-/** A dot for each that waits, and the number. */
-function WaiterDots({ line: { waiters, waiterCount } }: { readonly line: LineView }): JSX.Element | null {
-  if (waiterCount === 0) return null;
+/** Shows the number of waiters, a dot for each one, and the longest wait. */
+export function Waiters({
+  of: { waiters, waiterCount },
+}: {
+  readonly of: Pick<LineView, 'waiters' | 'waiterCount'>;
+}): JSX.Element {
   const [first] = waiters;
   return (
     <>
       <span class="nowrap">
         <span class="dots" aria-hidden="true">
-          {Array.from({ length: Math.min(waiterCount, mostDots) }, (_, index) => (
+          {Array.from({ length: Math.min(waiterCount, maxDots) }, (_, index) => (
             <i key={index} />
           ))}
         </span>{' '}

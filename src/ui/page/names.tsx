@@ -18,43 +18,43 @@ export const kindLabels: Readonly<Record<ResourceKind, string>> = {
   rateLimiter: 'rate limiter',
 };
 
-/** What is searched for, to be marked where it stands. */
+/** The search text, which is highlighted in names. */
 export const SearchText: Context<string> = createContext('');
-/** Whether there are several namespaces, so that each resource names its own. */
+/** Whether there are several namespaces, so that links to resources must include theirs. */
 export const ShowsNamespaces: Context<boolean> = createContext(false);
 
-/** Whether long names and values are cut in the middle: the page of the resource shows all of it. */
+/** Whether long names and values are truncated in the middle, as in tables. */
 export const TruncatesNames: Context<boolean> = createContext(false);
-const mostShown = 120;
+const maxLength = 120;
 
 interface NameProps {
   readonly children: string;
   readonly isFull?: boolean;
 }
 
-/** What others have written, as text. What cannot be seen, or would turn the text around it, is spelled out. */
+/** Shows untrusted text. Invisible characters and bidirectional controls appear as their code points. */
 export function Name({ children, isFull = false }: NameProps): JSX.Element {
-  const isShort = useContext(TruncatesNames) && !isFull;
-  const text = isShort ? shortened(children) : children;
+  const isTruncated = useContext(TruncatesNames) && !isFull;
+  const text = isTruncated ? truncated(children) : children;
   const searched = useContext(SearchText);
   const at = searched === '' ? -1 : text.toLowerCase().indexOf(searched.toLowerCase());
-  if (at < 0) return <bdi class="name">{spelledOut(text)}</bdi>;
+  if (at < 0) return <bdi class="name">{withVisibleControls(text)}</bdi>;
   const end = at + searched.length;
   return (
     <bdi class="name">
-      {spelledOut(text.slice(0, at))}
-      <mark>{spelledOut(text.slice(at, end))}</mark>
-      {spelledOut(text.slice(end))}
+      {withVisibleControls(text.slice(0, at))}
+      <mark>{withVisibleControls(text.slice(at, end))}</mark>
+      {withVisibleControls(text.slice(end))}
     </bdi>
   );
 }
 
-function shortened(text: string): string {
-  return text.length <= mostShown ? text : text.replace(/^(.{90}).*(.{29})$/su, '$1…$2');
+function truncated(text: string): string {
+  return text.length <= maxLength ? text : text.replace(/^(.{90}).*(.{29})$/su, '$1…$2');
 }
 
-/** Joiners stay: Persian, Hindi and emoji are written with them. So do the line breaks of errors. */
-function spelledOut(text: string): (string | JSX.Element)[] {
+/** Keeps joiners, which Persian, Hindi and emoji need, and the line breaks of error messages. */
+function withVisibleControls(text: string): (string | JSX.Element)[] {
   return text
     .split(/((?![\n\t\u200c\u200d])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}])/u)
     .map((part, index) => (index % 2 === 0 ? part : <i class="control-character">{codeOf(part)}</i>));

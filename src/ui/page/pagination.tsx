@@ -8,7 +8,7 @@ interface PaginationProps {
   readonly page: Page<unknown>;
 }
 
-/** The way through a list that is longer than a page. */
+/** Shows the links to the first and next page of a long list. */
 export function Pagination({ route, page: { rows, count, next } }: PaginationProps): JSX.Element | null {
   const { after, ...first } = route;
   if (next === undefined && after === undefined) return null;

@@ -2,21 +2,22 @@ import type { JSX } from 'preact';
 import { numberText } from '../../base/format.js';
 import type { QueueView } from '../../overview/views.js';
 import { Age } from './age.js';
-import { Name, ResourceLink } from './names.js';
+import { ProcessLink, ResourceLink } from './names.js';
+import { whyColumn } from './problems.js';
 import { resourceKey } from './route.js';
 import { type Column, Table } from './table.js';
 
-/** Queues, with a bar for the jobs of each that wait: its length compares them. */
+/** Lists queues with the reason why each one is stuck. The bars compare their backlogs. */
 export function QueueTable({ queues }: { readonly queues: readonly QueueView[] }): JSX.Element {
-  const deepest = Math.max(1, ...queues.map(waitingJobs));
-  return <Table label="Queues" columns={columns(deepest)} rows={queues} keyOf={resourceKey} />;
+  return <Table label="Queues" columns={columns(queues)} rows={queues} keyOf={resourceKey} />;
 }
 
 export function waitingJobs({ jobs }: QueueView): number {
   return jobs.ready + jobs.grouped + jobs.delayed + jobs.held;
 }
 
-function columns(deepest: number): Column<QueueView>[] {
+function columns(queues: readonly QueueView[]): Column<QueueView>[] {
+  const deepest = Math.max(1, ...queues.map(waitingJobs));
   return [
     {
       title: 'Queue',
@@ -27,11 +28,18 @@ function columns(deepest: number): Column<QueueView>[] {
         </>
       ),
     },
+    ...whyColumn(queues),
     { title: 'Waiting jobs', cell: (queue) => <Depth count={waitingJobs(queue)} deepest={deepest} /> },
     { title: 'Oldest', cell: ({ oldestSince }) => oldestSince && <Age since={oldestSince} /> },
     { title: 'Running', isNumber: true, cell: ({ jobs }) => numberText(jobs.running) },
+    { title: 'Worker processes', isNumber: true, cell: ({ processes }) => numberText(processes) },
     {
-      title: 'Dead-letter',
+      title: 'Finished per minute',
+      isNumber: true,
+      cell: ({ perMinute }) => (perMinute ? numberText(Math.round(perMinute.ended)) : '–'),
+    },
+    {
+      title: 'Dead letters',
       isNumber: true,
       cell: ({ jobs }) => (jobs.dead > 0 ? <b class="dead">{numberText(jobs.dead)}</b> : '0'),
     },
@@ -46,7 +54,7 @@ function PausedBy({ queue: { pausedBy, pausedSince } }: { readonly queue: QueueV
       {pausedBy && (
         <>
           {' '}
-          by <Name>{pausedBy.name}</Name>
+          by <ProcessLink process={pausedBy} />
         </>
       )}
       {pausedSince && (
@@ -59,7 +67,7 @@ function PausedBy({ queue: { pausedBy, pausedSince } }: { readonly queue: QueueV
   );
 }
 
-export function Depth({ count, deepest }: { readonly count: number; readonly deepest: number }): JSX.Element {
+function Depth({ count, deepest }: { readonly count: number; readonly deepest: number }): JSX.Element {
   return (
     <span class="depth">
       <span class="count">{numberText(count)}</span>

@@ -148,6 +148,13 @@ function decode(part: string): string {
   }
 }
 
+/** Returns the filter of a route, or undefined if its page cannot be filtered. */
+export function filterOf(route: Route): Filter | undefined {
+  if (route.view === 'etcd' || route.view === 'process' || 'thing' in route) return undefined;
+  const { namespace, search } = route;
+  return { ...(namespace !== undefined && { namespace }), ...(search !== undefined && { search }) };
+}
+
 /** Returns a string that identifies a resource, for use as a list key. */
 export function resourceKey({ namespace, kind, name }: ResourceId): string {
   return JSON.stringify([namespace, kind, name]);

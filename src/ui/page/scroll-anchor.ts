@@ -1,7 +1,9 @@
 import { Component } from 'preact';
 import type { ComponentChildren } from 'preact';
 
-/** When something above it grows, the row that somebody points at stays where it is, as far as the window can scroll. */
+/**
+ * Keeps the row under the pointer in place when the content above it grows, as far as the window can scroll.
+ */
 export class ScrollAnchor extends Component<{
   readonly children: ComponentChildren;
   readonly route: string;

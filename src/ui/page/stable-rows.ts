@@ -1,27 +1,27 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { RefObject } from 'preact';
 
-/** A hand that has not moved for so long is not about to click. */
-const handRestsMs = 5_000;
+/** A pointer that has not moved for this long is assumed not to be about to click. */
+const pointerIdleMs = 5_000;
 
 interface StableRows<Row> {
   readonly rows: readonly Row[];
-  /** Whether this one is shown only because somebody is pointing at the list. */
+  /** Whether the row no longer exists and is shown only to keep the other rows in place. */
   readonly isRemoved: (row: Row) => boolean;
 }
 
 /**
- * The rows of a list that changes, in the order that they are to be shown in: while somebody points at the list or has the focus in it, no row
- * changes its route. New ones come last; those that have gone stay until the hand has.
+ * Returns the rows of a changing list in display order. While the pointer or the focus is in the list, no row
+ * moves: new rows are appended, and removed rows remain.
  */
 export function useStableRows<Row>(
-  fresh: readonly Row[],
+  latest: readonly Row[],
   keyOf: (row: Row) => string,
   list: RefObject<HTMLElement | null>,
 ): StableRows<Row> {
   const isPointing = useIsPointing(list);
   const shown = useRef<readonly Row[]>([]);
-  const byKey = new Map(fresh.map((row) => [keyOf(row), row]));
+  const byKey = new Map(latest.map((row) => [keyOf(row), row]));
   const focused = document.activeElement?.closest<HTMLElement>('[data-key]');
   const focusedKey = focused && list.current?.contains(focused) ? focused.dataset['key'] : undefined;
   if (isPointing || focusedKey !== undefined) {
@@ -29,9 +29,9 @@ export function useStableRows<Row>(
     const stays = (key: string): boolean => byKey.has(key) || isPointing || key === focusedKey;
     shown.current = [
       ...shown.current.filter((row) => stays(keyOf(row))).map((row) => byKey.get(keyOf(row)) ?? row),
-      ...fresh.filter((row) => !before.has(keyOf(row))),
+      ...latest.filter((row) => !before.has(keyOf(row))),
     ];
-  } else shown.current = fresh;
+  } else shown.current = latest;
   return { rows: shown.current, isRemoved: (row) => !byKey.has(keyOf(row)) };
 }
 
@@ -47,7 +47,7 @@ function useIsPointing(list: RefObject<HTMLElement | null>): boolean {
     };
     const point = (): void => {
       clearTimeout(timer);
-      timer = setTimeout(rest, handRestsMs);
+      timer = setTimeout(rest, pointerIdleMs);
       setIsPointing(true);
     };
     element.addEventListener('pointermove', point);

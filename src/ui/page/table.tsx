@@ -10,15 +10,18 @@ export interface Column<Row> {
 }
 
 interface TableProps<Row> {
-  /** For those who cannot see what it stands below. */
+  /** The accessible name of the table. */
   readonly label: string;
-  /** The first names the row. */
+  /** The first column is the row header. */
   readonly columns: readonly Column<Row>[];
   readonly rows: readonly Row[];
   readonly keyOf: (row: Row) => string;
 }
 
-/** The roles are named because a narrow window lays the rows out as blocks, and browsers then forget them. */
+/**
+ * Shows a table. The roles are explicit because browsers drop them when a narrow window lays the rows out as
+ * blocks.
+ */
 export function Table<Row>({ label, columns, rows, keyOf }: TableProps<Row>): JSX.Element {
   const body = useRef<HTMLTableSectionElement>(null);
   const stable = useStableRows(rows, keyOf, body);
@@ -61,13 +64,13 @@ interface CellProps<Row> {
 
 function Cell<Row>({ column, row, isFirst }: CellProps<Row>): JSX.Element {
   const content = column.cell(row);
-  const looks = column.isNumber ? 'number' : undefined;
+  const className = column.isNumber ? 'number' : undefined;
   return isFirst ? (
-    <th role="rowheader" scope="row" class={looks}>
+    <th role="rowheader" scope="row" class={className}>
       {content}
     </th>
   ) : (
-    <td role="cell" data-title={column.title} class={looks}>
+    <td role="cell" data-title={column.title} class={className}>
       {content}
     </td>
   );

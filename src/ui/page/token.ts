@@ -1,18 +1,18 @@
 const storageKey = 'conclave-token';
 const withToken = /^(.*)#token=([\w.~+/=-]+)$/;
 
-/** Where the browser blocks site data: until the page is loaded again. */
+/** The token, if the browser blocks site data. It lasts until the page is reloaded. */
 let unstored: string | undefined;
 
-export function isTokenInAddress(): boolean {
+export function isTokenInUrl(): boolean {
   return withToken.test(location.hash);
 }
 
 /**
- * Takes the token out of an address that ends with `#token=...`. A fragment reaches no log of a proxy. It is kept in the browser's storage, and
- * not in a cookie, which would go to every other port of the host.
+ * Moves the token from a URL that ends with `#token=...` into `localStorage`. A fragment never appears in a
+ * proxy log. A cookie would be sent to every other port of the host.
  */
-export function takeToken(): void {
+export function adoptToken(): void {
   const [, route = '', token] = withToken.exec(location.hash) ?? [];
   if (token === undefined) return;
   try {
@@ -23,7 +23,7 @@ export function takeToken(): void {
   history.replaceState(null, '', route || '#/');
 }
 
-/** Headers for each request. */
+/** Returns the headers that authenticate a request. */
 export function authorization(): Record<string, string> {
   const token = unstored ?? storedToken();
   return token === null ? {} : { authorization: `Bearer ${token}` };

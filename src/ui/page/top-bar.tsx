@@ -1,90 +1,97 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { numberText, plural } from '../../base/format.js';
-import type { NamespaceView, Summary } from '../../overview/views.js';
-import { healthText } from './etcd-page.js';
-import { hrefOf, type Filter, type Route } from './route.js';
+import type { Summary } from '../../overview/views.js';
+import { type Filter, hrefOf, type Route } from './route.js';
+import { problemCounts, totalOf } from './summary.js';
 
-/** Between the last letter typed and the search for it. */
-const typingMs = 150;
+/** The delay between the last keystroke and the search. */
+const debounceMs = 150;
 
-interface TopBarProps {
+/** The list that each link opens, its label, and the total that it shows. */
+const listLinks = [
+  ['queues', 'Queues', 'queues'],
+  ['locks', 'Locks', 'locks'],
+  ['barriers', 'Barriers', 'barriers'],
+  ['rateLimiters', 'Rate limiters', 'rateLimiters'],
+  ['elections', 'Elections', 'elections'],
+  ['groups', 'Groups'],
+  ['gates', 'Gates', 'closedGates'],
+  ['processes', 'Processes'],
+] as const;
+
+interface TopBarProps extends FilterProps {
   readonly route: Route;
-  readonly filter: Filter;
   readonly summary: Summary | undefined;
-  readonly go: (route: Route) => void;
 }
 
-export function TopBar({ route, filter, summary, go }: TopBarProps): JSX.Element {
+export function TopBar({ route, filter, summary, navigate }: TopBarProps): JSX.Element {
   const { namespace } = filter;
-  const kept = namespace === undefined ? {} : { namespace };
-  const namespaces = (summary?.namespaces ?? []).filter(
-    ({ name }) => namespace === undefined || name === namespace,
+  const selection = namespace === undefined ? {} : { namespace };
+  const names = summary?.namespaces.map(({ name }) => name) ?? [];
+  const link = (to: Route, label: string, badge?: JSX.Element | false): JSX.Element => (
+    <a key={label} href={hrefOf(to)} aria-current={to.view === route.view ? 'page' : undefined}>
+      {label}
+      {badge}
+    </a>
   );
-  const sum = (of: (each: NamespaceView) => number): number =>
-    namespaces.reduce((all, each) => all + of(each), 0);
-  const links: readonly (readonly [Route, string, number?])[] = [
-    [{ view: 'home', ...kept }, 'Overview'],
-    [{ view: 'locks', ...kept }, 'Locks', sum(({ locks }) => locks)],
-    [{ view: 'queues', ...kept }, 'Queues', sum(({ queues }) => queues)],
-    [{ view: 'elections', ...kept }, 'Elections', sum(({ elections }) => elections)],
-    [{ view: 'groups', ...kept }, 'Groups'],
-    [{ view: 'gates', ...kept }, 'Gates', sum(({ closedGates = 0 }) => closedGates)],
-    [{ view: 'etcd' }, 'etcd'],
-  ];
   return (
     <header class="top">
-      <div class="tools">
-        <a class="logo" href={hrefOf({ view: 'home' })}>
-          <span aria-hidden="true" class="dots">
-            <b />
-            <i />
-            <i />
-          </span>{' '}
-          Conclave
-        </a>
-        <Search filter={filter} go={go} />
-        {(summary?.namespaces.length ?? 0) > 1 && (
-          <NamespaceChoice
-            names={summary?.namespaces.map(({ name }) => name) ?? []}
-            filter={filter}
-            go={go}
-          />
+      <a class="logo" href={hrefOf({ view: 'home' })}>
+        <span aria-hidden="true" class="dots">
+          <b />
+          <i />
+          <i />
+        </span>{' '}
+        Conclave
+      </a>
+      <nav aria-label="Pages">
+        {link(
+          { view: 'home', ...selection },
+          'Overview',
+          summary && <ProblemBadge summary={summary} namespace={namespace} />,
         )}
-        {summary && (
-          <a
-            class={summary.store.isAnswering ? 'health' : 'health unreachable'}
-            href={hrefOf({ view: 'etcd' })}
-          >
-            {healthText(summary)}
-          </a>
+        {listLinks.map(([view, label, total]) => {
+          const count = summary && total ? totalOf(summary, namespace, total) : 0;
+          return link({ view, ...selection }, label, count > 0 && <small> {numberText(count)}</small>);
+        })}
+        {link({ view: 'etcd' }, 'etcd')}
+      </nav>
+      <div class="tools">
+        <Search filter={filter} navigate={navigate} />
+        {(names.length > 1 || namespace !== undefined) && (
+          <NamespaceSelect names={names} filter={filter} navigate={navigate} />
         )}
       </div>
-      <nav aria-label="Pages">
-        {links.map(([to, title, count]) => (
-          <a key={title} href={hrefOf(to)} aria-current={to.view === route.view ? 'page' : undefined}>
-            {title}
-            {count !== undefined && count > 0 && <small> {numberText(count)}</small>}
-            {to.view === 'home' && summary && summary.problemCount > 0 && (
-              <strong>
-                {numberText(summary.problemCount)}
-                <span class="visually-hidden"> {plural(summary.problemCount, 'problem')}</span>
-              </strong>
-            )}
-          </a>
-        ))}
-      </nav>
     </header>
+  );
+}
+
+function ProblemBadge({
+  summary,
+  namespace,
+}: {
+  readonly summary: Summary;
+  readonly namespace: string | undefined;
+}): JSX.Element | null {
+  const { critical, warning } = problemCounts(summary, namespace);
+  const count = critical + warning;
+  if (count === 0) return null;
+  return (
+    <strong class={critical > 0 ? 'critical' : 'warning'}>
+      {numberText(count)}
+      <span class="visually-hidden"> {plural(count, 'problem')}</span>
+    </strong>
   );
 }
 
 interface FilterProps {
   readonly filter: Filter;
-  readonly go: (route: Route) => void;
+  readonly navigate: (route: Route) => void;
 }
 
-/** Searches everything, from wherever one is. `/` leads there, Enter to the first that was found. */
-function Search({ filter, go }: FilterProps): JSX.Element {
+/** Searches all lists from any page. `/` focuses the field, and Enter focuses the first result. */
+function Search({ filter, navigate }: FilterProps): JSX.Element {
   const field = useRef<HTMLInputElement>(null);
   const timer = useRef<ReturnType<typeof setTimeout> | undefined>(undefined);
   const [text, setText] = useState(filter.search ?? '');
@@ -104,24 +111,28 @@ function Search({ filter, go }: FilterProps): JSX.Element {
   const find = (wanted: string): void => {
     const { namespace } = filter;
     const search = wanted.trim();
-    go({ view: 'home', ...(namespace !== undefined && { namespace }), ...(search !== '' && { search }) });
+    navigate({
+      view: 'home',
+      ...(namespace !== undefined && { namespace }),
+      ...(search !== '' && { search }),
+    });
   };
   const type = (typed: string): void => {
     setText(typed);
     clearTimeout(timer.current);
-    timer.current = setTimeout(() => find(typed), typingMs);
+    timer.current = setTimeout(() => find(typed), debounceMs);
   };
-  const openFirst = (event: Event): void => {
+  const focusFirstResult = (event: Event): void => {
     event.preventDefault();
     document.querySelector<HTMLAnchorElement>('main tbody a')?.focus();
   };
   return (
-    <form role="search" onSubmit={openFirst}>
+    <form role="search" onSubmit={focusFirstResult}>
       <input
         ref={field}
         type="search"
-        aria-label="Search locks, queues, holders and waiters"
-        placeholder="Search locks, queues, holders"
+        aria-label="Search resources, processes and job ids"
+        placeholder="Search names and job ids"
         aria-keyshortcuts="/"
         value={text}
         spellcheck={false}
@@ -132,10 +143,10 @@ function Search({ filter, go }: FilterProps): JSX.Element {
   );
 }
 
-function NamespaceChoice({
+function NamespaceSelect({
   names,
   filter,
-  go,
+  navigate,
 }: FilterProps & { readonly names: readonly string[] }): JSX.Element {
   const { namespace, ...others } = filter;
   const all = namespace === undefined || names.includes(namespace) ? names : [...names, namespace];
@@ -144,7 +155,7 @@ function NamespaceChoice({
       aria-label="Namespace"
       value={namespace ?? ''}
       onChange={({ currentTarget: { value } }) =>
-        go({ view: 'home', ...others, ...(value !== '' && { namespace: value }) })
+        navigate({ view: 'home', ...others, ...(value !== '' && { namespace: value }) })
       }
     >
       <option value="">All namespaces</option>

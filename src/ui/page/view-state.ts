@@ -4,26 +4,29 @@ import { serverTime, setClock, stopClock } from './age.js';
 import { watchView } from './view-stream.js';
 import type { Route } from './route.js';
 
-/** What the browser knows. */
+/** The state of the connection to the server. */
 export interface ViewState {
-  /** The last view that came, and the route that it is of: while the next is on its way, this one stays. */
+  /** The most recent view and its route. It remains while the view of the next route is loading. */
   readonly shown?: { readonly route: Route; readonly view: View };
-  /** Since when the server is away, and why. */
+  /** When and why the server became unreachable. */
   readonly lost?: { readonly since: string; readonly reason: string } | undefined;
-  /** What the server has against showing this route. */
+  /** The reason for which the server rejected the request. */
   readonly rejection?: string | undefined;
 }
 
-/** Follows the route while the page is visible: browsers keep six connections to a server, for all their tabs. */
+/**
+ * Streams the view of a route while the tab is visible. Browsers allow only six connections per server across
+ * all tabs.
+ */
 export function useViewState(route: Route): ViewState {
   const [state, setState] = useState<ViewState>({});
   const isVisible = useIsVisible();
   const key = JSON.stringify(route);
   useEffect(() => {
     if (!isVisible) return undefined;
-    const ending = new AbortController();
+    const controller = new AbortController();
     setState(({ shown, lost }) => ({ ...(shown && { shown }), lost }));
-    void watchView(requestOf(route), ending.signal, {
+    void watchView(requestOf(route), controller.signal, {
       onView: (view) => {
         setClock(view.summary);
         setState({ shown: { route, view } });
@@ -40,7 +43,7 @@ export function useViewState(route: Route): ViewState {
         setState((before) => ({ ...before, lost: undefined, rejection }));
       },
     });
-    return () => ending.abort();
+    return () => controller.abort();
   }, [key, isVisible]);
   return state;
 }
@@ -54,9 +57,9 @@ function requestOf(route: Route): ViewRequest {
 function useIsVisible(): boolean {
   const [isVisible, setIsVisible] = useState(!document.hidden);
   useEffect(() => {
-    const look = (): void => setIsVisible(!document.hidden);
-    document.addEventListener('visibilitychange', look);
-    return () => document.removeEventListener('visibilitychange', look);
+    const update = (): void => setIsVisible(!document.hidden);
+    document.addEventListener('visibilitychange', update);
+    return () => document.removeEventListener('visibilitychange', update);
   }, []);
   return isVisible;
 }

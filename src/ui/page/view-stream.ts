@@ -7,16 +7,16 @@ const retryMs = 2_000;
 
 export interface Listener {
   readonly onView: (view: View) => void;
-  /** The server is away; it is asked again until the signal ends that. */
+  /** Called when the server is unreachable. Reconnection continues until the signal aborts. */
   readonly onLost: (reason: string) => void;
-  /** It has said no, and would say so again. */
+  /** Called when the server rejects the request, which is then not retried. */
   readonly onRejected: (reason: string) => void;
 }
 
-/** A rejection: asking again would not help. */
+/** A rejection that a retry would not change. */
 class RejectedError extends Error {}
 
-/** Follows a view until the signal ends it, through all connections that takes. */
+/** Streams a view until the signal aborts, and reconnects as needed. */
 export async function watchView(
   request: ViewRequest,
   signal: AbortSignal,
@@ -28,24 +28,24 @@ export async function watchView(
       isFirst = true;
       listener.onView(view);
     }).catch((error: unknown) => error);
-    if (isOver(signal)) return;
+    if (isAborted(signal)) return;
     if (reason instanceof RejectedError) {
       listener.onRejected(reason.message);
       return;
     }
-    // A server that is started again, or a proxy that ends old connections, is nothing to speak of.
+    // The first failure is not reported, because restarts and proxy timeouts close streams routinely.
     if (!isFirst) listener.onLost(reason instanceof Error ? reason.message : 'The connection was closed.');
     await sleep(isFirst ? 100 : retryMs, signal);
     isFirst = false;
   }
 }
 
-/** Asked again after waiting: the compiler would take the first answer for good. */
-function isOver(signal: AbortSignal): boolean {
+/** Reads the flag in a function, because the compiler would otherwise narrow it across an `await`. */
+function isAborted(signal: AbortSignal): boolean {
   return signal.aborted;
 }
 
-/** Resolves when the server has ended the stream. */
+/** Resolves when the server closes the stream. */
 async function readStream(
   request: ViewRequest,
   signal: AbortSignal,
@@ -69,24 +69,24 @@ async function readStream(
       timer = setTimeout(endSilence, silenceLimitMs);
       const events = (text + value).split(/\r?\n\r?\n/);
       text = events.pop() ?? '';
-      for (const event of events) hear(event, onView);
+      for (const event of events) handleEvent(event, onView);
     }
   } finally {
     clearTimeout(timer);
   }
 }
 
-function hear(event: string, onView: (view: View) => void): void {
+function handleEvent(event: string, onView: (view: View) => void): void {
   const lines = event.split(/\r?\n/);
   const data = lines.filter((line) => line.startsWith('data:')).map((line) => line.slice(5));
-  if (data.length === 0) return; // a comment, to show that the server is there
+  if (data.length === 0) return; // a keep-alive comment
   const content = JSON.parse(data.join('\n')) as unknown;
   if (lines.some((line) => /^event: ?problem$/.test(line)))
     throw errorOf((content as { readonly status: number }).status, content);
   onView(content as View);
 }
 
-/** What an answer says that is none of those hoped for. */
+/** Returns the error for an unsuccessful response. */
 export async function failureOf(response: Response): Promise<Error> {
   const content = (await response.json().catch(() => undefined)) as unknown;
   return errorOf(response.status, content);

@@ -4,60 +4,63 @@ import type { WaitCycle, LineView, ResourceId } from '../../overview/views.js';
 import type { Holder } from '../../session/holder.js';
 import { HolderName, ResourceLink } from './names.js';
 
-/** Somebody who holds one thing, and waits for that of the next. */
+/** A process that holds one lock and waits for the lock of the next link. */
 interface Link {
   readonly holder?: Holder | undefined;
   readonly lease?: string | undefined;
   readonly holds: ResourceId;
-  readonly wants?: ResourceId | undefined;
+  readonly waitsFor?: ResourceId | undefined;
 }
 
 interface WaitChainProps {
   readonly label: string;
   readonly links: readonly Link[];
-  /** Whether the last one waits for the first: a circle. */
+  /** Whether the last process waits for the first, which makes the chain a cycle. */
   readonly isClosed?: boolean;
 }
 
-/** Who blocks whom, as boxes from left to right. Read aloud, it is a list of sentences. */
+/**
+ * Draws the processes that block each other as boxes from left to right. A screen reader reads a list of
+ * sentences.
+ */
 export function WaitChain({ label, links, isClosed = false }: WaitChainProps): JSX.Element {
   return (
     <div class={isClosed ? 'chain closed' : 'chain'}>
       <ol aria-label={label}>
-        {links.map(({ holder, lease, holds, wants }) => (
+        {links.map(({ holder, lease, holds, waitsFor }) => (
           <li key={`${lease ?? ''} ${holds.namespace} ${holds.kind} ${holds.name}`}>
             <HolderName holder={holder} />
             <span class="holds">
               holds <ResourceLink resource={holds} />
             </span>
-            {wants && (
+            {waitsFor && (
               <span class="waits">
-                waits for <ResourceLink resource={wants} />
+                waits for <ResourceLink resource={waitsFor} />
               </span>
             )}
           </li>
         ))}
       </ol>
-      {isClosed && <p class="back">The last process waits for the first: possible deadlock</p>}
+      {isClosed && <p class="back">The last process waits for the first: probably a deadlock</p>}
     </div>
   );
 }
 
-export function WaitCycles({ circles }: { readonly circles: readonly WaitCycle[] }): JSX.Element | null {
-  if (circles.length === 0) return null;
+export function WaitCycles({ cycles }: { readonly cycles: readonly WaitCycle[] }): JSX.Element | null {
+  if (cycles.length === 0) return null;
   return (
-    <section aria-labelledby="circles">
-      <h2 id="circles">{plural(circles.length, 'Wait cycle')}</h2>
-      {circles.map(({ links }) => (
+    <section aria-labelledby="cycles">
+      <h2 id="cycles">{plural(cycles.length, 'Deadlock')}</h2>
+      {cycles.map(({ links }) => (
         <WaitChain
           key={links.map(({ lease, thing }) => `${lease} ${thing.name}`).join()}
-          label="Processes in the wait cycle"
+          label="Processes in the deadlock"
           isClosed
           links={links.map(({ thing, holder, lease }, index) => ({
             holder,
             lease,
             holds: thing,
-            wants: links[(index + 1) % links.length]?.thing,
+            waitsFor: links[(index + 1) % links.length]?.thing,
           }))}
         />
       ))}
@@ -65,18 +68,18 @@ export function WaitCycles({ circles }: { readonly circles: readonly WaitCycle[]
   );
 }
 
-/** From this line to what its first holder waits for itself, and so on. */
+/** Returns the chain from a lock to the lock for which its holder waits, and so on. */
 export function blockingChain(line: LineView, others: readonly LineView[]): Link[] {
   const links: Link[] = [];
   const seen = new Set<LineView>();
-  for (let here: LineView | undefined = line; here !== undefined && !seen.has(here);) {
-    seen.add(here);
-    const holds: LineView = here;
+  for (let current: LineView | undefined = line; current !== undefined && !seen.has(current);) {
+    seen.add(current);
+    const holds: LineView = current;
     const next: readonly [LineView, LineView['holders'][number]] | undefined = firstWait(holds, others);
     const holder = next?.[1] ?? holds.holders[0];
     if (holder === undefined) break;
-    links.push({ holder: holder.holder, lease: holder.lease, holds, wants: next?.[0] });
-    here = next?.[0];
+    links.push({ holder: holder.holder, lease: holder.lease, holds, waitsFor: next?.[0] });
+    current = next?.[0];
   }
   return links;
 }

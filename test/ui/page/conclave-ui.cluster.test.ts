@@ -77,11 +77,11 @@ it('requests the release of a lock, force-releases it and logs both actions', as
   const page = await browser.open(`${url}#/mutex/conclave/orders%2F42`);
 
   await press(headingButton(page), 'maintenance');
-  await until(() => hold.releaseRequested.aborted, 'is asked');
+  await until(() => hold.releaseRequested.aborted, 'the release is requested');
   expect(hold.isHeld()).toBe(true);
   await press(rowButtons(page, 'other'), 'it hangs');
   await screen(page, '[role=status]').toMatch(mentioning('orders/42', 'other'));
-  await until(() => !hold.isHeld(), 'has lost it');
+  await until(() => !hold.isHeld(), 'the hold is lost');
   await vi.waitFor(
     () => expect(program.stdout).toMatch(/"do":"ask".*maintenance.*\n.*"do":"force".*it hangs/),
     patience,
@@ -161,7 +161,6 @@ it('keeps the last known state while etcd is unavailable and resumes when etcd r
   await screen(page).toContain('before the outage');
 
   await cli.cluster.kill(0);
-  await page.locator('.health.unreachable').waitFor();
   await screen(page, '.stale').toContain('etcd');
   await screen(page).toContain('before the outage');
 

@@ -52,15 +52,16 @@ describe('the home page', () => {
     await expect.poll(() => page.title()).toBe('(3) Conclave');
   });
 
-  it('shows the processes and locks of a wait cycle', async () => {
+  it('shows the processes and locks of a deadlock', async () => {
     ui.server.show(() => sample.busyHome());
     const page = await ui.open();
 
-    const circle = page.locator('.chain.closed').getByRole('listitem');
-    await expect.poll(() => circle.allInnerTexts()).toHaveLength(2);
-    expect(await circle.locator('.process').allInnerTexts()).toEqual(['api-7', 'api-3']);
-    expect(await circle.locator('.holds a').allInnerTexts()).toEqual(['orders/42', 'stock/7']);
-    expect(await circle.locator('.waits a').allInnerTexts()).toEqual(['stock/7', 'orders/42']);
+    const cycle = page.locator('.chain.closed').getByRole('listitem');
+    await expect.poll(() => cycle.allInnerTexts()).toHaveLength(2);
+    await page.getByRole('heading', { name: 'Deadlock' }).waitFor();
+    expect(await cycle.locator('.process').allInnerTexts()).toEqual(['api-7', 'api-3']);
+    expect(await cycle.locator('.holds a').allInnerTexts()).toEqual(['orders/42', 'stock/7']);
+    expect(await cycle.locator('.waits a').allInnerTexts()).toEqual(['stock/7', 'orders/42']);
   });
 
   it('shows a hint for an empty etcd', async () => {
@@ -147,7 +148,7 @@ describe('keyboard navigation', () => {
   });
 });
 
-describe('a change', () => {
+describe('an action', () => {
   it('is not offered unless changes are allowed', async () => {
     ui.server.show(() => orderPage());
     const page = await ui.open('#/mutex/shop/orders%2F42');
@@ -160,13 +161,13 @@ describe('a change', () => {
     const page = await ui.open('#/mutex/shop/orders%2F42');
 
     await row(page, 'api-7').getByRole('button').click();
-    const question = page.getByRole('dialog', { name: mentioning('orders/42', 'api-7') });
-    expect(await question.locator('#consequence').innerText()).toContain('api-3'); // the next holder
+    const dialog = page.getByRole('dialog', { name: mentioning('orders/42', 'api-7') });
+    expect(await dialog.locator('#consequence').innerText()).toContain('api-3'); // the next holder
     await page.keyboard.press('Enter');
     await page.locator('dialog').waitFor({ state: 'detached' });
 
     await row(page, 'api-7').getByRole('button').click();
-    await question.waitFor(); // the dialog opens one frame after the click
+    await dialog.waitFor(); // the dialog opens one frame after the click
     await page.keyboard.press('Escape');
     await page.locator('dialog').waitFor({ state: 'detached' });
     expect(ui.server.actions).toEqual([]);
@@ -174,14 +175,17 @@ describe('a change', () => {
 
   it('targets the exact ticket and shows the response', async () => {
     ui.server.show(() => orderPage(changeable));
-    ui.server.answerAction = () => ({ status: 200, body: { text: 'orders/42 was taken away from api-7.' } });
+    ui.server.answerAction = () => ({
+      status: 200,
+      body: { text: 'orders/42 was force-released from api-7.' },
+    });
     const page = await ui.open('#/mutex/shop/orders%2F42');
 
     await row(page, 'api-7').getByRole('button').click();
     await page.getByRole('dialog').getByRole('textbox').fill('it hangs');
     await page.locator(confirmButton).click();
 
-    await page.getByRole('status').getByText('orders/42 was taken away from api-7.').waitFor();
+    await page.getByRole('status').getByText('orders/42 was force-released from api-7.').waitFor();
     const { key, fencingToken } = orders.holders[0]!;
     const thing = { namespace: 'shop', kind: 'mutex', name: 'orders/42' };
     expect(ui.server.actions).toEqual([{ do: 'force', thing, reason: 'it hangs', key, fencingToken }]);
@@ -194,20 +198,46 @@ describe('the dashboard', () => {
     const store = { ...sample.summary().store, isAnswering: false, asOf: sample.ago(70), error: 'refused' };
     // The dashboard sets its clock from each view, so create both views now, however long the browser takes
     // to open.
-    const [away, back] = [sample.home(locks, { summary: sample.summary({ store }) }), sample.home(locks)];
-    ui.server.show(() => away);
+    const [stale, current] = [sample.home(locks, { summary: sample.summary({ store }) }), sample.home(locks)];
+    ui.server.show(() => stale);
     const page = await ui.open();
     const notice = page.locator('.stale');
-    const awayFor = await secondsIn(notice);
-    expect(awayFor).toBeGreaterThanOrEqual(70);
+    const downtime = await secondsIn(notice);
+    expect(downtime).toBeGreaterThanOrEqual(70);
     expect(await row(page, 'orders/42').innerText()).toContain('30 s');
-    await expect.poll(() => secondsIn(notice)).toBeGreaterThan(awayFor + 1);
+    await expect.poll(() => secondsIn(notice)).toBeGreaterThan(downtime + 1);
     expect(await row(page, 'orders/42').innerText()).toContain('30 s');
 
-    ui.server.show(() => back);
+    ui.server.show(() => current);
     await expect.poll(() => ageIn(page, 'orders/42')).toBeGreaterThanOrEqual(100);
     expect(await notice.count()).toBe(0);
   });
+
+  it.each(['#/', '#/mutex/shop/orders%2F42'])(
+    'shows at %s that it has no data if it started during an etcd outage',
+    async (hash) => {
+      const store = {
+        ...sample.summary().store,
+        isAnswering: false,
+        members: [],
+        error: 'connection refused',
+      };
+      const summary = sample.summary({ store, revision: '0', namespaces: [] });
+      ui.server.show(({ view }) =>
+        view === 'home' ? sample.home({}, { summary }) : orderPage({ summary, line: lock('orders/42', []) }),
+      );
+      const page = await ui.open(hash);
+
+      await page.getByRole('heading', { name: 'Waiting for etcd' }).waitFor();
+      const text = await page.locator('body').innerText();
+      expect(text).toContain('http://127.0.0.1:2379');
+      expect(text).toContain('connection refused');
+      expect(text).not.toMatch(/No resources|No problems|No holders|data as of/);
+
+      ui.server.show(({ view }) => (view === 'home' ? sample.busyHome() : orderPage()));
+      await page.getByText('api-7').first().waitFor();
+    },
+  );
 
   it('keeps its data while the server is down and reconnects automatically', async () => {
     ui.server.show(() => sample.home({ locks: pageOf(orders) }));
@@ -327,8 +357,10 @@ it('shows the number of held permits, and that not all etcd members were queried
   ui.server.show(() => orderPage({ summary, line: { ...orders, kind: 'semaphore', limit: 5, used: 4 } }));
   const page = await ui.open('#/semaphore/shop/orders%2F42');
 
-  expect(await page.locator('.health').innerText()).toMatch(mentioning(1, 2));
   expect(await page.locator('.lead').innerText()).toMatch(/\b4\D+5\b/);
+
+  await page.getByRole('link', { name: 'etcd' }).click();
+  await expect.poll(() => page.locator('.lead').innerText()).toMatch(mentioning(1, 2, 'members'));
 });
 
 it('works in a browser that blocks site data, with and without a token', async () => {
@@ -345,7 +377,7 @@ it('works in a browser that blocks site data, with and without a token', async (
   await page.goto(`${ui.server.url}?blocked#/mutex/shop/orders%2F42`);
   await page.getByText('api-7').first().waitFor();
 
-  const asked = page.waitForRequest((request) => 'authorization' in request.headers());
+  const authorized = page.waitForRequest((request) => 'authorization' in request.headers());
   await page.evaluate(() => (location.hash += '#token=secret'));
-  expect((await asked).headers()['authorization']).toBe('Bearer secret');
+  expect((await authorized).headers()['authorization']).toBe('Bearer secret');
 });

@@ -97,7 +97,7 @@ export function summary(more: Partial<Summary> = {}): Summary {
           version: '3.6.4',
           databaseBytes: 48_200_000,
         },
-        { name: 'm3', address: 'http://10.0.0.3:2379', isLeader: false, error: 'does not answer since 4 m' },
+        { name: 'm3', address: 'http://10.0.0.3:2379', isLeader: false, error: 'unreachable for 4 m' },
       ],
       alarms: [],
     },
@@ -170,8 +170,8 @@ export const mailsPaused: Problem = problem({
   cause: 'paused',
   title: 'Paused',
   about: mails,
-  text: 'mails is paused by ops since 3 m 12 s, 1,204 jobs wait',
-  advice: 'If that is no longer wanted: conclave queue resume mails',
+  text: 'queue mails is paused by ops and has 1,204 waiting jobs',
+  advice: 'To resume it, run conclave queue resume mails',
 });
 
 /** Returns a home view with many resources, a stuck queue and a wait cycle between two sessions. */
@@ -229,8 +229,8 @@ export function busyHome(): Home {
             cause: 'deadlock',
             title: 'Deadlock',
             about: locks[0]!,
-            text: 'api-7 and api-3 wait for each other since 1 m 5 s',
-            advice: 'Take one of the locks away from one of them.',
+            text: 'api-7 and api-3 have been waiting for each other for 1 m 5 s',
+            advice: 'Force-release one of the locks.',
           }),
           problem({
             cause: 'dead-letters',

@@ -1,0 +1,58 @@
+import type { JSX } from 'preact';
+import type { Summary } from '../../overview/views.js';
+import { BarrierPage } from './barriers.js';
+import { EtcdPage } from './etcd-page.js';
+import { GroupPage } from './groups.js';
+import { Home } from './home.js';
+import { ListPage } from './list-page.js';
+import { LockPage } from './lock-page.js';
+import { Name } from './names.js';
+import { ProcessPage } from './process-page.js';
+import { JobPage } from './queue/job-page.js';
+import { QueuePage } from './queue/queue-page.js';
+import { RateLimiterPage } from './rate-limiters.js';
+import { filterOf } from './route.js';
+import { hasData } from './summary.js';
+import type { ViewState } from './view-state.js';
+
+/** Selects the page for the most recent view. */
+export function Content({ state: { shown, rejection } }: { readonly state: ViewState }): JSX.Element | null {
+  if (shown === undefined && rejection !== undefined) return null;
+  if (shown === undefined) return <p class="empty loading">Connecting to the server…</p>;
+  const { route, view } = shown;
+  if (!hasData(view.summary)) return <NoData summary={view.summary} />;
+  if (route.view === 'etcd') return <EtcdPage summary={view.summary} />;
+  if ('page' in view) return <ListPage view={view} route={{ ...route, view: view.view }} />;
+  switch (view.view) {
+    case 'home':
+      return <Home view={view} filter={filterOf(route) ?? {}} />;
+    case 'line':
+      return <LockPage view={view} />;
+    case 'group':
+      return <GroupPage view={view} />;
+    case 'job':
+      return <JobPage view={view} />;
+    case 'process':
+      return <ProcessPage process={view.process} />;
+    case 'queue':
+      return route.view === 'queue' ? <QueuePage view={view} route={route} /> : null;
+    case 'barrier':
+      return 'thing' in route ? <BarrierPage resource={route.thing} barrier={view.barrier} /> : null;
+    case 'rateLimiter':
+      return 'thing' in route ? (
+        <RateLimiterPage resource={route.thing} rateLimiter={view.rateLimiter} />
+      ) : null;
+  }
+}
+
+function NoData({ summary: { store } }: { readonly summary: Summary }): JSX.Element {
+  return (
+    <>
+      <h1 tabIndex={-1}>Waiting for etcd</h1>
+      <p class="empty">
+        The dashboard has not been able to read etcd since it started, so it has no data yet. Check that etcd
+        is running at <Name>{store.endpoints.join(', ')}</Name>. This page updates as soon as etcd responds.
+      </p>
+    </>
+  );
+}

@@ -1,0 +1,181 @@
+import type { Page } from 'playwright-core';
+import { describe, expect, it } from 'vitest';
+import type { Problem, Summary, View } from '../../../src/overview/views.js';
+import { dashboard, lowContrastText, overflow, row, windows } from './fixture.js';
+import { deadlock, queueProblem, resource } from './sample-problems.js';
+import * as sample from './sample-views.js';
+
+const ui = dashboard();
+
+function summaryWith(problems: readonly Problem[], more: Partial<Summary> = {}): Summary {
+  return sample.summary({
+    namespaces: [sample.namespace('billing'), sample.namespace('shop')],
+    problems,
+    problemCount: problems.length,
+    criticalCount: problems.filter(({ severity }) => severity === 'critical').length,
+    causes: problems.map(({ about, cause, severity }) => ({
+      ...(about && { namespace: about.namespace }),
+      cause,
+      severity,
+      count: 1,
+    })),
+    ...more,
+  });
+}
+
+function homeWith(problems: readonly Problem[], more: Partial<Summary> = {}): View {
+  const points = [1, 2, 3];
+  const history = {
+    start: sample.ago(30),
+    stepMs: 10_000,
+    completed: points,
+    failed: points,
+    backlog: points,
+  };
+  return { ...sample.busyHome(), summary: summaryWith(problems, more), history };
+}
+
+async function openHome(view: View, hash = '', options = {}): Promise<Page> {
+  ui.server.show(() => view);
+  const page = await ui.open(hash, options);
+  await page.getByRole('heading', { level: 1 }).waitFor();
+  return page;
+}
+
+function queueProblems(count: number): Problem[] {
+  return Array.from({ length: count }, (_, index) => queueProblem(`queue-${index}`));
+}
+
+function links(page: Page, selector: string): Promise<(string | null)[][]> {
+  return page
+    .locator(`${selector} a`)
+    .evaluateAll((all) => all.map((link) => [link.textContent, link.getAttribute('href')]));
+}
+
+describe('the first screen', () => {
+  it('fits the summary, ten root causes, their consequences and the charts into 1366 x 768', async () => {
+    const page = await openHome(homeWith([deadlock, ...queueProblems(9)]), '', { width: 1366, height: 768 });
+
+    expect(await page.locator('.problem').count()).toBe(10);
+    const edges = [];
+    for (const selector of ['.summary', '.problems', '.charts', 'section.queues'])
+      edges.push((await page.locator(selector).boundingBox())!.y);
+    expect(edges).toEqual(edges.toSorted((a, b) => a - b));
+    const charts = (await page.locator('.charts').boundingBox())!;
+    expect(charts.y + charts.height).toBeLessThanOrEqual(768);
+  });
+
+  it('says in one line that a healthy store has no problems', async () => {
+    const page = await openHome(homeWith([]));
+    expect(await page.getByRole('heading', { level: 1 }).innerText()).toBe('No problems found');
+    expect(await page.locator('.problems').isVisible()).toBe(false);
+  });
+
+  it('shows only the problems of the selected namespace and of etcd', async () => {
+    const pdf = queueProblem('pdf', 'hung-handlers', { about: resource('queue', 'pdf', 'billing') });
+    const quota = sample.problem({
+      cause: 'etcd-quota',
+      severity: 'warning',
+      title: 'Near its quota',
+      text: 'etcd is 85% full',
+    });
+    const page = await openHome(homeWith([deadlock, pdf, quota]), '#/?namespace=billing');
+
+    expect(await page.getByRole('heading', { level: 1 }).innerText()).toBe('1 critical problem, 1 warning');
+    expect(await links(page, '.about')).toEqual([
+      ['billing:pdf', '#/queue/billing/pdf'],
+      ['etcd', '#/etcd'],
+    ]);
+    expect(await page.locator('.chain').count()).toBe(0);
+  });
+
+  it('collapses a long list, and counts the problems that the server did not send', async () => {
+    const page = await openHome(homeWith(queueProblems(50), { problemCount: 57, criticalCount: 57 }));
+    expect(await page.locator('.problem').count()).toBe(12);
+    await page.getByText('7 less urgent problems').waitFor();
+
+    await page.getByRole('button', { name: 'Show 38 more problems', expanded: false }).press('Enter');
+    await expect.poll(() => page.locator('.problem').count()).toBe(50);
+    await page.getByRole('button', { expanded: true }).press('Enter');
+    await expect.poll(() => page.locator('.problem').count()).toBe(12);
+  });
+
+  it.each(windows)('is readable in %s', async (_, options) => {
+    const long = queueProblem('x'.repeat(400), 'failing', { severity: 'warning' });
+    const page = await openHome(homeWith([deadlock, long]), '', options);
+    expect(await overflow(page)).toBe(0);
+    expect(await lowContrastText(page)).toEqual([]);
+  });
+});
+
+describe('a problem', () => {
+  it('has its severity, resource, title, text and advice, with its consequences beneath', async () => {
+    const page = await openHome(homeWith([{ ...deadlock, consequenceCount: 4 }]));
+
+    const text = await page.locator('.problem').innerText();
+    for (const part of ['Critical', 'shop:orders/42', 'Deadlock', deadlock.text, deadlock.advice])
+      expect(text).toContain(part);
+    expect(await page.getByRole('list', { name: 'Consequences' }).innerText()).toMatch(
+      /shop:refunds\s+Blocked by a lock.*3 more/s,
+    );
+  });
+
+  it('links the resources and processes that its text names', async () => {
+    const page = await openHome(homeWith([deadlock]));
+    expect(await links(page, '.text')).toEqual([
+      ['api-7', '#/process/node-3/4711/api-7'],
+      ['stock/7', '#/mutex/shop/stock%2F7'],
+      ['api-70', '#/process/node-3/4711/api-70'],
+      ['orders/42', '#/mutex/shop/orders%2F42'],
+      ['worker-1', '#/process/node-3/4711/worker-1'],
+    ]);
+  });
+
+  it('appends a link for a name that its text does not contain', async () => {
+    const page = await openHome(
+      homeWith([queueProblem('mails', 'failing', { processes: [sample.holder('mail(')] })]),
+    );
+    expect(await links(page, '.text')).toEqual([['mail(', '#/process/node-3/4711/mail(']]);
+  });
+
+  it('shows markup and control characters as text', async () => {
+    const markup = '<img src=x onerror=alert(1)>\u202E';
+    const page = await openHome(
+      homeWith([queueProblem('mails', 'failing', { title: markup, text: markup, advice: markup })]),
+    );
+    expect(await page.locator('.problem').getByText('<img src=x onerror=alert(1)>U+202E').count()).toBe(3);
+    expect(await page.locator('main img').count()).toBe(0);
+  });
+
+  it('appears in the Why column of its row', async () => {
+    const queues = sample.pageOf(
+      sample.queue('webhooks', { ready: 30 }, { problem: queueProblem('webhooks') }),
+      sample.queue('mails', { running: 1 }, { processes: 7 }),
+    );
+    const locks = sample.pageOf({ ...sample.lock('orders/42', []), problem: deadlock });
+    const page = await openHome(sample.home({ queues, locks }));
+
+    expect(await row(page, 'webhooks').locator('[data-title=Why]').innerText()).toContain('No worker');
+    expect(await row(page, 'orders/42').locator('[data-title=Why]').innerText()).toContain('Deadlock');
+    expect(await row(page, 'mails').locator('[data-title=Why]').innerText()).toBe('');
+    expect(await row(page, 'mails').locator('[data-title="Worker processes"]').innerText()).toBe('7');
+  });
+
+  it('links to its root cause on the page of the affected resource', async () => {
+    const problem = sample.problem({
+      cause: 'lock-wait',
+      about: resource('mutex', 'carts/1'),
+      title: 'Long wait',
+      text: 'a long wait',
+      rootCause: deadlock,
+    });
+    const line = { ...sample.lock('carts/1', []), problem };
+    const page = await openHome(
+      { view: 'line', summary: sample.summary(), line, blockedBy: [], circles: [] },
+      '#/mutex/shop/carts%2F1',
+    );
+
+    expect(await page.locator('.root-cause').innerText()).toContain('Deadlock');
+    expect(await links(page, '.about')).toEqual([['orders/42', '#/mutex/shop/orders%2F42']]);
+  });
+});
