@@ -32,6 +32,13 @@ export interface ConnectOptions
    * `https` if `tls` is set, and `http` otherwise. Specify either `endpoints` or `etcd3`, not both.
    */
   readonly endpoints?: string | URL | readonly (string | URL)[];
+  /**
+   * Resolves without waiting for etcd, so that `conclave ui` can start during an outage and report it. Wrong
+   * credentials are then not detected until the first request.
+   *
+   * @internal
+   */
+  readonly skipFirstResponse?: boolean;
 }
 
 /** The options after each `URL` was converted to a string. */
@@ -103,7 +110,9 @@ function optionsOf(target: string | URL | ConnectOptions | null): TextOptions {
   const options = typeof target === 'string' || target instanceof URL ? { endpoints: target } : target;
   if (typeof options !== 'object' || options === null)
     throw new TypeError('connect requires an endpoint string, a URL or an options object');
-  checkOptions(options, knownOptions, 'connect');
+  // The internal option is not listed in the error message for an unknown option.
+  const internal = 'skipFirstResponse' in options ? ['skipFirstResponse'] : [];
+  checkOptions(options, [...knownOptions, ...internal], 'connect');
   const given = [options.endpoints ?? []].flat();
   if (given.every((each) => typeof each === 'string')) return options as TextOptions;
   const endpoints = given.map(addressText);
@@ -158,7 +167,9 @@ function throwThreadUnsupported(cause: unknown): never {
 
 async function openConclave(
   transport: Transport,
-  options: FoundationOptions & FirstAnswerOptions & { readonly dialTimeoutMs: number },
+  options: FoundationOptions &
+    FirstAnswerOptions &
+    Pick<ConnectOptions, 'skipFirstResponse'> & { readonly dialTimeoutMs: number },
   launcher?: Launcher,
 ): Promise<Conclave> {
   const conclave = await createConclave(transport, {
@@ -167,7 +178,7 @@ async function openConclave(
   });
   try {
     if (launcher) await untilStarted(launcher, options.signal);
-    await waitForFirstResponse(conclave, options);
+    if (!options.skipFirstResponse) await waitForFirstResponse(conclave, options);
     return conclave;
   } catch (error) {
     await conclave.close();

@@ -67,8 +67,28 @@ groups:
         annotations:
           summary: 'The oldest job in queue {{ $labels.queue }} ({{ $labels.namespace }}) has been waiting for {{ $value | humanizeDuration }}'
           description: >-
-            The queue is paused, its workers are hung, or there are too few workers. Run `conclave queue stat
-            {{ $labels.queue }}` to find the cause.
+            Run `conclave status` to see the root cause and what to do about it. The `cause` label of
+            `conclave_queue_problem` also names the cause.
+
+      - alert: ConclaveQueueBlocked
+        expr: conclave_queue_problem{cause=~"hung-handlers|blocked-by-lock|blocked-by-barrier|dead-dependency"}
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Jobs in queue {{ $labels.queue }} ({{ $labels.namespace }}) are blocked: {{ $labels.cause }}'
+          description: >-
+            Adding workers will not help. Run `conclave status` to see the process, lock, barrier or dead-letter job
+            that the jobs are waiting for.
+
+      - alert: ConclaveQueueFailing
+        expr: conclave_queue_problem{cause="failing"}
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Jobs in queue {{ $labels.queue }} ({{ $labels.namespace }}) keep failing'
+          description: >-
+            Run `conclave status` to see the error. Fix it before the jobs use up their attempts, or pause the queue in
+            the meantime.
 
       - alert: ConclaveDeadLetters
         expr: conclave_jobs{state="dead"} > min_over_time(conclave_jobs{state="dead"}[1h])
@@ -101,6 +121,16 @@ groups:
             Each process holds a lock that another one is waiting for, so they may all be blocked. `conclave ui` shows
             the processes involved. Stop one of them, or force-release one of its locks. To prevent deadlocks, acquire
             locks in the same order everywhere, or atomically with a multi-lock.
+
+      - alert: ConclaveMissingParties
+        expr: conclave_problem_causes{cause="missing-parties"} > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: 'A barrier or latch in {{ $labels.namespace }} is waiting for parties that have not arrived'
+          description: >-
+            Run `conclave status` to see the barrier and how many parties it lacks. Start the missing processes. If such
+            long waits are intentional, raise the threshold.
 
       - alert: ConclaveOrphanShards
         expr: conclave_group_orphan_shards > 0

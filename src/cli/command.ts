@@ -1,6 +1,6 @@
 import type { Conclave } from '../index.js';
 import { type Arguments, parseArguments, type Parsed, type Syntax } from './args/arguments.js';
-import { type CommonValues, withConclave, withEnvironment } from './args/connection.js';
+import { type CommonValues, type Outage, withConclave, withEnvironment } from './args/connection.js';
 import { exitStatus, type StatusByCode } from './failure.js';
 import type { Description } from './args/help.js';
 import type { Options } from './args/option.js';
@@ -21,6 +21,8 @@ export interface Context {
   readonly signals: Signals;
   /** The etcd user name. */
   readonly username: string | undefined;
+  /** Set if etcd was unreachable at startup, which only a command with `startsWithoutEtcd` tolerates. */
+  readonly outage: Outage | undefined;
 }
 
 /** The complete definition of a command. Parsing, usage errors and `--help` are derived from it. */
@@ -37,6 +39,8 @@ interface Definition<Operands extends readonly string[], Own extends Options, Re
   readonly prepare?: (args: Arguments<Operands, Own>, common: CommonValues) => Request | Promise<Request>;
   /** Returns the session TTL to connect with. @default the library's default TTL */
   readonly sessionTtlMs?: (request: Request) => number;
+  /** Runs the command even if etcd is unreachable. @default false */
+  readonly startsWithoutEtcd?: boolean;
   /** Runs the command. Resolves to the exit status, or to nothing for status 0. */
   readonly run: (conclave: Conclave, request: Request, context: Context) => Promise<number> | Promise<void>;
 }
@@ -53,7 +57,7 @@ export function command<
   const Own extends Options,
   Request = Arguments<Operands, Own>,
 >(definition: Definition<Operands, Own, Request>): Command {
-  const { prepare, run, sessionTtlMs, failures, ...description } = definition;
+  const { prepare, run, sessionTtlMs, failures, startsWithoutEtcd, ...description } = definition;
   const requestOf = async ({ own, common }: Parsed<Operands, Own>): Promise<Request> =>
     prepare ? await prepare(own, common) : (own as Request); // without `prepare`, Request defaults to Arguments
   return {
@@ -63,7 +67,12 @@ export function command<
       const parsed = parseArguments(definition, args);
       const { common } = parsed;
       const request = await requestOf(parsed);
-      const settings = { failures, ...(sessionTtlMs && { sessionTtlMs: sessionTtlMs(request) }) };
+      let outage: Outage | undefined;
+      const settings = {
+        failures,
+        ...(sessionTtlMs && { sessionTtlMs: sessionTtlMs(request) }),
+        ...(startsWithoutEtcd && { onUnreachable: (reported: Outage) => void (outage = reported) }),
+      };
       const isJson = common.json;
       const print = (json: unknown, ...lines: readonly string[]): void =>
         isJson ? printJson(json) : lines.forEach(printLine);
@@ -71,7 +80,7 @@ export function command<
       const status = await withConclave<unknown>(common, settings, (conclave, signals) => {
         const reportEmpty = async (nothing: string): Promise<void> =>
           warn(`${nothing} ${await namespaceHint(conclave)}`);
-        return run(conclave, request, { isJson, print, reportEmpty, signals, username });
+        return run(conclave, request, { isJson, print, reportEmpty, signals, username, outage });
       });
       return typeof status === 'number' ? status : exitStatus.ok;
     },

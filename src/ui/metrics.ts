@@ -2,11 +2,14 @@ import { fromIsoTime } from '../base/runtime.js';
 import type { Overview } from '../overview/overview.js';
 import type { LineCounts, NamespaceView, QueueView, StoreView, Summary, View } from '../overview/views.js';
 
-/** Of the text that `Metrics` writes. */
+/** The content type of the text that `Metrics` returns. */
 export const metricsType = 'text/plain; version=0.0.4; charset=utf-8';
 
-/** A queue has 9 series and a namespace 16: some 5,000 together. What is left out is counted. */
-const most = { queues: 400, namespaces: 100 };
+/**
+ * Bounds the number of series. A queue has up to 11, and a namespace has 15 plus one per cause and severity of
+ * its problems, which makes about 6,000 in total. `conclave_omitted` counts the rest.
+ */
+const limits = { queues: 400, namespaces: 100 };
 
 interface Gauge {
   readonly name: string;
@@ -17,8 +20,8 @@ interface Gauge {
 type Sample = readonly [labels: Readonly<Record<string, string>>, value: number];
 
 /**
- * What stands in a store, for Prometheus, in its text format. Names and labels of metrics are public and kept stable. No label has the name of
- * a lock, a key or a process: there is no end of these.
+ * Exports the state in etcd in the Prometheus text format. Metric names and labels are public and stable. No
+ * label contains a lock name, a key or a process, because their cardinality is unbounded.
  */
 export class Metrics {
   readonly #overview: Overview;
@@ -28,7 +31,11 @@ export class Metrics {
     this.#overview = overview;
   }
 
-  /** One look serves all who ask meanwhile. While etcd is away there is nothing but `conclave_up 0`. @throws as `Overview.read` */
+  /**
+   * Returns all metrics, or only `conclave_up 0` while etcd is unreachable. Concurrent calls share one read.
+   *
+   * @throws the same errors as `Overview.read`
+   */
   text(): Promise<string> {
     this.#reading ??= this.#read().finally(() => (this.#reading = undefined));
     return this.#reading;
@@ -37,16 +44,17 @@ export class Metrics {
   async #read(): Promise<string> {
     const home = await this.#overview.read({ view: 'home' });
     if (home.view !== 'home') throw wrongView('home', home);
-    const { summary, circles } = home;
+    const { summary, circles: cycles } = home;
     if (!summary.store.isAnswering) return textOf([up(false)]);
     const { queues, count } = await this.#queues();
-    const namespaces = summary.namespaces.slice(0, most.namespaces);
+    const namespaces = summary.namespaces.slice(0, limits.namespaces);
     return textOf([
       up(true),
-      ...ofQueues(queues, summary),
-      ...ofNamespaces(namespaces, summary),
-      ...ofProblems(summary, circles.length),
-      ...ofStore(summary.store),
+      ...queueGauges(queues, summary),
+      ...namespaceGauges(namespaces, summary),
+      ...problemGauges(summary, cycles.length),
+      causeGauge(summary),
+      ...etcdGauges(summary.store),
       {
         name: 'conclave_omitted',
         help: 'Number of queues and namespaces omitted from these metrics because there are too many.',
@@ -65,26 +73,26 @@ export class Metrics {
       const view = await this.#overview.read({ view: 'queues', ...(after !== undefined && { after }) });
       if (view.view !== 'queues') throw wrongView('queues', view);
       const { rows, count, next } = view.page;
-      queues.push(...rows.slice(0, most.queues - queues.length));
-      if (next === undefined || queues.length >= most.queues) return { queues, count };
+      queues.push(...rows.slice(0, limits.queues - queues.length));
+      if (next === undefined || queues.length >= limits.queues) return { queues, count };
       after = next;
     }
   }
 }
 
-function wrongView(asked: View['view'], { view }: View): TypeError {
-  return new TypeError(`expected the ${asked} view, got ${view}`);
+function wrongView(expected: View['view'], { view }: View): TypeError {
+  return new TypeError(`expected the ${expected} view, got ${view}`);
 }
 
-function up(isAnswering: boolean): Gauge {
+function up(isReachable: boolean): Gauge {
   return {
     name: 'conclave_up',
     help: 'Whether etcd is reachable (1) or not (0). No other metrics are reported while it is unreachable.',
-    samples: [[{}, Number(isAnswering)]],
+    samples: [[{}, Number(isReachable)]],
   };
 }
 
-function ofQueues(queues: readonly QueueView[], { at }: Summary): readonly Gauge[] {
+function queueGauges(queues: readonly QueueView[], { at }: Summary): readonly Gauge[] {
   const each = (valueOf: (queue: QueueView) => number): readonly Sample[] =>
     queues.map((queue) => [{ namespace: queue.namespace, queue: queue.name }, valueOf(queue)]);
   return [
@@ -115,15 +123,22 @@ function ofQueues(queues: readonly QueueView[], { at }: Summary): readonly Gauge
       help: 'Whether the queue is paused (1) or not (0).',
       samples: each(({ isPaused }) => Number(isPaused)),
     },
+    {
+      name: 'conclave_queue_problem',
+      help: 'Always 1. The cause label names the most urgent problem of the queue. A healthy queue has no series.',
+      samples: queues.flatMap(({ namespace, name, problem }): readonly Sample[] =>
+        problem ? [[{ namespace, queue: name, cause: problem.cause }, 1]] : [],
+      ),
+    },
   ];
 }
 
 const lockKinds = ['mutex', 'rwLock', 'semaphore'] as const;
 
-function ofNamespaces(namespaces: readonly NamespaceView[], { at }: Summary): readonly Gauge[] {
+function namespaceGauges(namespaces: readonly NamespaceView[], { at }: Summary): readonly Gauge[] {
   const each = (valueOf: (namespace: NamespaceView) => number): readonly Sample[] =>
     namespaces.map((namespace) => [{ namespace: namespace.name }, valueOf(namespace)]);
-  const ofLocks = (valueOf: (counts: LineCounts) => number): readonly Sample[] =>
+  const perLockKind = (valueOf: (counts: LineCounts) => number): readonly Sample[] =>
     namespaces.flatMap((namespace) =>
       lockKinds.map((kind): Sample => [
         { namespace: namespace.name, kind },
@@ -134,17 +149,19 @@ function ofNamespaces(namespaces: readonly NamespaceView[], { at }: Summary): re
     {
       name: 'conclave_lock_holders',
       help: 'Number of lock holders. A semaphore or a read lock can have several holders.',
-      samples: ofLocks(({ holders }) => holders),
+      samples: perLockKind(({ holders }) => holders),
     },
     {
       name: 'conclave_lock_waiters',
       help: 'Number of waiters for locks.',
-      samples: ofLocks(({ waiters }) => waiters),
+      samples: perLockKind(({ waiters }) => waiters),
     },
     {
       name: 'conclave_lock_longest_wait_seconds',
       help: 'Longest current wait for a lock; 0 if there are no waiters, NaN if unknown.',
-      samples: ofLocks(({ waiters, oldestSince }) => (waiters === 0 ? 0 : secondsBetween(oldestSince, at))),
+      samples: perLockKind(({ waiters, oldestSince }) =>
+        waiters === 0 ? 0 : secondsBetween(oldestSince, at),
+      ),
     },
     {
       name: 'conclave_election_leaders',
@@ -179,16 +196,15 @@ function ofNamespaces(namespaces: readonly NamespaceView[], { at }: Summary): re
   ];
 }
 
-function countsOf({ lines = [] }: NamespaceView, wanted: LineCounts['kind']): LineCounts {
-  return lines.find(({ kind }) => kind === wanted) ?? { kind: wanted, holders: 0, waiters: 0 };
+function countsOf({ lines = [] }: NamespaceView, lockKind: LineCounts['kind']): LineCounts {
+  return lines.find(({ kind }) => kind === lockKind) ?? { kind: lockKind, holders: 0, waiters: 0 };
 }
 
-function ofProblems({ problemCount, criticalCount }: Summary, circles: number): readonly Gauge[] {
-  // Of many problems the summary has the first ones only, and the critical ones stand first.
+function problemGauges({ problemCount, criticalCount }: Summary, cycleCount: number): readonly Gauge[] {
   return [
     {
       name: 'conclave_problems',
-      help: 'Number of detected problems by severity. See the dashboard for details.',
+      help: 'Number of detected root causes by severity. See the dashboard for details.',
       samples: [
         [{ severity: 'critical' }, criticalCount],
         [{ severity: 'warning' }, problemCount - criticalCount],
@@ -197,12 +213,23 @@ function ofProblems({ problemCount, criticalCount }: Summary, circles: number): 
     {
       name: 'conclave_wait_circles',
       help: 'Number of wait cycles between processes (possible deadlocks).',
-      samples: [[{}, circles]],
+      samples: [[{}, cycleCount]],
     },
   ];
 }
 
-function ofStore({ members, alarms }: StoreView): readonly Gauge[] {
+function causeGauge({ causes, namespaces }: Summary): Gauge {
+  const omitted = new Set(namespaces.slice(limits.namespaces).map(({ name }) => name));
+  return {
+    name: 'conclave_problem_causes',
+    help: 'Number of root causes by cause and severity. The namespace is empty for problems of etcd itself.',
+    samples: causes.flatMap(({ namespace = '', cause, severity, count }): readonly Sample[] =>
+      omitted.has(namespace) ? [] : [[{ namespace, cause, severity }, count]],
+    ),
+  };
+}
+
+function etcdGauges({ members, alarms }: StoreView): readonly Gauge[] {
   return [
     {
       name: 'conclave_etcd_member_up',
@@ -224,7 +251,7 @@ function ofStore({ members, alarms }: StoreView): readonly Gauge[] {
   ];
 }
 
-/** Clocks differ: what has begun in the future has just begun. */
+/** Returns 0 for a start in the future, which clock skew can cause. */
 function secondsBetween(since: string | undefined, at: string): number {
   if (since === undefined) return Number.NaN;
   return Math.max(0, fromIsoTime(at) - fromIsoTime(since)) / 1_000;
@@ -240,10 +267,10 @@ function textOf(gauges: readonly Gauge[]): string {
 }
 
 function labelsText(labels: Readonly<Record<string, string>>): string {
-  const pairs = Object.entries(labels).map(([name, value]) => `${name}="${escaped(value)}"`);
+  const pairs = Object.entries(labels).map(([name, value]) => `${name}="${escapeLabel(value)}"`);
   return pairs.length === 0 ? '' : `{${pairs.join(',')}}`;
 }
 
-function escaped(value: string): string {
+function escapeLabel(value: string): string {
   return value.replaceAll('\\', '\\\\').replaceAll('"', '\\"').replaceAll('\n', '\\n');
 }

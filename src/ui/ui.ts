@@ -11,6 +11,7 @@ import { eventStream } from './event-stream.js';
 import { Metrics, metricsType } from './metrics.js';
 import { nodeListener } from './node-listener.js';
 import { pageResponse } from './page-response.js';
+import { preloadAdminClient } from './preload-admin-client.js';
 import { checkMethod, checkSameOrigin, parseObject, readBody } from './requests.js';
 import { commonHeaders, errorResponse, HttpError, textResponse } from './responses.js';
 
@@ -60,7 +61,8 @@ export interface Ui extends AsyncDisposable {
 
 /**
  * Creates the HTTP handler for the dashboard. Makes no network call: etcd is read and watched only while the
- * dashboard is in use.
+ * dashboard is in use. Call it at startup, because it loads the `etcd3` package, which blocks the event loop once
+ * for a few hundred milliseconds.
  *
  * @throws TypeError if an option is invalid
  */
@@ -74,7 +76,9 @@ export function createUi(conclave: Conclave, options: UiOptions = {}): Ui {
   if (typeof allowChanges !== 'boolean') throw new TypeError('allowChanges must be true or false');
   if (!Array.isArray(namespaces)) throw new TypeError('namespaces must be an array of names');
   if (typeof beforeChange !== 'function') throw new TypeError('beforeChange must be a function');
-  return new Routes(conclave, options);
+  const ui = new Routes(conclave, options);
+  void preloadAdminClient(conclave);
+  return ui;
 }
 
 const dataRoutes = ['live', 'do', 'metrics'] as const;

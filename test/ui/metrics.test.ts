@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 
 import { documentedTable } from '../project/operations/document.js';
 import { Metrics } from '../../src/ui/metrics.js';
-import { fakeNamespace, fakeQueue, FakeOverview } from './fake-overview.js';
+import { fakeNamespace, fakeProblem, fakeQueue, FakeOverview } from './fake-overview.js';
 import { parseMetrics } from './metrics-text.js';
 
 type Values = Readonly<Record<string, number>>;
@@ -57,7 +57,10 @@ it('aggregates locks by kind and namespace, and does not count election candidat
     { kind: 'election', holders: 1, waiters: 2, oldestSince: '2025-01-02T03:00:00.000Z' },
   ] as const;
   const counts = { lines, members: 4, orphanShards: 3, closedGates: 2, sessions: 9 };
-  overview.summary = { ...store.summary, namespaces: [fakeNamespace('shop', counts), fakeNamespace('new')] };
+  overview.summary = {
+    ...overview.summary,
+    namespaces: [fakeNamespace('shop', counts), fakeNamespace('new')],
+  };
 
   expect(await valuesOf(overview, 'conclave_lock_holders')).toMatchObject({
     'shop mutex': 2,
@@ -85,11 +88,31 @@ it('aggregates locks by kind and namespace, and does not count election candidat
 
 it('counts all problems, although the summary lists only the first few', async () => {
   const overview = new FakeOverview();
-  overview.summary = { ...store.summary, criticalCount: 60, problemCount: 70 };
+  overview.summary = { ...overview.summary, criticalCount: 60, problemCount: 70 };
   expect(await valuesOf(overview, 'conclave_problems')).toEqual({ critical: 60, warning: 10 });
 
   overview.cycles = [{ links: [] }];
   expect(await valuesOf(overview, 'conclave_wait_circles')).toEqual({ '': 1 });
+});
+
+it('counts root causes by namespace, with an empty namespace for etcd', async () => {
+  const overview = new FakeOverview();
+  const causes = [
+    { namespace: 'shop', cause: 'deadlock', severity: 'critical', count: 2 },
+    { cause: 'etcd-quota', severity: 'warning', count: 1 },
+  ] as const;
+  overview.summary = { ...overview.summary, namespaces: [fakeNamespace('shop')], causes };
+  expect(await valuesOf(overview, 'conclave_problem_causes')).toEqual({
+    'shop deadlock critical': 2,
+    ' etcd-quota warning': 1,
+  });
+});
+
+it('labels a queue with the cause of its own problem, even if that is a consequence', async () => {
+  const overview = new FakeOverview();
+  const problem = fakeProblem({ cause: 'blocked-by-lock', rootCause: fakeProblem({ cause: 'deadlock' }) });
+  overview.queues = [fakeQueue('shop', 'mails', { problem }), fakeQueue('shop', 'healthy')];
+  expect(await valuesOf(overview, 'conclave_queue_problem')).toEqual({ 'shop mails blocked-by-lock': 1 });
 });
 
 it('reports the state of the etcd members', async () => {
@@ -98,7 +121,10 @@ it('reports the state of the etcd members', async () => {
     { name: 'etcd-0', address: 'https://etcd-0:2379', isLeader: true, databaseBytes: 4096 },
     { name: 'etcd-1', address: 'https://etcd-1:2379', isLeader: false, error: 'refused' },
   ];
-  overview.summary = { ...store.summary, store: { ...store.summary.store, members, alarms: ['NOSPACE'] } };
+  overview.summary = {
+    ...overview.summary,
+    store: { ...overview.summary.store, members, alarms: ['NOSPACE'] },
+  };
   expect(await valuesOf(overview, 'conclave_etcd_member_up')).toEqual({ 'etcd-0': 1, 'etcd-1': 0 });
   expect(await valuesOf(overview, 'conclave_etcd_database_size_bytes')).toEqual({ 'etcd-0': 4096 });
   expect(await valuesOf(overview, 'conclave_etcd_alarms')).toEqual({ '': 1 });
@@ -140,7 +166,7 @@ function wordsIn(cell: string): readonly string[] {
 it('reports no stale values while etcd is unavailable', async () => {
   const overview = new FakeOverview();
   overview.queues = [fakeQueue('shop', 'mails')];
-  overview.summary = { ...store.summary, store: { ...store.summary.store, isAnswering: false } };
+  overview.summary = { ...overview.summary, store: { ...overview.summary.store, isAnswering: false } };
   const metrics = parseMetrics(await new Metrics(overview).text());
   expect([...metrics.keys()]).toEqual(['conclave_up']);
   expect(await valuesOf(overview, 'conclave_up')).toEqual({ '': 0 });
@@ -148,12 +174,17 @@ it('reports no stale values while etcd is unavailable', async () => {
 
 it('emits at most a few thousand series and counts the omitted queues and namespaces', async () => {
   const overview = new FakeOverview();
-  overview.queues = Array.from({ length: 5_050 }, (_, i) => fakeQueue('shop', `q${i}`));
+  overview.queues = Array.from({ length: 5_050 }, (_, i) =>
+    fakeQueue('shop', `q${i}`, { problem: fakeProblem() }),
+  );
   const namespaces = Array.from({ length: 1_000 }, (_, i) => fakeNamespace(`n${i}`));
-  overview.summary = { ...store.summary, namespaces };
+  const causes = namespaces.map(
+    ({ name }) => ({ namespace: name, cause: 'failing', severity: 'warning', count: 1 }) as const,
+  );
+  overview.summary = { ...overview.summary, namespaces, causes };
   const metrics = parseMetrics(await new Metrics(overview).text());
   const series = [...metrics.values()].reduce((sum, { samples }) => sum + samples.length, 0);
-  expect(series).toBeLessThan(6_000);
+  expect(series).toBeLessThan(6_100);
   expect(await valuesOf(overview, 'conclave_omitted')).toEqual({ queues: 4_650, namespaces: 900 });
 });
 

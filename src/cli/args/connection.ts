@@ -52,10 +52,22 @@ export function withEnvironment(given: CommonValues): CommonValues {
   return { ...given, ...(Object.fromEntries(named) as Pick<CommonValues, Setting>) };
 }
 
+/** Describes an etcd that was unreachable when a command started. */
+export interface Outage {
+  readonly message: string;
+  /** Resolves once etcd responds. @throws AuthError if it rejects the credentials; the signal's reason */
+  untilOver(signal: AbortSignal): Promise<void>;
+}
+
 export interface ConnectionSettings extends Pick<ConnectOptions, 'sessionTtlMs'> {
   /** Overrides for the default mapping from error codes to exit statuses. */
   readonly failures?: StatusByCode | undefined;
+  /** If set, an unreachable etcd is reported to this callback, and the command runs anyway. */
+  readonly onUnreachable?: ((outage: Outage) => void) | undefined;
 }
+
+/** How long a command that also runs without etcd waits for it, so that wrong credentials fail at startup. */
+const optionalConnectTimeoutMs = 2_000;
 
 /**
  * Connects, calls `use`, then closes the connection, which releases anything that is still held.
@@ -64,13 +76,13 @@ export interface ConnectionSettings extends Pick<ConnectOptions, 'sessionTtlMs'>
  */
 export async function withConclave<T>(
   given: CommonValues,
-  { failures, ...options }: ConnectionSettings,
+  { failures, ...settings }: ConnectionSettings,
   use: (conclave: Conclave, signals: Signals) => Promise<T>,
 ): Promise<T> {
   const signals = new Signals();
   let conclave: Conclave | undefined;
   try {
-    conclave = await open(given, options);
+    conclave = await open(given, settings);
     return await use(conclave, signals);
   } catch (error) {
     throw failureOf(error, failures);
@@ -80,13 +92,17 @@ export async function withConclave<T>(
   }
 }
 
-async function open(given: CommonValues, options: ConnectOptions): Promise<Conclave> {
+async function open(
+  given: CommonValues,
+  { onUnreachable, ...settings }: ConnectionSettings,
+): Promise<Conclave> {
   const values = withEnvironment(given);
   const login = await loginOf(values, (name) => (given[name] === undefined ? variables[name] : `--${name}`));
   const { namespace, holder } = values;
   try {
     const endpoints = endpointsOf(values);
-    return await connect({ ...options, ...login.options, ...defined({ namespace, holder }), endpoints });
+    const options = { ...settings, ...login.options, ...defined({ namespace, holder }), endpoints };
+    return await (onUnreachable ? connectIfReachable(options, onUnreachable) : connect(options));
   } catch (error) {
     const { status, message } = failureOf(error);
     if (
@@ -95,12 +111,33 @@ async function open(given: CommonValues, options: ConnectOptions): Promise<Concl
       /password is empty/.test(error.message)
     )
       throw new Failure(status, withAdvice(error.message, login.whyEmpty), { cause: error });
-    const settings = Object.keys(variables) as Setting[];
-    const read = settings.filter((name) => given[name] === undefined && values[name] !== undefined);
+    const names = Object.keys(variables) as Setting[];
+    const read = names.filter((name) => given[name] === undefined && values[name] !== undefined);
     const unmentioned = read.map((name) => variables[name]).filter((variable) => !message.includes(variable));
     if (unmentioned.length === 0) throw error;
     const advice = `Settings read from the environment: ${unmentioned.join(', ')}`;
     throw new Failure(status, withAdvice(message, advice), { cause: error });
+  }
+}
+
+/** Connects to etcd. If it is unreachable, returns a client that connects once etcd is available. */
+async function connectIfReachable(
+  options: ConnectOptions,
+  onUnreachable: (outage: Outage) => void,
+): Promise<Conclave> {
+  try {
+    return await connect({ ...options, connectTimeoutMs: optionalConnectTimeoutMs });
+  } catch (error) {
+    if (!isConclaveError(error, 'UNAVAILABLE')) throw error;
+    const conclave = await connect({ ...options, skipFirstResponse: true });
+    onUnreachable({
+      message: failureOf(error).message,
+      async untilOver(signal) {
+        const probe = await connect({ ...options, connectTimeoutMs: Infinity, signal });
+        await probe.close();
+      },
+    });
+    return conclave;
   }
 }
 

@@ -4,17 +4,19 @@ import { isIPv6 } from 'node:net';
 import { hostname } from 'node:os';
 import { type Command, command } from '../command.js';
 import { readOptionFile } from '../args/login.js';
-import { exitStatus, Failure, oneLine, usageError } from '../failure.js';
+import { exitStatus, Failure, oneLine, usageError, withAdvice } from '../failure.js';
 import { defined, onlyNamespaces } from '../args/option.js';
 import { parsePort, unexpected } from '../args/option-values.js';
-import { jsonOf } from '../io/printing.js';
+import { jsonOf, warn } from '../io/printing.js';
 
 export const ui: Command = command({
   name: 'ui',
   description: `Start the web dashboard.
 
-The dashboard shows live locks, elections, queues and their jobs, groups, gates and etcd health, across all namespaces.
-Prometheus metrics are served at /metrics.
+The dashboard shows what is stuck and why, along with live locks, queues and their jobs, elections, groups, barriers,
+rate limiters, processes and etcd health, across all namespaces. Prometheus metrics are served at /metrics.
+
+The dashboard also starts while etcd is unreachable. It reports the outage, and recovers when etcd is available.
 
 A token is required on any address other than loopback. If you do not provide one, conclave generates a token and prints
 it.`,
@@ -42,12 +44,16 @@ it.`,
       description: 'enable actions such as release, pause, retry and drop; each change is printed to stdout',
     },
   },
-  statuses: { 69: 'etcd is unreachable, or the port is already in use' },
+  statuses: {
+    69: 'cannot listen on the address, for example because the port is in use',
+    77: 'etcd rejected the credentials when it first responded',
+  },
+  startsWithoutEtcd: true,
   prepare: ({ options }) => ({ ...options, token: readToken(options['token-file']) }),
   async run(
     conclave,
     { listen: host, port, token, only, 'allow-changes': allowChanges },
-    { print, signals },
+    { print, signals, outage },
   ) {
     const { isLoopback, serveUi } = await import('../../ui/ui-server.js');
     const generatedToken =
@@ -67,15 +73,23 @@ it.`,
     const address = server.url.replace(/(?<=\/\/)(0\.0\.0\.0|\[::\])/, hostname());
     const url = generatedToken === undefined ? address : `${address}#token=${generatedToken}`;
     const toOpen = token === undefined ? url : `${url}#token=TOKEN`;
-    await signals.untilStopped(async (signal) => {
-      print(
-        { url },
-        `Open ${toOpen} (${allowChanges ? 'changes are allowed' : 'read-only'}). Press Ctrl-C to stop`,
-      );
-      await once(signal, 'abort');
-    });
-    signals.exitOnNextSignal();
-    await server.close();
+    try {
+      await signals.untilStopped(async (signal) => {
+        print(
+          { url },
+          `Open ${toOpen} (${allowChanges ? 'changes are allowed' : 'read-only'}). Press Ctrl-C to stop`,
+        );
+        if (outage) {
+          warn(withAdvice(outage.message, 'the dashboard is running, and shows data once etcd is reachable'));
+          await outage.untilOver(signal);
+          warn(`connected to etcd at ${conclave.store.endpoints.join(', ')}`);
+        }
+        if (!signal.aborted) await once(signal, 'abort');
+      });
+    } finally {
+      signals.exitOnNextSignal();
+      await server.close();
+    }
   },
 });
 

@@ -1,7 +1,9 @@
 import { counted, numberText, plural } from '../../../base/format.js';
-import type { Problem, Summary, View } from '../../../overview/views.js';
+import type { Summary, View } from '../../../overview/views.js';
 import { ageOf, escapeControls, tableOf } from '../../io/printing.js';
-import { type Table, tablesOf } from './tables.js';
+import { minWidth, truncate, wrap } from './fit-text.js';
+import { problemLines } from './problem-lines.js';
+import { droppableColumns, type Table, tablesOf } from './tables.js';
 
 export type Home = Extract<View, { readonly view: 'home' }>;
 
@@ -11,8 +13,10 @@ export interface Viewport {
   readonly height: number;
 }
 
-/** The minimum width of a truncated cell, which fits `23 h 59 m`. */
-const minCellWidth = 10;
+/** Optional columns are dropped before cells are truncated to less than this width. */
+const readableCellWidth = 20;
+
+const nothingInUse = 'No locks, queues, elections, groups, gates, barriers or rate limiters are in use.';
 
 /**
  * Returns the lines of `conclave status`, with control characters escaped. Items that do not fit are shown as
@@ -30,7 +34,7 @@ export function reportOf(home: Home, now: number, { width, height }: Viewport): 
     const { rows } = extent;
     lines = [
       ...wrap(headline(summary, now), width),
-      ...problemLines(summary, extent, width),
+      ...problemSection(summary, extent, width),
       ...(rows > 0 ? tables.flatMap((table) => tableLines(table, rows, width)) : totals(home, tables, width)),
     ];
     if (lines.length <= height) break;
@@ -38,18 +42,25 @@ export function reportOf(home: Home, now: number, { width, height }: Viewport): 
   return lines;
 }
 
-/** How much to show: the number of problems, of problems with advice, and of rows per table. */
-type Extent = Readonly<Record<'problems' | 'advised' | 'rows', number>>;
+/**
+ * How much to show: the number of problems, how many of them are explained in sentences, how many have advice,
+ * and the number of rows per table.
+ */
+type Extent = Readonly<Record<'problems' | 'explained' | 'advised' | 'rows', number>>;
 
 /**
- * Yields successively smaller layouts. Rows are dropped first, then advice, then the tables, then the least
- * urgent problems.
+ * Yields successively smaller layouts. Rows are dropped first, then advice, then the tables. Next, problems are
+ * reduced to one line each, and finally omitted. The least urgent problem is always shortened first.
  */
 function* shrinking(problems: number, longest: number): Generator<Extent, void, undefined> {
-  for (let rows = longest; rows > 1; rows--) yield { problems, advised: problems, rows };
+  const all = { problems, explained: problems, advised: problems };
+  for (let rows = longest; rows > 1; rows--) yield { ...all, rows };
   for (const rows of [Math.min(1, longest), 0])
-    for (let advised = Math.max(1, problems); advised > 0; advised--) yield { problems, advised, rows };
-  for (let fewer = problems - 1; fewer > 0; fewer--) yield { problems: fewer, advised: 1, rows: 0 };
+    for (let advised = Math.max(1, problems); advised > 0; advised--) yield { ...all, advised, rows };
+  for (let explained = problems - 1; explained > 0; explained--)
+    yield { problems, explained, advised: 1, rows: 0 };
+  if (problems > 0) yield { problems, explained: 1, advised: 0, rows: 0 };
+  for (let fewer = problems; fewer > 0; fewer--) yield { problems: fewer, explained: 0, advised: 0, rows: 0 };
 }
 
 function headline({ store, namespaces }: Summary, now: number): string {
@@ -61,61 +72,45 @@ function headline({ store, namespaces }: Summary, now: number): string {
   return `${etcd} is reachable; ${plural(names.length, 'namespace')} ${names.join(', ')}`;
 }
 
-function problemLines(
+function problemSection(
   { problems, problemCount, namespaces }: Summary,
-  { problems: limit, advised }: Extent,
+  extent: Extent,
   width: number,
-): string[] {
+): readonly string[] {
   if (problemCount === 0) return ['No problems found.'];
-  const linesOf = ({ severity, about, text, advice }: Problem, index: number): string[] => {
-    const label = (severity === 'critical' ? 'CRITICAL' : 'warning').padEnd(10);
-    const where = about && namespaces.length > 1 ? `[${about.namespace}] ` : '';
-    return [where + text, ...(index < advised ? [advice] : [])]
-      .flatMap((sentence) => wrap(sentence, width - label.length))
-      .map((line, i) => (i === 0 ? label : ' '.repeat(label.length)) + line);
-  };
-  return ['', ...problems.slice(0, limit).flatMap(linesOf), ...more(problemCount - limit)];
+  const showsNamespace = namespaces.length > 1;
+  const lines = problems.slice(0, extent.problems).flatMap((problem, index) => {
+    if (index >= extent.explained) return problemLines(problem, { detail: 'brief', showsNamespace, width });
+    const detail = index < extent.advised ? 'advised' : 'explained';
+    return problemLines(problem, { detail, showsNamespace, width });
+  });
+  return ['', ...lines, ...more(problemCount - extent.problems)];
 }
 
-/** Formats a table, truncating the longest cells until it fits. */
+/** Formats a table. If it is too wide, drops optional columns and truncates the longest cells. */
 function tableLines({ header, rows, count }: Table, limit: number, width: number): readonly string[] {
   const shown = rows.slice(0, limit).map((row) => row.map(escapeControls));
+  const dropped = new Set<string | undefined>();
   const cutTo = (cell: number): readonly string[] =>
     tableOf(
       header,
-      shown.map((row) => row.map((text) => truncate(text, cell))),
+      shown.map((row) => row.map((text, i) => (dropped.has(header[i]) ? '' : truncate(text, cell)))),
       header,
     );
+  const fits = (cell: number): boolean => cutTo(cell).every(({ length }) => length <= width);
+  for (const heading of droppableColumns) if (!fits(readableCellWidth)) dropped.add(heading);
   let cell = Math.min(width, Math.max(...shown.flat().map(({ length }) => length)));
-  while (cell > minCellWidth && cutTo(cell).some(({ length }) => length > width)) cell--;
+  while (cell > minWidth && !fits(cell)) cell--;
   return ['', ...cutTo(cell).map((line) => truncate(line, width)), ...more(count - shown.length)];
 }
 
 /** Returns the totals that replace the tables when no rows are shown. */
 function totals({ summary }: Home, tables: readonly Table[], width: number): readonly string[] {
-  if (tables.length === 0)
-    return summary.problemCount > 0 ? [] : ['No locks, queues, elections, groups or gates are in use.'];
+  if (tables.length === 0) return summary.problemCount > 0 ? [] : wrap(nothingInUse, width);
   const all = tables.map(({ noun, count }) => counted(count, noun));
   return ['', ...wrap(`Not shown: ${all.join(', ')}. Run conclave status | less`, width)];
 }
 
 function more(count: number): readonly string[] {
   return count > 0 ? [`... and ${numberText(count)} more`] : [];
-}
-
-/** Truncates text in the middle, because names often differ only at the end. */
-function truncate(text: string, width: number): string {
-  if (text.length <= width) return text;
-  const end = Math.floor((width - 1) / 2);
-  return `${text.slice(0, width - 1 - end)}…${text.slice(text.length - end)}`.toWellFormed();
-}
-
-function wrap(text: string, width: number): readonly string[] {
-  const lines: string[] = [];
-  for (const word of escapeControls(text).split(' ')) {
-    const last = lines.at(-1);
-    if (last !== undefined && last.length + word.length < width) lines[lines.length - 1] = `${last} ${word}`;
-    else lines.push(truncate(word, Math.max(minCellWidth, width)));
-  }
-  return lines;
 }

@@ -10,9 +10,9 @@ export const status: Command = command({
   name: 'status',
   description: `Show problems and the busiest resources.
 
-Lists problems first, each with a recommended action. Then lists the busiest locks, queues, elections and groups, and the
-closed gates, across all namespaces. A user who cannot read the entire keyspace sees only the namespace given by
---namespace. On a terminal, the report is shortened to fit one screen.`,
+Lists root causes first, each with its consequences and a recommended action. Then lists the busiest locks, queues,
+elections, groups, closed gates, barriers and rate limiters, across all namespaces. A user who cannot read the entire
+keyspace sees only the namespace given by --namespace. On a terminal, the report is shortened to fit one screen.`,
   examples: ['conclave status', 'conclave status --watch', 'conclave status --only billing,shop --json'],
   operands: [],
   options: {

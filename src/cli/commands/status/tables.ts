@@ -1,5 +1,5 @@
-import { numberText } from '../../../base/format.js';
-import type { TopRows, LineView, Page, Summary, ResourceId } from '../../../overview/views.js';
+import { durationText, numberText } from '../../../base/format.js';
+import type { BarrierView, TopRows, LineView, Page, Summary, ResourceId } from '../../../overview/views.js';
 import { wordFor } from '../kinds.js';
 import { ageOf } from '../../io/printing.js';
 
@@ -12,6 +12,9 @@ export interface Table {
   /** The total number of rows in the list. */
   readonly count: number;
 }
+
+/** The columns that a narrow terminal omits, least important first. */
+export const droppableColumns: readonly string[] = ['IN/OUT PER MIN', 'LATER', 'WORKERS'];
 
 /** Cell formatters, keyed by column heading. */
 type Columns<Row> = Readonly<Record<string, (row: Row) => string>>;
@@ -39,8 +42,7 @@ export function tablesOf(
       KIND: ({ kind }) => (kind === 'mutex' ? '' : wordFor(kind)),
       HOLDER: holdersOf,
       'HELD FOR': (line) => heldFor(line, now),
-      WAITERS: ({ waiterCount, waiters }) =>
-        [unlessZero(waiterCount), ageOf(waiters[0]?.since, now)].filter(Boolean).join(', for '),
+      WAITERS: (line) => waitersOf(line, now),
     }),
     table('queue', first.queues, {
       READY: ({ jobs }) => numberText(jobs.ready),
@@ -50,6 +52,7 @@ export function tablesOf(
       DEAD: ({ jobs }) => unlessZero(jobs.dead),
       WORKERS: ({ isPaused, workers }) => (isPaused ? 'paused' : `${numberText(workers)} idle`),
       'IN/OUT PER MIN': ({ perMinute }) => (perMinute ? `${perMinute.enqueued}/${perMinute.ended}` : ''),
+      WHY: ({ problem }) => problem?.title ?? '',
     }),
     table('election', first.elections, {
       LEADER: holdersOf,
@@ -66,7 +69,29 @@ export function tablesOf(
       'CLOSED BY': ({ closedBy }) => closedBy?.name ?? 'another program',
       FOR: ({ since }) => ageOf(since, now),
     }),
+    table('barrier', first.barriers, {
+      KIND: ({ kind }) => barrierKinds[kind],
+      PHASE: ({ phase }) => phase,
+      PARTIES: ({ arrived, required }) =>
+        numberText(arrived) + (required === undefined ? '' : ` of ${numberText(required)}`),
+      FOR: ({ since }) => ageOf(since, now),
+    }),
+    table('rate limiter', first.rateLimiters, {
+      RATE: ({ rate }) => (rate ? `${numberText(rate.max)} per ${durationText(rate.perMs)}` : ''),
+      USED: ({ used }) => numberText(used),
+      WAITERS: (limiter) => waitersOf(limiter, now),
+    }),
   ].filter(({ count }) => count > 0);
+}
+
+const barrierKinds: Readonly<Record<BarrierView['kind'], string>> = {
+  cyclicBarrier: 'cyclic',
+  doubleBarrier: 'double',
+  latch: 'latch',
+};
+
+function waitersOf({ waiterCount, waiters }: Pick<LineView, 'waiterCount' | 'waiters'>, now: number): string {
+  return [unlessZero(waiterCount), ageOf(waiters[0]?.since, now)].filter(Boolean).join(', for ');
 }
 
 function unlessZero(number: number): string {
