@@ -18,7 +18,7 @@ import {
 } from '../../src/base/keys.js';
 import { BarrierKeys } from '../../src/barrier/barrier-keys.js';
 import { encodeOutcome } from '../../src/barrier/outcome-value.js';
-import { type Conclave, connect, prefix, toText } from '../../src/index.js';
+import { type Conclave, connect, type Delivery, prefix, toText } from '../../src/index.js';
 import { GroupLayout } from '../../src/membership/group-layout.js';
 import { ShardsLayout } from '../../src/membership/shards-layout.js';
 import { QueueLayout } from '../../src/queue/model/keys.js';
@@ -26,6 +26,7 @@ import { itemName, itemPrefix, nextItemName, priorityKeys } from '../../src/queu
 import { lineOf } from '../../src/line/line-kinds.js';
 import { encodeMessage } from '../../src/session/release-message.js';
 import { encodeTicket } from '../../src/line/ticket-value.js';
+import { World } from '../../src/testing/index.js';
 import { eventually } from '../support/eventually.js';
 import { useVirtualClock } from '../support/virtual-clock.js';
 import { root } from './program.js';
@@ -415,6 +416,29 @@ it('a queue writes and leaves behind the keys in docs/reference/keys.md', async 
     upTo: expect.any(Number) as number,
   });
   await delivery.ack();
+});
+
+it("the value of a worker's claim matches docs/reference/keys.md", async () => {
+  await using world = await World.open();
+  const client = await world.client();
+  const queue = client.queue('q', { attempts: 1, maxRunning: 10 });
+  await queue.enqueueAll([100, 300, 60_000].map((ms) => ({ id: String(ms), value: ms })));
+  const handler = async (job: Delivery): Promise<void> => {
+    await job.progress(0.5);
+    await world.sleep(client, Number(job.value), { signal: job.signal });
+    if (job.value === 300) throw new Error('failed');
+  };
+
+  void queue.work(handler, { rate: { max: 100, perMs: 1_000 }, onError: () => {} });
+  await world.advance(1_000);
+
+  const { kvs } = await world.store.get(prefix('conclave/queue/q/active/60000/'));
+  expect(JSON.parse(toText(kvs[0]!.value))).toEqual({
+    ...(JSON.parse(documentedValues()[4] ?? '') as object),
+    holder: expect.any(Object) as object,
+    since: expect.any(Number) as number,
+    progressAt: expect.any(Number) as number,
+  });
 });
 
 it('counters and ids are stored permanently as decimal strings', async () => {

@@ -8,11 +8,13 @@ import {
   connect,
   type Delivery,
   FailJob,
+  prefix,
   type ProcessHandler,
   type ProcessWorkOptions,
   type QueueOptions,
   type StandardSchema,
 } from '../../src/index.js';
+import { contentOf } from '../../src/line/ticket-value.js';
 import { Pool } from '../../src/queue/worker/processes/pool.js';
 import { VirtualClock } from '../../src/testing/index.js';
 import { programFolder } from '../project/program.js';
@@ -76,6 +78,20 @@ describe('a handler in a child process', () => {
     onTestFinished(() => void Reflect.deleteProperty(process, instance));
     const { run, working } = await start();
     expect(await Promise.race([working, run('return 1')])).toBe(1);
+  });
+
+  it("counts in the worker's profile, where a crash is a failed attempt", async () => {
+    const { conclave, run, begin } = await start({ concurrency: 2 });
+    await run('return 1');
+    await run('process.exit(1)');
+
+    await begin('await delivery.progress(1); await new Promise(() => setInterval(() => {}, 1000))');
+
+    const { kvs } = await conclave.store.get(prefix('conclave/queue/q/active/long/'));
+    expect(contentOf(kvs[0]!)).toMatchObject({
+      progressAt: expect.any(Number) as number,
+      worker: { concurrency: 2, usualMs: expect.any(Number) as number, failures: 1, failureStreak: 1 },
+    });
   });
 
   it('needs no further processes for prefetched jobs', async () => {

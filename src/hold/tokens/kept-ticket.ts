@@ -16,11 +16,18 @@ import { kvsOf } from '../../store/model/results.js';
 import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import type { ClientContext } from '../client-context.js';
 import type { BlockLease, BlockLeases } from './block-leases.js';
+import type { Rate } from './rate.js';
 
 /** What a ticket has to account for: `weight` tokens, for another `keepMs`. */
 export interface Usage {
   readonly weight: number;
   readonly keepMs: number;
+}
+
+interface Block {
+  readonly weight: number;
+  readonly rate: Rate;
+  readonly leases: BlockLeases;
 }
 
 /** Another lease is not worth two requests unless it expires at least this much earlier. */
@@ -35,6 +42,7 @@ export class KeptTicket {
   readonly weight: number;
   readonly #connection: ClientContext;
   readonly #ticket: Ticket;
+  readonly #rate: Rate;
   readonly #leases: BlockLeases;
   readonly #lease: BlockLease;
 
@@ -42,13 +50,13 @@ export class KeptTicket {
   static async keep(
     connection: ClientContext,
     ticket: Ticket,
-    { weight, leases, signal }: { weight: number; leases: BlockLeases; signal: Signal },
+    { weight, rate, leases, signal }: Block & { readonly signal: Signal },
   ): Promise<KeptTicket> {
     const lease = await leases.acquire().catch((error: unknown) => {
       ticket.session.runInBackground(leaveLine(ticket));
       throw error;
     });
-    const kept = new KeptTicket(connection, ticket, { weight, leases, lease });
+    const kept = new KeptTicket(connection, ticket, { weight, rate, leases, lease });
     try {
       await kept.#moveToLease(signal);
       ticket.session.messages.end(ticket.key); // it no longer takes room on the session's lease
@@ -63,11 +71,12 @@ export class KeptTicket {
   private constructor(
     connection: ClientContext,
     ticket: Ticket,
-    { weight, leases, lease }: { weight: number; leases: BlockLeases; lease: BlockLease },
+    { weight, rate, leases, lease }: Block & { readonly lease: BlockLease },
   ) {
     this.weight = weight;
     this.#connection = connection;
     this.#ticket = ticket;
+    this.#rate = rate;
     this.#leases = leases;
     this.#lease = lease;
   }
@@ -146,7 +155,8 @@ export class KeptTicket {
 
   #put({ weight, keepMs }: Usage, options: PutOptions): PutOp {
     const { holder, runtime } = this.#ticket.session.options;
-    const value = encodeTicket(holder, runtime.wallNow(), { weight, keepMs: Math.ceil(keepMs) });
+    const fields = { weight, keepMs: Math.ceil(keepMs), rate: this.#rate };
+    const value = encodeTicket(holder, runtime.wallNow(), fields);
     return put(this.#ticket.key, value, options);
   }
 }

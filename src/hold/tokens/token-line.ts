@@ -35,6 +35,8 @@ export class TokenLine {
   readonly #line: Line;
   readonly #max: number;
   readonly #perMs: number;
+  /** Written to each ticket for the dashboard. */
+  readonly #rate: Rate;
   readonly #leases: BlockLeases;
   readonly #overdue: OverdueTickets;
   /** The free tokens at the last revision that this process saw. Only a newer ticket can reduce them. */
@@ -47,6 +49,7 @@ export class TokenLine {
     this.#line = new Line({ prefix, title, reusesNames: true });
     this.#max = max;
     this.#perMs = perMs;
+    this.#rate = { max, perMs };
     this.#leases = new BlockLeases(connection.store, perMs);
     this.#overdue = new OverdueTickets(connection.store);
     this.#known = { revision: unread.revision, free: max };
@@ -87,7 +90,12 @@ export class TokenLine {
       ticket.session.runInBackground(leaveLine(ticket));
       throw error;
     }
-    return KeptTicket.keep(this.#connection, ticket, { weight, leases: this.#leases, signal });
+    return KeptTicket.keep(this.#connection, ticket, {
+      weight,
+      rate: this.#rate,
+      leases: this.#leases,
+      signal,
+    });
   }
 
   /**
@@ -112,7 +120,12 @@ export class TokenLine {
     }
     for (const { taken: state } of taken.entries) this.#observe(state);
     if (!signal.aborted && isAdmittedImmediately(taken))
-      return KeptTicket.keep(this.#connection, taken, { weight, leases: this.#leases, signal });
+      return KeptTicket.keep(this.#connection, taken, {
+        weight,
+        rate: this.#rate,
+        leases: this.#leases,
+        signal,
+      });
     await leaveLine(taken);
     return undefined;
   }
@@ -123,7 +136,7 @@ export class TokenLine {
     options: TakeOptions,
     create: (request: TicketRequest) => Promise<T>,
   ): Promise<T> {
-    const spec = ticketSpec(withinTotal(this.#max), { weight });
+    const spec = ticketSpec(withinTotal(this.#max), { weight, rate: this.#rate });
     const request = { lines: [this.#line], title: this.#line.title, spec, views: this.#connection.views };
     const session = await raceSignal(this.#connection.session(), options.signal);
     return withRoom(session, { ...options, keys: 1 }, (owner) => create({ ...request, session: owner }));

@@ -1,6 +1,5 @@
-import { ticketSpec } from '../../line/ticket-spec.js';
+import type { TicketSpec } from '../../line/ticket-spec.js';
 import { Line, type LineState } from '../../line/line.js';
-import { noOlderTicket } from '../../line/rules.js';
 import { Ticket } from '../../line/ticket.js';
 import type { ClientContext } from '../../hold/client-context.js';
 import { commitAndSettle, type CommitResponse } from '../../session/commit-and-settle.js';
@@ -20,6 +19,7 @@ import type { WaitingJob } from '../model/search.js';
 import { transition } from '../model/transition.js';
 import { allOrNone, type ClaimMove, type FoundClaim, jobByJob, readsIn } from './claim-plan.js';
 import type { OwnedJob } from './settle.js';
+import { maxProfileBytes } from './worker-ticket.js';
 
 /** The maximum number of jobs that one transaction claims. */
 export const maxClaims = 50;
@@ -34,6 +34,8 @@ export interface ClaimedJob extends Omit<OwnedJob, 'body'> {
 export interface ClaimRequest {
   readonly session: Session;
   readonly layout: QueueLayout;
+  /** Describes each claim, which is the only ticket in a wait queue of its own. */
+  readonly spec: TicketSpec;
   /** The candidates in claim order, all from one read of the queue. */
   readonly jobs: readonly WaitingJob[];
   /** The number of jobs to claim. */
@@ -91,13 +93,16 @@ export async function claim(
   }
 }
 
-/** Returns the leading jobs that fit in one request. A claim writes the job's errors, and the holder twice. */
+/**
+ * Returns the leading jobs that fit in one request. A claim writes the job's errors, the worker's profile, and
+ * the holder twice.
+ */
 function thatFit({ session, layout }: ClaimRequest, jobs: readonly WaitingJob[]): readonly WaitingJob[] {
   const holderBytes = Buffer.byteLength(encode(session.options.holder));
   let bytes = 0;
   return jobs.filter(({ id, record }, i) => {
     const errorBytes = record.error || record.errors ? Buffer.byteLength(encode(record)) : 0;
-    bytes += overheadBytes(layout, id, undefined) + errorBytes + 2 * holderBytes;
+    bytes += overheadBytes(layout, id, undefined) + errorBytes + 2 * holderBytes + maxProfileBytes;
     return i === 0 || bytes <= bytesPerTransaction;
   });
 }
@@ -142,12 +147,12 @@ async function claimOnce(
 }
 
 function movesOf(
-  { session, layout, options: { maxCrashes, groupConcurrency } }: ClaimRequest,
+  { session, layout, spec, options: { maxCrashes, groupConcurrency } }: ClaimRequest,
   candidates: readonly Candidate[],
 ): readonly ClaimMove<Candidate>[] {
   const { holder, runtime } = session.options;
   const run: JobRun = { holder, since: runtime.wallNow(), maxCrashes, groupConcurrency };
-  const value = claimSpec.ticketValue(session);
+  const value = spec.ticketValue(session);
   return candidates.map((candidate) => {
     const { id, key, modRevision, record, lane } = candidate.job;
     const from: WaitingLocation = { id, state: 'ready', key, modRevision, record, routing: lane };
@@ -178,17 +183,15 @@ async function readClaims(
   });
 }
 
-/** A claim is the only ticket in a wait queue of its own. */
-const claimSpec = ticketSpec(noOlderTicket);
 const notRead: LineState = { revision: 0n, tickets: [], settings: [] };
 
 function claimedJob(
   { views }: ClientContext,
-  { session, options }: ClaimRequest,
+  { session, spec, options }: ClaimRequest,
   { candidate: { job, title, key }, revision, body }: FoundClaim<Candidate>,
 ): ClaimedJob {
   const line = new Line({ prefix: key.slice(0, key.lastIndexOf('/') + 1), title });
-  const request = { lines: [line], title, session, spec: claimSpec, views };
+  const request = { lines: [line], title, session, spec, views };
   return {
     id: job.id,
     record: job.record,

@@ -5,6 +5,8 @@ import { raceSignal } from '../../base/wait.js';
 import { whenAborted } from '../../base/when-aborted.js';
 import type { Hold } from '../../hold/hold.js';
 import { isTransient } from '../../hold/is-transient.js';
+import { noOlderTicket } from '../../line/rules.js';
+import type { TicketSpec } from '../../line/ticket-spec.js';
 import { withRoom } from '../../session/lease-pool.js';
 import type { Session } from '../../session/session.js';
 import { compare, get, type GetOp, prefix } from '../../store/model/operations.js';
@@ -19,6 +21,7 @@ import { type Candidates, IdleWorker } from './idle-worker.js';
 import { Quarantine } from './quarantine.js';
 import { type ReadJob, readJob } from './read-job.js';
 import { noteRetry, type ReceiveCall } from './receive-call.js';
+import { workerTicketSpec } from './worker-ticket.js';
 
 /** Each permit adds a comparison, and etcd limits their number. */
 const maxClaimsWithPermits = 16;
@@ -57,6 +60,8 @@ export class Consumer {
   readonly #listener: ConsumerListener;
   readonly #fairShare: FairShare;
   readonly #quarantine: Quarantine;
+  /** Describes the claims and the ticket of the idle worker. */
+  readonly #spec: TicketSpec;
   #pending: PendingReceive[] = [];
   #isRunning = false;
   /** The transient error of the latest search or claim, if it failed. */
@@ -88,6 +93,7 @@ export class Consumer {
     this.#listener = listener;
     this.#fairShare = new FairShare(() => context.connection.runtime.now());
     this.#quarantine = new Quarantine(context, options.maxCrashes);
+    this.#spec = workerTicketSpec(context, noOlderTicket, options.maxRunning);
   }
 
   /**
@@ -188,7 +194,12 @@ export class Consumer {
   /** Waits among the idle workers. Returns undefined if no call is pending, or one needs a search now. */
   async #waitForTurn(session: Session, signal: AbortSignal): Promise<Candidates | undefined> {
     if (this.#pending.length === 0) return undefined;
-    this.#idleWorker ??= await IdleWorker.join(this.#context, this.#search, session, signal);
+    this.#idleWorker ??= await IdleWorker.join(
+      this.#context,
+      this.#search,
+      { session, spec: this.#spec },
+      signal,
+    );
     this.#refundTokens();
     this.#fairShare.queued();
     if (this.#immediate().length > 0) return undefined;
@@ -255,7 +266,12 @@ export class Consumer {
           (error: unknown) => this.#abort(receive, error),
         );
     }
-    this.#idleWorker ??= await IdleWorker.join(this.#context, this.#search, session, signal);
+    this.#idleWorker ??= await IdleWorker.join(
+      this.#context,
+      this.#search,
+      { session, spec: this.#spec },
+      signal,
+    );
     await raceSignal(new Promise<void>((resolve) => whenAborted(this.#changed, resolve)), session.signal);
   }
 
@@ -309,6 +325,7 @@ export class Consumer {
     const { connection, layout } = this.#context;
     const request = {
       layout,
+      spec: this.#spec,
       jobs: candidates.jobs.slice(0, this.#fairShare.candidatesFor(receives.length)),
       count: receives.length,
       isContended: this.#fairShare.isContended(receives.length),
@@ -392,6 +409,7 @@ export class Consumer {
     return Delivery.of(this.#context, job, value, {
       waitedMs: receiver?.wait.waitedMs() ?? 0,
       timeoutMs: job.body.timeoutMs ?? this.#options.timeoutMs,
+      maxRunning: this.#options.maxRunning,
       onEnd: () => {
         void receiver?.permit?.release().catch(() => {});
         this.#listener.onGroup(job.body.group);

@@ -9,6 +9,8 @@ export class Decision {
   verdict: Verdict = { kind: 'returned' };
   /** The trace activity of the attempt, once it has started. */
   processing: Processing | undefined;
+  /** Called synchronously by the call that decides. It is set once the attempt has started. */
+  onMade: ((verdict: Verdict) => void) | undefined;
   /** Aborts when the settlement starts. */
   readonly over: Cancellation = new Cancellation();
   #method: SettleMethod | undefined;
@@ -32,6 +34,7 @@ export class Decision {
     if (this.#method === undefined) {
       this.#method = method;
       this.verdict = verdict;
+      this.onMade?.(verdict);
     }
     return this.#method;
   }

@@ -25,6 +25,7 @@ import { ProgressWriter } from './progress.js';
 import { locationOf, type OwnedJob, settle } from './settle.js';
 import { Steps } from './steps.js';
 import { beginProcessing, reportSettling, type Verdict } from './tracing.js';
+import { WorkerStats } from './worker-stats.js';
 
 export interface RetryOptions {
   /**
@@ -80,6 +81,7 @@ export class Delivery<T = unknown> extends Hold {
   #next: string | undefined;
   #timeoutError: WaitTimeoutError | undefined;
   #timeoutMs = Infinity;
+  #maxRunning = Infinity;
   #limit: Timer | undefined;
 
   /** @internal */
@@ -87,7 +89,7 @@ export class Delivery<T = unknown> extends Hold {
     context: QueueContext,
     job: OwnedJob,
     value: T,
-    { waitedMs, timeoutMs, onEnd }: DeliveryOptions,
+    { waitedMs, timeoutMs, maxRunning, onEnd }: DeliveryOptions,
   ): Delivery<T> {
     const decision = new Decision();
     const ended = (): void => {
@@ -109,6 +111,7 @@ export class Delivery<T = unknown> extends Hold {
       decision,
     );
     delivery.#timeoutMs = timeoutMs;
+    delivery.#maxRunning = maxRunning;
     return delivery;
   }
 
@@ -302,11 +305,13 @@ export class Delivery<T = unknown> extends Hold {
 
   /** Starts the attempt and its timeout. @internal */
   begin(): void {
+    const { runtime } = this.grant.ticket.session.options;
+    const startedAt = runtime.now();
+    this.#decision.onMade = (verdict) => this.#recordAttempt(verdict, runtime.now() - startedAt);
     this.#decision.processing = beginProcessing(this.#context, this.#job, this);
     if (this.#decision.processing) this.reportAs(this.#decision.processing);
     const timeoutMs = this.#timeoutMs;
     if (timeoutMs === Infinity || isConclaveError(this.stopped.reason, 'HOLD_LOST')) return;
-    const { runtime } = this.grant.ticket.session.options;
     this.#limit = runtime.setTimer(timeoutMs, () => this.#onTimeout(timeoutMs), { isLimit: true });
   }
 
@@ -382,6 +387,12 @@ export class Delivery<T = unknown> extends Hold {
     }
   }
 
+  /** Ignores a job that was postponed, canceled or returned to the queue, because that uses no attempt. */
+  #recordAttempt({ kind, failure }: Verdict, durationMs: number): void {
+    if (kind !== 'completed' && !failure) return;
+    WorkerStats.of(this.#context).recordAttempt(durationMs, failure ? 'failed' : 'completed');
+  }
+
   /** Validates the follow-up jobs, and resolves as soon as the settlement has started. */
   async #ackWith(done: Completion, next: readonly NextJob[]): Promise<{ readonly settled: Promise<void> }> {
     const earlier = this.#decision.pending?.catch(() => {});
@@ -411,9 +422,10 @@ export class Delivery<T = unknown> extends Hold {
     this.assertActive();
     const { holder, runtime } = this.grant.ticket.session.options;
     this.#progress ??= this.#progressWriter();
-    await this.#progress.write(
-      encodeTicket(holder, runtime.wallNow(), { progress: checkJson(value, 'delivery.progress') }),
-    );
+    const progress = checkJson(value, 'delivery.progress');
+    const worker = WorkerStats.of(this.#context).profile(this.#maxRunning);
+    const now = runtime.wallNow();
+    await this.#progress.write(encodeTicket(holder, now, { progress, progressAt: now, worker }));
   }
 
   #progressWriter(): ProgressWriter {
@@ -507,6 +519,8 @@ export interface DeliveryOptions {
   readonly waitedMs: number;
   /** The timeout of the attempt. */
   readonly timeoutMs: number;
+  /** The queue's option, which progress reports repeat in the worker's profile. */
+  readonly maxRunning: number;
   /** Called after the last attempt to settle the job, however it ends. */
   readonly onEnd: () => void;
 }

@@ -2,9 +2,7 @@ import type { Runtime, Timer } from '../../base/runtime.js';
 import { raceSignal, withOwnSignal } from '../../base/wait.js';
 import { Line } from '../../line/line.js';
 import { leaveLine } from '../../line/remove-ticket.js';
-import { noOlderTicket } from '../../line/rules.js';
 import { takeTicket } from '../../line/take.js';
-import { ticketSpec } from '../../line/ticket-spec.js';
 import type { Ticket, TicketRequest } from '../../line/ticket.js';
 import { withRoom } from '../../session/lease-pool.js';
 import type { Session } from '../../session/session.js';
@@ -56,11 +54,11 @@ export class IdleWorker {
   #onWoken: () => void = () => {};
   #onFailure: (error: unknown) => void = () => {};
 
-  /** Joins the wait queue. Costs one round trip. */
+  /** Joins the wait queue. Costs one round trip. The ticket only marks a position, and is never admitted. */
   static async join(
     context: QueueContext,
     search: Search,
-    session: Session,
+    { session, spec }: Pick<TicketRequest, 'session' | 'spec'>,
     signal: AbortSignal,
   ): Promise<IdleWorker> {
     const { connection, layout } = context;
@@ -68,7 +66,7 @@ export class IdleWorker {
     const request: Omit<TicketRequest, 'session'> = {
       lines: [line],
       title: `worker of ${layout.title}`,
-      spec: workerSpec,
+      spec,
       views: connection.idleViews,
       reads: 'short line',
     };
@@ -262,6 +260,3 @@ class HeadTimer {
     this.#timer?.cancel();
   }
 }
-
-/** The ticket only marks a position, and is never admitted. */
-const workerSpec = ticketSpec(noOlderTicket);

@@ -4,7 +4,6 @@ import { sleep } from '../../base/runtime.js';
 import type { Wait } from '../../base/wait.js';
 import { whenAborted } from '../../base/when-aborted.js';
 import { Acquirer } from '../../hold/acquirer.js';
-import { ticketSpec } from '../../line/ticket-spec.js';
 import { Hold } from '../../hold/hold.js';
 import { Line } from '../../line/line.js';
 import { amongTheFirst } from '../../line/rules.js';
@@ -13,6 +12,7 @@ import { type JobsLeft, permitLost, permitSpare } from './consumer.js';
 import { backoffMs, defaultBackoff } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
 import { noteRetry, type ReceiveCall } from './receive-call.js';
+import { workerTicketSpec } from './worker-ticket.js';
 
 /**
  * Limits the number of running jobs across all processes: each call needs a permit before it claims a job.
@@ -117,12 +117,12 @@ export class Permits {
       wait.waitReason = ''; // the error has passed
     }
     const { signal } = wait;
-    const spec = ticketSpec(amongTheFirst(this.#maxRunning));
+    const spec = workerTicketSpec(this.#context, amongTheFirst(this.#maxRunning), this.#maxRunning);
     return this.#acquirer.acquire(spec, { signal }, (grant) => new Hold(grant));
   }
 
   async #tryAcquire(wait: Wait): Promise<Hold> {
-    const spec = ticketSpec(amongTheFirst(this.#maxRunning));
+    const spec = workerTicketSpec(this.#context, amongTheFirst(this.#maxRunning), this.#maxRunning);
     const { signal } = wait;
     const permit = await this.#acquirer.tryAcquire(spec, { signal }, (grant) => new Hold(grant));
     if (permit) return permit;

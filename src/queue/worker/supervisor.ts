@@ -14,6 +14,7 @@ import { isSpaceExceeded } from '../../store/request/outcome.js';
 import type { QueueContext } from '../model/context.js';
 import type { Delivery } from './delivery.js';
 import { describe, ErrorWarnings } from './error-warnings.js';
+import { WorkerStats } from './worker-stats.js';
 
 /** The minimum interval between reports that etcd is over quota, unless a job was claimed in between. */
 const quotaReportMs = 60_000;
@@ -36,6 +37,7 @@ export class Supervisor {
   readonly #context: QueueContext;
   readonly #options: SupervisorOptions;
   readonly #warnings: ErrorWarnings;
+  readonly #rate: Rate | undefined;
   #quotaReportedAt = -Infinity;
 
   /** @throws TypeError, RangeError for an invalid option */
@@ -52,11 +54,16 @@ export class Supervisor {
     if (onError !== undefined && typeof onError !== 'function')
       throw new TypeError('onError must be a function');
     const supply = { prefix: layout.rate, title: `${layout.title}: rate` };
-    if (rate !== undefined) this.tokens = new TokenSupply(connection, checkRate(rate, supply.title), supply);
+    this.#rate = rate === undefined ? undefined : checkRate(rate, supply.title);
+    if (this.#rate) this.tokens = new TokenSupply(connection, this.#rate, supply);
   }
 
-  /** Starts the loops, which must end after `stop` aborts, and waits up to `drainTimeoutMs` for that. */
-  async run(start: () => readonly Promise<void>[]): Promise<void> {
+  /**
+   * Starts the loops, which must end after `stop` aborts, and waits up to `drainTimeoutMs` for that.
+   *
+   * @param concurrency the number of jobs that the loops can run concurrently
+   */
+  async run(concurrency: number, start: () => readonly Promise<void>[]): Promise<void> {
     const { connection } = this.#context;
     const { signal } = this.#options;
     connection.closing.throwIfAborted();
@@ -67,6 +74,7 @@ export class Supervisor {
     const keepAlive = keepProcessAlive(runtime);
     lifetime.abortOn(connection.stopping);
     abortWith(this.stop, lifetime.signal);
+    const removeWorker = WorkerStats.addWorker(this.#context, { concurrency, rate: this.#rate });
     const loops = start();
     try {
       await raceSignal(Promise.all(loops), this.stop.signal);
@@ -75,6 +83,7 @@ export class Supervisor {
       await this.drain.wait(Promise.allSettled(loops));
       if (!connection.isShutdown(error) && (!signal?.aborted || error !== signal.reason)) throw error;
     } finally {
+      removeWorker();
       keepAlive.cancel();
       lifetime.end();
     }

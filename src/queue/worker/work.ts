@@ -110,7 +110,7 @@ export async function work<T>(
         };
   const next: Receive<T> = prefetching ? (_, slot) => prefetching.jobs.receive(slot) : receive;
   const worker = new Worker(context, wrap(next), handler, supervisor, prefetching);
-  return supervisor.run(() => Array.from({ length: concurrency }, () => worker.runSlot()));
+  return supervisor.run(concurrency, () => Array.from({ length: concurrency }, () => worker.runSlot()));
 }
 
 /** What a worker with `prefetch` has in progress besides its handlers. */

@@ -66,7 +66,9 @@ export async function workBatches<T>(
   // A reserved token blocks other starts without counting as one, and it would expire during a longer wait.
   const waitMs = Math.min(maxWaitMs, rate ? rate.perMs / 10 : Infinity);
   const settings = { handler, maxBatchSize, waitMs, concurrency };
-  return supervisor.run(() => [new BatchWorker(context, receive, supervisor, settings).run()]);
+  return supervisor.run(concurrency * maxBatchSize, () => [
+    new BatchWorker(context, receive, supervisor, settings).run(),
+  ]);
 }
 
 interface Settings<T> {

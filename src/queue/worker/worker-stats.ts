@@ -1,0 +1,115 @@
+import type { ClientContext } from '../../hold/client-context.js';
+import { keepRecent } from '../../hold/per-connection.js';
+import type { Rate } from '../../hold/tokens/rate.js';
+import type { QueueContext } from '../model/context.js';
+import type { WorkerProfile } from '../model/worker-profile.js';
+
+/** Durations are summed in windows of this many attempts. A profile covers the current and previous window. */
+const attemptsPerWindow = 100;
+
+/** What one `work` or `workBatches` call can run. */
+export interface Capacity {
+  /** The number of jobs that it can run concurrently. */
+  readonly concurrency: number;
+  readonly rate: Rate | undefined;
+}
+
+/** The statistics of one client, by queue prefix. */
+interface ClientStats {
+  /** The queues that have a `work` or `workBatches` call. */
+  readonly working: Map<string, WorkerStats>;
+  /** A bounded number of other queues, least recently used first. */
+  readonly recent: Map<string, WorkerStats>;
+}
+
+const clients = new WeakMap<ClientContext, ClientStats>();
+
+/** The capacity and recent attempts of one client on one queue, shared by all its `Queue` objects. */
+export class WorkerStats {
+  readonly #calls = new Set<Capacity>();
+  #concurrency = 0;
+  #rate: Rate | undefined;
+  #current = emptyWindow();
+  #previous = emptyWindow();
+  #failures = 0;
+  #failureStreak = 0;
+
+  /** Returns the statistics of a queue. Do not keep the result, because an unused queue is forgotten. */
+  static of({ connection, layout: { prefix } }: QueueContext): WorkerStats {
+    const { working, recent } = statsOf(connection);
+    return working.get(prefix) ?? remember(recent, prefix, recent.get(prefix) ?? new WorkerStats());
+  }
+
+  /** Counts the capacity of a call until the returned function is called. */
+  static addWorker(context: QueueContext, capacity: Capacity): () => void {
+    const { working, recent } = statsOf(context.connection);
+    const { prefix } = context.layout;
+    const stats = WorkerStats.of(context);
+    recent.delete(prefix);
+    working.set(prefix, stats);
+    stats.#calls.add(capacity);
+    stats.#concurrency += capacity.concurrency;
+    stats.#rate ??= capacity.rate;
+    return () => {
+      stats.#calls.delete(capacity);
+      stats.#concurrency -= capacity.concurrency;
+      if (capacity.rate) stats.#rate = [...stats.#calls].find(({ rate }) => rate)?.rate;
+      if (stats.#calls.size > 0) return;
+      working.delete(prefix);
+      remember(recent, prefix, stats);
+    };
+  }
+
+  recordAttempt(durationMs: number, outcome: 'completed' | 'failed'): void {
+    if (this.#current.attempts === attemptsPerWindow) {
+      this.#previous = this.#current;
+      this.#current = emptyWindow();
+    }
+    this.#current.attempts++;
+    this.#current.totalMs += durationMs;
+    this.#current.longestMs = Math.max(this.#current.longestMs, durationMs);
+    if (outcome === 'failed') this.#failures++;
+    this.#failureStreak = outcome === 'failed' ? this.#failureStreak + 1 : 0;
+  }
+
+  /** @param maxRunning the option of the `Queue` object that writes the ticket */
+  profile(maxRunning: number): WorkerProfile {
+    const current = this.#current;
+    const previous = this.#previous;
+    const attempts = current.attempts + previous.attempts;
+    const profile: { -readonly [Name in keyof WorkerProfile]: WorkerProfile[Name] } = {};
+    if (this.#concurrency > 0) profile.concurrency = this.#concurrency;
+    if (maxRunning < Infinity) profile.maxRunning = maxRunning;
+    if (this.#rate) profile.rate = this.#rate;
+    if (attempts > 0) {
+      // At least 1, so that a reader can multiply and divide by them.
+      profile.usualMs = Math.max(1, Math.round((current.totalMs + previous.totalMs) / attempts));
+      profile.longestMs = Math.max(1, Math.round(Math.max(current.longestMs, previous.longestMs)));
+    }
+    if (this.#failures > 0) profile.failures = this.#failures;
+    if (this.#failureStreak > 0) profile.failureStreak = this.#failureStreak;
+    return profile;
+  }
+}
+
+function emptyWindow(): { attempts: number; totalMs: number; longestMs: number } {
+  return { attempts: 0, totalMs: 0, longestMs: 0 };
+}
+
+function statsOf(connection: ClientContext): ClientStats {
+  const known = clients.get(connection);
+  if (known) return known;
+  const stats: ClientStats = { working: new Map(), recent: new Map() };
+  clients.set(connection, stats);
+  return stats;
+}
+
+/** Marks a queue as the most recently used, and forgets the least recently used if there are too many. */
+function remember(recent: ClientStats['recent'], prefix: string, stats: WorkerStats): WorkerStats {
+  recent.delete(prefix);
+  recent.set(prefix, stats);
+  if (recent.size <= keepRecent.maxIdle) return stats;
+  const [oldest = prefix] = recent.keys();
+  recent.delete(oldest);
+  return stats;
+}

@@ -1,0 +1,17 @@
+import type { Rule } from '../../line/rules.js';
+import { type TicketSpec, ticketSpec } from '../../line/ticket-spec.js';
+import { encodeTicket } from '../../line/ticket-value.js';
+import type { QueueContext } from '../model/context.js';
+import { WorkerStats } from './worker-stats.js';
+
+/** An upper bound on what the `worker` field adds to a ticket. */
+export const maxProfileBytes = 320;
+
+/** Returns the spec of a ticket that contains this client's `WorkerProfile` as of the time it is written. */
+export function workerTicketSpec(context: QueueContext, rule: Rule, maxRunning: number): TicketSpec {
+  return {
+    ...ticketSpec(rule),
+    ticketValue: ({ options: { holder, runtime } }) =>
+      encodeTicket(holder, runtime.wallNow(), { worker: WorkerStats.of(context).profile(maxRunning) }),
+  };
+}
