@@ -1,0 +1,39 @@
+import type { JobView, ListedState } from '../../../overview/views.js';
+
+/** The states that have a tab, in the order in which a job passes through them. */
+export const listedStates: readonly ListedState[] = [
+  'delayed',
+  'held',
+  'grouped',
+  'ready',
+  'running',
+  'completed',
+  'dead',
+];
+
+export const stateLabels: Readonly<Record<JobView['state'], string>> = {
+  delayed: 'Delayed',
+  held: 'Held',
+  grouped: 'Grouped',
+  ready: 'Ready',
+  running: 'Running',
+  completed: 'Completed',
+  cancelled: 'Canceled',
+  dead: 'Dead',
+};
+
+export const stateDescriptions: Readonly<Record<JobView['state'], string>> = {
+  delayed: 'Waiting for a due time or a retry',
+  held: 'Waiting for other jobs to finish',
+  grouped: 'Waiting for a free slot in the job group',
+  ready: 'Waiting for a worker',
+  running: 'Claimed by a worker',
+  completed: 'Finished successfully',
+  cancelled: 'Canceled while running',
+  dead: 'In the dead-letter queue',
+};
+
+/** Explains why most queues list fewer completed jobs than they have run. */
+export const retentionNote: string =
+  'A finished job is kept only if it was enqueued with an id or its handler returned a result, and only for ' +
+  'the keepMs of its queue (1 hour by default).';
