@@ -1,5 +1,5 @@
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
+import { useMemo, useState } from 'preact/hooks';
 import { durationText, numberText } from '../../base/format.js';
 import type { History } from '../../overview/views.js';
 import { Plot } from './chart-plot.js';
@@ -20,9 +20,8 @@ const allSeries: readonly Series[] = [
 const minPoints = 2;
 
 /** Shows throughput, failures and backlog side by side. Hovering over one shows that time in all three. */
-export function HistoryCharts({ history }: { readonly history: History | undefined }): JSX.Element | null {
+export function HistoryCharts({ history }: { readonly history: History }): JSX.Element {
   const [hovered, setHovered] = useState<number>();
-  if (history === undefined) return null;
   return (
     <div class="charts" role="group" aria-label="History">
       {allSeries.map((series) => (
@@ -41,14 +40,12 @@ interface ChartProps {
 }
 
 function Chart({ series, history, hovered, onHover }: ChartProps): JSX.Element {
-  const values = history[series.field];
+  const values = useMemo(() => valuesOf(history, series), [history, series]);
   const start = Date.parse(history.start);
   const times = values.map((_, index) => start + index * history.stepMs);
   const observed = values.filter((value) => value !== null);
   const hoveredTime = hovered === undefined ? undefined : times[hovered];
-  // The last point may be incomplete, so the point before it also counts as current.
-  const current = values.at(-1) ?? values.at(-2);
-  const shown = (hovered === undefined ? current : values[hovered]) ?? undefined;
+  const shown = values.at(hovered ?? -1) ?? undefined;
   return (
     <figure class={`chart chart-${series.field}`}>
       <figcaption>
@@ -78,10 +75,27 @@ function Chart({ series, history, hovered, onHover }: ChartProps): JSX.Element {
   );
 }
 
+/**
+ * Returns the points to draw. A rate is averaged over the preceding minute, because a single job in a step of
+ * 5 s would otherwise be a spike of 12 per minute.
+ */
+function valuesOf(history: History, { field }: Series): readonly (number | null)[] {
+  const values = history[field];
+  if (field === 'backlog') return values;
+  const steps = Math.ceil(60_000 / history.stepMs);
+  return values.map((value, index) => {
+    const minute = values.slice(Math.max(0, index + 1 - steps), index + 1);
+    return value === null ? null : average(minute.filter((each) => each !== null));
+  });
+}
+
+function average(values: readonly number[]): number {
+  return values.reduce((sum, value) => sum + value, 0) / values.length;
+}
+
 /** Describes a chart for screen readers. */
 function description({ title, unit }: Series, observed: readonly number[], spanMs: number): string {
-  const average = observed.reduce((sum, value) => sum + value, 0) / observed.length;
-  const [min, mean, max] = [Math.min(...observed), average, Math.max(...observed)].map(figureText);
+  const [min, mean, max] = [Math.min(...observed), average(observed), Math.max(...observed)].map(figureText);
   return `${title} in the last ${durationText(spanMs)}: minimum ${min}, average ${mean}, maximum ${max} ${unit}`;
 }
 

@@ -49,8 +49,8 @@ export function jobPage(job: Partial<JobDetails> = {}, more: Partial<JobPageView
   };
 }
 
-/** Returns a history with a point every 10 s. The series that are omitted are zero. */
+/** Returns a history with a point every minute. The series that are omitted are zero. */
 export function history(series: Pick<History, 'completed'> & Partial<History>): History {
   const zeros = series.completed.map((value) => (value === null ? null : 0));
-  return { start: sample.ago(10 * zeros.length), stepMs: 10_000, failed: zeros, backlog: zeros, ...series };
+  return { start: sample.ago(60 * zeros.length), stepMs: 60_000, failed: zeros, backlog: zeros, ...series };
 }

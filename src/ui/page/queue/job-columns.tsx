@@ -47,9 +47,7 @@ function stateColumns(queue: QueueView, state: ListedState): Column<JobView>[] {
 
 /** Formats the number of failed attempts, with its limit if the job can still run. */
 export function failuresText({ state, failures, attempts }: JobView): string {
-  // JSON turns a limit of Infinity into null.
-  const hasLimit = state !== 'dead' && Number.isFinite(attempts);
-  return hasLimit ? `${numberText(failures)} of ${numberText(attempts)}` : numberText(failures);
+  return state === 'dead' ? numberText(failures) : `${numberText(failures)} of ${numberText(attempts)}`;
 }
 
 export function Ago({ time }: { readonly time: string }): JSX.Element {

@@ -32,7 +32,7 @@ export function JobStatus({ queue, job }: JobStatusProps): JSX.Element {
         {reason ? deadReasons[reason] : stateDescriptions[state]}.
       </p>
       {blockedBy && <Blocker wait={blockedBy} />}
-      {problem && <ProblemList problems={[problem]} />}
+      {problem && <ProblemList problems={[problem]} subject={queue} />}
       <JobStats queue={queue} job={job} />
     </>
   );
