@@ -15,7 +15,7 @@ export function GroupTable({ groups }: { readonly groups: readonly GroupView[] }
 
 const columns: readonly Column<GroupView>[] = [
   { title: 'Group', cell: (group) => <ResourceLink resource={group} /> },
-  { title: 'Members', isNumber: true, cell: ({ memberCount }) => numberText(memberCount) },
+  { title: 'Members', cell: ({ memberCount }) => numberText(memberCount) },
   {
     title: 'Shards',
     cell: ({ shardCount, orphanShards = [] }) =>

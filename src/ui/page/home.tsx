@@ -19,6 +19,9 @@ interface HomeProps {
 
 /** Shows the overview or the search results, followed by the top rows of each list. */
 export function Home({ view, filter }: HomeProps): JSX.Element {
+  const cycles = view.circles.filter(({ links }) =>
+    links.some(({ thing }) => isSelected(thing.namespace, filter.namespace)),
+  );
   const list = (name: ListName): JSX.Element => (
     <TopList key={name} name={name} lists={view.first} filter={filter} />
   );
@@ -30,6 +33,7 @@ export function Home({ view, filter }: HomeProps): JSX.Element {
         <SearchResults view={view} search={filter.search} />
       )}
       {list('queues')}
+      {filter.search === undefined && <WaitCycles cycles={cycles} />}
       <div class="lists">
         <div>{list('locks')}</div>
         <div>{listNames.filter((name) => name !== 'queues' && name !== 'locks').map(list)}</div>
@@ -43,7 +47,7 @@ function rowCount(lists: TopRows): number {
 }
 
 function Overview({ view, filter: { namespace } }: HomeProps): JSX.Element {
-  const { summary, first, history, circles } = view;
+  const { summary, first, history } = view;
   const problems = problemsIn(summary, namespace);
   const { critical, warning } = problemCounts(summary, namespace);
   const unlisted = critical + warning - problems.length;
@@ -59,11 +63,6 @@ function Overview({ view, filter: { namespace } }: HomeProps): JSX.Element {
         </p>
       )}
       {history && first.queues.count > 0 && <HistoryCharts history={history} />}
-      <WaitCycles
-        cycles={circles.filter(({ links }) =>
-          links.some(({ thing }) => isSelected(thing.namespace, namespace)),
-        )}
-      />
       {isEmpty && summary.store.isAnswering && (
         <p class="empty">
           There are no locks or queues yet. Locks appear here as soon as they are acquired. To try it, run{' '}

@@ -86,7 +86,7 @@ function ProblemDetails({ problem, subject }: ProblemDetailsProps): JSX.Element 
         <ul class="consequences" aria-label="Consequences">
           {consequences.map((symptom) => (
             <li key={problemKey(symptom)} class="symptom">
-              <span class="relation">causes</span> <SymptomCells symptom={symptom} subject={subject} />
+              <span class="relation">affects</span> <SymptomCells symptom={symptom} subject={subject} />
             </li>
           ))}
           {unlisted > 0 && <li class="unlisted">and {counted(unlisted, 'more consequence')}</li>}
@@ -122,8 +122,7 @@ function About({ resource }: { readonly resource: ResourceId | undefined }): JSX
         <a href={hrefOf({ view: 'etcd' })}>etcd</a>
       ) : (
         <>
-          <small>{kindLabels[resource.kind].replace(/^\S+ (?=lock|barrier)/, '')}</small>{' '}
-          <ResourceLink resource={resource} />
+          <small>{kindLabels[resource.kind]}</small> <ResourceLink resource={resource} />
         </>
       )}
     </span>

@@ -1,5 +1,5 @@
 import type { JSX } from 'preact';
-import { counted, numberText } from '../../base/format.js';
+import { counted, numberText, plural } from '../../base/format.js';
 import type { ProcessDetails, ResourceId, ResourceKind, WaitView } from '../../overview/views.js';
 import { Age } from './age.js';
 import { HeldFor, ticketKey } from './locks.js';
@@ -55,8 +55,8 @@ function Lead({ process }: { readonly process: ProcessDetails }): JSX.Element {
     );
   return (
     <p class="lead">
-      Holds {counted(holdCount, 'resource')}, waits for {numberText(waitCount)} and runs{' '}
-      {counted(jobCount, 'job')} in <Name>{namespaces.join(', ')}</Name>.
+      {counted(holdCount, 'hold')}, {counted(waitCount, 'wait')} and {counted(jobCount, 'running job')} in{' '}
+      {plural(namespaces.length, 'namespace')} <Name>{namespaces.join(', ')}</Name>.
     </p>
   );
 }

@@ -3,8 +3,11 @@ import type { NamespaceView, Problem, Summary } from '../../overview/views.js';
 type Total = Exclude<keyof NamespaceView, 'name' | 'lines'>;
 
 /** Returns whether the server has read etcd at least once. */
-export function hasData({ revision }: Summary): boolean {
-  return revision !== '0';
+export function hasData({ store, revision, namespaces }: Summary): boolean {
+  // The revision stays 0 if the etcd user may not read the key of the health check.
+  return (
+    store.isAnswering || revision !== '0' || namespaces.some(({ sessions, queues }) => sessions + queues > 0)
+  );
 }
 
 /** Returns a total for one namespace, or for all of them if `namespace` is undefined. */

@@ -132,7 +132,7 @@ function Search({ filter, navigate }: FilterProps): JSX.Element {
         ref={field}
         type="search"
         aria-label="Search resources, processes and job ids"
-        placeholder="Search names and job ids"
+        placeholder="Name or job id"
         aria-keyshortcuts="/"
         value={text}
         spellcheck={false}

@@ -121,6 +121,16 @@ it('controls a queue and its jobs, and opens a gate', async () => {
   expect(await cli.keys('conclave/gate/')).toEqual([]);
 });
 
+it('leads from a lock to the process that holds it, and back', async () => {
+  const { url } = await startUi();
+  await using hold = await cli.other.mutex('ledger').acquire();
+  const page = await browser.open(`${url}#/mutex/conclave/ledger`);
+
+  await page.locator('.lead').getByRole('link', { name: 'other' }).click();
+  await page.getByRole('table', { name: 'Holds' }).getByRole('link', { name: 'ledger' }).click();
+  await screen(page, '[data-title="Fencing token"]').toBe(String(hold.fencingToken));
+});
+
 it('shows nothing without the token, and removes the token from the URL', async () => {
   const token = 'dG9rZW4+b2Yv/YSB0ZXN0==';
   const { url } = await startUi('--token-file', tokenFile(`\ufeff${token}\r\n`));
@@ -168,4 +178,14 @@ it('keeps the last known state while etcd is unavailable and resumes when etcd r
   await cli.run('queue', 'push', 'reports', 'after the outage');
   await screen(page).toContain('after the outage');
   await screen(page, '.stale').toBe('');
+});
+
+it('starts while etcd is unavailable and shows its data when etcd returns', async () => {
+  await cli.other.queue('exports').enqueue('before the outage');
+  await cli.cluster.kill(0);
+  const page = await browser.open((await startUi()).url);
+  await screen(page, 'h1').toBe('Waiting for etcd');
+
+  await cli.cluster.restart(0);
+  await screen(page, 'section.queues').toContain('exports');
 });
