@@ -31,7 +31,7 @@ export class Chromium implements AsyncDisposable {
   }
 
   static async launch(): Promise<Chromium> {
-    const browser = await chromium.launch({ executablePath: program(), args: ['--disable-quic'] });
+    const browser = await chromium.launch({ executablePath: executablePath(), args: ['--disable-quic'] });
     return new Chromium(browser, await browser.newPage());
   }
 
@@ -51,10 +51,10 @@ export class Chromium implements AsyncDisposable {
   }
 }
 
-function program(): string {
+function executablePath(): string {
   const named = process.env['CHROMIUM'];
-  const places = (process.env['PATH'] ?? '').split(delimiter).map((folder) => join(folder, 'chromium'));
-  const found = named ?? places.find((path) => existsSync(path));
-  if (found === undefined) throw new Error('There is no Chromium: run node scripts/ensure-chromium.js');
+  const candidates = (process.env['PATH'] ?? '').split(delimiter).map((folder) => join(folder, 'chromium'));
+  const found = named ?? candidates.find((path) => existsSync(path));
+  if (found === undefined) throw new Error('Chromium was not found. Run node scripts/ensure-chromium.js');
   return found;
 }

@@ -7,7 +7,7 @@ import { contentPolicy } from '../../../src/ui/responses.js';
 
 const types = { 'index.html': 'text/html', 'app.js': 'text/javascript', 'style.css': 'text/css' } as const;
 
-export type Answer = View | { readonly refusal: string } | undefined;
+export type Reply = View | { readonly refusal: string } | undefined;
 
 /**
  * Serves the built dashboard under `/tools/conclave/`, with views set by the test, using the protocol of the
@@ -22,7 +22,7 @@ export class FakeServer {
   });
   readonly #streams = new Map<ServerResponse, ViewRequest>();
   readonly #sockets = new Set<Socket>();
-  #show: (request: ViewRequest) => Answer = () => undefined;
+  #show: (request: ViewRequest) => Reply = () => undefined;
   #server: Server | undefined;
   #port = 0;
 
@@ -42,14 +42,14 @@ export class FakeServer {
   }
 
   /** Sets the views that all current and future streams receive. */
-  show(views: (request: ViewRequest) => Answer): void {
+  show(views: (request: ViewRequest) => Reply): void {
     this.#show = views;
     for (const [stream, request] of this.#streams) this.#send(stream, request);
   }
 
   /** Starts listening. After `close`, it reuses the previous port. */
   async open(): Promise<void> {
-    this.#server = createServer((request, response) => void this.#answer(request, response));
+    this.#server = createServer((request, response) => void this.#handle(request, response));
     this.#server.on('connection', (socket: Socket) => {
       this.#sockets.add(socket);
       socket.on('close', () => this.#sockets.delete(socket));
@@ -65,7 +65,7 @@ export class FakeServer {
     await closed;
   }
 
-  async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const url = new URL(request.url ?? '', this.url);
     const name = url.pathname.replace('/tools/conclave/', '') || 'index.html';
     if (name === 'live') {
@@ -90,11 +90,11 @@ export class FakeServer {
   }
 
   #send(stream: ServerResponse, request: ViewRequest): void {
-    const answer = this.#show(request);
-    if (answer === undefined) return;
-    if ('refusal' in answer)
-      stream.end(`event: problem\ndata: ${JSON.stringify({ error: answer.refusal, status: 400 })}\n\n`);
-    else stream.write(`: one comes\n\ndata: ${JSON.stringify(answer)}\n\n`);
+    const reply = this.#show(request);
+    if (reply === undefined) return;
+    if ('refusal' in reply)
+      stream.end(`event: problem\ndata: ${JSON.stringify({ error: reply.refusal, status: 400 })}\n\n`);
+    else stream.write(`: keep-alive\n\ndata: ${JSON.stringify(reply)}\n\n`);
   }
 }
 
