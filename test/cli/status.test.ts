@@ -7,9 +7,9 @@ const scene = sceneForEach();
 const pipe: Viewport = { width: Infinity, height: Infinity };
 const terminal: Viewport = { width: 79, height: 22 };
 
-async function report(room: Viewport): Promise<readonly string[]> {
+async function report(viewport: Viewport): Promise<readonly string[]> {
   const home = await scene.read({ view: 'home' });
-  return reportOf(home, Date.parse(home.summary.at), room);
+  return reportOf(home, Date.parse(home.summary.at), viewport);
 }
 
 it('shows problems first, then the holders and their ages', async () => {
@@ -24,18 +24,19 @@ it('shows problems first, then the holders and their ages', async () => {
   expect((await report(terminal)).join('\n')).toMatchInlineSnapshot(`
     "etcd at member-1 is reachable; namespace conclave
 
-    CRITICAL  queue mails was paused by api 3 m ago and has 1 waiting job
+    CRITICAL  Paused: queue mails was paused by api 3 m ago and has 1 waiting job
               Resume the queue once the pause is no longer needed.
-    warning   worker has been waiting 3 m for orders/42, held by api for 3 m
-              Check what api is doing. If it can stop, request a release. If it
-              hangs, terminate it or force-release the lock.
+    warning   Long wait for a lock: worker has been waiting 3 m for lock orders/42,
+              held by api for 3 m
+              Check what api is doing. Request a release, or force-release the lock
+              if the holder hangs.
 
     LOCK       HOLDER  HELD FOR  WAITERS
     orders/42  api     3 m 12 s  1, for 3 m 12 s
     backup     api     3 m 12 s
 
-    QUEUE  READY  OLDEST    RUNNING  WORKERS
-    mails  1      3 m 12 s  0        paused
+    QUEUE  READY  OLDEST    RUNNING  WORKERS  WHY
+    mails  1      3 m 12 s  0        paused   Paused
 
     ELECTION  LEADER  VALUE  FOR       CANDIDATES
     cron      worker  eu-1   3 m 12 s  0"
@@ -53,8 +54,8 @@ it('escapes terminal control characters in all names', async () => {
   await Promise.all([client.queue(name).enqueue(1), client.group(name).join(name)]);
   await scene.world.advance(60_000);
 
-  for (const room of [pipe, terminal]) {
-    const text = (await report(room)).join('');
+  for (const viewport of [pipe, terminal]) {
+    const text = (await report(viewport)).join('');
     expect(text).toContain('a\\u{1b}[2J');
     expect(text).not.toMatch(/[\p{Cc}\p{Cf}]/u);
   }
@@ -64,10 +65,10 @@ it.each([0, 1, 60])('fits any screen with %d problems and counts the omitted row
   await scene.plant(times(50, (i) => `conclave/lock/${'long'.repeat(50)}${i}/1`));
   await scene.plant(times(gates, (i) => `conclave/gate/${i}`));
 
-  for (const room of [terminal, { width: 40, height: 15 }, { width: 200, height: 20 }]) {
-    const lines = await report(room);
-    expect(lines.length).toBeLessThanOrEqual(room.height);
-    expect(lines.filter(({ length }) => length > room.width)).toEqual([]);
+  for (const viewport of [terminal, { width: 40, height: 15 }, { width: 200, height: 20 }]) {
+    const lines = await report(viewport);
+    expect(lines.length).toBeLessThanOrEqual(viewport.height);
+    expect(lines.filter(({ length }) => length > viewport.width)).toEqual([]);
     // The count covers all 50 locks if no row fits, and otherwise the locks after the last row.
     const shown = lines.filter((line) => line.startsWith('long')).length;
     expect(lines.join('\n')).toMatch(mentioning(50 - shown));
@@ -79,6 +80,54 @@ it('omits advice before it omits a problem or a table', async () => {
   const text = (await report({ width: 200, height: 22 })).join('\n');
   // Advice is the indented line below its problem.
   expect([/^warning/gm, /^ +\S/gm, /^GATE/gm].map((part) => text.match(part)?.length)).toEqual([12, 4, 1]);
+});
+
+/** Creates a deadlock that blocks the handler of a queue. */
+async function blockQueue(name: string): Promise<void> {
+  const [first, second, worker] = await Promise.all(
+    ['first', 'second', 'worker'].map((role) => scene.world.client({ holder: `${name}-${role}` })),
+  );
+  await first!.mutex(`${name}/a`).acquire();
+  await second!.mutex(`${name}/b`).acquire();
+  await scene.wait(first!.mutex(`${name}/b`).acquire());
+  await scene.wait(second!.mutex(`${name}/a`).acquire());
+  await worker!.queue(name).enqueueAll([{ value: 1 }, { value: 2 }]);
+  await scene.wait(
+    worker!.queue(name).work(({ signal }) => worker!.mutex(`${name}/a`).run(() => {}, { signal })),
+  );
+}
+
+it('shows the consequences of a root cause beneath it, followed by the advice', async () => {
+  await blockQueue('refunds');
+  await scene.world.advance(300_000);
+
+  const text = (await report(pipe)).join('\n');
+
+  expect(text).toMatch(/^CRITICAL {2}.*deadlock.*\n {10}- .*queue refunds.*\n( {10}- .*\n)* {10}[A-Z]/im);
+  expect(text.match(/^(CRITICAL|warning)/gm)).toHaveLength(1);
+  expect(text).toMatch(/^QUEUE .* WHY\nrefunds .* lock$/m);
+});
+
+it('shortens root causes to one line that names the affected queues, before it omits any', async () => {
+  for (let i = 0; i < 6; i++) await blockQueue(`q${i}`);
+  await scene.world.advance(300_000);
+
+  const lines = await report(terminal);
+
+  expect(lines.length).toBeLessThanOrEqual(terminal.height);
+  expect(lines.filter((line) => line.startsWith('CRITICAL'))).toHaveLength(6);
+  expect(lines.findLast((line) => line.startsWith('CRITICAL'))).toMatch(/; affects q\d/);
+});
+
+it('lists barriers, latches and rate limiters', async () => {
+  await scene.wait(scene.api.doubleBarrier('migration', { parties: 3 }).enter());
+  await scene.wait(scene.api.rateLimiter('partner', { max: 100, perMs: 60_000 }).take());
+  await scene.world.advance(5_000);
+
+  const text = (await report(pipe)).join('\n');
+
+  expect(text).toMatch(/^BARRIER .*\nmigration +double +arriving +1 of 3/m);
+  expect(text).toMatch(/^RATE LIMITER .*\npartner +100 per 1 m.* 1$/m);
 });
 
 it('freezes the ages while etcd is unavailable', async () => {

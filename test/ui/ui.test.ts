@@ -194,6 +194,30 @@ describe('a change', () => {
     expect((await live({ view: 'queue', thing: mails })).status).toBe(403);
   });
 
+  it('does not reveal jobs, barriers, rate limiters or processes of other namespaces', async () => {
+    ui = createUi(admin, { namespaces: ['billing'] });
+    for (const request of [
+      { view: 'job', thing: mails, id: 'welcome' },
+      { view: 'barrier', thing: { ...mails, kind: 'latch' } },
+      { view: 'rateLimiter', thing: { ...mails, kind: 'rateLimiter' } },
+    ])
+      expect((await live(request)).status).toBe(403);
+
+    await world.run(shop.queue('mails').enqueue(1, { id: 'welcome' }));
+    await world.run(shop.mutex('orders/42').acquire());
+    const { name, host, pid } = (await world.run(shop.mutex('orders/42').inspect())).holder!.holder!;
+    for (const request of [
+      { view: 'process', process: { name, host, pid } },
+      { view: 'processes', namespace: 'shop' },
+      { view: 'home', search: 'welcome', history: true },
+    ]) {
+      const { chunks } = collect(await live(request));
+      await world.advance(2_000);
+      expect(chunks.join('')).toContain('"summary"');
+      expect(chunks.join('')).not.toMatch(/orders|mails|shop/);
+    }
+  });
+
   it('is not applied if beforeChange rejects', async () => {
     ui = createUi(admin, {
       allowChanges: true,
@@ -244,7 +268,7 @@ describe('a change', () => {
     const queue = shop.queue('mails');
     for (let i = 0; i < 20; i++) {
       await world.run(queue.enqueue(i));
-      await world.run((await world.run(queue.take())).fail(new Error('bounced')));
+      await world.run((await world.run(queue.receive())).fail(new Error('bounced')));
     }
 
     expect(await change({ do: what, thing: mails })).toEqual({ status: 200, text });
@@ -255,7 +279,8 @@ describe('a change', () => {
 
   it('deletes only the named schedule, and responds with 409 once it is gone', async () => {
     const queue = shop.queue('mails');
-    for (const name of ['daily', 'digest']) await world.run(queue.schedule(name, '0 3 * * *'));
+    for (const name of ['daily', 'digest'])
+      await world.run(queue.schedule(name, { everyMs: 3_600_000 }, null));
     const action = { do: 'unschedule', thing: mails, schedule: 'daily' };
 
     expect(await change(action)).toMatchObject({ status: 200 });
