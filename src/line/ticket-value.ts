@@ -61,8 +61,6 @@ export interface TicketFields {
   readonly joined?: string | undefined;
   /** For a job, the progress reported by its worker. */
   readonly progress?: unknown;
-  /** For a job, the wall-clock time of the latest progress report. */
-  readonly progressAt?: number;
   /** For a job, an idle worker or a `maxRunning` permit, the owner's `WorkerProfile`. */
   readonly worker?: unknown;
   /** For a barrier, the number of parties that must arrive. */
@@ -195,10 +193,9 @@ function electionFields(fields: Fields): TicketFields {
   };
 }
 
-function diagnosticFields({ progressAt, worker, rate: stored }: Fields): TicketFields {
+function diagnosticFields({ worker, rate: stored }: Fields): TicketFields {
   const rate = rateIn(stored);
   return {
-    ...(isTime(progressAt) && { progressAt }),
     ...(worker !== undefined && { worker }),
     ...(rate && { rate }),
   };

@@ -3,7 +3,7 @@ import type { Holder } from '../session/holder.js';
 import type { NamespaceCache } from './cache/namespace-cache.js';
 import { diagnose, type FullDiagnosis, type Resources } from './diagnosis/diagnose.js';
 import { checkEtcd, type Unread, unreadFinding } from './diagnosis/etcd.js';
-import type { FirstSeen } from './diagnosis/first-seen.js';
+import type { FirstSeen } from './first-seen.js';
 import type { QueueState } from './queues/queue-state.js';
 import { compareIds } from './resource-id.js';
 import { barriersIn } from './resources/barriers.js';

@@ -329,7 +329,7 @@ export interface ProcessDetails extends ProcessView {
   readonly problems: readonly Problem[];
 }
 
-/** Sessions that wait for each other. Each holds the lock for which the previous one waits. */
+/** Processes that wait for each other. Each holds the lock for which the previous one waits. */
 export interface WaitCycle {
   readonly links: readonly { readonly thing: ResourceId; readonly holder?: Holder; readonly lease: string }[];
 }

@@ -134,7 +134,7 @@ it('freezes the ages while etcd is unavailable', async () => {
   await scene.api.mutex('backup').acquire();
   await scene.world.advance(30_000);
   await report(pipe);
-  scene.world.partition(scene.looker);
+  scene.world.partition(scene.viewer);
   await scene.world.advance(45_000);
 
   const lines = await report(pipe);

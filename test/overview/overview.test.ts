@@ -58,7 +58,7 @@ describe('an overview', () => {
     const ben = await scene.world.client({ holder: 'ben', namespace: 'billing/eu' });
     await using hold = await ann.mutex('orders/42').acquire();
     await using theirs = await ben.rwLock('😀').read.acquire();
-    const waiting = scene.looker.mutex('orders/42').acquire();
+    const waiting = scene.viewer.mutex('orders/42').acquire();
     await scene.world.settle();
 
     const { summary, page } = await scene.read({ view: 'locks' });
@@ -72,7 +72,7 @@ describe('an overview', () => {
       },
       {
         ...{ namespace: 'conclave', kind: 'mutex', name: 'orders/42', waiterCount: 1 },
-        ...{ holders: [{ holder: { name: 'ann' } }], waiters: [{ holder: { name: 'looker' } }] },
+        ...{ holders: [{ holder: { name: 'ann' } }], waiters: [{ holder: { name: 'viewer' } }] },
       },
     ]);
     expect(summary.problems).toEqual([]);
@@ -82,7 +82,7 @@ describe('an overview', () => {
   });
 
   it('shows the job counts of queues and the jobs of one queue', async () => {
-    const queue = scene.looker.queue('mails');
+    const queue = scene.viewer.queue('mails');
     await queue.enqueue({ to: 'ann' });
     await queue.enqueue({ to: 'ben' }, { delayMs: 60_000 });
     await queue.schedule('nightly', { cron: '0 3 * * *', timeZone: 'Europe/Berlin' }, { to: 'all' });
@@ -135,6 +135,10 @@ describe('lists', () => {
         'active/j/1',
         'schedule/s',
         'workers/paused',
+        'workers/t/1',
+        'permits/t/1',
+        'rate/1',
+        'result/j',
       ];
       const keys = [
         'lock/%/1',
@@ -147,6 +151,16 @@ describe('lists', () => {
         'gate/g',
         'group/g/m/1',
         'shards/g',
+        'session/1',
+        'rate/r/1',
+        'rate/%/1',
+        'latch/l/count',
+        'latch/l/arrived/1',
+        'cyclic-barrier/c/in/1',
+        'cyclic-barrier//in/1',
+        'double-barrier/d/in/1',
+        'double-barrier/d/out/0000000000ffffff',
+        'double-barrier/d/leave/0000000000ffffff/in/1',
       ];
       await scene.plant(
         [...keys, ...ofQueue.map((key) => `queue/mails/${key}`)].map((key) => `conclave/${key}`),
@@ -154,8 +168,11 @@ describe('lists', () => {
       );
 
       expect(await readAll()).toHaveLength(9);
-      for (const state of ['ready', 'delayed', 'held', 'running', 'dead'] as const)
-        expect((await scene.read({ view: 'queue', thing: mails, state })).jobs.count).toBe(1);
+      for (const state of ['ready', 'delayed', 'held', 'running', 'dead', 'completed'] as const)
+        for (const order of [{}, { order: 'newest' } as const])
+          expect((await scene.read({ view: 'queue', thing: mails, state, ...order })).jobs.count).toBe(1);
+      const { queue } = await scene.read({ view: 'job', thing: mails, id: 'j' });
+      expect(queue.problem?.cause === 'unreadable').toBe(value.includes('"v":99'));
     },
   );
 
@@ -174,18 +191,22 @@ describe('lists', () => {
       [{ view: 'locks', search: 1 }, 'search'],
       [{ view: 'line', thing: mails }, 'kind'],
       [{ view: 'queue', thing: mails, state: 'x' }, 'state'],
+      [{ view: 'queue', thing: mails, order: 'oldest' }, 'order'],
+      [{ view: 'job', thing: mails }, 'id'],
+      [{ view: 'barrier', thing: mails }, 'kind'],
+      [{ view: 'process', process: { name: 'api', host: 'h', pid: '1' } }, 'pid'],
     ];
     for (const [request, field] of bad)
       await expect(scene.overview.read(request as ViewRequest)).rejects.toThrow(mentioning(field));
-    expect(() => openOverview(scene.looker, { namespaces: [] })).toThrow(/namespaces/);
-    expect(scene.world.calls(scene.looker)).toEqual([]);
+    expect(() => openOverview(scene.viewer, { namespaces: [] })).toThrow(/namespaces/);
+    expect(scene.world.calls(scene.viewer)).toEqual([]);
   });
 });
 
 describe('namespaces', () => {
   it('appear and disappear together with their watches', async () => {
     expect(await scene.namespaces()).toEqual(['conclave']);
-    const watches = scene.world.watches(scene.looker).length;
+    const watches = scene.world.watches(scene.viewer).length;
     await scene.plant(['billing/gate/g', 'billing/queue/q/puts', 'other/config/x']);
     await scene.world.advance(6_000);
     expect(await scene.namespaces()).toEqual(['billing', 'conclave']);
@@ -193,7 +214,7 @@ describe('namespaces', () => {
     await scene.world.store.remove(prefix('billing/'));
     await scene.world.advance(11_000);
     expect(await scene.namespaces()).toEqual(['conclave']);
-    expect(scene.world.watches(scene.looker)).toHaveLength(watches);
+    expect(scene.world.watches(scene.viewer)).toHaveLength(watches);
   });
 
   it('are found for the first view even after thousands of keys that are not UTF-8', async () => {
@@ -207,13 +228,13 @@ describe('namespaces', () => {
   it('that are not selected appear in no view, and none of their keys are requested', async () => {
     await fill('conclave', 'secret');
     await fill('shop', 'public');
-    scene.overview = openOverview(scene.looker, { namespaces: ['shop'] });
+    scene.overview = openOverview(scene.viewer, { namespaces: ['shop'] });
 
     expect(showing(await readAll('shop'), 'public')).toBe(9);
     expect(JSON.stringify(await readAll('conclave'))).not.toContain('secret');
     const starts = new Set<string>();
     JSON.stringify(
-      scene.world.calls(scene.looker),
+      scene.world.calls(scene.viewer),
       function (this: { key?: Uint8Array }, name, value: unknown) {
         if (name === 'key') starts.add(Buffer.from(this.key!).toString().slice(0, 5));
         return typeof value === 'bigint' ? 0 : value;
@@ -224,9 +245,9 @@ describe('namespaces', () => {
 
   it('that do not exist cause no requests', async () => {
     await readAll();
-    const { length } = scene.world.calls(scene.looker);
-    for (let i = 0; i < 20; i++) await readAll(`made-up-${i}`);
-    expect(scene.world.calls(scene.looker)).toHaveLength(length);
+    const { length } = scene.world.calls(scene.viewer);
+    for (let i = 0; i < 20; i++) await readAll(`unknown-${i}`);
+    expect(scene.world.calls(scene.viewer)).toHaveLength(length);
   });
 });
 
@@ -271,10 +292,10 @@ describe('queues', () => {
     await work(13);
     expect(await scene.queues()).toMatchObject([{ perMinute: { enqueued: 120, ended: 60 } }]);
 
-    scene.world.partition(scene.looker, { refuses: true });
+    scene.world.partition(scene.viewer, { refuses: true });
     await work(2);
     scene.world.compact();
-    scene.world.heal(scene.looker);
+    scene.world.heal(scene.viewer);
     await work(20);
     expect(await scene.queues()).toMatchObject([{ perMinute: { enqueued: 120, ended: 60 } }]);
   });
@@ -310,13 +331,13 @@ describe.each([
 ])('while etcd %s', (_, refuses) => {
   it('from the start, every view reports the outage, and the first view after recovery is complete', async () => {
     await fill('conclave', 'before');
-    scene.world.partition(scene.looker, { refuses });
+    scene.world.partition(scene.viewer, { refuses });
     const watchers = everyView('conclave').map((request) => scene.watch(request));
     expect((await readAll()).map(({ summary }) => summary.store.isAnswering)).toEqual(times(9, () => false));
     await scene.world.advance(20_000);
     expect(await scene.problems()).toEqual([problem('critical', 'member-1', '20 s')]);
 
-    scene.world.heal(scene.looker);
+    scene.world.heal(scene.viewer);
     await scene.world.advance(5_000);
     expect(
       showing(
@@ -330,25 +351,25 @@ describe.each([
     await fill('conclave', 'before');
     const watchers = everyView('conclave').map((request) => scene.watch(request));
     await scene.world.settle();
-    scene.world.partition(scene.looker, { refuses });
-    await fill('conclave', 'meanwhile');
+    scene.world.partition(scene.viewer, { refuses });
+    await fill('conclave', 'during-outage');
     scene.world.compact();
     await scene.world.advance(70_000);
 
-    const askedAt = scene.world.now();
+    const requestedAt = scene.world.now();
     expect(showing(await readAll(), 'before')).toBe(9);
     expect((await scene.read({ view: 'queue', thing: mails, state: 'dead' })).jobs.rows).toEqual([]);
-    expect(scene.world.now()).toBe(askedAt);
+    expect(scene.world.now()).toBe(requestedAt);
     expect(await scene.problems()).toEqual([problem('critical', 'member-1', '1 m')]);
 
-    scene.world.heal(scene.looker);
+    scene.world.heal(scene.viewer);
     await scene.world.advance(12_000);
     const all = watchers.flatMap(({ views }) => views);
     expect(showing(all, 'before')).toBe(all.length);
     expect(
       showing(
         watchers.map(({ views }) => views.at(-1)),
-        'meanwhile',
+        'during-outage',
       ),
     ).toBe(9);
     // Problems with etcd or with an incomplete read do not refer to a resource.
@@ -361,15 +382,15 @@ describe('the cost', () => {
   it('is the same for one watcher as for fifty, which share the same view objects', async () => {
     await fill('conclave', 'api');
     const requestsFor = async (count: number): Promise<number> => {
-      const { length } = scene.world.calls(scene.looker);
-      await using overview = openOverview(scene.looker);
+      const { length } = scene.world.calls(scene.viewer);
+      await using overview = openOverview(scene.viewer);
       scene.overview = overview;
       const watchers = times(count, () =>
         everyView('conclave').map((request) => scene.watch(request)),
       ).flat();
       await scene.world.advance(4_500);
       expect(new Set(watchers.map(({ views }) => views.at(-1))).size).toBe(9);
-      return scene.world.calls(scene.looker).length - length;
+      return scene.world.calls(scene.viewer).length - length;
     };
     expect(await requestsFor(50)).toBe(await requestsFor(1));
   });
@@ -389,7 +410,7 @@ describe('the cost', () => {
   it('is paginated reads for locks, and a bounded number of keys for a queue of any length', async () => {
     await scene.plant(times(2_100, (i) => `conclave/lock/${i}/1`));
     await scene.plant(times(2_000, (i) => `conclave/queue/mails/ready/0/${i}-0/${i}`));
-    const [gets, txns] = [vi.spyOn(scene.looker.store, 'get'), vi.spyOn(scene.looker.store, 'txn')];
+    const [gets, txns] = [vi.spyOn(scene.viewer.store, 'get'), vi.spyOn(scene.viewer.store, 'txn')];
 
     const { summary } = await scene.read({ view: 'queue', thing: mails });
 
@@ -403,17 +424,17 @@ describe('the cost', () => {
   });
 
   it('drops to zero from two minutes after the last use until the next use', async () => {
-    const over = new AbortController();
-    const { ended } = scene.watch({ view: 'home' }, over.signal);
+    const stop = new AbortController();
+    const { ended } = scene.watch({ view: 'home' }, stop.signal);
     await scene.world.advance(130_000);
-    over.abort();
+    stop.abort();
     await ended;
     await scene.world.advance(120_000);
-    const { length } = scene.world.calls(scene.looker);
+    const { length } = scene.world.calls(scene.viewer);
     await scene.world.advance(60_000);
 
-    expect(scene.world.watches(scene.looker)).toEqual([]);
-    expect(scene.world.calls(scene.looker)).toHaveLength(length);
+    expect(scene.world.watches(scene.viewer)).toEqual([]);
+    expect(scene.world.calls(scene.viewer)).toHaveLength(length);
     expect(await scene.namespaces()).toEqual(['conclave']);
   });
 });
@@ -423,26 +444,26 @@ describe('closing', () => {
     'the overview after %d ms ends its watchers and stops all watches and requests',
     async (ms) => {
       await fill('conclave', 'api');
-      scene.world.latency(scene.looker, { replyMs: 10 });
+      scene.world.latency(scene.viewer, { replyMs: 10 });
       const { ended } = scene.watch({ view: 'queue', thing: mails });
       await scene.world.advance(ms);
       await scene.overview[Symbol.asyncDispose]();
       await scene.world.advance(100);
       await ended;
-      const { length } = scene.world.calls(scene.looker);
+      const { length } = scene.world.calls(scene.viewer);
       await expect(scene.overview.read({ view: 'home' })).rejects.toThrow(ClosedError);
       await scene.world.advance(20_000);
 
-      expect(scene.world.watches(scene.looker)).toEqual([]);
-      expect(scene.world.calls(scene.looker)).toHaveLength(length);
+      expect(scene.world.watches(scene.viewer)).toEqual([]);
+      expect(scene.world.calls(scene.viewer)).toHaveLength(length);
     },
   );
 
   it('a watcher does not wait for etcd', async () => {
-    scene.world.partition(scene.looker);
-    const over = new AbortController();
-    const { views, ended } = scene.watch({ view: 'home' }, over.signal);
-    over.abort();
+    scene.world.partition(scene.viewer);
+    const stop = new AbortController();
+    const { views, ended } = scene.watch({ view: 'home' }, stop.signal);
+    stop.abort();
     await ended;
     expect(views).toEqual([]);
   });
@@ -450,10 +471,10 @@ describe('closing', () => {
   it('the Conclave client rejects the watchers instead of showing an empty etcd', async () => {
     await fill('conclave', 'before');
     const { views, ended } = scene.watch({ view: 'locks' });
-    const told = ended.catch((error: unknown) => error);
+    const outcome = ended.catch((error: unknown) => error);
     await scene.world.advance(100);
-    await scene.looker.close();
-    expect(await scene.world.run(told)).toBeInstanceOf(ClosedError);
+    await scene.viewer.close();
+    expect(await scene.world.run(outcome)).toBeInstanceOf(ClosedError);
     expect(showing(views, 'before')).toBe(views.length);
   });
 });

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { describe, expect, it, vi } from 'vitest';
-import { UnavailableError } from '../../src/index.js';
-import { FirstSeen } from '../../src/overview/diagnosis/first-seen.js';
+import { type Conclave, UnavailableError } from '../../src/index.js';
+import { FirstSeen } from '../../src/overview/first-seen.js';
 import { checkShards } from '../../src/overview/diagnosis/unowned-shards.js';
 import { checkEtcd } from '../../src/overview/diagnosis/etcd.js';
 import type { StoreView } from '../../src/overview/views.js';
@@ -17,7 +17,7 @@ async function problemsAfter(seconds: number): Promise<readonly string[]> {
 
 describe('a lock', () => {
   it('is a problem after a waiter has waited for a minute, unlike an election', async () => {
-    for (const client of [scene.api, scene.worker, scene.looker])
+    for (const client of [scene.api, scene.worker, scene.viewer])
       await scene.wait(Promise.all([client.mutex('m').acquire(), client.election('e').campaign('v')]));
     expect(await problemsAfter(59)).toEqual([]);
     expect(await problemsAfter(2)).toEqual([problem('warning', 'worker', '1 m', 'api')]);
@@ -25,11 +25,11 @@ describe('a lock', () => {
 
   it('does not attribute to its new holder the time that the holder spent waiting', async () => {
     const hold = await scene.api.mutex('m').acquire();
-    for (const client of [scene.worker, scene.looker]) await scene.wait(client.mutex('m').acquire());
+    for (const client of [scene.worker, scene.viewer]) await scene.wait(client.mutex('m').acquire());
     await scene.world.advance(60_000);
     await hold.release();
     const problems = await scene.problems();
-    expect(problems).toEqual([problem('warning', 'looker', '1 m', 'worker')]);
+    expect(problems).toEqual([problem('warning', 'viewer', '1 m', 'worker')]);
     expect(problems.join().match(/\d+ [ms]\b/g)).toEqual(['1 m']); // only the wait time, not the age of the hold
   });
 
@@ -56,25 +56,25 @@ describe('a lock', () => {
 
 describe('a wait cycle', () => {
   it('across any kinds of lock is reported once, as a warning after 10 s and as critical after a minute, until it is broken', async () => {
-    const { api, worker, looker } = scene;
+    const { api, worker, viewer } = scene;
     const hold = await api.mutex('a').acquire();
     await worker.rwLock('b').read.acquire();
-    await looker.semaphore('c', { limit: 1 }).acquire();
+    await viewer.semaphore('c', { limit: 1 }).acquire();
     await scene.wait(
       Promise.all([
         api.rwLock('b').write.acquire(),
         worker.semaphore('c').acquire(),
-        looker.mutex('a').acquire(),
+        viewer.mutex('a').acquire(),
       ]),
     );
 
     expect(await problemsAfter(9)).toEqual([]);
     expect(await problemsAfter(2)).toEqual([
-      problem('warning', 3, '10 s', 'api', 'worker', 'looker', 'b', 'c'),
+      problem('warning', 3, '10 s', 'api', 'worker', 'viewer', 'b', 'c'),
     ]);
     const { circles } = await scene.read({ view: 'line', thing: { ...mails, kind: 'rwLock', name: 'b' } });
     expect(circles.map(({ links }) => links.map(({ thing }) => thing.name))).toEqual([['a', 'b', 'c']]);
-    expect((await problemsAfter(50))[0]).toEqual(problem('critical', 3, 'api', 'worker', 'looker'));
+    expect((await problemsAfter(50))[0]).toEqual(problem('critical', 3, 'api', 'worker', 'viewer'));
     await hold.release();
     expect(await problemsAfter(1)).not.toContainEqual(problem('critical'));
     expect((await scene.read({ view: 'home' })).circles).toEqual([]);
@@ -89,6 +89,19 @@ describe('a wait cycle', () => {
 
     expect(await problemsAfter(11)).toEqual([problem('warning', 2, 'ann', 'ben')]);
     expect((await scene.read({ view: 'home' })).summary.namespaces[0]?.sessions).toBe(sessionsBefore + 2);
+  });
+
+  it.each([
+    ['the namespaces of each process', 'ben', 'shop'],
+    ['two clients of one process with the same name', 'ann', 'conclave'],
+  ])('is found across %s', async (_, holder, namespace) => {
+    const [ann, ben] = [await scene.world.client({ holder: 'ann' }), await scene.world.client({ holder })];
+    const there = (client: Conclave): Conclave =>
+      namespace === 'shop' ? client.inNamespace(namespace) : client;
+    await Promise.all([ann.mutex('a').acquire(), there(ben).mutex('b').acquire()]);
+    await scene.wait(Promise.all([there(ann).mutex('b').acquire(), ben.mutex('a').acquire()]));
+    await scene.world.advance(61_000);
+    expect(await scene.causes()).toEqual([expect.stringMatching(/^deadlock [ab]$/)]);
   });
 
   it('is not formed by an election candidate or by two tasks of one process', async () => {
@@ -149,14 +162,6 @@ describe('a queue', () => {
     expect(await scene.queues()).toMatchObject([{ jobs: { ready: 4, running: 0 }, workers: 1 }]);
   });
 
-  it('is a warning if its workers fall behind', async () => {
-    await scene.api.queue('mails').enqueueAll(times(3, (value) => ({ value })));
-    const job = await scene.worker.queue('mails').receive();
-    expect(await problemsAfter(298)).toEqual([]);
-    expect(await problemsAfter(3)).toEqual([problem('warning', 'mails', 2, '5 m', 1)]);
-    await job.ack();
-  });
-
   it('is a warning if its workers fall behind on delayed jobs, even though each job is first only briefly', async () => {
     const queue = scene.worker.queue('mails');
     await queue.enqueueAll(times(20, (value) => ({ value, delayMs: 50 })));
@@ -179,8 +184,8 @@ describe('a queue', () => {
     await scene.api.close();
     expect(await problemsAfter(61)).toEqual([
       problem('critical', 'c', '1 m'),
-      problem('warning', 1, 'job', 'a'),
       problem('warning', 1, 'schedule', 'b'),
+      problem('warning', 1, 'job', 'a'),
     ]);
   });
 
@@ -194,7 +199,7 @@ describe('a queue', () => {
   });
 
   it('is a warning if its jobs cannot be counted although etcd is reachable', async () => {
-    const txn = vi.spyOn(scene.looker.store, 'txn').mockRejectedValue(new UnavailableError('too slow'));
+    const txn = vi.spyOn(scene.viewer.store, 'txn').mockRejectedValue(new UnavailableError('too slow'));
     expect(await scene.problems()).toEqual([problem('warning', 'conclave', 'too slow')]);
     txn.mockRestore();
     expect(await problemsAfter(6)).toEqual([]);

@@ -1,5 +1,6 @@
+import { once } from 'node:events';
 import { afterEach, beforeEach, expect } from 'vitest';
-import type { Conclave } from '../../src/index.js';
+import type { Conclave, Delivery, EnqueueOptions, Queue, WorkOptions } from '../../src/index.js';
 import { openOverview } from '../../src/overview/open-overview.js';
 import type { Overview } from '../../src/overview/overview.js';
 import type { Problem, QueueView, ResourceId, View, ViewRequest } from '../../src/overview/views.js';
@@ -8,7 +9,7 @@ import { World } from '../../src/testing/index.js';
 import { mentioning } from '../support/mentioning.js';
 
 /** The type of the response to a request for the view `Name`. */
-type Answer<Name, Each = View> = Each extends { readonly view: infer Views }
+type ViewOf<Name, Each = View> = Each extends { readonly view: infer Views }
   ? Name extends Views
     ? Each
     : never
@@ -24,20 +25,42 @@ export function problem(severity: Problem['severity'], ...parts: readonly (strin
 /** A World with an overview that runs on its own client. */
 export class Scene {
   world!: World;
-  looker!: Conclave;
+  viewer!: Conclave;
   overview!: Overview;
   api!: Conclave;
   worker!: Conclave;
 
   async read<Name extends View['view']>(
     request: ViewRequest & { readonly view: Name },
-  ): Promise<Answer<Name>> {
-    return (await this.world.run(this.overview.read(request))) as Answer<Name>;
+  ): Promise<ViewOf<Name>> {
+    return (await this.world.run(this.overview.read(request))) as ViewOf<Name>;
   }
 
   async problems(): Promise<readonly string[]> {
     const { summary } = await this.read({ view: 'home' });
     return summary.problems.map(({ severity, text }) => `${severity}: ${text}`);
+  }
+
+  /** Lists each root cause with its consequences, as in `deadlock a > blocked-by-lock mails`. */
+  async causes(): Promise<readonly string[]> {
+    const { summary } = await this.read({ view: 'home' });
+    return summary.problems.map((root) =>
+      [root, ...root.consequences].map(({ cause, about }) => `${cause} ${about?.name ?? 'etcd'}`).join(' > '),
+    );
+  }
+
+  /** Starts a worker, which runs until the world is disposed of. */
+  work(
+    queue: Queue<number>,
+    handler: (job: Delivery<number>) => unknown,
+    options: WorkOptions = {},
+  ): Promise<void> {
+    return this.wait(queue.work(handler, { onError: () => {}, drainTimeoutMs: 0, ...options }));
+  }
+
+  /** Enqueues the jobs 0 to `count - 1`, whose ids are their values. */
+  async enqueue(name: string, count: number, options: EnqueueOptions = {}): Promise<void> {
+    await this.api.queue(name).enqueueAll(times(count, (value) => ({ value, id: `${value}`, ...options })));
   }
 
   async namespaces(): Promise<readonly string[]> {
@@ -82,16 +105,21 @@ export function sceneForEach(): Scene {
   const scene = new Scene();
   beforeEach(async () => {
     scene.world = await World.open({ trace: false, members: 1 });
-    scene.looker = await scene.world.client({ name: 'looker' });
+    scene.viewer = await scene.world.client({ name: 'viewer' });
     scene.api = await scene.world.client({ name: 'api' });
     scene.worker = await scene.world.client({ name: 'worker' });
-    scene.overview = openOverview(scene.looker);
+    scene.overview = openOverview(scene.viewer);
   });
   afterEach(async () => {
     await scene.overview[Symbol.asyncDispose]();
     await scene.world[Symbol.asyncDispose]();
   });
   return scene;
+}
+
+/** A handler that hangs until its worker stops. */
+export function hang({ signal }: { readonly signal: AbortSignal }): Promise<unknown> {
+  return once(signal, 'abort');
 }
 
 export function times<T>(length: number, make: (index: number) => T): T[] {

@@ -437,7 +437,6 @@ it("the value of a worker's claim matches docs/reference/keys.md", async () => {
     ...(JSON.parse(documentedValues()[4] ?? '') as object),
     holder: expect.any(Object) as object,
     since: expect.any(Number) as number,
-    progressAt: expect.any(Number) as number,
   });
 });
 

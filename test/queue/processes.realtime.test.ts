@@ -89,7 +89,6 @@ describe('a handler in a child process', () => {
 
     const { kvs } = await conclave.store.get(prefix('conclave/queue/q/active/long/'));
     expect(contentOf(kvs[0]!)).toMatchObject({
-      progressAt: expect.any(Number) as number,
       worker: { concurrency: 2, usualMs: expect.any(Number) as number, failures: 1, failureStreak: 1 },
     });
   });

@@ -317,10 +317,9 @@ describe('a progress report', () => {
     const shutdown = client.shutdown();
     await world.advance(3_000);
 
-    expect(before).not.toHaveProperty('progressAt');
     expect(contentOf((await tickets(world, claims))[0]!)).toMatchObject({
       progress: 'half',
-      progressAt: before.since! + 3_000,
+      since: before.since! + 3_000,
       worker: { concurrency: 2, maxRunning: 4, usualMs: 100, longestMs: 100 },
     });
     await world.run(shutdown);

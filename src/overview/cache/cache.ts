@@ -3,7 +3,7 @@ import { sessionKey } from '../../base/keys.js';
 import { isoTime, type Runtime, sleep, type Timer } from '../../base/runtime.js';
 import { raceSignal, settledWithin } from '../../base/wait.js';
 import type { Store } from '../../store/store.js';
-import { FirstSeen } from '../diagnosis/first-seen.js';
+import { FirstSeen } from '../first-seen.js';
 import { readEtcdState, unknownEtcd } from '../etcd-members.js';
 import type { Histories } from '../queues/history.js';
 import { type Snapshot, snapshotOf } from '../snapshot.js';

@@ -2,7 +2,7 @@ import type { QueueState } from '../queues/queue-state.js';
 import type { GateView, GroupView, WaitCycle } from '../views.js';
 import { checkBarrier, checkGate } from './barriers.js';
 import type { Finding } from './finding.js';
-import type { FirstSeen } from './first-seen.js';
+import type { FirstSeen } from '../first-seen.js';
 import { checkLocks } from './locks.js';
 import { checkQueues } from './queues.js';
 import { checkRateLimiter } from './rate-limiters.js';

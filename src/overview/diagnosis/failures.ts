@@ -6,8 +6,8 @@ import { type Finding, listText, longBacklogMs } from './finding.js';
 
 /** A job is failing repeatedly after this many failed attempts. */
 const repeatedFailures = 3;
-/** A worker is failing repeatedly after this many consecutive failed attempts. */
-const failureStreak = 5;
+/** All jobs are failing after this many consecutive failed attempts, and at least two per slot. */
+const minFailureStreak = 5;
 
 /** Reports repeated failures, jobs that depend on a dead letter, and dead letters. */
 export function checkFailures(queue: QueueState, now: number): readonly Finding[] {
@@ -32,7 +32,9 @@ function checkRepeatedFailures(queue: QueueState, now: number): Finding | undefi
   const hasJustDied = queue.jobs.dead > 0 && now - (newestDead?.diedAt ?? 0) < longBacklogMs;
   const error = groupByPattern(retries.jobs)[0]?.[0].error ?? (hasJustDied ? newestDead?.error : undefined);
   const streak = streaks.reduce((sum, each) => sum + each, 0);
-  if (error !== undefined && streak >= failureStreak && !streaks.includes(0))
+  // One brief outage, or one failed batch, fails an attempt in every slot.
+  const slots = workers.reduce((sum, { profile }) => sum + (profile?.concurrency ?? 1), 0);
+  if (error !== undefined && streak >= Math.max(minFailureStreak, 2 * slots) && !streaks.includes(0))
     return {
       ...{ ...finding, severity: 'critical', title: 'All jobs are failing', advice },
       text: `the last ${numberText(streak)} attempts in queue ${queue.name} all failed: ${error}`,

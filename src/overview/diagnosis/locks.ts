@@ -21,12 +21,9 @@ export interface LockContext {
 /** Reports deadlocks, and the locks that have been waited for a long time. */
 export function checkLocks(lines: readonly WaitQueue[], context: LockContext): readonly Finding[] {
   const inCycles = new Map<string, Set<string>>();
-  for (const { links } of context.cycles)
-    for (const { thing } of links)
-      inCycles.set(
-        idOf(thing),
-        new Set([...(inCycles.get(idOf(thing)) ?? []), ...links.map(({ lease }) => lease)]),
-      );
+  for (const { links, leases } of context.cycles)
+    for (const id of links.map(({ thing }) => idOf(thing)))
+      inCycles.set(id, new Set([...(inCycles.get(id) ?? []), ...leases]));
   // A standby candidate is meant to wait for months.
   const contended = lines.filter(({ kind, waiters }) => waiters.length > 0 && kind !== 'election');
   return [
@@ -56,7 +53,7 @@ function deadlockFinding({ links, ageMs }: AgedCycle, index: number, all: readon
     ...{ cause: 'deadlock', title: `${likelihood} deadlock`, ageMs, resources, ...(about && { about }) },
     ...{ explains: resources.map(idOf), causedBy: shared && idOf(shared) },
     severity: ageMs < longWaitMs ? 'warning' : 'critical',
-    text: `${links.length} processes have been in a ${likelihood.toLowerCase()} deadlock for ${ageText(ageMs)}: ${steps.join('; ')}`,
+    text: `${steps.join('; ')} (${likelihood.toLowerCase()} deadlock of ${links.length} processes, for ${ageText(ageMs)})`,
     advice:
       'Terminate one process or force-release its lock. To prevent this, acquire locks in a fixed order or use multiLock().',
     processes: links.flatMap(({ holder }) => holder ?? []),

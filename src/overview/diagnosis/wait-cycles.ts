@@ -1,25 +1,30 @@
+import type { KeyValue } from '../../store/model/results.js';
+import { processKey } from '../resource-id.js';
 import type { WaitQueue } from '../resources/lines.js';
-import { heldSinceOf, holderOf, leaseOf, sinceOf } from '../resources/tickets.js';
+import { heldSinceOf, holderOf, holdersOf, leaseOf, sinceOf } from '../resources/tickets.js';
 import type { WaitCycle } from '../views.js';
 
 /** Processes acquire and wait for locks all the time, in many tasks, so only older waits form a cycle. */
 const minAgeMs = 10_000;
 const maxCycles = 20;
 
-/** One session waits for a lock that another session holds. */
+/** One process waits for a lock that another process holds. */
 interface Edge {
   readonly from: string;
   readonly to: string;
   readonly link: WaitCycle['links'][number];
+  readonly waiter: KeyValue;
   /** The time since which both the wait and the hold have existed. */
   readonly since: number;
 }
 
 export interface AgedCycle extends WaitCycle {
   readonly ageMs: number;
+  /** The leases with which its processes hold and wait. */
+  readonly leases: readonly string[];
 }
 
-/** Finds sessions that wait for each other. Returns each cycle once, the shortest first. */
+/** Finds processes that wait for each other. Returns each cycle once, the shortest first. */
 export function findCycles(lines: readonly WaitQueue[], now: number): readonly AgedCycle[] {
   const graph = new Map<string, Edge[]>();
   for (const edge of edgesIn(lines, now)) {
@@ -42,11 +47,12 @@ export function findCycles(lines: readonly WaitQueue[], now: number): readonly A
     .sort((a, b) => a.length - b.length)
     .map((cycle) => ({
       links: cycle.map(({ link }) => link),
+      leases: cycle.flatMap(({ link, waiter }) => [link.lease, leaseOf(waiter)]),
       ageMs: now - Math.max(...cycle.map(({ since }) => since)),
     }));
 }
 
-/** Only sessions that both hold and wait can be part of a cycle. */
+/** Only processes that both hold and wait can be part of a cycle. */
 function edgesIn(lines: readonly WaitQueue[], now: number): readonly Edge[] {
   const isOld = (since: number | undefined): boolean => since !== undefined && now - since >= minAgeMs;
   const contended = lines
@@ -56,22 +62,45 @@ function edgesIn(lines: readonly WaitQueue[], now: number): readonly Edge[] {
       holders: holders.filter((ticket) => isOld(heldSinceOf(ticket))),
       waiters: waiters.filter((ticket) => isOld(sinceOf(ticket))),
     }));
-  const holding = new Set(contended.flatMap(({ holders }) => holders.map(({ lease }) => lease)));
-  const waiting = new Set(contended.flatMap(({ waiters }) => waiters.map(({ lease }) => lease)));
+  const nodeOf = nodesOf(contended.flatMap(({ holders, waiters }) => [...holders, ...waiters]));
+  const holding = new Set(contended.flatMap(({ holders }) => holders.map(nodeOf)));
+  const waiting = new Set(contended.flatMap(({ waiters }) => waiters.map(nodeOf)));
   return contended.flatMap(({ thing, holders, waiters }) => {
-    const blocking = holders.filter(({ lease }) => waiting.has(lease));
-    const blocked = waiters.filter(({ lease }) => holding.has(lease));
+    const blocking = holders.filter((ticket) => waiting.has(nodeOf(ticket)));
+    const blocked = waiters.filter((ticket) => holding.has(nodeOf(ticket)));
     return blocked.flatMap((waiter) =>
       blocking.flatMap((ticket) => {
-        const [from, to, holder] = [leaseOf(waiter), leaseOf(ticket), holderOf(ticket)];
+        const [from, to, holder] = [nodeOf(waiter), nodeOf(ticket), holderOf(ticket)];
+        const link = { thing, lease: leaseOf(ticket), ...(holder && { holder }) };
         const since = Math.max(sinceOf(waiter) ?? now, heldSinceOf(ticket) ?? now);
         // It is normal for one task of a process to wait for another.
-        return from === to
-          ? []
-          : [{ from, to, since, link: { thing, lease: to, ...(holder && { holder }) } }];
+        return from === to ? [] : [{ from, to, since, link, waiter }];
       }),
     );
   });
+}
+
+/**
+ * Returns a function that names the node of a ticket. The sessions of a process in different namespaces are one
+ * node. If it has several in one namespace, they belong to independent clients, and each is a node of its own.
+ */
+function nodesOf(tickets: readonly KeyValue[]): (ticket: KeyValue) => string {
+  const sessions = [...new Map(tickets.map((ticket) => [ticket.lease, ticket])).values()];
+  const seen = new Set<string>();
+  const independent = new Set<string>();
+  for (const holder of holdersOf(sessions)) {
+    const id = `${processKey(holder)} ${holder.ns}`;
+    if (seen.has(id)) independent.add(processKey(holder));
+    seen.add(id);
+  }
+  const nodes = new Map(
+    sessions.map((ticket) => {
+      const holder = holderOf(ticket);
+      const process = holder && processKey(holder);
+      return [ticket.lease, process === undefined || independent.has(process) ? leaseOf(ticket) : process];
+    }),
+  );
+  return ({ lease }) => nodes.get(lease) ?? '';
 }
 
 /** Searches breadth-first for a path back to `start`. */
@@ -80,13 +109,13 @@ function shortestCycle(
   start: string,
 ): readonly Edge[] | undefined {
   const reachedBy = new Map<string, Edge>();
-  const sessions = [start];
-  for (const session of sessions) {
-    for (const edge of graph.get(session) ?? []) {
+  const nodes = [start];
+  for (const node of nodes) {
+    for (const edge of graph.get(node) ?? []) {
       if (reachedBy.has(edge.to)) continue;
       reachedBy.set(edge.to, edge);
       if (edge.to === start) return pathTo(start, reachedBy);
-      sessions.push(edge.to);
+      nodes.push(edge.to);
     }
   }
   return undefined;

@@ -12,7 +12,7 @@ import { HeldJobs } from '../queues/held-jobs.js';
 import { versionId } from '../queues/version-cache.js';
 import type { JobDetails, JobView, ResourceId } from '../views.js';
 import { readJobLinks } from './job-links.js';
-import { deadLetterView, jobView, jsonOf, outcomeView } from './job-views.js';
+import { deadLetterView, jobView, jsonOf, outcomeView, unlessNewerVersion } from './job-views.js';
 import type { PageReader } from './page-cache.js';
 import { maxOnPage } from './rows.js';
 
@@ -23,26 +23,33 @@ export interface JobRequest {
   readonly id: string;
 }
 
+export interface JobPage {
+  readonly job?: JobDetails;
+  /** Whether a newer version wrote the job. */
+  readonly isUnreadable?: boolean;
+}
+
 /** The part of the details that changes only with the keys of the job. */
 type Stored = Omit<JobDetails, 'dependencies' | 'dependents'>;
 
 /** Reads one job. A refresh transfers its value only if the job has changed its state. */
-export class JobReader implements PageReader<JobRequest, { readonly job: JobDetails | undefined }> {
+export class JobReader implements PageReader<JobRequest, JobPage> {
   readonly #store: Store;
   readonly #closing: AbortSignal;
   #held: HeldJobs | undefined;
-  #known: { readonly version: string; readonly job: Stored | undefined } | undefined;
+  #known: { readonly version: string; readonly job: Stored | 'unreadable' | undefined } | undefined;
 
   constructor(store: Store, closing: AbortSignal) {
     this.#store = store;
     this.#closing = closing;
   }
 
-  /** @throws ConflictError if a newer version wrote the job; the same errors as `Store.txn` */
-  async read({ queue, id }: JobRequest): Promise<{ readonly job: JobDetails | undefined }> {
+  /** @throws the same errors as `Store.txn` */
+  async read({ queue, id }: JobRequest): Promise<JobPage> {
     const layout = new QueueLayout(queue.namespace, queue.name);
     const job = await this.#readStored(layout, id);
-    if (!job) return { job };
+    if (job === 'unreadable') return { isUnreadable: true };
+    if (!job) return {};
     const held = await (this.#held ??= new HeldJobs(this.#store, layout)).read();
     const dependencies = (job.after ?? []).slice(0, maxOnPage).map((each) => ({ queue, id: each }));
     const dependents = held.filter(({ after }) => after.some((each) => each.id === id)).slice(0, maxOnPage);
@@ -55,7 +62,7 @@ export class JobReader implements PageReader<JobRequest, { readonly job: JobDeta
     };
   }
 
-  async #readStored(layout: QueueLayout, id: string): Promise<Stored | undefined> {
+  async #readStored(layout: QueueLayout, id: string): Promise<Stored | 'unreadable' | undefined> {
     const keys = [
       ...[layout.job(id), layout.placeOf(id), layout.activeOf(id), layout.heldOf(id)],
       ...[layout.deadOf(id), layout.result(id), layout.cancelledOf(id)],
@@ -67,9 +74,11 @@ export class JobReader implements PageReader<JobRequest, { readonly job: JobDeta
     const version = [claim?.createRevision, ...others.flatMap(({ kvs }) => kvs.map(versionId))].join();
     if (version !== this.#known?.version) {
       const context = { layout, connection: { store: this.#store, closing: this.#closing } };
-      this.#known = { version, job: storedOf((await locate(context, id)).location) };
+      const located = await locate(context, id).catch(unlessNewerVersion);
+      this.#known = { version, job: located ? storedOf(located.location) : 'unreadable' };
     }
     const { job } = this.#known;
+    if (job === 'unreadable') return job;
     const progress = claim && contentOf(claim)?.progress;
     return job?.state === 'running' && progress !== undefined ? { ...job, progress: jsonOf(progress) } : job;
   }

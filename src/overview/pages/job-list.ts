@@ -1,5 +1,4 @@
 import { toText } from '../../base/bytes.js';
-import { isConclaveError } from '../../base/errors.js';
 import { exactDurationText } from '../../base/format.js';
 import type { Conclave } from '../../conclave.js';
 import { QueueLayout } from '../../queue/model/keys.js';
@@ -14,7 +13,7 @@ import type { QueueState } from '../queues/queue-state.js';
 import { readInBatches } from '../queues/read-in-batches.js';
 import type { JobView, ListedState, Page, QueueRequest, ScheduleView } from '../views.js';
 import { JobValueCache } from './job-value-cache.js';
-import { deadLetterView, jobView, outcomeView, timeField } from './job-views.js';
+import { deadLetterView, jobView, outcomeView, timeField, unlessNewerVersion } from './job-views.js';
 import type { PageReader } from './page-cache.js';
 
 const jobsPerPage = 20;
@@ -115,11 +114,6 @@ function parseCursor(after: string): DatedKey {
   if (revision === undefined || key === undefined)
     throw new RangeError('after must be the `next` value of a previous page of the same list');
   return { key, modRevision: BigInt(revision) };
-}
-
-function unlessNewerVersion(error: unknown): undefined {
-  if (isConclaveError(error, 'CONFLICT')) return undefined;
-  throw error;
 }
 
 function rowsOf(job: ListedJob): readonly JobView[] {

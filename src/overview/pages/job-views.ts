@@ -1,3 +1,4 @@
+import { isConclaveError } from '../../base/errors.js';
 import { errorDetailLines } from '../../base/format.js';
 import { toDate } from '../../base/runtime.js';
 import type { FailedAttempt } from '../../queue/model/attempts.js';
@@ -66,4 +67,10 @@ export function jsonOf(value: unknown, maxLength: number = maxListedLength): str
   const text = JSON.stringify(value) as string | undefined;
   if (text === undefined || text.length <= maxLength) return text ?? '';
   return `${text.slice(0, maxLength)}…`;
+}
+
+/** Handles the error of reading data that a newer version wrote. */
+export function unlessNewerVersion(error: unknown): undefined {
+  if (isConclaveError(error, 'CONFLICT')) return undefined;
+  throw error;
 }

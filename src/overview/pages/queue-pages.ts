@@ -7,7 +7,6 @@ import { idOf, isSame, resourceOf } from '../resource-id.js';
 import type { Snapshot } from '../snapshot.js';
 import type {
   Cause,
-  JobDetails,
   JobLink,
   ListedState,
   ListRequest,
@@ -17,7 +16,7 @@ import type {
   View,
   WorkerView,
 } from '../views.js';
-import { JobReader, type JobRequest } from './job-details.js';
+import { type JobPage, JobReader, type JobRequest } from './job-details.js';
 import { readJobLinks } from './job-links.js';
 import { type JobList, JobListReader, type JobListRequest } from './job-list.js';
 import { PageCache, type PageReader } from './page-cache.js';
@@ -45,7 +44,7 @@ const usualStates = ['ready', 'running', 'grouped', 'delayed', 'held', 'dead'] a
  */
 export class QueuePages {
   readonly #lists: PageCache<JobListRequest, JobList>;
-  readonly #jobs: PageCache<JobRequest, { readonly job: JobDetails | undefined }>;
+  readonly #jobs: PageCache<JobRequest, JobPage>;
   readonly #searches: PageCache<readonly JobRequest[], readonly JobLink[]>;
 
   constructor(conclave: Conclave, closing: AbortSignal) {
@@ -77,7 +76,9 @@ export class QueuePages {
     if (wanted === 'auto' && state === 'completed' && !list?.completedCount) state = 'ready';
     const { schedules = [], jobs = { rows: [] }, completedCount = 0 } = list ?? {};
     const problems =
-      list && !(list.jobs && list.schedules) ? [...diagnosed, newerVersion(thing, list)] : diagnosed;
+      list && !(list.jobs && list.schedules)
+        ? [...diagnosed, newerVersion(thing, list.jobs ? 'the schedules' : 'the jobs')]
+        : diagnosed;
     const view = queue ? queueView(queue) : emptyQueueView(thing);
     const { groups = [], summaries = [] } = queue?.deadLetters ?? {};
     const counts = { ...view.jobs, completed: completedCount };
@@ -93,16 +94,18 @@ export class QueuePages {
     };
   }
 
-  /** @throws AuthError; ConflictError if a newer version wrote the job */
+  /** @throws AuthError */
   async job(snapshot: Snapshot, resource: ResourceId, id: string): Promise<View> {
     const queue = snapshot.queues.find((each) => isSame(each, resource));
     const input = { queue: resourceOf(resource), id };
-    const { job } = (queue && (await read(this.#jobs, snapshot, { id: JSON.stringify(input), input }))) ?? {};
+    const { job, isUnreadable } =
+      (queue && (await read(this.#jobs, snapshot, { id: JSON.stringify(input), input }))) ?? {};
+    const view = withProblem(snapshot, queue ? queueView(queue) : emptyQueueView(resource));
     const stalled = snapshot.stalled.find((each) => each.queue === queue && each.id === id);
     const blockedBy = job?.state === 'running' && stalled?.wait && waitView(snapshot, stalled.wait);
     return {
       ...{ view: 'job', summary: snapshot.summary, id },
-      queue: withProblem(snapshot, queue ? queueView(queue) : emptyQueueView(resource)),
+      queue: { ...view, ...(isUnreadable && { problem: newerVersion(resource, `job ${id}`) }) },
       ...(job && { job: { ...job, ...(blockedBy && { blockedBy }) } }),
     };
   }
@@ -153,7 +156,7 @@ function workerView({ holder, claims, profile = {} }: Worker): WorkerView {
   };
 }
 
-function newerVersion(queue: ResourceId, { jobs }: JobList): Problem {
+function newerVersion(queue: ResourceId, what: string): Problem {
   return {
     ...{
       cause: 'unreadable',
@@ -161,7 +164,7 @@ function newerVersion(queue: ResourceId, { jobs }: JobList): Problem {
       severity: 'warning',
       about: resourceOf(queue),
     },
-    text: `cannot show the ${jobs ? 'schedules' : 'jobs'} of queue ${queue.name}, because a newer version of Conclave wrote them`,
+    text: `cannot show ${what} of queue ${queue.name}, because a newer version of Conclave wrote the data`,
     advice: 'Upgrade the dashboard to that version.',
     ...{ resources: [], processes: [], consequences: [], consequenceCount: 0 },
   };

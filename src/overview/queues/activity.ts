@@ -1,16 +1,18 @@
 import { toText } from '../../base/bytes.js';
+import { isTime } from '../../base/runtime.js';
 import { contentOf } from '../../line/ticket-value.js';
 import type { QueueLayout } from '../../queue/model/keys.js';
-import { waitingAt } from '../../queue/model/location.js';
+import { runningAt, waitingAt } from '../../queue/model/location.js';
 import { type WorkerProfile, workerProfileIn } from '../../queue/model/worker-profile.js';
 import type { Holder } from '../../session/holder.js';
 import { get, type GetOp, prefix } from '../../store/model/operations.js';
 import type { GetResult, KeyValue } from '../../store/model/results.js';
+import { FirstSeen } from '../first-seen.js';
 import { processKey } from '../resource-id.js';
 import { isWaitingForTokens } from '../resources/rate-limiters.js';
 import { holderOf, leaseOf, sinceOf } from '../resources/tickets.js';
 import { patternOf, shortError } from './error-groups.js';
-import { VersionCache } from './version-cache.js';
+import { VersionCache, versionId } from './version-cache.js';
 
 /** Each running job has two keys. Beyond this many keys, jobs are only counted. */
 const maxActiveKeys = 2_000;
@@ -29,6 +31,7 @@ export interface Claim {
   /** Known only for the oldest `maxTickets` claims. Times are wall-clock milliseconds. */
   readonly details?: {
     readonly holder: Holder;
+    /** The start of the attempt. */
     readonly since: number;
     /** The time of the claim, or of the latest progress report or step. */
     readonly activeAt: number;
@@ -73,8 +76,8 @@ export class ActivityReader {
   readonly #values = new VersionCache((kv) => kv);
   /** The revision of the previous read. A claim that is newer may be short-lived, and is not read yet. */
   #revision: bigint | undefined;
-  /** When each progress report and step without a time of its own was first seen, by key and revision. */
-  #firstSeen = new Map<string, number>();
+  /** Steps have no time in etcd. */
+  readonly #steps = new FirstSeen();
 
   constructor(layout: QueueLayout) {
     this.#layout = layout;
@@ -101,39 +104,37 @@ export class ActivityReader {
     now: number,
   ): { readonly reads: readonly GetOp[]; readonly finish: (responses: readonly GetResult[]) => Activity } {
     const [active = [], idle = [], permits = [], rate = [], delayed = []] = results.map(({ kvs }) => kvs);
-    const roles = active.map((kv) => ({ kv, ...this.#layout.parse(toText(kv.key)) }));
-    const claims = roles.filter(({ role }) => role === 'claim').sort((a, b) => byAge(a.kv, b.kv));
+    const { claims, runningCount } = claimKeysIn(this.#layout, active);
     const previous = this.#revision ?? revision;
-    const checked = claims.slice(0, maxTickets).filter(({ kv }) => kv.createRevision <= previous);
-    // The newest ticket of a session has its latest profile.
-    const tickets = [...claims.map(({ kv }) => kv), ...idle, ...permits].sort(byAge);
+    const checked = claims.slice(0, maxTickets).filter(({ claim }) => claim.createRevision <= previous);
+    // The ticket that a session wrote last has its latest profile.
+    const tickets = [...claims.map(({ claim }) => claim), ...idle, ...permits].sort(byLastWrite);
     const newest = [...new Map(tickets.map((kv) => [kv.lease, kv])).values()].slice(0, maxTickets);
-    const wanted = new Set([...checked.map(({ kv }) => kv), ...newest, ...rate, ...delayed]);
+    // A progress report overwrites the time in the claim, and then only the record has the start of the attempt.
+    const records = checked.flatMap(({ claim, record }) => (claim.version > 1n && record) || []);
+    const wanted = new Set([...checked.map(({ claim }) => claim), ...records, ...newest, ...delayed]);
     const missing = this.#values.retain([...wanted]);
-    const ageOf = (kv: KeyValue): number => now - (sinceOf(this.#values.get(kv) ?? kv) ?? 0);
-    const stepped = checked.filter(({ kv }) => ageOf(kv) >= minStepCheckAgeMs);
+    const old = checked.filter(
+      ({ claim }) => now - (sinceOf(this.#values.get(claim) ?? claim) ?? 0) >= minStepCheckAgeMs,
+    );
     const reads = [
       ...missing.map(({ key }) => get(key, { revision })),
-      ...stepped.map(({ kv }) => get(this.#bodyKeyOf(kv), { revision, keysOnly: true })),
+      ...old.map(({ bodyKey }) => get(bodyKey, { revision, keysOnly: true })),
     ];
     const finish = (responses: readonly GetResult[]): Activity => {
       const found = responses.map(({ kvs }) => kvs[0]);
       for (const kv of found.splice(0, missing.length)) if (kv) this.#values.add(kv);
-      const bodies = new Map(stepped.map(({ kv }, i) => [kv, found[i]]));
-      const details = this.#detailsOf(new Map(checked.map(({ kv }) => [kv, bodies.get(kv)])), now);
-      const all = claims.map(({ kv, id = '' }): Claim => {
-        return { id, lease: kv.lease, revision: kv.createRevision, ...details.get(kv) };
-      });
+      const bodies = new Map(old.map((keys, i) => [keys, found[i]]));
+      this.#steps.startRound(now);
+      const all = claims.map((keys) => this.#claimOf(keys, bodies.get(keys)));
       const { count = 0, more = false } = results[0] ?? {};
-      const runningCount = more
-        ? Math.ceil(count / 2)
-        : roles.filter(({ role }) => role === 'running').length;
+      const running = more ? Math.ceil(count / 2) : runningCount;
       this.#revision = revision;
       return {
-        ...{ runningCount, claimCount: count - runningCount, claims: all },
+        ...{ runningCount: running, claimCount: count - running, claims: all },
         workers: workersOf(this.#valuesOf(newest), all),
         permits: results[2]?.count ?? 0,
-        isWaitingForTokens: this.#valuesOf(rate).some(isWaitingForTokens),
+        isWaitingForTokens: rate.some(isWaitingForTokens),
         retries: {
           jobs: this.#valuesOf(delayed).flatMap((kv) => retryIn(this.#layout, kv) ?? []),
           isSample: results[4]?.more ?? false,
@@ -147,39 +148,54 @@ export class ActivityReader {
     return keys.flatMap((key) => this.#values.get(key) ?? []);
   }
 
-  #bodyKeyOf(claim: KeyValue): string {
-    const key = toText(claim.key);
-    return this.#layout.relatedTo(key.slice(0, key.lastIndexOf('/'))).body;
-  }
-
-  /** @param bodies the key of each claim's body, if it was read */
-  #detailsOf(
-    bodies: ReadonlyMap<KeyValue, KeyValue | undefined>,
-    now: number,
-  ): ReadonlyMap<KeyValue, Pick<Claim, 'details'>> {
-    const previous = this.#firstSeen;
-    this.#firstSeen = new Map();
-    const firstSeen = ({ key, modRevision }: KeyValue): number => {
-      const id = `${modRevision} ${toText(key)}`;
-      const at = previous.get(id) ?? now;
-      this.#firstSeen.set(id, at);
-      return at;
-    };
-    const details = new Map<KeyValue, Pick<Claim, 'details'>>();
-    for (const [claim, body] of bodies) {
-      const { holder, since, progress, progressAt } = contentOf(this.#values.get(claim) ?? claim) ?? {};
-      if (!holder || since === undefined) continue;
-      const reportedAt = progressAt ?? (progress === undefined ? since : firstSeen(claim));
-      // A step rewrites the body.
-      const steppedAt = body && body.modRevision > claim.createRevision ? firstSeen(body) : since;
-      details.set(claim, { details: { holder, since, activeAt: Math.max(reportedAt, steppedAt) } });
-    }
-    return details;
+  /** @param body the key of the job's body, if it was read */
+  #claimOf({ id, claim, record }: ClaimKeys, body: KeyValue | undefined): Claim {
+    const listed = { id, lease: claim.lease, revision: claim.createRevision };
+    const ticket = this.#values.get(claim);
+    const { holder, since } = (ticket && contentOf(ticket)) ?? {};
+    if (!holder || since === undefined) return listed;
+    // A step rewrites the body.
+    const steppedAt =
+      body && body.modRevision > claim.createRevision ? this.#steps.since(versionId(body)) : since;
+    const startedAt = startIn(record && this.#values.get(record)) ?? since;
+    return { ...listed, details: { holder, since: startedAt, activeAt: Math.max(since, steppedAt) } };
   }
 }
 
-function byAge(a: KeyValue, b: KeyValue): number {
-  return Number(a.createRevision - b.createRevision);
+/** The keys of a claimed job, without their values. */
+interface ClaimKeys {
+  readonly id: string;
+  readonly claim: KeyValue;
+  readonly record: KeyValue | undefined;
+  readonly bodyKey: string;
+}
+
+/** @returns the claims, oldest first, and the number of running jobs, including those that lost their worker */
+function claimKeysIn(
+  layout: QueueLayout,
+  active: readonly KeyValue[],
+): { readonly claims: readonly ClaimKeys[]; readonly runningCount: number } {
+  const records = new Map<string, KeyValue>();
+  const claims: ClaimKeys[] = [];
+  for (const kv of active) {
+    const key = toText(kv.key);
+    const { id = '', role } = layout.parse(key) ?? {};
+    // The record of a job sorts before its claim.
+    if (role === 'running') records.set(id, kv);
+    else
+      claims.push({
+        id,
+        claim: kv,
+        record: records.get(id),
+        bodyKey: layout.relatedTo(key.slice(0, key.lastIndexOf('/'))).body,
+      });
+  }
+  claims.sort((a, b) => Number(a.claim.createRevision - b.claim.createRevision));
+  return { claims, runningCount: records.size };
+}
+
+function byLastWrite(a: KeyValue, b: KeyValue): number {
+  return Number(a.modRevision - b.modRevision);
 }
 
 /** @param tickets the newest ticket of each lease. A process can have several leases */
@@ -187,7 +203,7 @@ function workersOf(tickets: readonly KeyValue[], claims: readonly Claim[]): read
   const byLease = new Map<bigint, Claim[]>(tickets.map(({ lease }) => [lease, []]));
   for (const claim of claims) byLease.get(claim.lease)?.push(claim);
   const workers = new Map<string, Worker>();
-  for (const ticket of tickets.toSorted(byAge)) {
+  for (const ticket of tickets.toSorted(byLastWrite)) {
     const holder = holderOf(ticket);
     const key = holder ? processKey(holder) : leaseOf(ticket);
     const own = [...(workers.get(key)?.claims ?? []), ...(byLease.get(ticket.lease) ?? [])];
@@ -195,6 +211,15 @@ function workersOf(tickets: readonly KeyValue[], claims: readonly Claim[]): read
     workers.set(key, { key, holder, claims: own, profile: workerProfileIn(ticket) });
   }
   return [...workers.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
+}
+
+function startIn(record: KeyValue | undefined): number | undefined {
+  try {
+    const since = record && runningAt(record, undefined).record.since;
+    return isTime(since) ? since : undefined;
+  } catch {
+    return undefined; // a newer version wrote it
+  }
 }
 
 function retryIn(layout: QueueLayout, kv: KeyValue): Retry | undefined {

@@ -25,10 +25,9 @@ export function rateLimitersIn(cache: NamespaceCache): readonly RateLimiter[] {
   });
 }
 
-/** The owner of a ticket adds `keepMs` when it gets its tokens. */
-export function isWaitingForTokens(ticket: KeyValue): boolean {
-  const content = contentOf(ticket);
-  return content !== undefined && content.keepMs === undefined;
+/** The owner of a ticket rewrites it when it gets its tokens, in every release. */
+export function isWaitingForTokens({ version }: KeyValue): boolean {
+  return version === 1n;
 }
 
 export function rateLimiterView({ waiters, ...limiter }: RateLimiter, limit: number): RateLimiterView {

@@ -424,8 +424,7 @@ export class Delivery<T = unknown> extends Hold {
     this.#progress ??= this.#progressWriter();
     const progress = checkJson(value, 'delivery.progress');
     const worker = WorkerStats.of(this.#context).profile(this.#maxRunning);
-    const now = runtime.wallNow();
-    await this.#progress.write(encodeTicket(holder, now, { progress, progressAt: now, worker }));
+    await this.#progress.write(encodeTicket(holder, runtime.wallNow(), { progress, worker }));
   }
 
   #progressWriter(): ProgressWriter {

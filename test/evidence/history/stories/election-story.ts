@@ -109,7 +109,7 @@ export function electionStory({ seed, unknown = 0, losses = 0, ...story }: Elect
 
   const look = (): void => {
     if (rounds <= 0) return;
-    const call = stage.invoke('looker', 'leader', 'it');
+    const call = stage.invoke('viewer', 'leader', 'it');
     stage.later(1, () => {
       const [leader] = line;
       const seen = leader ? { token: leader.token, value: leader.value } : {};
