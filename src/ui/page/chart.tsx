@@ -13,7 +13,7 @@ interface Series {
 const allSeries: readonly Series[] = [
   { field: 'completed', title: 'Throughput', unit: 'jobs/min' },
   { field: 'failed', title: 'Failures', unit: 'attempts/min' },
-  { field: 'backlog', title: 'Backlog', unit: 'waiting' },
+  { field: 'backlog', title: 'Backlog', unit: 'ready or grouped' },
 ];
 
 /** A line needs two points. */

@@ -109,6 +109,20 @@ it('shows steps, and links to dependencies and dependents', async () => {
   expect(await hrefs(section(page, 'Dependents'))).toEqual(['#/queue/shop/mails/job/notify']);
 });
 
+it('does not keep the rows under the pointer when it navigates to another job', async () => {
+  const dependencyOf = (id: string) =>
+    ({ queue: sample.mails, id: `before-${id}`, state: 'waiting' }) as const;
+  ui.server.show((request) =>
+    request.view === 'job'
+      ? jobPage({ id: request.id, dependencies: [dependencyOf(request.id)] })
+      : undefined,
+  );
+  const page = await ui.open('#/queue/shop/mails/job/j1');
+  await page.getByRole('link', { name: 'before-j1' }).click();
+  await page.getByRole('link', { name: 'before-before-j1' }).waitFor();
+  expect(await page.getByRole('rowheader').allInnerTexts()).toEqual(['before-before-j1']);
+});
+
 it('links a running job to its worker, to the lock that probably blocks it, and to the holder', async () => {
   const page = await open(
     jobPage({ state: 'running', worker: sample.holder('w1'), progress: '40', blockedBy }),

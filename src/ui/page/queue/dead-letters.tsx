@@ -35,7 +35,9 @@ export function DeadLetters({ view, route }: DeadLettersProps): JSX.Element {
     <>
       {errorGroups.length > 0 && (
         <div class="error-groups">
-          <Table label="Error groups" columns={columns} rows={errorGroups} keyOf={({ id }) => id} />
+          <div class="error-group-rows">
+            <Table label="Error groups" columns={columns} rows={errorGroups} keyOf={({ id }) => id} />
+          </div>
           <Coverage groups={errorGroups} groupedCount={groupedCount} deadCount={queue.jobs.dead} />
         </div>
       )}

@@ -3,7 +3,7 @@ import { numberText } from '../../../base/format.js';
 import type { JobDetails, JobLink, QueueView, View } from '../../../overview/views.js';
 import { Heading } from '../heading.js';
 import { JobIdLink, Name } from '../names.js';
-import { hrefOf } from '../route.js';
+import { hrefOf, resourceKey } from '../route.js';
 import { type Column, Table } from '../table.js';
 import { JobButtons } from './actions.js';
 import { Attempts } from './attempts.js';
@@ -17,7 +17,7 @@ type JobPageView = Extract<View, { readonly view: 'job' }>;
 export function JobPage({ view }: { readonly view: JobPageView }): JSX.Element {
   const { queue, id, job } = view;
   return (
-    <div class="job-page">
+    <div class="job-page" key={`${resourceKey(queue)} ${id}`}>
       <Heading kind="job" resource={{ namespace: queue.namespace, name: id }}>
         {job && <JobButtons queue={queue} job={job} />}
       </Heading>

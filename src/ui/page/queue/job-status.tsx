@@ -32,7 +32,9 @@ export function JobStatus({ queue, job }: JobStatusProps): JSX.Element {
         {reason ? deadReasons[reason] : stateDescriptions[state]}.
       </p>
       {blockedBy && <Blocker wait={blockedBy} />}
-      {problem && <ProblemList problems={[problem]} subject={queue} />}
+      {problem && (
+        <ProblemList problems={[{ ...problem, consequences: [], consequenceCount: 0 }]} subject={queue} />
+      )}
       <JobStats queue={queue} job={job} />
     </>
   );

@@ -41,7 +41,7 @@ export function QueueStats({ queue }: { readonly queue: QueueView }): JSX.Elemen
       <Stat title="Workers">
         {processes === 0 ? 'none' : `${numberText(processes)} (${numberText(workers)} idle)`}
       </Stat>
-      <Stat title="Last minute">
+      <Stat title="Jobs per minute">
         {perMinute
           ? `${figureText(perMinute.enqueued)} enqueued, ${figureText(perMinute.ended)} finished`
           : 'measuring…'}

@@ -21,7 +21,8 @@ export function Workers({ queue, workers }: WorkersProps): JSX.Element | null {
   const rows = workers.map((worker, index) => ({ ...worker, key: keyOf(worker, workers.slice(0, index)) }));
   const isTruncated = queue.processes > workers.length;
   return (
-    <section class="workers" aria-label="Workers">
+    <section class="workers" aria-labelledby="workers">
+      <h2 id="workers">Workers</h2>
       <Table
         label="Workers"
         columns={columns}
