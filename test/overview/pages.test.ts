@@ -19,10 +19,10 @@ function countTransfers(marker: string): () => number {
   return () =>
     spies
       .flatMap(({ mock }) =>
-        mock.settledResults.map(({ value }) => value as Partial<GetResult> & { responses?: GetResult[] }),
+        mock.settledResults.map(({ value }) => value as GetResult & { responses?: GetResult[] }),
       )
       .flatMap((response) => response.responses ?? [response])
-      .flatMap(({ kvs }) => kvs ?? [])
+      .flatMap(({ kvs }) => kvs)
       .filter(({ value }) => Buffer.from(value).includes(marker)).length;
 }
 
