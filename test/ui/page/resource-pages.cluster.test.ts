@@ -81,6 +81,7 @@ it('lists a barrier with its progress, and shows its parties', async () => {
   ui.server.show(viewOf);
   const page = await ui.open();
   await page.getByRole('banner').getByRole('link', { name: 'Barriers' }).click();
+  await page.getByRole('heading', { level: 1, name: 'Barriers' }).waitFor();
   expect(await row(page, 'migration').innerText()).toMatch(/Missing parties.*2 of 3/s);
 
   await page.getByRole('link', { name: 'migration' }).click();
