@@ -20,6 +20,8 @@ const { outputFiles } = await build({
   format: 'iife',
   target: ['chrome118', 'firefox118', 'safari17.4'],
   tsconfig: at('src/ui/page/tsconfig.json'),
+  // The page is in English, and uPlot throws on load if the browser reports a tag such as `en-US@posix`.
+  define: { navigator: JSON.stringify({ language: 'en' }) },
   // The licenses of the bundled packages must be included in every copy.
   banner: { js: ['preact', 'uplot'].map(licenseComment).join('\n') },
   logLevel: 'warning',

@@ -124,6 +124,8 @@ describe('the page of a queue', () => {
     const filtered = { ...dead, errorGroup: errorGroups[1]!.id };
     expect(await allIds(filtered)).toEqual(times(15, (i) => 42 - 3 * i));
     expect((await scene.read(filtered)).jobs.count).toBe(15);
+    const byId = (await scene.read({ ...queuePage, state: 'dead' })).jobs.next!;
+    expect(await allIds({ ...dead, after: byId })).toHaveLength(25);
     await expect(scene.read({ ...dead, after: 'x' })).rejects.toThrow(RangeError);
 
     await scene.api.queue('mails').deadLetters.dropAll();

@@ -6,13 +6,12 @@ import { ageText, type Finding, longBacklogMs } from './finding.js';
 
 /** Reports the limit that has kept jobs waiting for a long time, although the queue's handlers are healthy. */
 export function checkCapacity(queue: QueueState, now: number): Finding | undefined {
-  const { name, jobs, oldestSince = now, activity } = queue;
+  const { name, jobs, oldestSince = now } = queue;
   const ageMs = now - oldestSince;
   if (jobs.ready === 0 || ageMs < longBacklogMs) return undefined;
   const backlog = `queue ${name} has ${counted(jobs.ready, 'waiting job')} (oldest: ${ageText(ageMs)})`;
   const { text, ...limit } = limitOf(queue);
-  const processes = activity.workers.flatMap(({ holder }) => holder ?? []);
-  return { ...limit, severity: 'warning', about: queue, ageMs, text: `${backlog}${text}`, processes };
+  return { ...limit, severity: 'warning', about: queue, ageMs, text: `${backlog}${text}` };
 }
 
 /** @returns the part of the finding that depends on the limit. `text` continues the description of the backlog */

@@ -37,7 +37,7 @@ function checkRepeatedFailures(queue: QueueState, now: number): Finding | undefi
   if (error !== undefined && streak >= Math.max(minFailureStreak, 2 * slots) && !streaks.includes(0))
     return {
       ...{ ...finding, severity: 'critical', title: 'All jobs are failing', advice },
-      text: `the last ${numberText(streak)} attempts in queue ${queue.name} all failed: ${error}`,
+      text: `the last ${numberText(streak)} attempts in queue ${queue.name} all failed with ${error}`,
     };
   // With occasional random failures, most of the jobs in backoff have failed only once or twice.
   const repeated = retries.jobs.filter(({ failures }) => failures >= repeatedFailures);
@@ -51,7 +51,7 @@ function checkRepeatedFailures(queue: QueueState, now: number): Finding | undefi
       : `${retries.isSample ? 'at least ' : ''}${counted(commonest.length, 'job')}`;
   return {
     ...{ ...finding, severity: 'warning', title: 'Failing repeatedly', advice },
-    text: `${jobs} of queue ${queue.name} failed ${failures} times${commonest.length > 1 ? ' or more' : ''}: ${first.error}`,
+    text: `${jobs} of queue ${queue.name} failed ${failures} times${commonest.length > 1 ? ' or more' : ''}, last with ${first.error}`,
   };
 }
 
@@ -64,7 +64,7 @@ function checkDeadDependencies(queue: QueueState): Finding | undefined {
   return {
     ...{ cause: 'dead-dependency', about: queue, ageMs: 0, severity: 'warning' },
     title: 'Blocked by a dead dependency',
-    text: `${plural(ids.length, 'job')} ${jobs} of queue ${queue.name} ${plural(ids.length, 'waits', 'wait')} for the dead-letter ${plural(deadIds.length, 'job')} ${dead}${error === undefined ? '' : `: ${error}`}`,
+    text: `${plural(ids.length, 'job')} ${jobs} of queue ${queue.name} ${plural(ids.length, 'waits', 'wait')} for the dead-letter ${plural(deadIds.length, 'job')} ${dead}${error === undefined ? '' : ` (${error})`}`,
     advice: `Fix the error and retry ${dead}, or cancel the ${plural(ids.length, 'job')} that ${plural(ids.length, 'depends', 'depend')} on ${plural(deadIds.length, 'it', 'them')}.`,
   };
 }
@@ -74,10 +74,10 @@ function checkDeadLetters(queue: QueueState): Finding | undefined {
   const { groups, blocked } = queue.deadLetters;
   if (dead === 0 || (held > 0 && blocked?.deadIds.length === dead)) return undefined;
   const [largest] = groups;
-  const share = largest && largest.count < dead ? `, ${numberText(largest.count)} with` : '';
+  const share = largest && largest.count < dead ? `, ${numberText(largest.count)} of them` : '';
   return {
     ...{ cause: 'dead-letters', about: queue, ageMs: -1, severity: 'warning', title: 'Dead letters' },
-    text: `${counted(dead, 'dead-letter job')} in queue ${queue.name}${largest ? `${share}: ${largest.error}` : ''}`,
+    text: `${counted(dead, 'dead-letter job')} in queue ${queue.name}${largest ? `${share} with ${largest.error}` : ''}`,
     advice: 'Check the errors and fix the cause, then retry or drop the jobs.',
   };
 }

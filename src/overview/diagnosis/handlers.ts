@@ -77,7 +77,7 @@ function blocked(jobs: Jobs, wait: Wait, { isStuck, now }: Situation): Finding |
   return {
     ...{ cause, title, about: queue, ageMs, causedBy: idOf(resource), resources: [resource] },
     severity: isStuck && ageMs >= longBacklogMs && cause !== 'rate-limited' ? 'critical' : 'warning',
-    text: `${jobsText(jobs)} of queue ${queue.name} ${plural(jobs.length, 'is', 'are')} probably waiting for ${resourceText(resource)}${heldBy}${backlogText(queue)}`,
+    text: `${jobsText(jobs)} of queue ${queue.name} on ${listText(jobs.map(({ holder }) => holder.name))} ${plural(jobs.length, 'is', 'are')} probably waiting for ${resourceText(resource)}${heldBy}${backlogText(queue)}`,
     advice: `Find out why ${wait.process.name} has been waiting for ${resourceText(resource)} for ${ageText(ageMs)}. More workers would wait too.`,
     processes: [...jobs.map(({ holder }) => holder), ...holdersOf(holders.slice(0, 3))],
   };

@@ -17,6 +17,8 @@ import { deadLetterView, jobView, outcomeView, timeField, unlessNewerVersion } f
 import type { PageReader } from './page-cache.js';
 
 const jobsPerPage = 20;
+/** Matches the cursor of a list that is ordered by time: a mod revision and a key. */
+const timeCursor = /^(\d{1,19}) (.+)$/s;
 
 export interface JobListRequest extends Pick<QueueRequest, 'after' | 'order' | 'errorGroup'> {
   readonly queue: QueueState;
@@ -60,7 +62,9 @@ export class JobListReader implements PageReader<JobListRequest, JobList> {
   ): Promise<Jobs> {
     if (state === 'completed')
       return this.#page(await this.#newestOutcomes(layout, queue), after, (kv) => outcomeView(outcomeAt(kv)));
-    if (state === 'dead' && (order === 'newest' || errorGroup !== undefined)) {
+    // The address of a page may still have a cursor of the list by id.
+    const isByTime = order === 'newest' && (after === undefined || timeCursor.test(after));
+    if (state === 'dead' && (isByTime || errorGroup !== undefined)) {
       const { keys, summaries } = queue.deadLetters;
       const listed =
         errorGroup === undefined ? keys : summaries.filter(({ pattern }) => pattern === errorGroup);
@@ -110,7 +114,7 @@ export class JobListReader implements PageReader<JobListRequest, JobList> {
 }
 
 function parseCursor(after: string): DatedKey {
-  const [, revision, key] = /^(\d{1,19}) (.+)$/s.exec(after) ?? [];
+  const [, revision, key] = timeCursor.exec(after) ?? [];
   if (revision === undefined || key === undefined)
     throw new RangeError('after must be the `next` value of a previous page of the same list');
   return { key, modRevision: BigInt(revision) };

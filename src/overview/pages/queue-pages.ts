@@ -59,7 +59,9 @@ export class QueuePages {
 
   /** @throws AuthError; RangeError for an `after` of another list */
   async queue(snapshot: Snapshot, request: QueueRequest): Promise<View & { readonly view: 'queue' }> {
-    const { thing, state: wanted = 'ready', after, order, errorGroup } = request;
+    const { thing, after, order, errorGroup } = request;
+    // A cursor belongs to one state, which is the default unless the request names it.
+    const wanted = (request.state === 'auto' && after !== undefined ? undefined : request.state) ?? 'ready';
     const queue = snapshot.queues.find((each) => isSame(each, thing));
     const diagnosed = snapshot.problemsOf(thing);
     const readList = async (state: ListedState): Promise<JobList | undefined> => {
