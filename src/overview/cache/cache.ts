@@ -7,6 +7,7 @@ import { FirstSeen } from '../first-seen.js';
 import { readEtcdState, unknownEtcd } from '../etcd-members.js';
 import type { Histories } from '../queues/history.js';
 import { type Snapshot, snapshotOf } from '../snapshot.js';
+import { predecodeLines } from '../resources/lines.js';
 import { Namespaces, type Scope } from './namespaces.js';
 
 /** The polling intervals for the data that is not watched. */
@@ -73,7 +74,13 @@ export class Cache {
     while (!this.#isLoaded && this.#error === undefined) await this.#nextChange(signal);
     signal.throwIfAborted();
     this.#namespaces.throwIfDenied();
-    return (this.#snapshot ??= this.#createSnapshot());
+    if (this.#snapshot) return this.#snapshot;
+    // The first call starts the turn's clock. The second yields if creating the snapshot used up the turn, so
+    // that the caller builds its view in a separate block.
+    void this.#runtime.untilLoopTurns?.();
+    const snapshot = (this.#snapshot = this.#createSnapshot());
+    await this.#runtime.untilLoopTurns?.();
+    return snapshot;
   }
 
   /** Resolves when a newer snapshot is available or the cache is closed. @throws the signal's reason */
@@ -107,6 +114,9 @@ export class Cache {
     await this.#repeat(this.#paced(countEveryMs, () => this.#countJobs()));
     await this.#repeat(this.#paced(indexEveryMs, () => this.#namespaces.indexDeadLetters()));
     await this.#namespaces.ready();
+    // A wait queue that cannot be decoded fails the snapshot instead, where the error reaches the caller.
+    for (const { cache } of this.#namespaces.shown)
+      await predecodeLines(cache, this.#runtime).catch(() => {});
   }
 
   async #countJobs(): Promise<void> {

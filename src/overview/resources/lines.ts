@@ -1,6 +1,8 @@
 import { decodeName } from '../../base/keys.js';
+import type { Runtime } from '../../base/runtime.js';
 import { lineAt, type LineKind, lineKinds } from '../../line/line-kinds.js';
 import { limitIn } from '../../line/rules.js';
+import { contentOf } from '../../line/ticket-value.js';
 import type { KeyValue } from '../../store/model/results.js';
 import type { Entry, NamespaceCache } from '../cache/namespace-cache.js';
 import type { LineView, ResourceId, TicketView } from '../views.js';
@@ -19,17 +21,31 @@ const kinds = Object.keys(lineKinds) as readonly LineKind[];
 const decoded = new WeakMap<Entry, WaitQueue>();
 
 /** Returns the locks and elections of a namespace that have a holder or a waiter. */
-export function linesIn({ name: namespace, folders }: NamespaceCache): readonly WaitQueue[] {
-  const lines: WaitQueue[] = [];
+export function linesIn(cache: NamespaceCache): readonly WaitQueue[] {
+  return [...decodeLines(cache)];
+}
+
+/**
+ * Decodes all wait queues and their tickets ahead of use, and yields to the event loop in between. Otherwise the
+ * first snapshot and the first search would each decode thousands of them in one block.
+ */
+export async function predecodeLines(cache: NamespaceCache, runtime: Runtime): Promise<void> {
+  for (const { holders, waiters } of decodeLines(cache)) {
+    for (const ticket of [...holders, ...waiters]) contentOf(ticket);
+    const turn = runtime.untilLoopTurns?.();
+    if (turn) await turn;
+  }
+}
+
+function* decodeLines({ name: namespace, folders }: NamespaceCache): Generator<WaitQueue, void, undefined> {
   for (const kind of kinds) {
     const { folder } = lineKinds[kind] as { readonly folder: 'lock' | 'rw' | 'semaphore' | 'election' };
     for (const [name, entry] of folders[folder]) {
       let line = decoded.get(entry);
       if (!line) decoded.set(entry, (line = divide(namespace, kind, name, entry)));
-      if (line.holders.length + line.waiters.length > 0) lines.push(line); // an unused semaphore has a key
+      if (line.holders.length + line.waiters.length > 0) yield line; // an unused semaphore has a key
     }
   }
-  return lines;
 }
 
 function divide(namespace: string, kind: LineKind, name: string, { kvs }: Entry): WaitQueue {
