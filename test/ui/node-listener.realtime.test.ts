@@ -13,8 +13,11 @@ async function open(values: () => AsyncIterable<unknown>, closing = new AbortCon
   onTestFinished(() => server.close().closeAllConnections());
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const request = get({ host: '127.0.0.1', port: (server.address() as AddressInfo).port });
-  const [[, outgoing], [incoming]] = await Promise.all([once(server, 'request'), once(request, 'response')]);
-  return { server, outgoing: outgoing as ServerResponse, incoming: incoming as IncomingMessage };
+  const [[, outgoing], [incoming]] = await Promise.all([
+    once(server, 'request') as Promise<[IncomingMessage, ServerResponse]>,
+    once(request, 'response') as Promise<[IncomingMessage]>,
+  ]);
+  return { server, outgoing, incoming };
 }
 
 it('lets the server close although a client has stopped reading its event stream', async () => {
