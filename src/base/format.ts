@@ -31,7 +31,10 @@ export function exactDurationText(ms: number): string {
 
 /** Formats a number with thousands separators, such as `1,204`. Do not use it for output that scripts parse. */
 export function numberText(number: number): string {
-  return number.toLocaleString('en');
+  // The first use of a locale loads its data, which blocks the event loop for about 30 ms.
+  return Number.isSafeInteger(number)
+    ? String(number).replace(/\B(?=(\d{3})+$)/g, ',')
+    : number.toLocaleString('en');
 }
 
 /** Returns the singular or plural form that agrees with `count`. */

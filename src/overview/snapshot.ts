@@ -3,6 +3,7 @@ import type { Holder } from '../session/holder.js';
 import type { NamespaceCache } from './cache/namespace-cache.js';
 import { diagnose, type FullDiagnosis, type Resources } from './diagnosis/diagnose.js';
 import { checkEtcd, type Unread, unreadFinding } from './diagnosis/etcd.js';
+import { problemOf } from './diagnosis/root-causes.js';
 import type { FirstSeen } from './first-seen.js';
 import type { QueueState } from './queues/queue-state.js';
 import { compareIds } from './resource-id.js';
@@ -62,7 +63,7 @@ export function snapshotOf(state: CacheState): Snapshot {
   // During an outage nothing ages, because it is unknown whether it is still true.
   const now = store.isAnswering ? state.now : fromIsoTime(store.asOf);
   const diagnosis = diagnose(resources, etcd, { firstSeen, now });
-  const { problems } = diagnosis;
+  const { rootCauses } = diagnosis;
   return {
     ...resources,
     ...diagnosis,
@@ -70,10 +71,10 @@ export function snapshotOf(state: CacheState): Snapshot {
     summary: {
       ...{ at: isoTime(state.now), revision: String(revision), store },
       namespaces: parts.map((part) => namespaceView(part.name, part, part.sessions.count)),
-      problems: problems.slice(0, maxProblems),
-      problemCount: problems.length,
-      criticalCount: problems.filter(({ severity }) => severity === 'critical').length,
-      causes: causeCounts(problems),
+      problems: rootCauses.slice(0, maxProblems).map((root) => problemOf(root)),
+      problemCount: rootCauses.length,
+      criticalCount: rootCauses.filter(({ severity }) => severity === 'critical').length,
+      causes: causeCounts(rootCauses),
       allowsChanges: false,
     },
   };

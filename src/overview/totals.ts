@@ -1,9 +1,10 @@
 import { isoTime } from '../base/runtime.js';
 import type { LineKind } from '../line/line-kinds.js';
 import type { Resources } from './diagnosis/diagnose.js';
+import type { RootCause } from './diagnosis/root-causes.js';
 import type { WaitQueue } from './resources/lines.js';
 import { sinceOf } from './resources/tickets.js';
-import type { CauseCount, LineCounts, NamespaceView, Problem } from './views.js';
+import type { CauseCount, LineCounts, NamespaceView } from './views.js';
 
 export function namespaceView(name: string, resources: Resources, sessions: number): NamespaceView {
   const { lines, queues, groups, gates, barriers, rateLimiters } = resources;
@@ -39,12 +40,16 @@ function lineCounts(lines: readonly WaitQueue[]): readonly LineCounts[] {
   }));
 }
 
-export function causeCounts(problems: readonly Problem[]): readonly CauseCount[] {
-  const counts = new Map<string, CauseCount>();
-  for (const { about, cause, severity } of problems) {
+export function causeCounts(rootCauses: readonly RootCause[]): readonly CauseCount[] {
+  const counts = new Map<string, Omit<CauseCount, 'count'> & { count: number }>();
+  for (const {
+    finding: { about, cause },
+    severity,
+  } of rootCauses) {
     const id = `${cause} ${severity} ${about?.namespace ?? ''}`;
-    const count = (counts.get(id)?.count ?? 0) + 1;
-    counts.set(id, { ...(about && { namespace: about.namespace }), cause, severity, count });
+    const known = counts.get(id);
+    if (known) known.count++;
+    else counts.set(id, { ...(about && { namespace: about.namespace }), cause, severity, count: 1 });
   }
   return [...counts.values()];
 }

@@ -28,8 +28,8 @@ it('shows problems first, then the holders and their ages', async () => {
               Resume the queue once the pause is no longer needed.
     warning   Long wait for a lock: worker has been waiting 3 m for lock orders/42,
               held by api for 3 m
-              Check what api is doing. Request a release, or force-release the lock
-              if the holder hangs.
+              Check on api. Request a release, or force-release the lock if its
+              holder hangs.
 
     LOCK       HOLDER  HELD FOR  WAITERS
     orders/42  api     3 m 12 s  1, for 3 m 12 s

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { FailJob } from '../../src/index.js';
 import { overQuota } from '../../src/overview/diagnosis/etcd.js';
 import type { Finding } from '../../src/overview/diagnosis/finding.js';
-import { rootCauses } from '../../src/overview/diagnosis/root-causes.js';
+import { groupFindings, problemOf } from '../../src/overview/diagnosis/root-causes.js';
 import { mentioning } from '../support/mentioning.js';
 import { hang, mails, problem, sceneForEach, times } from './scene.js';
 
@@ -38,7 +38,7 @@ describe('a backlog of five minutes', () => {
     await scene.enqueue('mails', 40);
     await scene.work(scene.worker.queue('mails'), () => {}, { rate: { max: 2, perMs: 3_600_000 } });
     expect(await causesAfter(301)).toEqual(['rate-limited mails']);
-    expect(await scene.problems()).toEqual([problem('warning', 38, '19 h', '2 per 1 h')]);
+    expect(await scene.problems()).toEqual([problem('warning', 38, '19 h', '2 per hour')]);
   });
 
   it.each([
@@ -52,6 +52,36 @@ describe('a backlog of five minutes', () => {
     expect(await scene.queues()).toMatchObject([{ processes: 2 }]);
     await scene.world.advance(90_000);
   });
+
+  it('stays attributed to busy workers if their rate is far higher than their throughput', async () => {
+    scene.world.latency(scene.worker, { replyMs: 43 });
+    await scene.enqueue('mails', 200);
+    await scene.work(scene.worker.queue('mails'), () => sleep(4.3), {
+      concurrency: 2,
+      rate: { max: 100, perMs: 1_000 },
+    });
+    await scene.world.advance(305_000);
+    const seen = new Set<string>();
+    for (let i = 0; i < 60; i++) seen.add((await causesAfter(1)).join());
+    expect([...seen]).toEqual(['workers-busy mails']);
+    await scene.world.advance(150_000);
+  });
+
+  it.each(['blocked-by-lock', 'rate-limited'])(
+    'is attributed to short waits of the handlers: %s',
+    async (cause) => {
+      await scene.enqueue('mails', 20);
+      for (const client of [scene.worker, scene.api])
+        await scene.work(client.queue('mails'), () =>
+          cause === 'rate-limited'
+            ? client.rateLimiter('r', { max: 1, perMs: 20_000 }).take()
+            : client.mutex('m').run(() => scene.world.sleep(client, 20_000)),
+        );
+      expect(await causesAfter(310)).toEqual([`${cause} mails`]);
+      expect((await firstProblem()).advice).toContain('More workers would wait too');
+      await scene.world.advance(150_000);
+    },
+  );
 
   it('is attributed to the pause alone', async () => {
     await scene.enqueue('mails', 2);
@@ -138,6 +168,30 @@ describe('a handler', () => {
       (job) => job.value && job.progress(1).then(() => hang(job)),
     );
     expect(await causesAfter(65)).toEqual(['hung-handlers mails']);
+  });
+
+  it('is not hung because the failures before it were fast', async () => {
+    await scene.enqueue('mails', 6, { attempts: 2, backoff: { minMs: 3_600_000 } });
+    await scene.work(scene.worker.queue('mails'), ({ value }) =>
+      value < 4 ? Promise.reject(new Error('down')) : sleep(100),
+    );
+    expect(await causesAfter(90)).toEqual([]);
+    await scene.world.advance(120_000);
+  });
+
+  it('is not hung because the last count is old', async () => {
+    await scene.enqueue('mails', 60);
+    await scene.work(scene.worker.queue('mails'), () => sleep(3));
+    await causesAfter(10);
+    const { views, ended } = scene.watch({ view: 'home' });
+    ended.catch(() => {});
+    scene.world.partition(scene.viewer);
+    await scene.world.advance(90_000);
+    scene.world.heal(scene.viewer);
+    await scene.world.advance(90_000);
+    const causes = new Set(views.flatMap(({ summary }) => summary.problems.map(({ cause }) => cause)));
+    expect(causes).toContain('etcd-health');
+    expect(causes).not.toContain('hung-handlers');
   });
 
   it('that hangs does not hide a backlog that the healthy handlers cannot keep up with', async () => {
@@ -266,6 +320,31 @@ describe('failures', () => {
     expect(await causesAfter(300)).toEqual(['dead-letters mails']);
   });
 
+  it('of every attempt are found if they are slow and the backoff is short', async () => {
+    await scene.enqueue('mails', 100);
+    await scene.work(scene.worker.queue('mails', { timeoutMs: 10_000 }), hang);
+    expect(await causesAfter(305)).toEqual(['failing mails']);
+    expect(await scene.problems()).toEqual([problem('critical', 30, 'most recently with')]);
+  });
+
+  it('of one job on a quiet queue are not those of all jobs', async () => {
+    await scene.enqueue('mails', 1, { attempts: 6, backoff: { minMs: 10 } });
+    await scene.work(scene.worker.queue('mails'), fail);
+    expect(await causesAfter(5)).toEqual(['dead-letters mails']);
+  });
+
+  it('end with the first success, even if the worker has not reported it', async () => {
+    await scene.work(
+      scene.worker.queue('mails'),
+      ({ id }) => sleep(0.1).then(() => id === 'good' || fail()),
+      { concurrency: 3 },
+    );
+    await scene.enqueue('mails', 12, { attempts: 1 });
+    expect(await causesAfter(5)).toEqual(['failing mails > dead-letters mails']);
+    await scene.api.queue('mails').enqueue(1, { id: 'good' });
+    expect(await causesAfter(3)).toEqual(['dead-letters mails']);
+  });
+
   it('of one batch are no problem', async () => {
     await scene.enqueue('mails', 20, { backoff: { minMs: 20_000 } });
     let calls = 0;
@@ -365,8 +444,10 @@ describe('root causes', () => {
     ...{ cause: 'lock-wait', severity: 'warning', title: '', text, advice: '', ageMs: 0 },
     ...more,
   });
+  const problemsOf = (findings: Finding[]) =>
+    groupFindings(findings).rootCauses.map((root) => problemOf(root));
   const textsOf = (...findings: Finding[]): unknown =>
-    rootCauses(findings).problems.map((root) => [root, ...root.consequences].map(({ text }) => text));
+    problemsOf(findings).map((root) => [root, ...root.consequences].map(({ text }) => text));
 
   it('keep every finding if the findings explain each other', () => {
     expect(
@@ -381,7 +462,7 @@ describe('root causes', () => {
 
   it('list ten consequences, count all of them, and take their severity', () => {
     const consequences = times(12, (i) => finding(`${i}`, { causedBy: 'a', severity: 'critical' }));
-    expect(rootCauses([finding('a', { explains: ['a'] }), ...consequences]).problems).toMatchObject([
+    expect(problemsOf([finding('a', { explains: ['a'] }), ...consequences])).toMatchObject([
       { severity: 'critical', consequences: { length: 10 }, consequenceCount: 12 },
     ]);
   });

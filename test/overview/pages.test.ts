@@ -291,7 +291,7 @@ describe('job values', () => {
     const transfers = countTransfers('marker');
     const requests: ViewRequest[] = [
       { view: 'home', search: '0' },
-      ...['0', '3', '4', '5', '8'].map((id) => ({ view: 'job', thing: mails, id }) as const),
+      ...times(12, String).map((id) => ({ view: 'job', thing: mails, id }) as const),
       ...(['ready', 'delayed', 'running', 'dead', 'completed'] as const).map(
         (state) => ({ ...queuePage, state, order: 'newest' }) as const,
       ),
@@ -318,6 +318,7 @@ describe('job values', () => {
     scene.watch({ view: 'home' }).ended.catch(() => {});
     await scene.world.advance(40_000);
     expect(transfers()).toBe(1_000);
+    expect((await scene.problems()).join()).toContain('1,000 of the newest 1,000');
     await scene.plant(['conclave/queue/mails/dead/new'], 'marker');
     await scene.world.advance(5_000);
     expect(transfers()).toBe(1_001);

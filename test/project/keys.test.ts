@@ -422,11 +422,11 @@ it("the value of a worker's claim matches docs/reference/keys.md", async () => {
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q', { attempts: 1, maxRunning: 10 });
-  await queue.enqueueAll([100, 300, 60_000].map((ms) => ({ id: String(ms), value: ms })));
+  await queue.enqueueAll([100, 300, 200, 60_000].map((ms) => ({ id: String(ms), value: ms })));
   const handler = async (job: Delivery): Promise<void> => {
     await job.progress(0.5);
     await world.sleep(client, Number(job.value), { signal: job.signal });
-    if (job.value === 300) throw new Error('failed');
+    if (job.value === 200) throw new Error('failed');
   };
 
   void queue.work(handler, { rate: { max: 100, perMs: 1_000 }, onError: () => {} });

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { type Conclave, type Delivery, FailJob, prefix, type Queue, toText } from '../../src/index.js';
 import { contentOf } from '../../src/line/ticket-value.js';
 import { type WorkerProfile, workerProfileIn } from '../../src/queue/model/worker-profile.js';
-import { WorkerStats } from '../../src/queue/worker/worker-stats.js';
+import { maxErrorLength, WorkerStats } from '../../src/queue/worker/worker-stats.js';
 import { maxProfileBytes } from '../../src/queue/worker/worker-ticket.js';
 import type { KeyValue } from '../../src/store/model/results.js';
 import { World } from '../../src/testing/index.js';
@@ -125,16 +125,14 @@ describe('the attempts in a profile', () => {
     void queue.work(sleeper(world, client), quiet);
 
     await world.advance(300);
-    expect(await profiles(world, claims)).toEqual([
-      { concurrency: 1, usualMs: 100, longestMs: 100, failures: 1, failureStreak: 1 },
-    ]);
+    expect(await profiles(world, claims)).toEqual([{ concurrency: 1, failures: 1, failureStreak: 1 }]);
     await world.advance(500);
     expect(await profiles(world, claims)).toEqual([
-      { concurrency: 1, usualMs: 300, longestMs: 500, failures: 2, failureStreak: 2 },
+      { concurrency: 1, failures: 2, failureStreak: 2, lastError: 'Error: failed' },
     ]);
     await world.advance(500);
     expect(await profiles(world, idle)).toEqual([
-      { concurrency: 1, usualMs: 300, longestMs: 500, failures: 2 },
+      { concurrency: 1, usualMs: 300, longestMs: 300, failures: 2 },
     ]);
   });
 
@@ -153,11 +151,11 @@ describe('the attempts in a profile', () => {
     void start(queue, () => world.sleep(client, 200).then(() => Promise.reject(new Error('failed'))));
     await world.advance(1_000);
 
-    const attempts = { usualMs: 200, longestMs: 200, failures: 1, failureStreak: 1 };
+    const attempts = { failures: 1, failureStreak: 1 };
     expect(await profiles(world, permits)).toEqual([{ concurrency: 1, maxRunning: 1, ...attempts }]);
   });
 
-  const failed = { usualMs: 100, longestMs: 100, failures: 1, failureStreak: 1 };
+  const failed = { failures: 1, failureStreak: 1 };
   it.each<[string, (delivery: Delivery) => unknown, WorkerProfile]>([
     ['returns', () => {}, { usualMs: 100, longestMs: 100 }],
     [
@@ -169,7 +167,7 @@ describe('the attempts in a profile', () => {
     ['throws FailJob', () => Promise.reject(new FailJob('failed')), failed],
     ['calls retry', (job) => job.retry(), failed],
     ['calls fail', (job) => job.fail('failed'), failed],
-    ['times out', () => new Promise(() => {}), { ...failed, usualMs: 400, longestMs: 400 }],
+    ['times out', () => new Promise(() => {}), failed],
     ['calls postpone', (job) => job.postpone({ delayMs: 60_000 }), {}],
   ])('count a handler that %s', async (_, finish, expected) => {
     await using world = await World.open();
@@ -208,17 +206,17 @@ describe('the attempts in a profile', () => {
     await world.run(client.queue('q').receive());
 
     expect(await profiles(world, claims)).toEqual([
-      { usualMs: 200, longestMs: 300, failures: 1, failureStreak: 1 },
+      { usualMs: 100, longestMs: 100, failures: 1, failureStreak: 1 },
     ]);
   });
 
-  it('forget a slow job after 200 attempts, but not its failure', async () => {
+  it('forget a slow job after 200 jobs, but not a failure', async () => {
     await using world = await World.open({ trace: false });
     const client = await world.client();
     const queue = client.queue('q', { attempts: 1 });
     void queue.work(sleeper(world, client), quiet);
 
-    await queue.enqueueAll(jobs(-2_010, ...repeat(199, 10)));
+    await queue.enqueueAll(jobs(-10, 2_010, ...repeat(199, 10)));
     await world.advance(10_000);
     expect(await profiles(world, idle)).toEqual([
       { concurrency: 1, usualMs: 20, longestMs: 2_010, failures: 1 },
@@ -265,7 +263,14 @@ describe('the attempts in a profile', () => {
     await world.advance(2_000);
 
     expect(await profiles(world, idle)).toEqual([
-      { ...failed, concurrency: 3, failures: 2, failureStreak: 2 },
+      {
+        concurrency: 3,
+        usualMs: 100,
+        longestMs: 100,
+        failures: 2,
+        failureStreak: 2,
+        lastError: 'Error: failed',
+      },
     ]);
   });
 
@@ -360,6 +365,7 @@ it('the largest profile is within the bytes that a claim reserves for it', () =>
     longestMs: most,
     failures: most,
     failureStreak: most,
+    lastError: '\0'.repeat(maxErrorLength),
   };
 
   expect(JSON.stringify({ worker }).length).toBeLessThanOrEqual(maxProfileBytes);

@@ -6,11 +6,11 @@ import type { FirstSeen } from '../first-seen.js';
 import { checkLocks } from './locks.js';
 import { checkQueues } from './queues.js';
 import { checkRateLimiter } from './rate-limiters.js';
-import { type Diagnosis, rootCauses } from './root-causes.js';
+import { type Diagnosis, groupFindings } from './root-causes.js';
 import { type StalledJob, stalledJobs } from './stalled-jobs.js';
 import { checkShards } from './unowned-shards.js';
 import { findCycles } from './wait-cycles.js';
-import { type Blockers, type Wait, waitsByProcess } from './waits.js';
+import { type Blockers, type Waits, waitsByProcess } from './waits.js';
 
 /** The resources of one namespace, or of all. */
 export interface Resources extends Blockers {
@@ -22,8 +22,7 @@ export interface Resources extends Blockers {
 /** The problems, and the intermediate results that pages show. */
 export interface FullDiagnosis extends Diagnosis {
   readonly cycles: readonly WaitCycle[];
-  /** By `processKey`. */
-  readonly waits: ReadonlyMap<string, readonly Wait[]>;
+  readonly waits: Waits;
   readonly stalled: readonly StalledJob[];
 }
 
@@ -45,11 +44,11 @@ export function diagnose(
   const findings = [
     ...etcd,
     ...checkLocks(lines, { cycles, waits, stalled, now }),
-    ...checkQueues(queues, stalled, now),
+    ...checkQueues(queues, stalled, waits),
     ...barriers.map((barrier) => checkBarrier(barrier, firstSeen, now)),
     ...rateLimiters.map((limiter) => checkRateLimiter(limiter, now)),
     ...groups.map((group) => checkShards(group, firstSeen, now)),
     ...gates.map((gate) => checkGate(gate, now)),
   ].filter((finding) => finding !== undefined);
-  return { ...rootCauses(findings), cycles: cycles.map(({ links }) => ({ links })), waits, stalled };
+  return { ...groupFindings(findings), cycles: cycles.map(({ links }) => ({ links })), waits, stalled };
 }

@@ -1,5 +1,6 @@
 import { counted, numberText, plural } from '../../base/format.js';
-import { groupByPattern } from '../queues/error-groups.js';
+import type { WorkerProfile } from '../../queue/model/worker-profile.js';
+import { groupByPattern, shortError } from '../queues/error-groups.js';
 import type { QueueState } from '../queues/queue-state.js';
 import { idOf } from '../resource-id.js';
 import { type Finding, listText, longBacklogMs } from './finding.js';
@@ -9,36 +10,46 @@ const repeatedFailures = 3;
 /** All jobs are failing after this many consecutive failed attempts, and at least two per slot. */
 const minFailureStreak = 5;
 
+const failingAdvice = 'Fix the cause of this error. More workers would only fail faster.';
+
 /** Reports repeated failures, jobs that depend on a dead letter, and dead letters. */
-export function checkFailures(queue: QueueState, now: number): readonly Finding[] {
-  const causedBy = `failing ${idOf(queue)}`;
-  const failing = checkRepeatedFailures(queue, now);
+export function checkFailures(queue: QueueState): readonly Finding[] {
+  const failing = checkFailureStreaks(queue) ?? checkRetries(queue);
   const consequences = [checkDeadDependencies(queue), checkDeadLetters(queue)];
   return [
-    ...(failing ? [{ ...failing, explains: failing.severity === 'critical' ? [causedBy] : [] }] : []),
-    ...consequences.flatMap((finding) => (finding ? { ...finding, causedBy } : [])),
+    ...(failing ? [failing] : []),
+    ...consequences.flatMap((finding) => (finding ? { ...finding, causedBy: failingCondition(queue) } : [])),
   ];
 }
 
-function checkRepeatedFailures(queue: QueueState, now: number): Finding | undefined {
-  const { workers, retries } = queue.activity;
-  const finding = { cause: 'failing', about: queue, ageMs: 0 } as const;
-  const advice = 'Fix the cause of this error. More workers would only fail faster.';
-  // Workers that have not finished an attempt yet are no evidence either way.
-  const streaks = workers.flatMap(({ profile }) =>
-    profile?.usualMs === undefined ? [] : (profile.failureStreak ?? 0),
-  );
-  const [newestDead] = queue.deadLetters.summaries;
-  const hasJustDied = queue.jobs.dead > 0 && now - (newestDead?.diedAt ?? 0) < longBacklogMs;
-  const error = groupByPattern(retries.jobs)[0]?.[0].error ?? (hasJustDied ? newestDead?.error : undefined);
-  const streak = streaks.reduce((sum, each) => sum + each, 0);
+function failingCondition(queue: QueueState): string {
+  return `failing ${idOf(queue)}`;
+}
+
+function checkFailureStreaks(queue: QueueState): Finding | undefined {
+  const { jobs, activity, deadLetters, countedAt } = queue;
+  const profiles = activity.workers.map(({ profile }) => profile);
+  // A worker that has not finished an attempt yet is no evidence either way, but an older release may be healthy.
+  const isHealthy = (profile: WorkerProfile | undefined): boolean =>
+    !profile || (profile.usualMs !== undefined && !profile.failureStreak);
+  if (queue.hasRecovered || profiles.some(isHealthy)) return undefined;
+  const streak = profiles.reduce((sum, profile) => sum + (profile?.failureStreak ?? 0), 0);
   // One brief outage, or one failed batch, fails an attempt in every slot.
-  const slots = workers.reduce((sum, { profile }) => sum + (profile?.concurrency ?? 1), 0);
-  if (error !== undefined && streak >= Math.max(minFailureStreak, 2 * slots) && !streaks.includes(0))
-    return {
-      ...{ ...finding, severity: 'critical', title: 'All jobs are failing', advice },
-      text: `the last ${numberText(streak)} attempts in queue ${queue.name} all failed with ${error}`,
-    };
+  const slots = profiles.reduce((sum, profile) => sum + (profile?.concurrency ?? 1), 0);
+  if (streak < Math.max(minFailureStreak, 2 * slots)) return undefined;
+  const hasJustDied = jobs.dead > 0 && countedAt - (deadLetters.summaries[0]?.diedAt ?? 0) < longBacklogMs;
+  if (!hasJustDied && jobs.ready + jobs.running + activity.retries.jobs.length === 0) return undefined;
+  const error = profiles.find((profile) => profile?.lastError)?.lastError;
+  return {
+    ...{ cause: 'failing', about: queue, ageMs: 0, severity: 'critical', title: 'All jobs are failing' },
+    text: `the last ${numberText(streak)} attempts in queue ${queue.name} all failed${error === undefined ? '' : `, most recently with ${shortError(error)}`}`,
+    advice: failingAdvice,
+    explains: [failingCondition(queue)],
+  };
+}
+
+function checkRetries(queue: QueueState): Finding | undefined {
+  const { retries } = queue.activity;
   // With occasional random failures, most of the jobs in backoff have failed only once or twice.
   const repeated = retries.jobs.filter(({ failures }) => failures >= repeatedFailures);
   const [commonest] = groupByPattern(repeated);
@@ -50,7 +61,8 @@ function checkRepeatedFailures(queue: QueueState, now: number): Finding | undefi
       ? `job ${first.id}`
       : `${retries.isSample ? 'at least ' : ''}${counted(commonest.length, 'job')}`;
   return {
-    ...{ ...finding, severity: 'warning', title: 'Failing repeatedly', advice },
+    ...{ cause: 'failing', about: queue, ageMs: 0, severity: 'warning', title: 'Failing repeatedly' },
+    advice: failingAdvice,
     text: `${jobs} of queue ${queue.name} failed ${failures} times${commonest.length > 1 ? ' or more' : ''}, last with ${first.error}`,
   };
 }
@@ -71,10 +83,11 @@ function checkDeadDependencies(queue: QueueState): Finding | undefined {
 
 function checkDeadLetters(queue: QueueState): Finding | undefined {
   const { dead, held } = queue.jobs;
-  const { groups, blocked } = queue.deadLetters;
+  const { groups, summaries, blocked } = queue.deadLetters;
   if (dead === 0 || (held > 0 && blocked?.deadIds.length === dead)) return undefined;
   const [largest] = groups;
-  const share = largest && largest.count < dead ? `, ${numberText(largest.count)} of them` : '';
+  const sample = summaries.length < dead ? `the newest ${numberText(summaries.length)}` : 'them';
+  const share = largest && largest.count < dead ? `, ${numberText(largest.count)} of ${sample}` : '';
   return {
     ...{ cause: 'dead-letters', about: queue, ageMs: -1, severity: 'warning', title: 'Dead letters' },
     text: `${counted(dead, 'dead-letter job')} in queue ${queue.name}${largest ? `${share} with ${largest.error}` : ''}`,

@@ -3,10 +3,9 @@ import { maxTickets } from '../queues/activity.js';
 import { backlogOf, type QueueState } from '../queues/queue-state.js';
 import { idOf } from '../resource-id.js';
 import { holdersOf } from '../resources/tickets.js';
-import type { Cause, ResourceKind } from '../views.js';
 import { ageText, type Finding, listText, longBacklogMs, nameOf } from './finding.js';
 import type { StalledJob } from './stalled-jobs.js';
-import { resourceText, type Wait } from './waits.js';
+import { blockageBy, resourceText, type Wait } from './waits.js';
 
 type Jobs = readonly [StalledJob, ...StalledJob[]];
 
@@ -50,7 +49,7 @@ function hung(jobs: Jobs, { isStuck, now }: Situation): Finding | undefined {
   const workers = listText(jobs.map(({ holder }) => holder.name));
   const comparison = durations
     ? `jobs usually take ${usualText(durations.usualMs)}`
-    : 'no finished job to compare with';
+    : 'no completed job to compare with';
   return {
     ...{ cause: 'hung-handlers', about: queue, ageMs, explains: [hungCondition(queue)] },
     severity: durations && isStuck ? 'critical' : 'warning',
@@ -61,16 +60,10 @@ function hung(jobs: Jobs, { isStuck, now }: Situation): Finding | undefined {
   };
 }
 
-const blockages: Partial<Record<ResourceKind, readonly [Cause, title: string]>> = {
-  cyclicBarrier: ['blocked-by-barrier', 'Probably blocked by a barrier'],
-  doubleBarrier: ['blocked-by-barrier', 'Probably blocked by a barrier'],
-  rateLimiter: ['rate-limited', 'Probably rate-limited'],
-};
-
 function blocked(jobs: Jobs, wait: Wait, { isStuck, now }: Situation): Finding | undefined {
   const [{ queue }] = jobs;
   const { resource, holders, since } = wait;
-  const [cause, title] = blockages[resource.kind] ?? ['blocked-by-lock', 'Probably blocked by a lock'];
+  const { cause, title } = blockageBy(resource);
   const ageMs = now - since;
   if (cause === 'rate-limited' && ageMs < longBacklogMs) return undefined;
   const heldBy = holders.length === 0 ? '' : `, held by ${listText(holders.map(nameOf))}`;

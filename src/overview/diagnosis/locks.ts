@@ -1,21 +1,27 @@
 import { counted } from '../../base/format.js';
 import { contentOf } from '../../line/ticket-value.js';
 import type { KeyValue } from '../../store/model/results.js';
-import { idOf, isSame, isSameProcess, processKey } from '../resource-id.js';
+import { idOf, isSame, processKey } from '../resource-id.js';
 import type { WaitQueue } from '../resources/lines.js';
 import { holderOf, holdersOf, leaseOf, sinceOf } from '../resources/tickets.js';
+import type { ResourceId } from '../views.js';
 import { ageText, type Finding, listText, longWaitMs, nameOf } from './finding.js';
 import { hungCondition } from './handlers.js';
 import type { StalledJob } from './stalled-jobs.js';
 import type { AgedCycle } from './wait-cycles.js';
-import { resourceText, type Wait } from './waits.js';
+import { resourceText, type Waits, waitsAfter } from './waits.js';
 
 /** What the processes are doing besides holding locks. */
 export interface LockContext {
   readonly cycles: readonly AgedCycle[];
-  readonly waits: ReadonlyMap<string, readonly Wait[]>;
+  readonly waits: Waits;
   readonly stalled: readonly StalledJob[];
   readonly now: number;
+}
+
+/** `LockContext`, with the oldest hung job of each process by `processKey`. */
+interface Activities extends Pick<LockContext, 'waits' | 'now'> {
+  readonly hung: ReadonlyMap<string, StalledJob>;
 }
 
 /** Reports deadlocks, and the locks that have been waited for a long time. */
@@ -24,18 +30,29 @@ export function checkLocks(lines: readonly WaitQueue[], context: LockContext): r
   for (const { links, leases } of context.cycles)
     for (const id of links.map(({ thing }) => idOf(thing)))
       inCycles.set(id, new Set([...(inCycles.get(id) ?? []), ...leases]));
-  // A standby candidate is meant to wait for months.
-  const contended = lines.filter(({ kind, waiters }) => waiters.length > 0 && kind !== 'election');
-  return [
-    ...context.cycles.map(deadlockFinding),
-    ...contended.flatMap((line) => {
-      const deadlocked = inCycles.get(idOf(line));
-      if (!deadlocked) return checkWaiters(line, line.waiters, context) ?? [];
-      const bystanders = line.waiters.filter((ticket) => !deadlocked.has(leaseOf(ticket)));
-      const finding = checkWaiters(line, bystanders, { ...context, waits: new Map(), stalled: [] });
-      return finding ? { ...finding, explains: [], causedBy: idOf(line) } : [];
-    }),
-  ];
+  const { waits, stalled, now } = context;
+  const hung = new Map(
+    stalled.toReversed().flatMap((job) => (job.wait ? [] : [[processKey(job.holder), job]])),
+  );
+  const findings = context.cycles.map(deadlockFinding);
+  for (const line of lines) {
+    // A standby candidate is meant to wait for months.
+    if (line.kind === 'election' || waitMsOf(line.waiters, now) < longWaitMs) continue;
+    const deadlocked = inCycles.size > 0 ? inCycles.get(idOf(line)) : undefined;
+    if (!deadlocked) {
+      findings.push(waitFinding(line, line.waiters, { waits, hung, now }));
+      continue;
+    }
+    const bystanders = line.waiters.filter((ticket) => !deadlocked.has(leaseOf(ticket)));
+    if (waitMsOf(bystanders, now) < longWaitMs) continue;
+    const finding = waitFinding(line, bystanders, { waits: new Map(), hung: new Map(), now });
+    findings.push({ ...finding, explains: [], causedBy: idOf(line) });
+  }
+  return findings;
+}
+
+function waitMsOf([first]: readonly KeyValue[], now: number): number {
+  return now - ((first && sinceOf(first)) ?? now);
 }
 
 /** A cycle does not prove a deadlock, because one task of each process may hold while another waits. */
@@ -60,48 +77,71 @@ function deadlockFinding({ links, ageMs }: AgedCycle, index: number, all: readon
   };
 }
 
-function checkWaiters(
-  line: WaitQueue,
-  waiters: readonly KeyValue[],
-  context: LockContext,
-): Finding | undefined {
-  const { now } = context;
-  const [first] = waiters;
-  const ageMs = first ? now - (sinceOf(first) ?? now) : 0;
-  if (!first || ageMs < longWaitMs) return undefined;
-  const { holders } = line;
-  const finding = {
-    ...({ cause: 'lock-wait', about: line, ageMs, severity: 'warning', explains: [idOf(line)] } as const),
-    processes: holdersOf([...holders.slice(0, 3), first]),
-  };
+/** Thousands of locks can have a finding, so it is built without object spreads, which are slow. */
+function waitFinding(line: WaitQueue, waiters: readonly KeyValue[], activities: Activities): Finding {
+  const ageMs = waitMsOf(waiters, activities.now);
+  const first = waiters.slice(0, 1);
   const behind = waiters.length > 1 ? ` (${counted(waiters.length - 1, 'more waiter')})` : '';
-  const wait = `${nameOf(first)} has been waiting ${ageText(ageMs)} for ${resourceText(line)}${behind}`;
-  const [holder] = holders;
+  const {
+    severity = 'warning',
+    title,
+    text,
+    advice,
+    causedBy,
+    resources = [],
+  } = describeHolders(line, activities);
+  return {
+    cause: 'lock-wait',
+    about: line,
+    severity,
+    title,
+    text: `${first.map(nameOf).join()} has been waiting ${ageText(ageMs)} for ${resourceText(line)}${behind}, ${text}`,
+    advice,
+    ageMs,
+    explains: [idOf(line)],
+    causedBy,
+    resources,
+    processes: holdersOf(line.holders.slice(0, 3).concat(first)),
+  };
+}
+
+/** @returns the part of the finding that depends on the holders. `text` continues the description of the wait */
+function describeHolders(
+  line: WaitQueue,
+  activities: Activities,
+): Pick<Finding, 'title' | 'text' | 'advice' | 'causedBy' | 'resources'> &
+  Partial<Pick<Finding, 'severity'>> {
+  const [holder, ...others] = line.holders;
   if (!holder)
     return {
-      ...{ ...finding, title: 'No holder', text: `${wait}, which has no holder` },
+      title: 'No holder',
+      text: 'which has no holder',
       advice: 'Check the first waiter. It may be requesting more permits than the limit.',
     };
-  const names = listText(holders.map(nameOf));
+  const names = others.length === 0 ? nameOf(holder) : listText(line.holders.map(nameOf));
   const heldSince = contentOf(holder)?.heldSince;
-  const held = `held by ${names}${heldSince === undefined ? '' : ` for ${ageText(now - heldSince)}`}`;
+  const heldBy = line.kind === 'semaphore' ? 'whose permits are held by' : 'held by';
+  const held = `${heldBy} ${names}${heldSince === undefined ? '' : ` for ${ageText(activities.now - heldSince)}`}`;
   if (holder.lease === 0n)
     return {
-      ...{ ...finding, severity: 'critical', title: 'Holder without a lease' },
-      text: `${wait}, ${held}. The holder's key has no lease and will never expire`,
+      severity: 'critical',
+      title: 'Holder without a lease',
+      text: `${held}. The holder's key has no lease and will never expire`,
       advice: 'If no process is using the lock, force-release it.',
     };
-  const title = line.kind === 'semaphore' ? 'No free permit' : 'Long wait for a lock';
-  const advice = `Check what ${names} ${names.includes(' and ') ? 'are' : 'is'} doing. Request a release, or force-release the lock if the holder hangs.`;
   // Any holder that is still working may release the lock.
-  const blocker = holders.every((each) => blockerOf(each, line, context)) && blockerOf(holder, line, context);
-  if (!blocker) return { ...finding, title, text: `${wait}, ${held}`, advice };
+  const blocker = others.every((each) => blockerOf(each, line, activities))
+    ? blockerOf(holder, line, activities)
+    : undefined;
   return {
-    ...finding,
-    title,
-    text: `${wait}, held by ${names}, ${blocker.text}`,
-    advice,
-    causedBy: blocker.condition,
+    title: line.kind === 'semaphore' ? 'No free permit' : 'Long wait for a lock',
+    text: blocker ? `${heldBy} ${names}, ${blocker.text}` : held,
+    advice:
+      line.kind === 'semaphore'
+        ? 'Check that the holders release their permits, or raise the limit with resize().'
+        : `Check on ${names}. Request a release, or force-release the lock if its holder hangs.`,
+    causedBy: blocker?.condition,
+    resources: blocker ? [blocker.resource] : [],
   };
 }
 
@@ -109,28 +149,24 @@ function checkWaiters(
 function blockerOf(
   hold: KeyValue,
   line: WaitQueue,
-  { waits, stalled, now }: LockContext,
-): { readonly condition: string; readonly text: string } | undefined {
+  { waits, hung, now }: Activities,
+): { readonly condition: string; readonly resource: ResourceId; readonly text: string } | undefined {
   const process = holderOf(hold);
   if (!process) return undefined;
-  const wait = waits
-    .get(processKey(process))
-    ?.find(
-      ({ revision, since, resource }) =>
-        revision > hold.createRevision && now - since >= longWaitMs && !isSame(resource, line),
-    );
-  if (wait)
-    return {
-      condition: idOf(wait.resource),
-      text: `probably while it waits for ${resourceText(wait.resource)}`,
-    };
-  const job = stalled.find(
-    (each) => !each.wait && each.revision < hold.createRevision && isSameProcess(each.holder, process),
-  );
-  return (
-    job && {
-      condition: hungCondition(job.queue),
-      text: `probably in job ${job.id} of queue ${job.queue.name}`,
-    }
-  );
+  for (const { since, resource } of waitsAfter(waits, process, hold.createRevision)) {
+    if (now - since < longWaitMs) break; // later waits are shorter still
+    if (!isSame(resource, line))
+      return {
+        condition: idOf(resource),
+        resource,
+        text: `probably while it waits for ${resourceText(resource)}`,
+      };
+  }
+  const job = hung.get(processKey(process));
+  if (!job || job.revision > hold.createRevision) return undefined;
+  return {
+    condition: hungCondition(job.queue),
+    resource: job.queue,
+    text: `probably in job ${job.id} of queue ${job.queue.name}`,
+  };
 }

@@ -9,6 +9,7 @@ import { ageText, type Finding, nameOf } from './finding.js';
 import { checkHandlers } from './handlers.js';
 import { checkMissingWorkers, withSimilarQueue } from './missing-workers.js';
 import type { StalledJob } from './stalled-jobs.js';
+import type { Waits } from './waits.js';
 
 /** Comparing names is slow, so only this many queues without workers are checked for a typo. */
 const maxTypoChecks = 20;
@@ -17,16 +18,17 @@ const maxTypoChecks = 20;
 export function checkQueues(
   queues: readonly QueueState[],
   stalled: readonly StalledJob[],
-  now: number,
+  waits: Waits,
 ): readonly Finding[] {
   const stalledIn = new Map<QueueState, StalledJob[]>(queues.map((queue) => [queue, []]));
   for (const job of stalled) stalledIn.get(job.queue)?.push(job);
   const idle = queues.filter((queue) => queue.idleWorkers > 0 && backlogOf(queue) + queue.jobs.running === 0);
   let typoChecks = 0;
   return queues.flatMap((queue) => {
+    const now = queue.countedAt;
     const jobs = stalledIn.get(queue) ?? [];
     const handlers = checkHandlers(queue, jobs, now);
-    const failures = checkFailures(queue, now);
+    const failures = checkFailures(queue);
     const missing = checkMissingWorkers(queue, now);
     // A backlog is a matter of capacity only if nothing else explains it.
     const isExplained =
@@ -35,10 +37,10 @@ export function checkQueues(
       failures.some(({ severity }) => severity === 'critical');
     const backlog =
       (missing && typoChecks++ < maxTypoChecks ? withSimilarQueue(missing, queue, idle) : missing) ??
-      (isExplained ? undefined : checkCapacity(queue, now));
+      (isExplained ? undefined : checkCapacity(queue, waits));
     const pause = checkPause(queue, now);
     return [
-      ...(pause ? [pause] : backlog ? [{ ...backlog, causedBy: overQuota }] : []),
+      ...(pause ? [pause] : backlog ? [{ causedBy: overQuota, ...backlog }] : []),
       ...handlers,
       ...failures,
     ];

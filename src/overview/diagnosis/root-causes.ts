@@ -1,4 +1,4 @@
-import { idOf, processKey, resourceOf } from '../resource-id.js';
+import { isSame, processKey, resourceOf } from '../resource-id.js';
 import type { Problem, ResourceId, Symptom } from '../views.js';
 import type { Finding } from './finding.js';
 
@@ -6,50 +6,73 @@ const maxConsequences = 10;
 /** The maximum number of resources, and of processes, that a symptom links to. */
 const maxLinks = 5;
 
+/** A finding that no other finding explains. It is as severe as its worst consequence. */
+export interface RootCause {
+  readonly finding: Finding;
+  readonly severity: Problem['severity'];
+  readonly consequences: readonly Finding[];
+}
+
+/** There can be thousands of findings, so only those that are shown are converted to problems. */
 export interface Diagnosis {
-  /** The root causes, most urgent first. */
-  readonly problems: readonly Problem[];
+  /** Most urgent first. */
+  readonly rootCauses: readonly RootCause[];
   /** Returns the root causes and consequences that concern a resource, most urgent first. */
   readonly problemsOf: (resource: ResourceId) => readonly Problem[];
+  /** Returns the severity of the first of those. */
+  readonly severityOf: (resource: ResourceId) => Problem['severity'] | undefined;
 }
 
-/** Groups findings by their root cause. A root cause is as severe as its worst consequence. */
-export function rootCauses(findings: readonly Finding[]): Diagnosis {
-  const groups = [...groupByRoot(findings)].map(([root, consequences]) => {
-    const isCritical = [root, ...consequences].some(({ severity }) => severity === 'critical');
-    consequences.sort((a, b) => Number(b.about?.kind === 'queue') - Number(a.about?.kind === 'queue'));
-    const problem: Problem = {
-      ...symptomOf(root),
-      severity: isCritical ? 'critical' : 'warning',
-      advice: root.advice,
-      consequences: consequences.slice(0, maxConsequences).map(symptomOf),
-      consequenceCount: consequences.length,
-    };
-    return { root, consequences, problem, rank: isCritical ? 0 : 1 };
-  });
-  groups.sort((a, b) => a.rank - b.rank || (a.root.ageMs === b.root.ageMs ? 0 : b.root.ageMs - a.root.ageMs));
+interface Mention {
+  readonly resource: ResourceId;
+  readonly finding: Finding;
+  readonly root: RootCause;
+}
 
+/** Groups findings by their root cause. */
+export function groupFindings(findings: readonly Finding[]): Diagnosis {
+  const rootCauses = Array.from(groupByRoot(findings), ([finding, consequences]): RootCause => {
+    const isCritical =
+      finding.severity === 'critical' || consequences.some((each) => each.severity === 'critical');
+    return { finding, consequences, severity: isCritical ? 'critical' : 'warning' };
+  }).sort(byUrgency);
   // Indexed by name, which needs no allocation, because every row of every list is looked up.
-  const byName = new Map<string, { readonly id: string; readonly problem: Problem }[]>();
-  const add = (resource: ResourceId, problem: Problem): void => {
-    const known = byName.get(resource.name) ?? [];
-    known.push({ id: idOf(resource), problem });
-    byName.set(resource.name, known);
+  const byName = new Map<string, Mention[]>();
+  const add = (resource: ResourceId | undefined, finding: Finding, root: RootCause): void => {
+    if (!resource) return;
+    const known = byName.get(resource.name);
+    if (known) known.push({ resource, finding, root });
+    else byName.set(resource.name, [{ resource, finding, root }]);
   };
-  for (const { root, consequences, problem } of groups) {
-    const subjects = root.cause === 'deadlock' ? (root.resources ?? []) : root.about ? [root.about] : [];
-    for (const subject of subjects) add(subject, problem);
-    const inherited = { ...problem, consequences: [], consequenceCount: 0, rootCause: symptomOf(root) };
-    for (const each of consequences) if (each.about) add(each.about, { ...inherited, ...symptomOf(each) });
+  for (const root of rootCauses) {
+    const { finding, consequences } = root;
+    if (finding.cause !== 'deadlock') add(finding.about, finding, root);
+    else for (const lock of finding.resources ?? []) add(lock, finding, root);
+    for (const consequence of consequences) add(consequence.about, consequence, root);
   }
+  const mentionsOf = (resource: ResourceId): readonly Mention[] =>
+    byName.get(resource.name)?.filter((mention) => isSame(mention.resource, resource)) ?? [];
   return {
-    problems: groups.map(({ problem }) => problem),
-    problemsOf: (resource) =>
-      byName.get(resource.name)?.flatMap(({ id, problem }) => (id === idOf(resource) ? problem : [])) ?? none,
+    rootCauses,
+    problemsOf: (resource) => mentionsOf(resource).map(({ finding, root }) => problemOf(root, finding)),
+    severityOf: (resource) => mentionsOf(resource)[0]?.root.severity,
   };
 }
 
-const none: readonly Problem[] = [];
+/** Describes a root cause, or one of its consequences. */
+export function problemOf(root: RootCause, finding: Finding = root.finding): Problem {
+  const problem = { ...symptomOf(finding), severity: root.severity, advice: root.finding.advice };
+  if (finding !== root.finding)
+    return { ...problem, consequences: [], consequenceCount: 0, rootCause: symptomOf(root.finding) };
+  const isQueue = ({ about }: Finding): number => Number(about?.kind === 'queue');
+  const shown = root.consequences.toSorted((a, b) => isQueue(b) - isQueue(a)).slice(0, maxConsequences);
+  return { ...problem, consequences: shown.map(symptomOf), consequenceCount: root.consequences.length };
+}
+
+function byUrgency(a: RootCause, b: RootCause): number {
+  if (a.severity !== b.severity) return a.severity === 'critical' ? -1 : 1;
+  return a.finding.ageMs === b.finding.ageMs ? 0 : b.finding.ageMs - a.finding.ageMs;
+}
 
 /** @returns the direct and indirect consequences of each root cause */
 function groupByRoot(findings: readonly Finding[]): ReadonlyMap<Finding, Finding[]> {
@@ -59,9 +82,10 @@ function groupByRoot(findings: readonly Finding[]): ReadonlyMap<Finding, Finding
       if (!explanations.has(condition)) explanations.set(condition, finding);
   const roots = new Map<Finding, Finding>();
   const groups = new Map<Finding, Finding[]>();
+  const chain = new Set<Finding>();
   for (const finding of findings) {
     // A chain that leads back to itself is rooted at the finding where it closes.
-    const chain = new Set<Finding>();
+    chain.clear();
     let last = finding;
     for (let next: Finding | undefined = finding; next; next = explanations.get(next.causedBy)) {
       last = next;

@@ -2,7 +2,7 @@ import type { Claim } from '../queues/activity.js';
 import type { QueueState } from '../queues/queue-state.js';
 import { processKey } from '../resource-id.js';
 import { longWaitMs } from './finding.js';
-import type { Wait } from './waits.js';
+import type { Wait, Waits } from './waits.js';
 
 /** A handler is hung after this many times the usual duration, and this many times the longest recent one. */
 const usualFactor = 10;
@@ -32,15 +32,13 @@ function hungAfterMs({ durations }: QueueState): number {
  * before it was hung. The wait is attributed to the queue of the last such job. It then covers the other
  * stalled jobs of that queue and process, because tasks that wait behind one another share a ticket.
  */
-export function stalledJobs(
-  queues: readonly QueueState[],
-  waits: ReadonlyMap<string, readonly Wait[]>,
-  now: number,
-): readonly StalledJob[] {
+export function stalledJobs(queues: readonly QueueState[], waits: Waits, now: number): readonly StalledJob[] {
   const inactive = queues
     .flatMap((queue) =>
       queue.activity.claims.flatMap(({ id, revision, details }) =>
-        details && now - details.activeAt >= longWaitMs ? [{ queue, id, revision, ...details }] : [],
+        details && queue.countedAt - details.activeAt >= longWaitMs
+          ? [{ queue, id, revision, ...details }]
+          : [],
       ),
     )
     .sort((a, b) => Number(a.revision - b.revision));
@@ -70,5 +68,7 @@ export function stalledJobs(
   }
   return inactive
     .map((job) => ({ ...job, wait: blockers.get(job) }))
-    .filter(({ wait, queue, activeAt }) => wait !== undefined || now - activeAt >= hungAfterMs(queue));
+    .filter(
+      ({ wait, queue, activeAt }) => wait !== undefined || queue.countedAt - activeAt >= hungAfterMs(queue),
+    );
 }

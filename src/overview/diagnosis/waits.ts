@@ -1,3 +1,4 @@
+import { countWhile } from '../../barrier/ticket-list.js';
 import type { Holder } from '../../session/holder.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { processKey } from '../resource-id.js';
@@ -5,7 +6,7 @@ import type { Barrier } from '../resources/barriers.js';
 import type { WaitQueue } from '../resources/lines.js';
 import type { RateLimiter } from '../resources/rate-limiters.js';
 import { holderOf, sinceOf } from '../resources/tickets.js';
-import type { ResourceId } from '../views.js';
+import type { ProcessId, ResourceId, Symptom } from '../views.js';
 
 /** The resources for which a process can be seen waiting. A latch and a gate have no keys for their waiters. */
 export interface Blockers {
@@ -25,8 +26,11 @@ export interface Wait {
   readonly holders: readonly KeyValue[];
 }
 
-/** Returns the waits of each process, by `processKey`, oldest first. Standing by in an election is no wait. */
-export function waitsByProcess({ lines, barriers, rateLimiters }: Blockers): ReadonlyMap<string, Wait[]> {
+/** The waits of each process, by `processKey`, oldest first. */
+export type Waits = ReadonlyMap<string, readonly Wait[]>;
+
+/** Indexes all waits. Standing by in an election is no wait. */
+export function waitsByProcess({ lines, barriers, rateLimiters }: Blockers): Waits {
   const byProcess = new Map<string, Wait[]>();
   const add = (
     resource: ResourceId,
@@ -49,6 +53,27 @@ export function waitsByProcess({ lines, barriers, rateLimiters }: Blockers): Rea
   for (const limiter of rateLimiters) add(limiter, limiter.waiters);
   for (const waits of byProcess.values()) waits.sort((a, b) => Number(a.revision - b.revision));
   return byProcess;
+}
+
+/** Yields the waits that a process started after a revision, oldest first. */
+export function* waitsAfter(
+  waits: Waits,
+  process: ProcessId,
+  revision: bigint,
+): Generator<Wait, void, undefined> {
+  const own = waits.get(processKey(process)) ?? [];
+  for (let i = countWhile(own, (wait) => wait.revision <= revision); i < own.length; i++) {
+    const wait = own[i];
+    if (wait) yield wait;
+  }
+}
+
+/** Returns the cause and title for handlers that wait for a resource. */
+export function blockageBy({ kind }: ResourceId): Pick<Symptom, 'cause' | 'title'> {
+  if (kind === 'rateLimiter') return { cause: 'rate-limited', title: 'Probably rate-limited' };
+  return kind === 'cyclicBarrier' || kind === 'doubleBarrier'
+    ? { cause: 'blocked-by-barrier', title: 'Probably blocked by a barrier' }
+    : { cause: 'blocked-by-lock', title: 'Probably blocked by a lock' };
 }
 
 /** Describes a resource for a message, such as `lock orders/42`. */

@@ -81,7 +81,7 @@ function listsOf(snapshot: Snapshot, { namespace, search = '' }: ListRequest, se
           (wanted === '' || matches(item.name) || namesOf(item).some(matches)),
       ),
       rowOf: (item) => withProblem(snapshot, rowOf(item)),
-      rankOf: (item) => ranks[snapshot.problemsOf(item)[0]?.severity ?? 'none'],
+      rankOf: (item) => ranks[snapshot.severityOf(item) ?? 'none'],
       ...{ sizeOf, cursorOf: idOf, follows: followsResource },
     });
   const lines = (isElection: boolean): Page<ListRows['locks']> =>

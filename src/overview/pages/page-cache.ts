@@ -8,8 +8,8 @@ const freshMs = 900;
 /** How long to wait for a refresh. etcd may be unavailable, which is not known yet. */
 const refreshTimeoutMs = 1_000;
 const maxPages = 100;
-/** Only this many of the most recently viewed pages keep their reader, which caches stored values. */
-const maxReaders = 10;
+/** A page that is not viewed for this long loses its reader, which caches stored values. */
+const readerIdleMs = 10_000;
 
 /** Reads one page repeatedly. */
 export interface PageReader<Input, Page> {
@@ -23,6 +23,7 @@ interface Entry<Input, Page> {
   reading?: Promise<void>;
   /** When the next read is due, or Infinity while one is in flight. */
   staleAt: number;
+  viewedAt: number;
   /** The duration of the previous read. */
   tookMs: number;
 }
@@ -54,13 +55,15 @@ export class PageCache<Input, Page> {
   }
 
   #use(id: string): Entry<Input, Page> {
-    const entry = this.#entries.get(id) ?? { staleAt: -Infinity, tookMs: 0 };
+    const now = this.#runtime.now();
+    const entry = this.#entries.get(id) ?? { staleAt: -Infinity, tookMs: 0, viewedAt: now };
+    entry.viewedAt = now;
     this.#entries.delete(id);
     this.#entries.set(id, entry);
     const [oldest = id] = this.#entries.keys();
     if (this.#entries.size > maxPages) this.#entries.delete(oldest);
-    const unused = [...this.#entries.values()].at(-1 - maxReaders);
-    if (unused) unused.reader = undefined;
+    for (const each of this.#entries.values())
+      if (now - each.viewedAt > readerIdleMs) each.reader = undefined;
     return entry;
   }
 

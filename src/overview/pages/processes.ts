@@ -1,5 +1,6 @@
 import { isoTime } from '../../base/runtime.js';
 import type { KeyValue } from '../../store/model/results.js';
+import { problemOf } from '../diagnosis/root-causes.js';
 import type { Wait } from '../diagnosis/waits.js';
 import { compareStrings, isSameProcess, processKey, resourceOf } from '../resource-id.js';
 import { holdersOf, ticketView } from '../resources/tickets.js';
@@ -41,7 +42,7 @@ export function processesIn({ holders, lines, queues, waits }: Snapshot): readon
 /** Returns what a process holds, waits for and runs. */
 export function processDetails(snapshot: Snapshot, { name, host, pid }: ProcessId): ProcessDetails {
   const id = { name, host, pid };
-  const { lines, queues, groups, problems } = snapshot;
+  const { lines, queues, groups, rootCauses } = snapshot;
   const isOwner = (process: ProcessId | undefined): boolean => isSameProcess(process, id);
   const leases = new Set(
     [...snapshot.holders].filter(([, holder]) => isOwner(holder)).map(([lease]) => lease),
@@ -73,11 +74,12 @@ export function processDetails(snapshot: Snapshot, { name, host, pid }: ProcessI
       ...(claim.details && { since: isoTime(claim.details.since) }),
     })),
     roles: roles.slice(0, maxOnPage).map(resourceOf),
-    problems: problems
-      .filter((problem) =>
-        [problem, ...problem.consequences].some(({ processes }) => processes.some(isOwner)),
+    problems: rootCauses
+      .filter(({ finding, consequences }) =>
+        [finding, ...consequences].some(({ processes }) => processes?.some(isOwner)),
       )
-      .slice(0, maxOnPage),
+      .slice(0, maxOnPage)
+      .map((root) => problemOf(root)),
   };
 }
 

@@ -46,6 +46,8 @@ export interface Worker {
   readonly claims: readonly Claim[];
   /** Undefined for older releases. */
   readonly profile: WorkerProfile | undefined;
+  /** The revision at which the profile was written. */
+  readonly revision: bigint;
 }
 
 /** A job that is waiting for another attempt. */
@@ -76,8 +78,8 @@ export class ActivityReader {
   readonly #values = new VersionCache((kv) => kv);
   /** The revision of the previous read. A claim that is newer may be short-lived, and is not read yet. */
   #revision: bigint | undefined;
-  /** Steps have no time in etcd. */
-  readonly #steps = new FirstSeen();
+  /** When each step and each write of a claim was first seen. */
+  readonly #writes = new FirstSeen();
 
   constructor(layout: QueueLayout) {
     this.#layout = layout;
@@ -125,7 +127,7 @@ export class ActivityReader {
       const found = responses.map(({ kvs }) => kvs[0]);
       for (const kv of found.splice(0, missing.length)) if (kv) this.#values.add(kv);
       const bodies = new Map(old.map((keys, i) => [keys, found[i]]));
-      this.#steps.startRound(now);
+      this.#writes.startRound(now);
       const all = claims.map((keys) => this.#claimOf(keys, bodies.get(keys)));
       const { count = 0, more = false } = results[0] ?? {};
       const running = more ? Math.ceil(count / 2) : runningCount;
@@ -151,14 +153,20 @@ export class ActivityReader {
   /** @param body the key of the job's body, if it was read */
   #claimOf({ id, claim, record }: ClaimKeys, body: KeyValue | undefined): Claim {
     const listed = { id, lease: claim.lease, revision: claim.createRevision };
+    // A write that the dashboard saw happen is recent, even if the worker's clock is behind.
+    const seenAt = this.#writes.since(versionId(claim));
+    const writtenAt = seenAt === this.#writes.startedAt ? 0 : seenAt;
     const ticket = this.#values.get(claim);
     const { holder, since } = (ticket && contentOf(ticket)) ?? {};
     if (!holder || since === undefined) return listed;
     // A step rewrites the body.
     const steppedAt =
-      body && body.modRevision > claim.createRevision ? this.#steps.since(versionId(body)) : since;
+      body && body.modRevision > claim.createRevision ? this.#writes.since(versionId(body)) : since;
     const startedAt = startIn(record && this.#values.get(record)) ?? since;
-    return { ...listed, details: { holder, since: startedAt, activeAt: Math.max(since, steppedAt) } };
+    return {
+      ...listed,
+      details: { holder, since: startedAt, activeAt: Math.max(since, writtenAt, steppedAt) },
+    };
   }
 }
 
@@ -208,7 +216,13 @@ function workersOf(tickets: readonly KeyValue[], claims: readonly Claim[]): read
     const key = holder ? processKey(holder) : leaseOf(ticket);
     const own = [...(workers.get(key)?.claims ?? []), ...(byLease.get(ticket.lease) ?? [])];
     own.sort((a, b) => Number(a.revision - b.revision));
-    workers.set(key, { key, holder, claims: own, profile: workerProfileIn(ticket) });
+    workers.set(key, {
+      key,
+      holder,
+      claims: own,
+      profile: workerProfileIn(ticket),
+      revision: ticket.modRevision,
+    });
   }
   return [...workers.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
 }

@@ -97,7 +97,7 @@ export class ObservedQueue {
       this.#unattendedSince = isUnattended ? (this.#unattendedSince ?? now) : undefined;
       const interval = this.#intervalUntil(now, dead, this.#statistics.observe(current.workers, now));
       this.state = {
-        ...{ namespace: this.#namespace, kind: 'queue', name: layout.name, paused, interval },
+        ...{ namespace: this.#namespace, kind: 'queue', name: layout.name, paused, interval, countedAt: now },
         jobs: { ready, grouped, delayed, held, running: current.runningCount, dead },
         idleWorkers: counts.workers,
         maintainers: (maintainers?.count ?? 0) + (legacyMaintainers?.count ?? 0),
@@ -109,6 +109,7 @@ export class ObservedQueue {
         unattendedMs: now - (this.#unattendedSince ?? now),
         activity: current,
         durations: this.#statistics.durations,
+        hasRecovered: hasRecovered(this.state, interval, dead),
         deadLetters: this.#deadLetters.current,
         recentlyFinished: this.rates?.recent ?? [],
       };
@@ -137,6 +138,16 @@ export class ObservedQueue {
       failed: Math.max(reported, died),
     };
   }
+}
+
+/** While jobs are being dead-lettered, some count as completed, because the watch runs ahead of the count. */
+function hasRecovered(
+  previous: QueueState | undefined,
+  interval: Interval | undefined,
+  dead: number,
+): boolean {
+  if (!previous || dead > previous.jobs.dead) return false;
+  return Boolean(interval?.completed) || (previous.hasRecovered && !interval?.failed);
 }
 
 /** A job that was not enqueued directly at its key has been ready since `seenAt`. */

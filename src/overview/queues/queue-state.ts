@@ -7,6 +7,8 @@ import type { Durations } from './worker-statistics.js';
 /** What is known about a queue. Times are wall-clock milliseconds since the Unix epoch. */
 export interface QueueState extends ResourceId {
   readonly kind: 'queue';
+  /** When it was read. Ages are measured up to this time, because a slow etcd is polled rarely. */
+  readonly countedAt: number;
   readonly jobs: QueueView['jobs'];
   /** The number of processes that are waiting for a job. */
   readonly idleWorkers: number;
@@ -25,6 +27,8 @@ export interface QueueState extends ResourceId {
   readonly unattendedMs: number;
   readonly activity: Activity;
   readonly durations: Durations | undefined;
+  /** Whether a job was seen completing after the last failure, which the workers may not have reported yet. */
+  readonly hasRecovered: boolean;
   readonly deadLetters: DeadLetters;
   /** The body keys of the jobs that finished last. */
   readonly recentlyFinished: readonly Uint8Array[];

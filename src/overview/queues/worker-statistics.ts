@@ -13,7 +13,10 @@ export interface Durations {
 export class WorkerStatistics {
   /** The latest reported durations. They are kept when the workers restart. */
   durations: Durations | undefined;
-  readonly #failures = new Map<string, { readonly count: number; readonly seenAt: number }>();
+  readonly #failures = new Map<
+    string,
+    { readonly count: number; readonly revision: bigint; readonly seenAt: number }
+  >();
 
   /** @returns the number of attempts that have failed since the previous call */
   observe(workers: readonly Worker[], now: number): number {
@@ -26,11 +29,12 @@ export class WorkerStatistics {
         longestMs: Math.max(...timed.map(({ longestMs }) => longestMs)),
       };
     let failed = 0;
-    for (const { key, profile: { failures = 0 } = {} } of workers) {
-      const previous = this.#failures.get(key)?.count ?? failures;
-      // A lower count comes from an older ticket, or from a restart with the same name and process id.
-      failed += Math.max(0, failures - previous);
-      if (failures >= previous) this.#failures.set(key, { count: failures, seenAt: now });
+    for (const { key, revision, profile: { failures = 0 } = {} } of workers) {
+      const previous = this.#failures.get(key);
+      if (previous && revision < previous.revision) continue; // its newer tickets are gone
+      // The count starts over if a process restarts with the same name and process id.
+      if (previous) failed += failures >= previous.count ? failures - previous.count : failures;
+      this.#failures.set(key, { count: failures, revision, seenAt: now });
     }
     for (const [key, { seenAt }] of this.#failures)
       if (now - seenAt > keepCountMs) this.#failures.delete(key);

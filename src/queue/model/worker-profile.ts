@@ -10,14 +10,16 @@ export interface WorkerProfile {
   readonly concurrency?: number;
   readonly maxRunning?: number;
   readonly rate?: { readonly max: number; readonly perMs: number };
-  /** A moving average of the duration of its attempts. Absent until an attempt has finished. */
+  /** The mean duration of its recently completed jobs. Absent until it has completed one. */
   readonly usualMs?: number;
-  /** The longest of its recent attempts. */
+  /** The longest of those durations. */
   readonly longestMs?: number;
   /** The total number of failed attempts. Absent if there are none. */
   readonly failures?: number;
-  /** The number of failed attempts since the last successful one. Absent if there are none. */
+  /** The failed attempts since its last completed job. Consecutive failures of one job count once. */
   readonly failureStreak?: number;
+  /** The start of the latest error, if `failureStreak` is at least 2. */
+  readonly lastError?: string;
 }
 
 const numberFields = [
@@ -36,7 +38,12 @@ export function workerProfileIn(ticket: KeyValue): WorkerProfile | undefined {
   const fields: Partial<Record<keyof WorkerProfile, unknown>> = worker;
   const numbers = numberFields.filter((name) => isAmount(fields[name])).map((name) => [name, fields[name]]);
   const rate = rateIn(fields.rate);
-  return { ...(Object.fromEntries(numbers) as WorkerProfile), ...(rate && { rate }) };
+  const { lastError } = fields;
+  return {
+    ...(Object.fromEntries(numbers) as WorkerProfile),
+    ...(rate && { rate }),
+    ...(typeof lastError === 'string' && { lastError }),
+  };
 }
 
 function isAmount(value: unknown): value is number {

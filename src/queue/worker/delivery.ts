@@ -388,9 +388,11 @@ export class Delivery<T = unknown> extends Hold {
   }
 
   /** Ignores a job that was postponed, canceled or returned to the queue, because that uses no attempt. */
-  #recordAttempt({ kind, failure }: Verdict, durationMs: number): void {
-    if (kind !== 'completed' && !failure) return;
-    WorkerStats.of(this.#context).recordAttempt(durationMs, failure ? 'failed' : 'completed');
+  #recordAttempt(verdict: Verdict, durationMs: number): void {
+    const stats = WorkerStats.of(this.#context);
+    if (verdict.failure)
+      stats.recordFailure(this.id, 'counted' in verdict ? verdict.counted.error : undefined);
+    else if (verdict.kind === 'completed') stats.recordCompletion(durationMs);
   }
 
   /** Validates the follow-up jobs, and resolves as soon as the settlement has started. */

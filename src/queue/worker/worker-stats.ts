@@ -4,8 +4,9 @@ import type { Rate } from '../../hold/tokens/rate.js';
 import type { QueueContext } from '../model/context.js';
 import type { WorkerProfile } from '../model/worker-profile.js';
 
-/** Durations are summed in windows of this many attempts. A profile covers the current and previous window. */
+/** Durations are summed in windows of this many jobs. A profile covers the current and previous window. */
 const attemptsPerWindow = 100;
+export const maxErrorLength = 120;
 
 /** What one `work` or `workBatches` call can run. */
 export interface Capacity {
@@ -33,6 +34,7 @@ export class WorkerStats {
   #previous = emptyWindow();
   #failures = 0;
   #failureStreak = 0;
+  #lastFailure: { readonly id: string; readonly error: string | undefined } | undefined;
 
   /** Returns the statistics of a queue. Do not keep the result, because an unused queue is forgotten. */
   static of({ connection, layout: { prefix } }: QueueContext): WorkerStats {
@@ -60,7 +62,7 @@ export class WorkerStats {
     };
   }
 
-  recordAttempt(durationMs: number, outcome: 'completed' | 'failed'): void {
+  recordCompletion(durationMs: number): void {
     if (this.#current.attempts === attemptsPerWindow) {
       this.#previous = this.#current;
       this.#current = emptyWindow();
@@ -68,8 +70,15 @@ export class WorkerStats {
     this.#current.attempts++;
     this.#current.totalMs += durationMs;
     this.#current.longestMs = Math.max(this.#current.longestMs, durationMs);
-    if (outcome === 'failed') this.#failures++;
-    this.#failureStreak = outcome === 'failed' ? this.#failureStreak + 1 : 0;
+    this.#failureStreak = 0;
+    this.#lastFailure = undefined;
+  }
+
+  /** The duration of a failure is ignored, because it says nothing about how long a healthy job takes. */
+  recordFailure(id: string, error: string | undefined): void {
+    this.#failures++;
+    if (id !== this.#lastFailure?.id) this.#failureStreak++;
+    this.#lastFailure = { id, error };
   }
 
   /** @param maxRunning the option of the `Queue` object that writes the ticket */
@@ -88,6 +97,8 @@ export class WorkerStats {
     }
     if (this.#failures > 0) profile.failures = this.#failures;
     if (this.#failureStreak > 0) profile.failureStreak = this.#failureStreak;
+    const error = this.#failureStreak > 1 ? this.#lastFailure?.error : undefined;
+    if (error !== undefined) profile.lastError = error.slice(0, maxErrorLength).toWellFormed();
     return profile;
   }
 }

@@ -2,10 +2,10 @@ import type { Rule } from '../../line/rules.js';
 import { type TicketSpec, ticketSpec } from '../../line/ticket-spec.js';
 import { encodeTicket } from '../../line/ticket-value.js';
 import type { QueueContext } from '../model/context.js';
-import { WorkerStats } from './worker-stats.js';
+import { maxErrorLength, WorkerStats } from './worker-stats.js';
 
-/** An upper bound on what the `worker` field adds to a ticket. */
-export const maxProfileBytes = 320;
+/** An upper bound on what the `worker` field adds to a ticket. JSON needs up to six bytes per character. */
+export const maxProfileBytes: number = 340 + 6 * maxErrorLength;
 
 /** Returns the spec of a ticket that contains this client's `WorkerProfile` as of the time it is written. */
 export function workerTicketSpec(context: QueueContext, rule: Rule, maxRunning: number): TicketSpec {

@@ -368,6 +368,7 @@ it('works in a browser that blocks site data, with and without a token', async (
   const page = await ui.browser.open('about:blank');
   await page.addInitScript(() => {
     if (location.search !== '?blocked') return; // other tests share this window
+    Object.defineProperty(navigator, 'language', { value: 'en-US@posix' }); // as in some containers
     Object.defineProperty(window, 'localStorage', {
       get: () => {
         throw new DOMException('Access is denied for this document.', 'SecurityError');
