@@ -349,7 +349,9 @@ describe('failures', () => {
     await scene.enqueue('mails', 20, { backoff: { minMs: 20_000 } });
     let calls = 0;
     const options = { maxBatchSize: 20, onError: () => {} };
-    await scene.wait(scene.worker.queue('mails').workBatches(() => void (calls++ === 0 && fail()), options));
+    await scene.wait(
+      scene.worker.queue('mails').workBatches(() => (calls++ === 0 ? fail() : undefined), options),
+    );
     expect(await causesAfter(2)).toEqual([]);
     expect(await scene.queues()).toMatchObject([{ jobs: { delayed: 20 } }]);
   });
