@@ -4,7 +4,7 @@ import { createServer } from 'node:http';
 import { type AddressInfo, isIPv6 } from 'node:net';
 import type { Conclave } from '../index.js';
 import { nodeListener } from './node-listener.js';
-import { preloadAdminClient } from './preload-admin-client.js';
+import { preloadModules } from './preload.js';
 import { HttpError } from './responses.js';
 import { createUi, isDataRequest, type UiOptions } from './ui.js';
 
@@ -33,7 +33,7 @@ export async function serveUi(
       return ui.fetch(request);
     }),
   );
-  await preloadAdminClient(conclave);
+  await preloadModules(conclave);
   await once(server.listen(port, host), 'listening');
   return {
     url: `http://${isIPv6(host) ? `[${host}]` : host}:${(server.address() as AddressInfo).port}/`,

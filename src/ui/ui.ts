@@ -11,7 +11,7 @@ import { eventStream } from './event-stream.js';
 import { Metrics, metricsType } from './metrics.js';
 import { nodeListener } from './node-listener.js';
 import { pageResponse } from './page-response.js';
-import { preloadAdminClient } from './preload-admin-client.js';
+import { preloadModules } from './preload.js';
 import { checkMethod, checkSameOrigin, parseObject, readBody } from './requests.js';
 import { commonHeaders, errorResponse, HttpError, textResponse } from './responses.js';
 
@@ -77,7 +77,7 @@ export function createUi(conclave: Conclave, options: UiOptions = {}): Ui {
   if (!Array.isArray(namespaces)) throw new TypeError('namespaces must be an array of names');
   if (typeof beforeChange !== 'function') throw new TypeError('beforeChange must be a function');
   const ui = new Routes(conclave, options);
-  void preloadAdminClient(conclave);
+  void preloadModules(conclave);
   return ui;
 }
 

@@ -3,9 +3,9 @@ import { isConclaveError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
 import { keyText, type KeyText } from '../../store/model/key-text.js';
 import { prefix } from '../../store/model/operations.js';
-import type { KeyValue } from '../../store/model/results.js';
-import { mirrorChanges, type RangeChange, type RangeState } from '../../store/read/mirror.js';
-import { scanPage } from '../../store/read/scan.js';
+import type { KeyValue, StoreEvent } from '../../store/model/results.js';
+import { mirrorChanges, type RangeState } from '../../store/read/mirror.js';
+import { type ScanPage, scanPage, type ScanPosition } from '../../store/read/scan.js';
 import type { Store } from '../../store/store.js';
 
 /** The key prefixes of a namespace that are read in full and watched. Queues are counted instead. */
@@ -108,50 +108,57 @@ export class NamespaceCache {
   /** Runs until it throws. After the first read, it outlasts outages. */
   async #mirror(folder: Folder, { onChange, signal }: WatchContext): Promise<void> {
     const start = `${this.name}/${folder}/`;
-    const known = await readByPages(this.#store, start, signal);
-    const kvs = new Map(known.kvs.map((kv) => [keyText(kv.key), kv]));
-    this.#apply(this.#folders[folder], start, { revision: known.revision, events: undefined, kvs });
+    const entries = new Map<string, Entry>();
+    const known = await readByPages(this.#store, start, {
+      signal,
+      onPage: (kvs) => addAll(entries, start, kvs),
+    });
+    this.#folders[folder] = entries;
     this.failures.delete(folder);
     onChange();
-    for await (const change of mirrorChanges(this.#store, prefix(start), { signal, known })) {
-      this.#apply(this.#folders[folder], start, change);
-      onChange();
-    }
-  }
-
-  #apply(entries: Map<string, Entry>, start: string, { events, kvs }: RangeChange): void {
-    const nameOf = ({ key }: KeyValue): string => toText(key).slice(start.length).split('/', 1)[0] ?? '';
-    if (!events) {
-      entries.clear();
-      for (const [key, kv] of kvs) {
-        const name = nameOf(kv);
-        const entry = entries.get(name) ?? { kvs: new Map<KeyText, KeyValue>() };
-        entries.set(name, entry);
-        entry.kvs.set(key, kv);
+    for await (const { events, kvs } of mirrorChanges(this.#store, prefix(start), { signal, known })) {
+      if (events) for (const event of events) apply(entries, start, event);
+      else {
+        entries.clear();
+        addAll(entries, start, kvs.values());
       }
-      return;
-    }
-    for (const { type, kv } of events) {
-      const name = nameOf(kv);
-      const stored = entries.get(name)?.kvs ?? new Map<KeyText, KeyValue>();
-      if (type === 'put') stored.set(keyText(kv.key), kv);
-      else stored.delete(keyText(kv.key));
-      if (stored.size === 0) entries.delete(name);
-      else entries.set(name, { kvs: stored });
+      onChange();
     }
   }
 }
 
-/** Reads all keys at the revision of the first page. @throws the same errors as `Store.get` */
-async function readByPages(store: Store, start: string, signal: AbortSignal): Promise<RangeState> {
+function addAll(entries: Map<string, Entry>, start: string, kvs: Iterable<KeyValue>): void {
+  for (const kv of kvs) apply(entries, start, { type: 'put', kv });
+}
+
+function apply(entries: Map<string, Entry>, start: string, { type, kv }: StoreEvent): void {
+  const name = toText(kv.key).slice(start.length).split('/', 1)[0] ?? '';
+  const kvs = entries.get(name)?.kvs ?? new Map<KeyText, KeyValue>();
+  if (type === 'put') kvs.set(keyText(kv.key), kv);
+  else kvs.delete(keyText(kv.key));
+  if (kvs.size === 0) entries.delete(name);
+  else entries.set(name, { kvs });
+}
+
+/**
+ * Reads all keys at the revision of the first page. `onPage` processes each page as it arrives, so that the
+ * work does not block the event loop all at once.
+ *
+ * @throws the same errors as `Store.get`
+ */
+async function readByPages(
+  store: Store,
+  start: string,
+  { signal, onPage }: { readonly signal: AbortSignal; readonly onPage: (kvs: readonly KeyValue[]) => void },
+): Promise<RangeState> {
   const all = prefix(start);
-  const options = { pageSize: keysPerRead, signal };
-  let page = await scanPage(store, all, { from: all.key }, options);
-  const { revision } = page;
-  const kvs = [...page.kvs];
-  while (page.next) {
-    page = await scanPage(store, all, page.next, { ...options, revision });
+  const kvs: KeyValue[] = [];
+  let revision = 0n;
+  for (let position: ScanPosition | undefined = { from: all.key }; position;) {
+    const page: ScanPage = await scanPage(store, all, position, { pageSize: keysPerRead, signal, revision });
+    ({ revision, next: position } = page);
     kvs.push(...page.kvs);
+    onPage(page.kvs);
   }
   return { revision, kvs };
 }

@@ -4,7 +4,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/index.js';
-import { preloadAdminClient } from '../../src/ui/preload-admin-client.js';
+import { preloadModules } from '../../src/ui/preload.js';
 
 const require = createRequire(import.meta.url);
 const isLoaded = (): boolean => require.resolve('etcd3/lib/connection-pool.js') in require.cache;
@@ -21,9 +21,9 @@ it('loads the etcd3 package without connecting to etcd, even if it is already lo
   await using conclave = await connect({ endpoints, skipFirstResponse: true });
   expect(isLoaded()).toBe(false);
 
-  await preloadAdminClient(conclave);
+  await preloadModules(conclave);
   expect(isLoaded()).toBe(true);
-  await preloadAdminClient(conclave);
+  await preloadModules(conclave);
 
   await delay(100);
   expect(connections).toBe(0);
