@@ -20,7 +20,7 @@ const sections = readSections();
 const files = [contentsFile, ...sections.flatMap(pagesOf).map(({ file }) => file)];
 
 /** Matches code as well as links, so that `list[0](x)` in code is skipped. */
-const codeOrLink = /^ *```[^]*?^ *```|`[^`\n]*`|(!?)\[((?:`[^`\n]*`|[^\]])+)\]\(([^)\s#]+)(#[^)\s]*)?\)/gm;
+const codeOrLink = /^ *```[^]*?^ *```|`[^`\n]*`|(!?)\[((?:`[^`]*`|[^\]`])+)\]\(([^)\s#]+)(#[^)\s]*)?\)/gm;
 
 function write(path, text) {
   mkdirSync(dirname(join(pages, path)), { recursive: true });
