@@ -324,7 +324,7 @@ describe('failures', () => {
     await scene.enqueue('mails', 100);
     await scene.work(scene.worker.queue('mails', { timeoutMs: 10_000 }), hang);
     expect(await causesAfter(305)).toEqual(['failing mails']);
-    expect(await scene.problems()).toEqual([problem('critical', 30, 'most recently with')]);
+    expect(await scene.problems()).toEqual([problem('critical', 30, 'last with')]);
   });
 
   it('of one job on a quiet queue are not those of all jobs', async () => {

@@ -42,7 +42,7 @@ function checkFailureStreaks(queue: QueueState): Finding | undefined {
   const error = profiles.find((profile) => profile?.lastError)?.lastError;
   return {
     ...{ cause: 'failing', about: queue, ageMs: 0, severity: 'critical', title: 'All jobs are failing' },
-    text: `the last ${numberText(streak)} attempts in queue ${queue.name} all failed${error === undefined ? '' : `, most recently with ${shortError(error)}`}`,
+    text: `the last ${numberText(streak)} attempts in queue ${queue.name} failed${error === undefined ? '' : `, last with ${shortError(error)}`}`,
     advice: failingAdvice,
     explains: [failingCondition(queue)],
   };
@@ -86,8 +86,8 @@ function checkDeadLetters(queue: QueueState): Finding | undefined {
   const { groups, summaries, blocked } = queue.deadLetters;
   if (dead === 0 || (held > 0 && blocked?.deadIds.length === dead)) return undefined;
   const [largest] = groups;
-  const sample = summaries.length < dead ? `the newest ${numberText(summaries.length)}` : 'them';
-  const share = largest && largest.count < dead ? `, ${numberText(largest.count)} of ${sample}` : '';
+  const sample = summaries.length < dead ? ` of the newest ${numberText(summaries.length)}` : '';
+  const share = largest && largest.count < dead ? `, ${numberText(largest.count)}${sample}` : '';
   return {
     ...{ cause: 'dead-letters', about: queue, ageMs: -1, severity: 'warning', title: 'Dead letters' },
     text: `${counted(dead, 'dead-letter job')} in queue ${queue.name}${largest ? `${share} with ${largest.error}` : ''}`,
