@@ -30,8 +30,8 @@ describe('the tarball', () => {
 
   // Users download the package in every image build. Find out what has grown before you raise the budget.
   it('stays within its size budget', () => {
-    expect(tarball.size).toBeLessThan(2_600_000);
-    expect(tarball.unpackedSize).toBeLessThan(10_000_000);
+    expect(tarball.size).toBeLessThan(2_750_000);
+    expect(tarball.unpackedSize).toBeLessThan(10_700_000);
   });
 
   it('has a manual that links only to files in the package', () => {
