@@ -27,10 +27,17 @@ export type Action =
    * Acts on one job: `retry` or `drop` a dead-letter job, `run` a delayed job immediately, or `cancel` an
    * unfinished job.
    */
-  | { readonly do: 'retry' | 'drop' | 'run' | 'cancel'; readonly thing: Target; readonly id: string }
-  /** Retries or drops all dead-letter jobs of a queue. */
-  | { readonly do: 'retryAll' | 'dropAll'; readonly thing: Target }
-  /** Deletes the schedule of a queue that has this name. */
-  | { readonly do: 'unschedule'; readonly thing: Target; readonly schedule: string }
+  | {
+      readonly do: 'retry' | 'drop' | 'run' | 'cancel';
+      readonly thing: Target;
+      readonly id: string;
+      /**
+       * Set if the action is not about one job. With `'all'`, `retry` and `drop` act on all dead-letter jobs
+       * of the queue, and `id` is `'*'`. With `'schedule'`, `cancel` deletes the schedule whose name is `id`.
+       * These actions share their verbs with those on one job, so that a `beforeChange` that refuses to drop
+       * one job also refuses to drop all of them.
+       */
+      readonly scope?: 'all' | 'schedule';
+    }
   /** Opens a gate. */
   | { readonly do: 'open'; readonly thing: Target };

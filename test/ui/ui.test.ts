@@ -186,11 +186,16 @@ describe('a change', () => {
     await change({ do: 'resume', thing: mails });
   });
 
+  const scopedActions = [
+    { do: 'retry', thing: mails, id: '*', scope: 'all' },
+    { do: 'drop', thing: mails, id: '*', scope: 'all' },
+    { do: 'cancel', thing: mails, id: 'daily', scope: 'schedule' },
+  ];
+
   it('is rejected outside the configured namespaces, as are reads', async () => {
     ui = createUi(admin, { allowChanges: true, namespaces: ['billing'] });
     expect(await change(pause)).toMatchObject({ status: 403 });
-    for (const action of [{ do: 'retryAll' }, { do: 'dropAll' }, { do: 'unschedule', schedule: 'daily' }])
-      expect(await change({ ...action, thing: mails })).toMatchObject({ status: 403 });
+    for (const action of scopedActions) expect(await change(action)).toMatchObject({ status: 403 });
     expect((await live({ view: 'queue', thing: mails })).status).toBe(403);
   });
 
@@ -228,15 +233,29 @@ describe('a change', () => {
     expect(await isPaused()).toBe(false);
   });
 
+  it.each(scopedActions)(
+    'with scope $scope is refused by a beforeChange that refuses $do',
+    async (action) => {
+      ui = createUi(admin, {
+        allowChanges: true,
+        beforeChange: ({ do: verb }) => {
+          if (['retry', 'drop', 'cancel'].includes(verb)) throw new Error('admins only');
+        },
+      });
+      expect(await change(action)).toMatchObject({ error: 'admins only' });
+    },
+  );
+
   it.each([
     [null, 'JSON'],
     [{ do: 'toString', thing: mails }, 'ask, force'],
     [{ do: 'pause' }, 'thing'],
     [{ do: 'pause', thing: orders }, 'thing.kind'],
     [{ do: 'drop', thing: mails }, 'id'],
-    [{ do: 'dropAll', thing: mails, id: 'only-this' }, 'id'],
-    [{ do: 'retryAll', thing: orders }, 'thing.kind'],
-    [{ do: 'unschedule', thing: mails }, 'schedule'],
+    [{ do: 'drop', thing: mails, id: 'only-this', scope: 'all' }, 'id'],
+    [{ do: 'drop', thing: mails, id: 'daily', scope: 'schedule' }, 'scope'],
+    [{ do: 'cancel', thing: mails, id: '*', scope: 'all' }, 'scope'],
+    [{ do: 'run', thing: mails, id: '*', scope: 'all' }, 'scope'],
     [{ do: 'force', thing: orders, reason: 'r' }, 'key'],
     [{ do: 'force', thing: orders, reason: 'r', key: 'k', fencingToken: '0x1' }, 'fencingToken'],
   ])('is rejected with 400 for the body %j', async (action, why) => {
@@ -262,26 +281,29 @@ describe('a change', () => {
   });
 
   it.each([
-    ['retryAll', 'Moved 20 dead-letter jobs back to queue mails.', 20],
-    ['dropAll', 'Dropped 20 dead-letter jobs from queue mails.', 0],
-  ])('%s acts on every dead letter, and responds with 409 once none is left', async (what, text, ready) => {
+    ['retry', 'Moved 20 dead-letter jobs back to queue mails.', 20],
+    ['drop', 'Dropped 20 dead-letter jobs from queue mails.', 0],
+  ])('can %s every dead letter, and responds with 409 once none is left', async (what, text, ready) => {
     const queue = shop.queue('mails');
     for (let i = 0; i < 20; i++) {
       await world.run(queue.enqueue(i));
       await world.run((await world.run(queue.receive())).fail(new Error('bounced')));
     }
+    const action = { do: what, thing: mails, id: '*', scope: 'all' };
+    // Without a scope, the asterisk is the id of one job.
+    expect(await change({ do: what, thing: mails, id: '*' })).toMatchObject({ status: 409 });
 
-    expect(await change({ do: what, thing: mails })).toEqual({ status: 200, text });
+    expect(await change(action)).toEqual({ status: 200, text });
 
     expect(await world.run(queue.inspect())).toMatchObject({ ready, dead: 0 });
-    expect(await change({ do: what, thing: mails })).toMatchObject({ status: 409 });
+    expect(await change(action)).toMatchObject({ status: 409 });
   });
 
   it('deletes only the named schedule, and responds with 409 once it is gone', async () => {
     const queue = shop.queue('mails');
     for (const name of ['daily', 'digest'])
       await world.run(queue.schedule(name, { everyMs: 3_600_000 }, null));
-    const action = { do: 'unschedule', thing: mails, schedule: 'daily' };
+    const action = { do: 'cancel', thing: mails, id: 'daily', scope: 'schedule' };
 
     expect(await change(action)).toMatchObject({ status: 200 });
 

@@ -167,8 +167,8 @@ describe('dead letters', () => {
   });
 
   it.each([
-    ['Retry all', 'retryAll'],
-    ['Drop all', 'dropAll'],
+    ['Retry all', 'retry'],
+    ['Drop all', 'drop'],
   ])('offer "%s" for the whole queue, even if they are filtered', async (name, action) => {
     ui.server.show(() => queuePage({ ...deadLetters, ...changeable }));
     const page = await ui.open(`${address}?state=dead&errorGroup=no+such+user`);
@@ -177,7 +177,9 @@ describe('dead letters', () => {
     expect(ui.server.actions).toEqual([]);
 
     await page.locator(confirmButton).click();
-    await expect.poll(() => ui.server.actions).toEqual([{ do: action, thing: sample.mails }]);
+    await expect
+      .poll(() => ui.server.actions)
+      .toEqual([{ do: action, thing: sample.mails, id: '*', scope: 'all' }]);
   });
 });
 
@@ -191,7 +193,7 @@ it('deletes a schedule after confirmation', async () => {
   await page.locator(confirmButton).click();
   await expect
     .poll(() => ui.server.actions)
-    .toEqual([{ do: 'unschedule', thing: sample.mails, schedule: 'nightly' }]);
+    .toEqual([{ do: 'cancel', thing: sample.mails, id: 'nightly', scope: 'schedule' }]);
 });
 
 it('offers no actions unless changes are allowed', async () => {

@@ -39,9 +39,9 @@ export function PauseButton({ queue }: QueueProps): JSX.Element {
 const dependentsNote = 'Jobs that depend on it may be dead-lettered.';
 
 const bulkActions = [
-  { do: 'retryAll', verb: 'Retry all', effect: 'They will run again, with their attempt counts reset.' },
+  { do: 'retry', verb: 'Retry all', effect: 'They will run again, with their attempt counts reset.' },
   {
-    do: 'dropAll',
+    do: 'drop',
     verb: 'Drop all',
     effect: 'They will be permanently deleted, and jobs that depend on them may be dead-lettered.',
   },
@@ -66,7 +66,7 @@ export function DeadLetterButtons({ queue }: QueueProps): JSX.Element {
             ),
             consequence: `${scope} ${effect}`,
             verb,
-            action: { do: name, thing: targetOf(queue) },
+            action: { do: name, thing: targetOf(queue), id: '*', scope: 'all' },
           }}
         >
           {verb}
@@ -93,7 +93,7 @@ export function DeleteScheduleButton({
           'The schedule will enqueue no more jobs. Jobs that it already enqueued stay in the queue. An ' +
           'application that calls schedule() when it starts will create the schedule again.',
         verb: 'Delete schedule',
-        action: { do: 'unschedule', thing: targetOf(queue), schedule },
+        action: { do: 'cancel', thing: targetOf(queue), id: schedule, scope: 'schedule' },
       }}
     >
       Delete
