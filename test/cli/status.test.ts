@@ -121,13 +121,13 @@ it('shortens root causes to one line that names the affected queues, before it o
 
 it('lists barriers, latches and rate limiters', async () => {
   await scene.wait(scene.api.doubleBarrier('migration', { parties: 3 }).enter());
-  await scene.wait(scene.api.rateLimiter('partner', { max: 100, perMs: 60_000 }).take());
+  await scene.wait(scene.api.rateLimiter('partner', { max: 100, perMs: 90_000 }).take());
   await scene.world.advance(5_000);
 
   const text = (await report(pipe)).join('\n');
 
   expect(text).toMatch(/^BARRIER .*\nmigration +double +arriving +1 of 3/m);
-  expect(text).toMatch(/^RATE LIMITER .*\npartner +100 per 1 m.* 1$/m);
+  expect(text).toMatch(/^RATE LIMITER .*\npartner +100 per 90 s +1$/m);
 });
 
 it('freezes the ages while etcd is unavailable', async () => {

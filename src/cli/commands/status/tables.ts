@@ -1,4 +1,4 @@
-import { durationText, numberText } from '../../../base/format.js';
+import { exactDurationText, numberText } from '../../../base/format.js';
 import type { BarrierView, TopRows, LineView, Page, Summary, ResourceId } from '../../../overview/views.js';
 import { wordFor } from '../kinds.js';
 import { ageOf } from '../../io/printing.js';
@@ -77,7 +77,7 @@ export function tablesOf(
       FOR: ({ since }) => ageOf(since, now),
     }),
     table('rate limiter', first.rateLimiters, {
-      RATE: ({ rate }) => (rate ? `${numberText(rate.max)} per ${durationText(rate.perMs)}` : ''),
+      RATE: ({ rate }) => (rate ? `${numberText(rate.max)} per ${exactDurationText(rate.perMs)}` : ''),
       USED: ({ used }) => numberText(used),
       WAITERS: (limiter) => waitersOf(limiter, now),
     }),
