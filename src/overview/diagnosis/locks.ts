@@ -119,7 +119,8 @@ function describeHolders(
       advice: 'Check the first waiter. It may be requesting more permits than the limit.',
     };
   const names = others.length === 0 ? nameOf(holder) : listText(line.holders.map(nameOf));
-  const heldSince = contentOf(holder)?.heldSince;
+  // Several holders have held the lock for different times.
+  const heldSince = others.length === 0 ? contentOf(holder)?.heldSince : undefined;
   const heldBy = line.kind === 'semaphore' ? 'whose permits are held by' : 'held by';
   const held = `${heldBy} ${names}${heldSince === undefined ? '' : ` for ${ageText(activities.now - heldSince)}`}`;
   if (holder.lease === 0n)
