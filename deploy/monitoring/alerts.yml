@@ -123,7 +123,7 @@ groups:
             locks in the same order everywhere, or atomically with a multi-lock.
 
       - alert: ConclaveMissingParties
-        expr: conclave_problem_causes{cause="missing-parties"} > 0
+        expr: sum by (namespace) (conclave_problem_causes{cause="missing-parties"}) > 0
         for: 30m
         labels: { severity: warning }
         annotations:

@@ -12,7 +12,7 @@ import { gatesIn, groupsIn } from './resources/groups.js';
 import { linesIn } from './resources/lines.js';
 import { rateLimitersIn } from './resources/rate-limiters.js';
 import { Sessions } from './resources/sessions.js';
-import { causeCounts, namespaceView } from './totals.js';
+import { causeCounts, externalProblemCounts, namespaceView } from './totals.js';
 import type { ResourceId, StoreView, Summary } from './views.js';
 
 const maxProblems = 50;
@@ -64,13 +64,20 @@ export function snapshotOf(state: CacheState): Snapshot {
   const now = store.isAnswering ? state.now : fromIsoTime(store.asOf);
   const diagnosis = diagnose(resources, etcd, { firstSeen, now });
   const { rootCauses } = diagnosis;
+  const external = externalProblemCounts(rootCauses);
   return {
     ...resources,
     ...diagnosis,
     holders: new Map(parts.flatMap(({ sessions }) => [...sessions.holders])),
     summary: {
       ...{ at: isoTime(state.now), revision: String(revision), store },
-      namespaces: parts.map((part) => namespaceView(part.name, part, part.sessions.count)),
+      namespaces: parts.map((part) => {
+        const externalProblems = external.get(part.name);
+        return {
+          ...namespaceView(part.name, part, part.sessions.count),
+          ...(externalProblems && { externalProblems }),
+        };
+      }),
       problems: rootCauses.slice(0, maxProblems).map((root) => problemOf(root)),
       problemCount: rootCauses.length,
       criticalCount: rootCauses.filter(({ severity }) => severity === 'critical').length,

@@ -1,10 +1,10 @@
 import { isoTime } from '../base/runtime.js';
 import type { LineKind } from '../line/line-kinds.js';
 import type { Resources } from './diagnosis/diagnose.js';
-import type { RootCause } from './diagnosis/root-causes.js';
+import { otherNamespacesOf, type RootCause } from './diagnosis/root-causes.js';
 import type { WaitQueue } from './resources/lines.js';
 import { sinceOf } from './resources/tickets.js';
-import type { CauseCount, LineCounts, NamespaceView } from './views.js';
+import type { CauseCount, LineCounts, NamespaceView, Problem } from './views.js';
 
 export function namespaceView(name: string, resources: Resources, sessions: number): NamespaceView {
   const { lines, queues, groups, gates, barriers, rateLimiters } = resources;
@@ -52,6 +52,20 @@ export function causeCounts(rootCauses: readonly RootCause[]): readonly CauseCou
     else counts.set(id, { ...(about && { namespace: about.namespace }), cause, severity, count: 1 });
   }
   return [...counts.values()];
+}
+
+/** Counts, by namespace and severity, the root causes elsewhere that affect a namespace. */
+export function externalProblemCounts(
+  rootCauses: readonly RootCause[],
+): ReadonlyMap<string, Record<Problem['severity'], number>> {
+  const counts = new Map<string, Record<Problem['severity'], number>>();
+  for (const root of rootCauses)
+    for (const namespace of otherNamespacesOf(root)) {
+      const own = counts.get(namespace) ?? { critical: 0, warning: 0 };
+      own[root.severity]++;
+      counts.set(namespace, own);
+    }
+  return counts;
 }
 
 function sum<T>(items: readonly T[], valueOf: (item: T) => number): number {

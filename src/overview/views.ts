@@ -69,6 +69,8 @@ export interface Problem extends Symptom {
   /** At most 10, queues first. `consequenceCount` counts all. */
   readonly consequences: readonly Symptom[];
   readonly consequenceCount: number;
+  /** The namespaces that it affects besides that of `about`. Absent if there are none. */
+  readonly otherNamespaces?: readonly string[];
   /** Set only in the `problem` of a row whose problem is a consequence. `advice` is then for the root cause. */
   readonly rootCause?: Symptom;
 }
@@ -132,6 +134,8 @@ export interface QueueView extends ResourceId {
   readonly perMinute?: { readonly enqueued: number; readonly ended: number };
   /** The most urgent of its problems. */
   readonly problem?: Problem;
+  /** The distinct causes of all its problems. Present only in lists. */
+  readonly causes?: readonly Cause[];
 }
 
 export interface RateView {
@@ -196,8 +200,10 @@ export interface JobDetails extends JobView {
   readonly stepCount: number;
   /** The first 100 jobs of `after`. */
   readonly dependencies: readonly JobLink[];
-  /** The jobs that are waiting for this one, among the first 1,000 held jobs of the queue. */
+  /** The first 100 jobs that are waiting for this one. */
   readonly dependents: readonly JobLink[];
+  /** The number of such jobs among the first 1,000 held jobs of the queue. */
+  readonly dependentCount: number;
   /** The lock, barrier or rate limiter for which the handler is probably waiting. */
   readonly blockedBy?: WaitView;
 }
@@ -387,6 +393,8 @@ export interface NamespaceView {
   /** The number of barriers and latches. */
   readonly barriers: number;
   readonly rateLimiters: number;
+  /** The number of root causes in other namespaces that affect this one. Absent if there are none. */
+  readonly externalProblems?: Readonly<Record<Problem['severity'], number>>;
 }
 
 /** The number of problems with one cause and severity in one namespace, which is absent for etcd. */
@@ -448,7 +456,7 @@ export interface QueueRequest {
   /** `auto` selects the state that explains the queue's problem, or else the first that has jobs. @default 'ready' */
   readonly state?: ListedState | 'auto';
   readonly after?: string;
-  /** Lists dead letters by time instead of by id. Completed jobs are always listed newest first. */
+  /** Lists dead letters by time instead of by id, unless there are more than 20,000. */
   readonly order?: 'newest';
   /** Lists only the dead letters of one `ErrorGroup`, newest first. */
   readonly errorGroup?: string;
@@ -494,6 +502,10 @@ export type View = { readonly summary: Summary } & (
       /** The state of `jobs`. */
       readonly state: ListedState;
       readonly jobs: Page<JobView>;
+      /** Set if `jobs` has no rows because they could not be read. */
+      readonly isUnread?: true;
+      /** Set if `jobs` lists dead letters by time. */
+      readonly order?: 'newest';
       /** The number of retained outcomes of completed jobs, and of jobs canceled while running. */
       readonly completedCount: number;
       /** The 20 largest groups among the newest dead letters, of which `groupedCount` have been read. */
@@ -501,8 +513,14 @@ export type View = { readonly summary: Summary } & (
       readonly groupedCount: number;
       readonly history?: History;
     }
-  /** `job` is absent if nothing is stored for the id, or while etcd is unreachable and it was never read. */
-  | { readonly view: 'job'; readonly queue: QueueView; readonly id: string; readonly job?: JobDetails }
+  | {
+      readonly view: 'job';
+      readonly queue: QueueView;
+      readonly id: string;
+      /** Absent if nothing is stored for the id, or if the job could not be read, which sets `isUnread`. */
+      readonly job?: JobDetails;
+      readonly isUnread?: true;
+    }
   | { readonly view: 'group'; readonly group: GroupView }
   /** `barrier` and `rateLimiter` are absent if the resource is not in use. */
   | { readonly view: 'barrier'; readonly barrier?: BarrierView }

@@ -125,9 +125,9 @@ function queueGauges(queues: readonly QueueView[], { at }: Summary): readonly Ga
     },
     {
       name: 'conclave_queue_problem',
-      help: 'Always 1. The cause label names the most urgent problem of the queue. A healthy queue has no series.',
-      samples: queues.flatMap(({ namespace, name, problem }): readonly Sample[] =>
-        problem ? [[{ namespace, queue: name, cause: problem.cause }, 1]] : [],
+      help: 'Always 1. A queue has one series for each cause of its problems. A healthy queue has no series.',
+      samples: queues.flatMap(({ namespace, name, causes = [] }) =>
+        causes.map((cause): Sample => [{ namespace, queue: name, cause }, 1]),
       ),
     },
   ];

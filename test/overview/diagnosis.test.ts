@@ -110,6 +110,14 @@ describe('a queue without a worker', () => {
   });
 });
 
+it('lists every cause of a queue in its row', async () => {
+  await scene.enqueue('mails', 2);
+  await (await scene.worker.queue('mails').receive()).fail('declined');
+  await scene.api.queue('mails').pause();
+  await scene.world.advance(5_000);
+  expect(await scene.queues()).toMatchObject([{ causes: ['paused', 'dead-letters'] }]);
+});
+
 describe('a handler', () => {
   it('is hung after a minute if jobs are usually fast, which is critical if it blocks the queue', async () => {
     await scene.enqueue('mails', 5);
@@ -242,6 +250,13 @@ describe('a job whose process waits', () => {
     const barrier = scene.worker.inNamespace('shop').cyclicBarrier('b', { parties: 2 });
     await scene.work(scene.worker.queue('mails'), () => barrier.wait());
     expect(await causesAfter(61)).toEqual(['missing-parties b > blocked-by-barrier mails']);
+
+    const { problems, namespaces } = (await scene.read({ view: 'home' })).summary;
+    expect(problems).toMatchObject([{ about: { namespace: 'shop' }, otherNamespaces: ['conclave'] }]);
+    expect(namespaces.map(({ name, externalProblems }) => [name, externalProblems])).toEqual([
+      ['conclave', { critical: 0, warning: 1 }],
+      ['shop', undefined],
+    ]);
   });
 
   it('for a rate limiter is not hung, and is reported after five minutes', async () => {

@@ -1,6 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
-import { FailJob } from '../../src/index.js';
+import { FailJob, UnavailableError } from '../../src/index.js';
 import { patternOf } from '../../src/overview/queues/error-groups.js';
+import { maxScannedKeys } from '../../src/overview/queues/newest-keys.js';
 import type { ViewRequest } from '../../src/overview/views.js';
 import type { GetResult } from '../../src/store/model/results.js';
 import { hang, mails, sceneForEach, times } from './scene.js';
@@ -75,7 +76,28 @@ describe('the page of a job', () => {
       'pack ended',
       'label waiting',
     ]);
-    expect(await jobAfter(0, 'charge')).toMatchObject({ dependents: [{ id: 'ship', queue: mails }] });
+    expect(await jobAfter(0, 'charge')).toMatchObject({
+      dependents: [{ id: 'ship', queue: mails }],
+      dependentCount: 1,
+    });
+  });
+
+  it('counts the dependents that it does not list', async () => {
+    const dependents = times(105, (value) => ({ id: `d${value}`, value, after: ['0'] }));
+    await scene.api.queue('mails').enqueueFlow([{ id: '0', value: 0 }, ...dependents]);
+    expect(await jobAfter(1, '0')).toMatchObject({ dependents: { length: 100 }, dependentCount: 105 });
+  });
+
+  it('distinguishes a job that cannot be read from one that does not exist', async () => {
+    await scene.enqueue('mails', 2);
+    await scene.plant(['conclave/queue/mails/job/0'], '{"v":99}');
+    const read = (id: string) => scene.read({ view: 'job', thing: mails, id });
+    expect(await read('none')).not.toHaveProperty('isUnread');
+    expect(await read('0')).toMatchObject({ isUnread: true, queue: { problem: { cause: 'unreadable' } } });
+    expect(await scene.read(queuePage)).toMatchObject({ isUnread: true });
+
+    vi.spyOn(scene.viewer.store, 'txn').mockRejectedValue(new UnavailableError('too slow'));
+    expect(await read('1')).toMatchObject({ isUnread: true });
   });
 
   it('is found by a search for the exact id, in every queue and state', async () => {
@@ -131,6 +153,17 @@ describe('the page of a queue', () => {
     await scene.api.queue('mails').deadLetters.dropAll();
     await scene.world.advance(4_000);
     expect(await scene.read(dead)).toMatchObject({ errorGroups: [], jobs: { rows: [], count: 0 } });
+  });
+
+  it('lists dead letters by id if there are too many to order by time', async () => {
+    const dead = { ...queuePage, state: 'dead', order: 'newest' } as const;
+    await scene.plant(times(maxScannedKeys, (i) => `conclave/queue/mails/dead/${100_000 + i}`));
+    expect(await scene.read(dead)).toMatchObject({ order: 'newest' });
+
+    await scene.plant(['conclave/queue/mails/dead/999999']);
+    await scene.world.advance(4_000);
+    const { order, jobs } = await scene.read(dead);
+    expect([order, jobs.rows[0]?.id]).toEqual([undefined, '100000']);
   });
 
   it.each([
@@ -199,6 +232,17 @@ describe('the history', () => {
       [],
     );
     expect(await scene.read({ view: 'home' })).not.toHaveProperty('history');
+  });
+
+  it('does not end with an old value while the queue cannot be read', async () => {
+    await scene.enqueue('mails', 1);
+    scene.watch({ view: 'home' }).ended.catch(() => {});
+    await scene.world.advance(20_000);
+    vi.spyOn(scene.viewer.store, 'txn').mockRejectedValue(new UnavailableError('too slow'));
+    await scene.world.advance(120_000);
+    const { history } = await scene.read({ ...queuePage, history: true });
+    expect(history?.backlog.at(0)).toBe(1);
+    expect(history?.backlog.at(-1)).toBeNull();
   });
 
   it('has a gap for the time without viewers, and covers 30 minutes', async () => {

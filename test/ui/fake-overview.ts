@@ -2,7 +2,6 @@ import type { Overview } from '../../src/overview/overview.js';
 import type {
   WaitCycle,
   NamespaceView,
-  Problem,
   QueueView,
   Summary,
   View,
@@ -31,21 +30,6 @@ export function fakeQueue(namespace: string, name: string, overrides: Partial<Qu
   };
 }
 
-export function fakeProblem(overrides: Partial<Problem> = {}): Problem {
-  return {
-    cause: 'no-worker',
-    severity: 'critical',
-    title: 'No worker',
-    text: 'queue mails has no worker',
-    advice: 'Start a worker.',
-    resources: [],
-    processes: [],
-    consequences: [],
-    consequenceCount: 0,
-    ...overrides,
-  };
-}
-
 /** A fake overview that serves data set by the test and records each read. */
 export class FakeOverview implements Overview {
   /** The views that were requested. */
@@ -69,7 +53,7 @@ export class FakeOverview implements Overview {
     const fake = new FakeOverview();
     const member = { name: 'etcd-0', address: 'https://etcd-0:2379', isLeader: true, databaseBytes: 1 };
     fake.queues = (['no-worker', 'failing', 'hung-handlers', 'blocked-by-lock'] as const).map((cause) =>
-      fakeQueue('shop', cause, { problem: fakeProblem({ cause }) }),
+      fakeQueue('shop', cause, { causes: [cause] }),
     );
     fake.summary = {
       ...fake.summary,

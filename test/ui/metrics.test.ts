@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 
 import { documentedTable } from '../project/operations/document.js';
 import { Metrics } from '../../src/ui/metrics.js';
-import { fakeNamespace, fakeProblem, fakeQueue, FakeOverview } from './fake-overview.js';
+import { fakeNamespace, fakeQueue, FakeOverview } from './fake-overview.js';
 import { parseMetrics } from './metrics-text.js';
 
 type Values = Readonly<Record<string, number>>;
@@ -108,11 +108,16 @@ it('counts root causes by namespace, with an empty namespace for etcd', async ()
   });
 });
 
-it('labels a queue with the cause of its own problem, even if that is a consequence', async () => {
+it('reports every cause of a queue, so that one problem does not mask the alert of another', async () => {
   const overview = new FakeOverview();
-  const problem = fakeProblem({ cause: 'blocked-by-lock', rootCause: fakeProblem({ cause: 'deadlock' }) });
-  overview.queues = [fakeQueue('shop', 'mails', { problem }), fakeQueue('shop', 'healthy')];
-  expect(await valuesOf(overview, 'conclave_queue_problem')).toEqual({ 'shop mails blocked-by-lock': 1 });
+  overview.queues = [
+    fakeQueue('shop', 'mails', { causes: ['workers-busy', 'failing'] }),
+    fakeQueue('shop', 'healthy'),
+  ];
+  expect(await valuesOf(overview, 'conclave_queue_problem')).toEqual({
+    'shop mails workers-busy': 1,
+    'shop mails failing': 1,
+  });
 });
 
 it('reports the state of the etcd members', async () => {
@@ -175,7 +180,7 @@ it('reports no stale values while etcd is unavailable', async () => {
 it('emits at most a few thousand series and counts the omitted queues and namespaces', async () => {
   const overview = new FakeOverview();
   overview.queues = Array.from({ length: 5_050 }, (_, i) =>
-    fakeQueue('shop', `q${i}`, { problem: fakeProblem() }),
+    fakeQueue('shop', `q${i}`, { causes: ['no-worker'] }),
   );
   const namespaces = Array.from({ length: 1_000 }, (_, i) => fakeNamespace(`n${i}`));
   const causes = namespaces.map(

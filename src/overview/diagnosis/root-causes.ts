@@ -66,7 +66,25 @@ export function problemOf(root: RootCause, finding: Finding = root.finding): Pro
     return { ...problem, consequences: [], consequenceCount: 0, rootCause: symptomOf(root.finding) };
   const isQueue = ({ about }: Finding): number => Number(about?.kind === 'queue');
   const shown = root.consequences.toSorted((a, b) => isQueue(b) - isQueue(a)).slice(0, maxConsequences);
-  return { ...problem, consequences: shown.map(symptomOf), consequenceCount: root.consequences.length };
+  const otherNamespaces = otherNamespacesOf(root);
+  return {
+    ...{ ...problem, consequences: shown.map(symptomOf), consequenceCount: root.consequences.length },
+    ...(otherNamespaces.length > 0 && { otherNamespaces }),
+  };
+}
+
+/** Returns the namespaces that a root cause affects besides its own. A problem of etcd is part of all of them. */
+export function otherNamespacesOf({ finding, consequences }: RootCause): readonly string[] {
+  // Thousands of locks can each be a root cause without consequences.
+  if (!finding.about || (consequences.length === 0 && finding.cause !== 'deadlock')) return [];
+  const affected = [finding, ...consequences].flatMap(subjectsOf).map(({ namespace }) => namespace);
+  return [...new Set(affected)].filter((namespace) => namespace !== finding.about?.namespace);
+}
+
+/** A deadlock concerns each of its locks. */
+function subjectsOf({ cause, about, resources = [] }: Finding): readonly ResourceId[] {
+  if (cause === 'deadlock') return resources;
+  return about ? [about] : [];
 }
 
 function byUrgency(a: RootCause, b: RootCause): number {

@@ -30,7 +30,7 @@ export interface JobPage {
 }
 
 /** The part of the details that changes only with the keys of the job. */
-type Stored = Omit<JobDetails, 'dependencies' | 'dependents'>;
+type Stored = Omit<JobDetails, 'dependencies' | 'dependents' | 'dependentCount'>;
 
 /** Reads one job. A refresh transfers its value only if the job has changed its state. */
 export class JobReader implements PageReader<JobRequest, JobPage> {
@@ -52,12 +52,13 @@ export class JobReader implements PageReader<JobRequest, JobPage> {
     if (!job) return {};
     const held = await (this.#held ??= new HeldJobs(this.#store, layout)).read();
     const dependencies = (job.after ?? []).slice(0, maxOnPage).map((each) => ({ queue, id: each }));
-    const dependents = held.filter(({ after }) => after.some((each) => each.id === id)).slice(0, maxOnPage);
+    const dependents = held.filter(({ after }) => after.some((each) => each.id === id));
     return {
       job: {
         ...job,
         dependencies: await readJobLinks(this.#store, dependencies),
-        dependents: dependents.map((each) => ({ queue, id: each.id, state: 'waiting' })),
+        dependents: dependents.slice(0, maxOnPage).map((each) => ({ queue, id: each.id, state: 'waiting' })),
+        dependentCount: dependents.length,
       },
     };
   }

@@ -8,7 +8,7 @@ import { type ListedJob, listJobs } from '../../queue/read/jobs.js';
 import type { Schedule } from '../../queue/schedule/schedule.js';
 import { get, prefix } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
-import { type DatedKey, newestFirst, newestKeys } from '../queues/newest-keys.js';
+import { type DatedKey, maxScannedKeys, newestFirst, newestKeys } from '../queues/newest-keys.js';
 import type { QueueState } from '../queues/queue-state.js';
 import { readInBatches } from '../queues/read-in-batches.js';
 import type { JobView, ListedState, Page, QueueRequest, ScheduleView } from '../views.js';
@@ -56,15 +56,11 @@ export class JobListReader implements PageReader<JobListRequest, JobList> {
     return { schedules: schedules?.map(scheduleView), jobs, completedCount: count };
   }
 
-  async #jobs(
-    layout: QueueLayout,
-    { queue, state, after, order, errorGroup }: JobListRequest,
-  ): Promise<Jobs> {
+  async #jobs(layout: QueueLayout, request: JobListRequest): Promise<Jobs> {
+    const { queue, state, after, errorGroup } = request;
     if (state === 'completed')
       return this.#page(await this.#newestOutcomes(layout, queue), after, (kv) => outcomeView(outcomeAt(kv)));
-    // The address of a page may still have a cursor of the list by id.
-    const isByTime = order === 'newest' && (after === undefined || timeCursor.test(after));
-    if (state === 'dead' && (isByTime || errorGroup !== undefined)) {
+    if (listsDeadLettersByTime(request)) {
       const { keys, summaries } = queue.deadLetters;
       const listed =
         errorGroup === undefined ? keys : summaries.filter(({ pattern }) => pattern === errorGroup);
@@ -111,6 +107,16 @@ export class JobListReader implements PageReader<JobListRequest, JobList> {
       ...(last && { next: `${last.modRevision} ${last.key}` }),
     };
   }
+}
+
+/** Only `maxScannedKeys` keys are ordered by time, so a longer list is ordered by id, which reaches all jobs. */
+export function listsDeadLettersByTime({ queue, state, after, order, errorGroup }: JobListRequest): boolean {
+  if (state !== 'dead') return false;
+  if (errorGroup !== undefined) return true;
+  // A later page keeps the order of its cursor.
+  return (
+    order === 'newest' && (after === undefined ? queue.jobs.dead <= maxScannedKeys : timeCursor.test(after))
+  );
 }
 
 function parseCursor(after: string): DatedKey {

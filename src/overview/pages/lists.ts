@@ -103,7 +103,10 @@ function listsOf(snapshot: Snapshot, { namespace, search = '' }: ListRequest, se
           ...activity.workers.map(({ holder }) => holder?.name),
         ],
         sizeOf: ({ jobs }) => Object.values(jobs).reduce((sum, count) => sum + count, 0),
-        rowOf: queueView,
+        rowOf: (queue) => ({
+          ...queueView(queue),
+          causes: [...new Set(snapshot.problemsOf(queue).map(({ cause }) => cause))],
+        }),
       }),
     groups: () =>
       resources(snapshot.groups, {

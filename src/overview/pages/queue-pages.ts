@@ -18,7 +18,7 @@ import type {
 } from '../views.js';
 import { type JobPage, JobReader, type JobRequest } from './job-details.js';
 import { readJobLinks } from './job-links.js';
-import { type JobList, JobListReader, type JobListRequest } from './job-list.js';
+import { type JobList, JobListReader, type JobListRequest, listsDeadLettersByTime } from './job-list.js';
 import { PageCache, type PageReader } from './page-cache.js';
 import { waitView } from './processes.js';
 import { emptyQueueView, maxOnPage, queueView, withProblem } from './rows.js';
@@ -91,6 +91,8 @@ export class QueuePages {
       queue: { ...view, ...(problems[0] && { problem: problems[0] }) },
       workers: (queue?.activity.workers ?? []).slice(0, maxOnPage).map(workerView),
       jobs: { ...jobs, count },
+      ...(queue && !list?.jobs && { isUnread: true }),
+      ...(queue && listsDeadLettersByTime({ ...request, queue, state }) && { order: 'newest' }),
       errorGroups: groups.slice(0, maxErrorGroups),
       groupedCount: summaries.length,
     };
@@ -100,14 +102,15 @@ export class QueuePages {
   async job(snapshot: Snapshot, resource: ResourceId, id: string): Promise<View> {
     const queue = snapshot.queues.find((each) => isSame(each, resource));
     const input = { queue: resourceOf(resource), id };
-    const { job, isUnreadable } =
-      (queue && (await read(this.#jobs, snapshot, { id: JSON.stringify(input), input }))) ?? {};
+    const page = queue && (await read(this.#jobs, snapshot, { id: JSON.stringify(input), input }));
+    const { job, isUnreadable } = page ?? {};
     const view = withProblem(snapshot, queue ? queueView(queue) : emptyQueueView(resource));
     const stalled = snapshot.stalled.find((each) => each.queue === queue && each.id === id);
     const blockedBy = job?.state === 'running' && stalled?.wait && waitView(snapshot, stalled.wait);
     return {
       ...{ view: 'job', summary: snapshot.summary, id },
       queue: { ...view, ...(isUnreadable && { problem: newerVersion(resource, `job ${id}`) }) },
+      ...(queue && (!page || isUnreadable) && { isUnread: true }),
       ...(job && { job: { ...job, ...(blockedBy && { blockedBy }) } }),
     };
   }

@@ -6,6 +6,8 @@ import { backlogOf, type Interval, type QueueState } from './queue-state.js';
 /** The charts cover 30 minutes. */
 const stepMs = 5_000;
 const maxSteps = 360;
+/** A gap at the end is omitted if it is this short, because the next poll will fill it. */
+const maxPendingSteps = 6;
 
 /** What one queue did in one step. The times are the observed parts of the step. */
 interface Step {
@@ -58,8 +60,9 @@ export class Histories {
         failed[i] = (failed[i] ?? 0) + (step.failed * 60_000) / step.observedMs;
         backlog[i] = (backlog[i] ?? 0) + step.backlog;
       }
+    const end = backlog.findLastIndex(isObserved) + 1;
     const from = Math.max(0, backlog.findIndex(isObserved));
-    const to = backlog.findLastIndex(isObserved) + 1;
+    const to = end > 0 && maxSteps - end > maxPendingSteps ? maxSteps : end;
     const shown = (values: readonly (number | null)[]): (number | null)[] =>
       values.slice(from, to).map((value) => value && Math.round(value * 10) / 10);
     return {
