@@ -11,7 +11,7 @@ import { ProcessPage } from './process-page.js';
 import { JobPage } from './queue/job-page.js';
 import { QueuePage } from './queue/queue-page.js';
 import { RateLimiterPage } from './rate-limiters.js';
-import { filterOf } from './route.js';
+import { filterOf, hrefOf } from './route.js';
 import { hasData } from './summary.js';
 import type { ViewState } from './view-state.js';
 
@@ -23,24 +23,28 @@ export function Content({ state: { shown, rejection } }: { readonly state: ViewS
   if (!hasData(view.summary)) return <NoData summary={view.summary} />;
   if (route.view === 'etcd') return <EtcdPage summary={view.summary} />;
   if ('page' in view) return <ListPage view={view} route={{ ...route, view: view.view }} />;
+  // A table keeps its rows under the pointer, but must not keep the rows of another resource.
+  const key = hrefOf(route);
   switch (view.view) {
     case 'home':
       return <Home view={view} filter={filterOf(route) ?? {}} />;
     case 'line':
-      return <LockPage view={view} />;
+      return <LockPage key={key} view={view} />;
     case 'group':
-      return <GroupPage view={view} />;
+      return <GroupPage key={key} view={view} />;
     case 'job':
       return <JobPage view={view} />;
     case 'process':
-      return <ProcessPage process={view.process} />;
+      return <ProcessPage key={key} process={view.process} />;
     case 'queue':
       return route.view === 'queue' ? <QueuePage view={view} route={route} /> : null;
     case 'barrier':
-      return 'thing' in route ? <BarrierPage resource={route.thing} barrier={view.barrier} /> : null;
+      return 'thing' in route ? (
+        <BarrierPage key={key} resource={route.thing} barrier={view.barrier} />
+      ) : null;
     case 'rateLimiter':
       return 'thing' in route ? (
-        <RateLimiterPage resource={route.thing} rateLimiter={view.rateLimiter} />
+        <RateLimiterPage key={key} resource={route.thing} rateLimiter={view.rateLimiter} />
       ) : null;
   }
 }

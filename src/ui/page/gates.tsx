@@ -3,15 +3,23 @@ import type { GateView } from '../../overview/views.js';
 import { Age } from './age.js';
 import { ActionButton } from './confirmation.js';
 import { HolderName, Name, ResourceLink } from './names.js';
+import { whyColumn } from './problems.js';
 import { resourceKey } from './route.js';
 import { type Column, Table } from './table.js';
 
 export function GateTable({ gates }: { readonly gates: readonly GateView[] }): JSX.Element {
-  return <Table label="Closed gates" columns={columns} rows={gates} keyOf={resourceKey} />;
+  return (
+    <Table
+      label="Closed gates"
+      columns={[nameColumn, ...whyColumn(gates), ...columns]}
+      rows={gates}
+      keyOf={resourceKey}
+    />
+  );
 }
 
+const nameColumn: Column<GateView> = { title: 'Gate', cell: (gate) => <ResourceLink resource={gate} /> };
 const columns: readonly Column<GateView>[] = [
-  { title: 'Gate', cell: (gate) => <ResourceLink resource={gate} /> },
   { title: 'Closed by', cell: ({ closedBy }) => closedBy && <HolderName holder={closedBy} /> },
   { title: 'Closed for', cell: ({ since }) => since && <Age since={since} /> },
   { title: '', cell: (gate) => <Open gate={gate} /> },

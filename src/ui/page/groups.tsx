@@ -4,17 +4,25 @@ import type { GroupView, View } from '../../overview/views.js';
 import { Age } from './age.js';
 import { Heading } from './heading.js';
 import { HolderName, Name, ResourceLink } from './names.js';
+import { ProblemList, whyColumn } from './problems.js';
 import { resourceKey } from './route.js';
 import { type Column, Table } from './table.js';
 
 type Member = GroupView['members'][number];
 
 export function GroupTable({ groups }: { readonly groups: readonly GroupView[] }): JSX.Element {
-  return <Table label="Groups" columns={columns} rows={groups} keyOf={resourceKey} />;
+  return (
+    <Table
+      label="Groups"
+      columns={[nameColumn, ...whyColumn(groups), ...columns]}
+      rows={groups}
+      keyOf={resourceKey}
+    />
+  );
 }
 
+const nameColumn: Column<GroupView> = { title: 'Group', cell: (group) => <ResourceLink resource={group} /> };
 const columns: readonly Column<GroupView>[] = [
-  { title: 'Group', cell: (group) => <ResourceLink resource={group} /> },
   { title: 'Members', cell: ({ memberCount }) => numberText(memberCount) },
   {
     title: 'Shards',
@@ -44,6 +52,7 @@ export function GroupPage({
         {shardCount !== undefined && `, ${counted(shardCount, 'shard')}`}.
         {orphanShards.length > 0 && ` Shards without an owner: ${rangesText(orphanShards)}.`}
       </p>
+      {group.problem && <ProblemList problems={[group.problem]} subject={group} />}
       {members.length > 0 && (
         <Table
           label="Members"

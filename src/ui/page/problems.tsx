@@ -13,11 +13,14 @@ const severityLabels = { critical: 'Critical', warning: 'Warning' } as const;
 /** The number of problems that are shown until the user expands the list. */
 const collapsedLength = 12;
 
+/** Matches counts, sizes and ages, but not the digits in a name or an address. */
+const figures = /(?<=[\s(])[\d,.]+(?: [dhms])?(?=[\s%),]|$)/g;
+
 /** Returns a key that stays the same while the numbers and ages in a problem's text change. */
 export function problemKey({ cause, about, text, resources }: Symptom): string {
-  if (about === undefined) return JSON.stringify([cause, text.replace(/[\d,.]+ ?[dhms]?\b/g, '')]);
-  // One lock can be part of several deadlocks.
-  return JSON.stringify([cause, [about, ...(cause === 'deadlock' ? resources : [])].map(resourceKey)]);
+  if (about === undefined) return JSON.stringify([cause, text.replace(figures, '')]);
+  // A lock can be part of several deadlocks, and a queue can be blocked by several resources.
+  return JSON.stringify([cause, [about, ...resources].map(resourceKey)]);
 }
 
 interface ProblemListProps {

@@ -7,17 +7,18 @@ import { whyColumn } from './problems.js';
 import { resourceKey } from './route.js';
 import { type Column, Table } from './table.js';
 
-/** Lists queues with the reason why each one is stuck. The bars compare their backlogs. */
+/** Lists queues with the reason why each one is stuck. The bars compare their pending jobs. */
 export function QueueTable({ queues }: { readonly queues: readonly QueueView[] }): JSX.Element {
   return <Table label="Queues" columns={columns(queues)} rows={queues} keyOf={resourceKey} />;
 }
 
-export function waitingJobs({ jobs }: QueueView): number {
+/** Counts the jobs that have yet to run. Unlike the backlog, these include delayed and held jobs. */
+export function pendingJobs({ jobs }: QueueView): number {
   return jobs.ready + jobs.grouped + jobs.delayed + jobs.held;
 }
 
 function columns(queues: readonly QueueView[]): Column<QueueView>[] {
-  const deepest = Math.max(1, ...queues.map(waitingJobs));
+  const deepest = Math.max(1, ...queues.map(pendingJobs));
   return [
     {
       title: 'Queue',
@@ -29,7 +30,7 @@ function columns(queues: readonly QueueView[]): Column<QueueView>[] {
       ),
     },
     ...whyColumn(queues),
-    { title: 'Waiting jobs', cell: (queue) => <Depth count={waitingJobs(queue)} deepest={deepest} /> },
+    { title: 'Pending jobs', cell: (queue) => <Depth count={pendingJobs(queue)} deepest={deepest} /> },
     { title: 'Oldest', cell: ({ oldestSince }) => oldestSince && <Age since={oldestSince} /> },
     { title: 'Running', isNumber: true, cell: ({ jobs }) => numberText(jobs.running) },
     { title: 'Worker processes', isNumber: true, cell: ({ processes }) => numberText(processes) },

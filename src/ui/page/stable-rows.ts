@@ -1,7 +1,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { RefObject } from 'preact';
 
-/** A pointer that has not moved for this long is assumed not to be about to click. */
+/** Rows may move again once the pointer has been still for this long. */
 const pointerIdleMs = 5_000;
 
 interface StableRows<Row> {

@@ -1,6 +1,6 @@
 import type { NamespaceView, Problem, Summary } from '../../overview/views.js';
 
-type Total = Exclude<keyof NamespaceView, 'name' | 'lines'>;
+type Total = Exclude<keyof NamespaceView, 'name' | 'lines' | 'externalProblems'>;
 
 /** Returns whether the server has read etcd at least once. */
 export function hasData({ store, revision, namespaces }: Summary): boolean {
@@ -17,24 +17,27 @@ export function totalOf({ namespaces }: Summary, namespace: string | undefined, 
     .reduce((sum, each) => sum + (each[total] ?? 0), 0);
 }
 
-/** Returns the listed problems of a namespace. Problems of etcd concern every namespace. */
+/** Returns the listed problems that affect a namespace. Problems of etcd concern every namespace. */
 export function problemsIn({ problems }: Summary, namespace: string | undefined): readonly Problem[] {
-  return problems.filter(({ about }) => isSelected(about?.namespace, namespace));
+  return problems.filter(({ about, otherNamespaces = [] }) =>
+    [about?.namespace, ...otherNamespaces].some((each) => isSelected(each, namespace)),
+  );
 }
 
-/** Counts the problems of a namespace by severity, including those that the summary does not list. */
+/** Counts the problems that affect a namespace, including those that the summary does not list. */
 export function problemCounts(
   summary: Summary,
   namespace: string | undefined,
 ): Record<Problem['severity'], number> {
-  const { problemCount, criticalCount, causes } = summary;
+  const { problemCount, criticalCount, causes, namespaces } = summary;
   if (namespace === undefined) return { critical: criticalCount, warning: problemCount - criticalCount };
-  const counts = { critical: 0, warning: 0 };
+  const external = namespaces.find(({ name }) => name === namespace)?.externalProblems;
+  const counts = { critical: 0, warning: 0, ...external };
   for (const each of causes) if (isSelected(each.namespace, namespace)) counts[each.severity] += each.count;
   return counts;
 }
 
-/** Returns whether the namespace filter admits something in `namespace`. */
+/** Returns whether `namespace` matches the selected namespace. Undefined matches every namespace. */
 export function isSelected(namespace: string | undefined, selected: string | undefined): boolean {
   return selected === undefined || namespace === undefined || namespace === selected;
 }

@@ -9,6 +9,8 @@ interface Mention {
   /** The word that usually precedes the name. It distinguishes a name from an ordinary word. */
   readonly label: string;
   readonly href: string;
+  /** Set if several processes have this name, so that the text does not show which of them is meant. */
+  readonly isAmbiguous?: boolean;
   /** The link to append if the text does not contain the name, for example because it was truncated. */
   readonly fallback: JSX.Element;
 }
@@ -23,7 +25,10 @@ interface Match {
 export function SymptomText({ symptom }: { readonly symptom: Symptom }): JSX.Element {
   const { text } = symptom;
   const mentions = mentionsOf(symptom);
-  const matches = findMatches(text, mentions);
+  const matches = findMatches(
+    text,
+    mentions.filter(({ isAmbiguous }) => !isAmbiguous),
+  );
   const unmatched = mentions.filter((mention) => !matches.some((match) => match.mention === mention));
   return (
     <span class="text">
@@ -47,12 +52,19 @@ function mentionsOf({ resources, processes }: Symptom): Mention[] {
       href: hrefOf(routeOf(resource)),
       fallback: <ResourceLink key={resourceKey(resource)} resource={resource} />,
     })),
-    ...processes.map(({ name, host, pid }) => ({
-      name,
-      label: 'by ',
-      href: hrefOf({ view: 'process', process: { name, host, pid } }),
-      fallback: <ProcessLink key={processKey({ name, host, pid })} process={{ name, host, pid }} />,
-    })),
+    ...processes.map((process) => {
+      const { name, host, pid } = process;
+      const href = hrefOf({ view: 'process', process });
+      const isAmbiguous = processes.some((other) => other !== process && other.name === name);
+      const fallback = isAmbiguous ? (
+        <a key={processKey(process)} href={href}>
+          <Name isFull>{`${name} (${host}, pid ${pid})`}</Name>
+        </a>
+      ) : (
+        <ProcessLink key={processKey(process)} process={process} />
+      );
+      return { name, label: 'by ', href, isAmbiguous, fallback };
+    }),
   ];
 }
 

@@ -89,6 +89,38 @@ describe('the first screen', () => {
     expect(await page.locator('.chain').count()).toBe(0);
   });
 
+  it('shows a root cause in another namespace that affects the selected one', async () => {
+    const namespaces = [
+      { ...sample.namespace('billing'), externalProblems: { critical: 1, warning: 0 } },
+      sample.namespace('shop'),
+    ];
+    const problems = [{ ...deadlock, otherNamespaces: ['billing'] }, queueProblem('mails')];
+    const page = await openHome(homeWith(problems, { namespaces }), '#/?namespace=billing');
+
+    expect(await page.getByRole('heading', { level: 1 }).innerText()).toBe('1 critical problem');
+    expect(await page.locator('.problem').innerText()).toContain('Deadlock');
+  });
+
+  it('keeps similar problems apart, and in place while their figures change', async () => {
+    const keysAt = async (seconds: number): Promise<(string | undefined)[]> => {
+      const members = ['etcd-1', 'etcd-2', '10.0.0.1:2379', '10.0.0.2:2379'].map((name) =>
+        sample.problem({
+          cause: 'etcd-health',
+          title: 'Unhealthy',
+          text: `member ${name} is down for ${seconds} s`,
+        }),
+      );
+      const blocked = ['a', 'b'].map((name) =>
+        queueProblem('mails', 'blocked-by-lock', { resources: [resource('mutex', name)] }),
+      );
+      const page = await openHome(homeWith([...members, ...blocked]));
+      return page.locator('.problem').evaluateAll((rows) => rows.map((each) => each.dataset['key']));
+    };
+    const keys = await keysAt(9);
+    expect(new Set(keys).size).toBe(6);
+    expect(await keysAt(10)).toEqual(keys);
+  });
+
   it('collapses a long list, and counts the problems that the server did not send', async () => {
     const page = await openHome(homeWith(queueProblems(50), { problemCount: 57, criticalCount: 57 }));
     expect(await page.locator('.problem').count()).toBe(12);
@@ -138,6 +170,16 @@ describe('a problem', () => {
     expect(await links(page, '.text')).toEqual([['mail(', '#/process/node-3/4711/mail(']]);
   });
 
+  it('does not guess which process a shared name refers to', async () => {
+    const processes = [1, 2].map((pid) => ({ name: 'api', host: 'node-3', pid }));
+    const text = 'a job on api is waiting for a lock, held by api';
+    const page = await openHome(homeWith([queueProblem('mails', 'blocked-by-lock', { text, processes })]));
+    expect(await links(page, '.text')).toEqual([
+      ['api (node-3, pid 1)', '#/process/node-3/1/api'],
+      ['api (node-3, pid 2)', '#/process/node-3/2/api'],
+    ]);
+  });
+
   it('shows markup and control characters as text', async () => {
     const markup = '<img src=x onerror=alert(1)>\u202E';
     const page = await openHome(
@@ -159,6 +201,24 @@ describe('a problem', () => {
     expect(await row(page, 'orders/42').locator('[data-title=Why]').innerText()).toContain('Deadlock');
     expect(await row(page, 'mails').locator('[data-title=Why]').innerText()).toBe('');
     expect(await row(page, 'mails').locator('[data-title="Worker processes"]').innerText()).toBe('7');
+  });
+
+  it('of a group or a gate appears in its row, and on the page of the group', async () => {
+    const { groups, gates } = sample.busyHome().first;
+    const group = {
+      ...groups.rows[0]!,
+      problem: sample.problem({ cause: 'unowned-shards', title: 'Unowned', text: 'no owner' }),
+    };
+    const gate = {
+      ...gates.rows[0]!,
+      problem: sample.problem({ cause: 'closed-gate', title: 'Closed', text: 'closed' }),
+    };
+    const page = await openHome(sample.home({ groups: sample.pageOf(group), gates: sample.pageOf(gate) }));
+    expect(await row(page, group.name).locator('[data-title=Why]').innerText()).toContain('Unowned');
+    expect(await row(page, gate.name).locator('[data-title=Why]').innerText()).toContain('Closed');
+
+    const own = await openHome({ view: 'group', summary: sample.summary(), group }, '#/group/shop/indexers');
+    expect(await own.locator('.problem').innerText()).toContain('no owner');
   });
 
   it('links to its root cause on the page of the affected resource', async () => {

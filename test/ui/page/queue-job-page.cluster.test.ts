@@ -101,12 +101,14 @@ it('shows steps, and links to dependencies and dependents', async () => {
       after: ['charge/42'],
       dependencies: [{ queue: sample.mails, id: 'charge/42', state: 'dead' }],
       dependents: [{ queue: sample.mails, id: 'notify', state: 'waiting' }],
+      dependentCount: 500,
     }),
   );
   expect(await section(page, 'Completed steps').innerText()).toMatch(/1 of 150.*render\s+\{"pages":3\}/s);
   expect(await row(page, 'charge/42').innerText()).toContain('Dead');
   expect(await hrefs(section(page, 'Dependencies'))).toEqual(['#/queue/shop/mails/job/charge%2F42']);
   expect(await hrefs(section(page, 'Dependents'))).toEqual(['#/queue/shop/mails/job/notify']);
+  expect(await section(page, 'Dependents').innerText()).toContain('1 of 500');
 });
 
 it('does not keep the rows under the pointer when it navigates to another job', async () => {
@@ -150,6 +152,16 @@ it.each([
   expect(await page.locator('.problem').count()).toBe(count);
 });
 
+it.each([
+  ['a running job', { state: 'running' }, 1],
+  ['an overdue job', { state: 'delayed', runAt: sample.ago(90) }, 1],
+  ['a job that is not due', { state: 'delayed', runAt: sample.ago(-3_600) }, 0],
+] as const)('shows that the queue has no worker only if that holds up %s', async (_, job, count) => {
+  const problem = sample.problem({ cause: 'no-worker', title: 'No worker', text: 'no workers' });
+  const page = await open(jobPage(job, { queue: sample.queue('mails', {}, { problem, claims: 0 }) }));
+  expect(await page.locator('.problem').count()).toBe(count);
+});
+
 describe('the actions', () => {
   it.each([
     ['delayed', ['run', 'cancel']],
@@ -188,6 +200,17 @@ describe('an unknown id', () => {
     await page.getByRole('searchbox', { name: 'Find job by id' }).fill('j2');
     await page.keyboard.press('Enter');
     await expect.poll(() => page.url()).toMatch(/job\/j2$/);
+  });
+
+  it('is not reported as missing if a newer version wrote the job', async () => {
+    const problem = sample.problem({ cause: 'unreadable', title: 'Unreadable', text: 'a newer version' });
+    const page = await open({
+      ...unknown,
+      ...changeable,
+      isUnread: true,
+      queue: { ...unknown.queue, problem },
+    });
+    expect(await page.locator('main').innerText()).toMatch(/cannot be read.*a newer version/s);
   });
 
   it('is not reported as missing while etcd is unreachable', async () => {

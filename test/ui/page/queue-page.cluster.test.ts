@@ -138,6 +138,12 @@ describe('the tabs', () => {
     const page = await ui.open(address);
     expect(await page.locator('.job-list').innerText()).toContain('unreachable');
   });
+
+  it('do not claim that a list is empty if it could not be read', async () => {
+    ui.server.show(() => queuePage({ isUnread: true, jobs: { rows: [], count: 1_204 } }));
+    const page = await ui.open(address);
+    expect(await page.locator('.job-list').innerText()).toContain('cannot be read');
+  });
 });
 
 describe('dead letters', () => {
@@ -157,6 +163,15 @@ describe('dead letters', () => {
     expect(await group.getAttribute('aria-current')).toBe('true');
     await page.getByRole('link', { name: 'Show all' }).click();
     await expect.poll(() => jobIds(page)).toEqual(['d1', 'd2']);
+  });
+
+  it.each([
+    [{ order: 'newest' }, 'newest first'],
+    [{}, 'ordered by id'],
+  ] as const)('state the order that the server chose: %j', async (order, text) => {
+    ui.server.show(() => queuePage({ ...deadLetters, ...order }));
+    const page = await ui.open(`${address}?state=dead`);
+    expect(await page.locator('.list-toolbar').innerText()).toContain(text);
   });
 
   it('report how many of them the groups cover', async () => {

@@ -44,7 +44,15 @@ export function jobPage(job: Partial<JobDetails> = {}, more: Partial<JobPageView
     summary: sample.summary(),
     queue: sample.queue('mails', { ready: 1 }),
     id,
-    job: { ...sample.job(id), steps: [], stepCount: 0, dependencies: [], dependents: [], ...job },
+    job: {
+      ...sample.job(id),
+      steps: [],
+      stepCount: 0,
+      dependencies: [],
+      dependents: [],
+      dependentCount: 0,
+      ...job,
+    },
     ...more,
   };
 }

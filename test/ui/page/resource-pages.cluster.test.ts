@@ -131,6 +131,19 @@ it('leads from a holder to its process, which links to its waits, holds, jobs an
   await expect.poll(() => page.title()).toBe('api-7 – Conclave');
 });
 
+it('does not keep the rows under the pointer when it navigates to another process', async () => {
+  const other = { ...api7, name: 'api-70', waits: [{ resource: resource('mutex', 'carts/1'), holders: [] }] };
+  ui.server.show((request) => ({
+    ...{ view: 'process', summary: sample.summary() },
+    process: request.view === 'process' && request.process.name === other.name ? other : api7,
+  }));
+  const page = await ui.open(processHash);
+  const waits = page.getByRole('table', { name: 'Waits' });
+  await waits.getByRole('link', { name: 'api-70' }).first().click();
+  await waits.getByRole('link', { name: 'carts/1' }).waitFor();
+  expect(await waits.innerText()).not.toContain('stock/7');
+});
+
 it.each<[string, string, View]>([
   [barrierHash, 'Not in use', { view: 'barrier', summary: sample.summary() }],
   [rateLimiterHash, 'Not in use', { view: 'rateLimiter', summary: sample.summary() }],

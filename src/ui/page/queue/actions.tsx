@@ -4,7 +4,7 @@ import type { JobView, QueueView } from '../../../overview/views.js';
 import type { Action, Target } from '../../action.js';
 import { ActionButton } from '../confirmation.js';
 import { Name } from '../names.js';
-import { waitingJobs } from '../queues.js';
+import { pendingJobs } from '../queues.js';
 
 // The buttons that change a queue, with the text of their confirmations. They render nothing unless the
 // server allows changes.
@@ -25,7 +25,7 @@ export function PauseButton({ queue }: QueueProps): JSX.Element {
           </>
         ),
         consequence: queue.isPaused
-          ? `Workers will start claiming jobs again. The queue has ${counted(waitingJobs(queue), 'waiting job')}.`
+          ? `Workers will start claiming jobs again. The queue has ${counted(pendingJobs(queue), 'pending job')}.`
           : `Workers will not claim jobs until the queue is resumed. ${counted(queue.jobs.running, 'running job')} will continue.`,
         verb,
         action: { do: queue.isPaused ? 'resume' : 'pause', thing: targetOf(queue) },

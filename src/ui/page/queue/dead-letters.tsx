@@ -14,7 +14,7 @@ interface DeadLettersProps {
 
 /** Shows the error groups, which filter the list of dead letters, and the actions on all dead letters. */
 export function DeadLetters({ view, route }: DeadLettersProps): JSX.Element {
-  const { queue, errorGroups, groupedCount, jobs } = view;
+  const { queue, errorGroups, groupedCount, jobs, order } = view;
   const unfiltered: QueueRoute = { view: 'queue', thing: route.thing, state: 'dead' };
   const columns: Column<ErrorGroup>[] = [
     {
@@ -43,7 +43,10 @@ export function DeadLetters({ view, route }: DeadLettersProps): JSX.Element {
       )}
       <div class="list-toolbar">
         {route.errorGroup === undefined ? (
-          <p>{counted(queue.jobs.dead, 'dead-letter job')}, newest first</p>
+          <p>
+            {counted(queue.jobs.dead, 'dead-letter job')},{' '}
+            {order === 'newest' ? 'newest first' : 'ordered by id'}
+          </p>
         ) : (
           <p>
             {counted(jobs.count, 'job')} with the selected error, newest first.{' '}
@@ -69,7 +72,7 @@ function Coverage({ groups, groupedCount, deadCount }: CoverageProps): JSX.Eleme
   return (
     <p class="note">
       {groupedCount < deadCount &&
-        `The groups cover only the newest ${numberText(groupedCount)} of ${counted(deadCount, 'dead-letter job')}. `}
+        `The groups cover only ${numberText(groupedCount)} of ${counted(deadCount, 'dead-letter job')}. `}
       {otherCount > 0 && `Smaller groups with ${counted(otherCount, 'job')} in total are not shown.`}
     </p>
   );

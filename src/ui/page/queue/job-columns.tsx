@@ -23,7 +23,7 @@ export function jobColumns(queue: QueueView, state: ListedState): Column<JobView
     name,
     { title: 'Value', cell: (job) => <JobSummary job={job} /> },
     ...stateColumns(queue, state),
-    { title: 'Failed attempts', isNumber: true, cell: failuresText },
+    { title: state === 'dead' ? 'Attempts' : 'Failed attempts', isNumber: true, cell: failuresText },
     { title: '', cell: (job) => <JobButtons queue={queue} job={job} /> },
   ];
 }

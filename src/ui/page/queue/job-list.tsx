@@ -36,9 +36,10 @@ export function JobList({ view, route }: JobListProps): JSX.Element {
   );
 }
 
-function emptyText({ view: { jobs, state, summary }, route }: JobListProps): string {
+function emptyText({ view: { jobs, state, summary, isUnread }, route }: JobListProps): string {
   if (jobs.count > 0 && !summary.store.isAnswering)
     return 'These jobs cannot be read while etcd is unreachable.';
+  if (isUnread) return 'These jobs cannot be read at the moment.';
   if (route.after !== undefined) return 'No more jobs.';
   if (state !== 'dead') return `No ${state} jobs.`;
   return route.errorGroup === undefined ? 'No dead-letter jobs.' : 'No dead-letter jobs with this error.';

@@ -3,6 +3,7 @@ import { numberText } from '../../../base/format.js';
 import type { JobDetails, JobLink, QueueView, View } from '../../../overview/views.js';
 import { Heading } from '../heading.js';
 import { JobIdLink, Name } from '../names.js';
+import { ProblemList } from '../problems.js';
 import { hrefOf, resourceKey } from '../route.js';
 import { type Column, Table } from '../table.js';
 import { JobButtons } from './actions.js';
@@ -50,7 +51,7 @@ function Job({ queue, job }: { readonly queue: QueueView; readonly job: JobDetai
             </Section>
           )}
           <RelatedJobs title="Dependencies" jobs={dependencies} count={job.after?.length ?? 0} />
-          <RelatedJobs title="Dependents" jobs={dependents} count={dependents.length} />
+          <RelatedJobs title="Dependents" jobs={dependents} count={job.dependentCount} />
         </div>
       </div>
       {job.finishedAt !== undefined && (
@@ -60,7 +61,7 @@ function Job({ queue, job }: { readonly queue: QueueView; readonly job: JobDetai
   );
 }
 
-function MissingJob({ view: { queue, summary } }: { readonly view: JobPageView }): JSX.Element {
+function MissingJob({ view: { queue, summary, isUnread } }: { readonly view: JobPageView }): JSX.Element {
   const queueLink = (
     <a href={hrefOf({ view: 'queue', thing: queue })}>
       <Name>{queue.name}</Name>
@@ -68,6 +69,13 @@ function MissingJob({ view: { queue, summary } }: { readonly view: JobPageView }
   );
   if (!summary.store.isAnswering)
     return <p class="lead">This job of queue {queueLink} cannot be read while etcd is unreachable.</p>;
+  if (isUnread)
+    return (
+      <>
+        <p class="lead">This job of queue {queueLink} cannot be read at the moment.</p>
+        {queue.problem?.cause === 'unreadable' && <ProblemList problems={[queue.problem]} subject={queue} />}
+      </>
+    );
   return (
     <>
       <p class="lead">Queue {queueLink} has no job with this id.</p>

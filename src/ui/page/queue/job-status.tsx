@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { numberText } from '../../../base/format.js';
 import type { JobDetails, Problem, QueueView, WaitView } from '../../../overview/views.js';
-import { Age, Until } from '../age.js';
+import { Age, serverTime, Until } from '../age.js';
 import { HolderName, kindLabels, Name, ProcessLink, ResourceLink } from '../names.js';
 import { ProblemList } from '../problems.js';
 import { hrefOf, processKey } from '../route.js';
@@ -41,12 +41,15 @@ export function JobStatus({ queue, job }: JobStatusProps): JSX.Element {
 }
 
 /** Returns the problem that explains why the job does not proceed, if there is one. */
-function relevantProblem({ queue: { problem }, job }: JobStatusProps): Problem | undefined {
+function relevantProblem({ queue: { problem, claims }, job }: JobStatusProps): Problem | undefined {
   if (job.blockedBy) return job.blockedBy.problem;
   if (problem === undefined || problem.cause === 'dead-letters') return undefined;
   if (problem.cause === 'dead-dependency')
     return job.dependencies.some(({ state }) => state === 'dead') ? problem : undefined;
   if (problem.cause === 'failing') return job.state !== 'dead' && job.failures > 0 ? problem : undefined;
+  if (problem.cause === 'no-worker' && job.state === 'running') return claims === 0 ? problem : undefined;
+  if (problem.cause === 'no-worker' && job.state === 'delayed')
+    return Date.parse(job.runAt ?? '') < serverTime() ? problem : undefined;
   if (job.state === 'running') return problem.cause === 'hung-handlers' ? problem : undefined;
   return job.state === 'ready' || job.state === 'grouped' ? problem : undefined;
 }

@@ -4,7 +4,7 @@ import type { QueueView } from '../../../overview/views.js';
 import { Age } from '../age.js';
 import { figureText } from '../chart.js';
 import { HolderName } from '../names.js';
-import { waitingJobs } from '../queues.js';
+import { pendingJobs } from '../queues.js';
 
 /** Shows which process paused a queue, and when. */
 export function PauseNotice({
@@ -35,7 +35,7 @@ export function QueueStats({ queue }: { readonly queue: QueueView }): JSX.Elemen
   const { jobs, oldestSince, perMinute, processes, workers } = queue;
   return (
     <dl class="stats">
-      <Stat title="Waiting jobs">{numberText(waitingJobs(queue))}</Stat>
+      <Stat title="Pending jobs">{numberText(pendingJobs(queue))}</Stat>
       <Stat title="Oldest ready job">{oldestSince ? <Age since={oldestSince} /> : '–'}</Stat>
       <Stat title="Running jobs">{numberText(jobs.running)}</Stat>
       <Stat title="Workers">
