@@ -456,7 +456,10 @@ export interface QueueRequest {
   /** `auto` selects the state that explains the queue's problem, or else the first that has jobs. @default 'ready' */
   readonly state?: ListedState | 'auto';
   readonly after?: string;
-  /** Lists dead letters by time instead of by id, unless there are more than 20,000. */
+  /**
+   * Lists dead letters by time instead of by id, unless there are more than 20,000. Completed jobs are always
+   * listed newest first.
+   */
   readonly order?: 'newest';
   /** Lists only the dead letters of one `ErrorGroup`, newest first. */
   readonly errorGroup?: string;

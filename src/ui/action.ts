@@ -34,8 +34,8 @@ export type Action =
       /**
        * Set if the action is not about one job. With `'all'`, `retry` and `drop` act on all dead-letter jobs
        * of the queue, and `id` is `'*'`. With `'schedule'`, `cancel` deletes the schedule whose name is `id`.
-       * These actions share their verbs with those on one job, so that a `beforeChange` that refuses to drop
-       * one job also refuses to drop all of them.
+       * A `beforeChange` that rejects a verb therefore also rejects these actions. One that decides by `id`
+       * must check this field.
        */
       readonly scope?: 'all' | 'schedule';
     }

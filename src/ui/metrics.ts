@@ -6,8 +6,8 @@ import type { LineCounts, NamespaceView, QueueView, StoreView, Summary, View } f
 export const metricsType = 'text/plain; version=0.0.4; charset=utf-8';
 
 /**
- * Bounds the number of series. A queue has up to 11, and a namespace has 15 plus one per cause and severity of
- * its problems, which makes about 6,000 in total. `conclave_omitted` counts the rest.
+ * Bounds the number of series. A queue has 10 and a namespace has 15, plus one per cause of their problems.
+ * With one problem each, that makes about 6,000 in total. `conclave_omitted` counts the rest.
  */
 const limits = { queues: 400, namespaces: 100 };
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { FailJob } from '../../src/index.js';
+import { type Delivery, FailJob } from '../../src/index.js';
 import { overQuota } from '../../src/overview/diagnosis/etcd.js';
 import type { Finding } from '../../src/overview/diagnosis/finding.js';
 import { groupFindings, problemOf } from '../../src/overview/diagnosis/root-causes.js';
@@ -108,6 +108,14 @@ describe('a queue without a worker', () => {
     await scene.world.advance(20_000);
     expect(await firstProblem()).toMatchObject({ cause: 'no-worker', resources: [] });
   });
+});
+
+it('names every holder of a semaphore, but no hold time, which differs among them', async () => {
+  await scene.api.semaphore('s', { limit: 2 }).acquire();
+  await scene.worker.semaphore('s').acquire();
+  await scene.wait(scene.viewer.semaphore('s').acquire());
+  await scene.world.advance(61_000);
+  expect((await firstProblem()).text).toMatch(/held by api and worker$/);
 });
 
 it('lists every cause of a queue in its row', async () => {
@@ -257,6 +265,18 @@ describe('a job whose process waits', () => {
       ['conclave', { critical: 0, warning: 1 }],
       ['shop', undefined],
     ]);
+  });
+
+  it('is reported once while the other jobs of its worker make progress', async () => {
+    await scene.api.mutex('m').acquire();
+    await scene.enqueue('mails', 5);
+    const handler = async (job: Delivery<number>): Promise<void> => {
+      if (job.value === 0) await scene.worker.mutex('m').acquire();
+      for (let step = 0; step < 17; step++) await sleep(20).then(() => job.progress(step));
+    };
+    await scene.work(scene.worker.queue('mails'), handler, { concurrency: 3 });
+    expect(await causesAfter(310)).toEqual(['lock-wait m > blocked-by-lock mails']);
+    await scene.world.advance(400_000);
   });
 
   it('for a rate limiter is not hung, and is reported after five minutes', async () => {

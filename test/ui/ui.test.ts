@@ -234,7 +234,7 @@ describe('a change', () => {
   });
 
   it.each(scopedActions)(
-    'with scope $scope is refused by a beforeChange that refuses $do',
+    'with scope $scope is rejected by a beforeChange that rejects $do',
     async (action) => {
       ui = createUi(admin, {
         allowChanges: true,

@@ -35,9 +35,12 @@ export function checkQueues(
       queue.paused !== undefined ||
       (handlers.length > 0 && 2 * jobs.length >= Math.min(queue.activity.claimCount, maxTickets)) ||
       failures.some(({ severity }) => severity === 'critical');
+    const capacity = missing || isExplained ? undefined : checkCapacity(queue, waits);
+    const isRepeated =
+      capacity?.causedBy !== undefined && handlers.some(({ causedBy }) => causedBy === capacity.causedBy);
     const backlog =
       (missing && typoChecks++ < maxTypoChecks ? withSimilarQueue(missing, queue, idle) : missing) ??
-      (isExplained ? undefined : checkCapacity(queue, waits));
+      (isRepeated ? undefined : capacity);
     const pause = checkPause(queue, now);
     return [
       ...(pause ? [pause] : backlog ? [{ causedBy: overQuota, ...backlog }] : []),

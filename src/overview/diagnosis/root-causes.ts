@@ -73,7 +73,10 @@ export function problemOf(root: RootCause, finding: Finding = root.finding): Pro
   };
 }
 
-/** Returns the namespaces that a root cause affects besides its own. A problem of etcd is part of all of them. */
+/**
+ * Returns the namespaces that a root cause affects besides its own. Returns none for an etcd problem, which
+ * every namespace already counts.
+ */
 export function otherNamespacesOf({ finding, consequences }: RootCause): readonly string[] {
   // Thousands of locks can each be a root cause without consequences.
   if (!finding.about || (consequences.length === 0 && finding.cause !== 'deadlock')) return [];

@@ -32,6 +32,8 @@ export interface JobList {
   readonly schedules: readonly ScheduleView[] | undefined;
   readonly jobs: Jobs | undefined;
   readonly completedCount: number;
+  /** Set if `jobs` lists dead letters by time. */
+  readonly order?: 'newest';
 }
 
 /** Reads one page of the jobs of a queue. A refresh transfers only the values that have changed. */
@@ -53,7 +55,12 @@ export class JobListReader implements PageReader<JobListRequest, JobList> {
       this.#jobs(layout, request).catch(unlessNewerVersion),
       client.store.get(prefix(layout.results), { countOnly: true }),
     ]);
-    return { schedules: schedules?.map(scheduleView), jobs, completedCount: count };
+    return {
+      schedules: schedules?.map(scheduleView),
+      jobs,
+      completedCount: count,
+      ...(listsDeadLettersByTime(request) && { order: 'newest' }),
+    };
   }
 
   async #jobs(layout: QueueLayout, request: JobListRequest): Promise<Jobs> {
@@ -109,14 +116,17 @@ export class JobListReader implements PageReader<JobListRequest, JobList> {
   }
 }
 
-/** Only `maxScannedKeys` keys are ordered by time, so a longer list is ordered by id, which reaches all jobs. */
-export function listsDeadLettersByTime({ queue, state, after, order, errorGroup }: JobListRequest): boolean {
+/**
+ * The list by id reaches all jobs, so it replaces the list by time if there are too many to order, or if they
+ * have not been ordered yet.
+ */
+function listsDeadLettersByTime({ queue, state, after, order, errorGroup }: JobListRequest): boolean {
   if (state !== 'dead') return false;
   if (errorGroup !== undefined) return true;
+  if (order !== 'newest') return false;
   // A later page keeps the order of its cursor.
-  return (
-    order === 'newest' && (after === undefined ? queue.jobs.dead <= maxScannedKeys : timeCursor.test(after))
-  );
+  if (after !== undefined) return timeCursor.test(after);
+  return queue.jobs.dead <= maxScannedKeys && queue.deadLetters.keys.length > 0;
 }
 
 function parseCursor(after: string): DatedKey {

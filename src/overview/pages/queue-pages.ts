@@ -18,7 +18,7 @@ import type {
 } from '../views.js';
 import { type JobPage, JobReader, type JobRequest } from './job-details.js';
 import { readJobLinks } from './job-links.js';
-import { type JobList, JobListReader, type JobListRequest, listsDeadLettersByTime } from './job-list.js';
+import { type JobList, JobListReader, type JobListRequest } from './job-list.js';
 import { PageCache, type PageReader } from './page-cache.js';
 import { waitView } from './processes.js';
 import { emptyQueueView, maxOnPage, queueView, withProblem } from './rows.js';
@@ -92,7 +92,7 @@ export class QueuePages {
       workers: (queue?.activity.workers ?? []).slice(0, maxOnPage).map(workerView),
       jobs: { ...jobs, count },
       ...(queue && !list?.jobs && { isUnread: true }),
-      ...(queue && listsDeadLettersByTime({ ...request, queue, state }) && { order: 'newest' }),
+      ...(list?.order && { order: list.order }),
       errorGroups: groups.slice(0, maxErrorGroups),
       groupedCount: summaries.length,
     };

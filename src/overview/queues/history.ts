@@ -1,13 +1,13 @@
 import { isoTime } from '../../base/runtime.js';
 import { idOf } from '../resource-id.js';
 import type { History, ResourceId } from '../views.js';
-import { backlogOf, type Interval, type QueueState } from './queue-state.js';
+import { backlogOf, type Interval, maxIntervalMs, type QueueState } from './queue-state.js';
 
 /** The charts cover 30 minutes. */
 const stepMs = 5_000;
 const maxSteps = 360;
 /** A gap at the end is omitted if it is this short, because the next poll will fill it. */
-const maxPendingSteps = 6;
+const maxPendingSteps = maxIntervalMs / stepMs;
 
 /** What one queue did in one step. The times are the observed parts of the step. */
 interface Step {

@@ -7,12 +7,9 @@ import type { Store } from '../../store/store.js';
 import { ActivityReader } from './activity.js';
 import { BacklogAges } from './backlog-ages.js';
 import { DeadLetterIndex } from './dead-letter-index.js';
-import type { Interval, QueueState } from './queue-state.js';
+import { type Interval, maxIntervalMs, type QueueState } from './queue-state.js';
 import type { Rates } from './rates.js';
 import { WorkerStatistics } from './worker-statistics.js';
-
-/** A longer time between two counts is an outage, and is left as a gap in the charts. */
-const maxIntervalMs = 60_000;
 
 /** The ready job that has waited longest. */
 interface Oldest {

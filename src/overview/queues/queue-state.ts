@@ -44,6 +44,9 @@ export interface Interval {
   readonly failed: number;
 }
 
+/** A longer time between two counts is an outage, and is left as a gap in the charts. */
+export const maxIntervalMs = 60_000;
+
 /** Returns the number of jobs that only need a worker, or a slot in their group. */
 export function backlogOf({ jobs }: Pick<QueueState, 'jobs'>): number {
   return jobs.ready + jobs.grouped;

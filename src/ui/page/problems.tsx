@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import { counted } from '../../base/format.js';
-import type { Problem, ResourceId, Symptom } from '../../overview/views.js';
+import type { Cause, Problem, ResourceId, Symptom } from '../../overview/views.js';
 import { kindLabels, Name, ResourceLink } from './names.js';
 import { hrefOf, resourceKey } from './route.js';
 import { useStableRows } from './stable-rows.js';
@@ -16,11 +16,21 @@ const collapsedLength = 12;
 /** Matches counts, sizes and ages, but not the digits in a name or an address. */
 const figures = /(?<=[\s(])[\d,.]+(?: [dhms])?(?=[\s%),]|$)/g;
 
+/** One resource can have several problems with these causes, which differ in the other resources they name. */
+const repeatedCauses: readonly Cause[] = [
+  'deadlock',
+  'blocked-by-lock',
+  'blocked-by-barrier',
+  'rate-limited',
+];
+
 /** Returns a key that stays the same while the numbers and ages in a problem's text change. */
 export function problemKey({ cause, about, text, resources }: Symptom): string {
   if (about === undefined) return JSON.stringify([cause, text.replace(figures, '')]);
-  // A lock can be part of several deadlocks, and a queue can be blocked by several resources.
-  return JSON.stringify([cause, [about, ...resources].map(resourceKey)]);
+  return JSON.stringify([
+    cause,
+    [about, ...(repeatedCauses.includes(cause) ? resources : [])].map(resourceKey),
+  ]);
 }
 
 interface ProblemListProps {

@@ -113,11 +113,17 @@ describe('the first screen', () => {
       const blocked = ['a', 'b'].map((name) =>
         queueProblem('mails', 'blocked-by-lock', { resources: [resource('mutex', name)] }),
       );
-      const page = await openHome(homeWith([...members, ...blocked]));
+      const page = await openHome(
+        homeWith([
+          ...members,
+          ...blocked,
+          queueProblem('mail', 'no-worker', { resources: [resource('queue', `mail${seconds}`)] }),
+        ]),
+      );
       return page.locator('.problem').evaluateAll((rows) => rows.map((each) => each.dataset['key']));
     };
     const keys = await keysAt(9);
-    expect(new Set(keys).size).toBe(6);
+    expect(new Set(keys).size).toBe(7);
     expect(await keysAt(10)).toEqual(keys);
   });
 
