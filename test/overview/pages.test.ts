@@ -1,5 +1,6 @@
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { FailJob, UnavailableError } from '../../src/index.js';
+import { DeadLetterIndex } from '../../src/overview/queues/dead-letter-index.js';
 import { patternOf } from '../../src/overview/queues/error-groups.js';
 import { maxScannedKeys } from '../../src/overview/queues/newest-keys.js';
 import type { ViewRequest } from '../../src/overview/views.js';
@@ -153,6 +154,19 @@ describe('the page of a queue', () => {
     await scene.api.queue('mails').deadLetters.dropAll();
     await scene.world.advance(4_000);
     expect(await scene.read(dead)).toMatchObject({ errorGroups: [], jobs: { rows: [], count: 0 } });
+  });
+
+  it('lists dead letters by id until they have been ordered by time', async () => {
+    await deadLetter(3, () => 'declined');
+    const refresh = vi.spyOn(DeadLetterIndex.prototype, 'refresh').mockResolvedValue();
+    onTestFinished(() => refresh.mockRestore());
+    const dead = { ...queuePage, state: 'dead', order: 'newest' } as const;
+    expect(await allIds(dead)).toEqual([0, 1, 2]);
+    expect(await scene.read(dead)).not.toHaveProperty('order');
+
+    refresh.mockRestore();
+    await scene.world.advance(4_000);
+    expect(await allIds(dead)).toEqual([2, 1, 0]);
   });
 
   it('lists dead letters by id if there are too many to order by time', async () => {
