@@ -77,7 +77,7 @@ export async function perform(conclave: Conclave, action: Action): Promise<strin
       };
       const released = await conclave.forceRelease(kind as LineKind, name, options);
       if (!released) throw conflict(`That process no longer holds or waits for ${name}`);
-      return `Force-released ${name} from ${released.holder?.name ?? 'another client'}.`;
+      return `Force-released ${name} from ${released.holder?.name ?? 'another program'}.`;
     }
     case 'pause':
       await conclave.queue(name).pause();

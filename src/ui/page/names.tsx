@@ -66,7 +66,7 @@ function codeOf(character: string): string {
 
 /** Shows the name, host and pid of a process, and links to its page. */
 export function HolderName({ holder }: { readonly holder: ProcessId | undefined }): JSX.Element {
-  if (holder === undefined) return <span class="holder">another client</span>;
+  if (holder === undefined) return <span class="holder">another program</span>;
   const address = `${holder.host}:${holder.pid}`;
   return (
     <span class="holder">

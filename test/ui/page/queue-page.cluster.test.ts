@@ -73,7 +73,7 @@ describe('the workers', () => {
 
     const cells = (name: string): Promise<string[]> => row(page, name).getByRole('cell').allInnerTexts();
     expect(await cells('w1')).toEqual(['3 of 8', '–', '104 ms', '2 per 1 h', '20']);
-    expect(await cells('another client')).toEqual(['1', '–', '–', '–', '–']);
+    expect(await cells('another program')).toEqual(['1', '–', '–', '–', '–']);
     expect(await row(page, 'w1').getByRole('link').getAttribute('href')).toBe('#/process/node-3/4711/w1');
   });
 
