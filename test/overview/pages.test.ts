@@ -376,7 +376,7 @@ describe('job values', () => {
     scene.watch({ view: 'home' }).ended.catch(() => {});
     await scene.world.advance(40_000);
     expect(transfers()).toBe(1_000);
-    expect((await scene.problems()).join()).toContain('1,000 of the newest 1,000');
+    expect((await scene.problems()).join()).toContain('1,000 in a sample of 1,000');
     await scene.plant(['conclave/queue/mails/dead/new'], 'marker');
     await scene.world.advance(5_000);
     expect(transfers()).toBe(1_001);

@@ -86,7 +86,7 @@ function checkDeadLetters(queue: QueueState): Finding | undefined {
   const { groups, summaries, blocked } = queue.deadLetters;
   if (dead === 0 || (held > 0 && blocked?.deadIds.length === dead)) return undefined;
   const [largest] = groups;
-  const sample = summaries.length < dead ? ` of the newest ${numberText(summaries.length)}` : '';
+  const sample = summaries.length < dead ? ` in a sample of ${numberText(summaries.length)}` : '';
   const share = largest && largest.count < dead ? `, ${numberText(largest.count)}${sample}` : '';
   return {
     ...{ cause: 'dead-letters', about: queue, ageMs: -1, severity: 'warning', title: 'Dead letters' },
