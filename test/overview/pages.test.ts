@@ -259,6 +259,20 @@ describe('the history', () => {
     expect(history?.backlog.at(-1)).toBeNull();
   });
 
+  it('does not end with a gap that the next count can still fill', async () => {
+    await scene.enqueue('mails', 1);
+    scene.watch({ view: 'home' }).ended.catch(() => {});
+    await scene.world.advance(20_000);
+    const failing = vi.spyOn(scene.viewer.store, 'txn').mockRejectedValue(new UnavailableError('too slow'));
+    const backlog = async () => (await scene.read({ ...queuePage, history: true })).history!.backlog;
+    await scene.world.advance(50_000);
+    expect(new Set(await backlog())).toEqual(new Set([1]));
+
+    failing.mockRestore();
+    await scene.world.advance(10_000);
+    expect(await backlog()).toEqual(times(16, () => 1));
+  });
+
   it('has a gap for the time without viewers, and covers 30 minutes', async () => {
     await scene.enqueue('mails', 1);
     const backlogAfter = async (seconds: number) => {
