@@ -35,6 +35,7 @@ export interface CacheState {
 /** The decoded and diagnosed contents of etcd, from which all views are built. Lists are in `compareIds` order. */
 export interface Snapshot extends Resources, FullDiagnosis {
   readonly summary: Summary;
+  readonly unread: readonly Unread[];
   /** The owner of each session lease. */
   readonly holders: ReadonlyMap<bigint, Holder>;
 }
@@ -68,6 +69,7 @@ export function snapshotOf(state: CacheState): Snapshot {
   return {
     ...resources,
     ...diagnosis,
+    unread,
     holders: new Map(parts.flatMap(({ sessions }) => [...sessions.holders])),
     summary: {
       ...{ at: isoTime(state.now), revision: String(revision), store },

@@ -101,6 +101,22 @@ describe('the page of a job', () => {
     expect(await read('1')).toMatchObject({ isUnread: true });
   });
 
+  it('is unread, not missing, if the queues of its namespace could not be listed', async () => {
+    await scene.enqueue('mails', 1);
+    const job = { view: 'job', thing: mails, id: '0' } as const;
+    const failing = vi.spyOn(scene.viewer.store, 'txn').mockRejectedValue(new UnavailableError('too slow'));
+    expect(await scene.read(job)).toMatchObject({
+      isUnread: true,
+      summary: { store: { isAnswering: true } },
+    });
+    expect(await scene.read(queuePage)).toMatchObject({ isUnread: true });
+
+    failing.mockRestore();
+    await scene.world.advance(10_000);
+    expect(await scene.read(job)).toMatchObject({ job: { id: '0' } });
+    expect(await scene.read({ ...job, thing: { ...mails, name: 'none' } })).not.toHaveProperty('isUnread');
+  });
+
   it('is found by a search for the exact id, in every queue and state', async () => {
     for (const name of ['mails', 'pdf', 'other'])
       await scene.api.queue(name).enqueue(1, { id: name === 'other' ? 'a/10' : 'a/1' });

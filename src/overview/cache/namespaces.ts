@@ -55,9 +55,9 @@ export class Namespaces {
   get unread(): readonly Unread[] {
     const unread = [...this.#watched].flatMap(([name, { cache, queues }]) => {
       const [error = queues.failure] = cache.failures.values();
-      return error !== undefined || cache.isLate ? [{ what: `namespace ${name}`, error }] : [];
+      return error !== undefined || cache.isLate ? [{ namespace: name, error }] : [];
     });
-    return this.#hasSearched ? unread : [{ what: 'the list of namespaces', error: undefined }, ...unread];
+    return this.#hasSearched ? unread : [{ namespace: undefined, error: undefined }, ...unread];
   }
 
   /** @throws AuthError if the user may read nothing at all */

@@ -9,12 +9,14 @@ export const overQuota = 'NOSPACE';
 
 /** Data that is missing or outdated. */
 export interface Unread {
-  readonly what: string;
+  /** Undefined for the list of namespaces. */
+  readonly namespace: string | undefined;
   /** Undefined while it is loading. */
   readonly error: unknown;
 }
 
-export function unreadFinding({ what, error }: Unread): Finding {
+export function unreadFinding({ namespace, error }: Unread): Finding {
+  const what = namespace === undefined ? 'the list of namespaces' : `namespace ${namespace}`;
   return {
     ...{ cause: 'unreadable', title: 'Incomplete data', severity: 'warning', ageMs: Infinity },
     text: `${what} is only partially shown: ${error instanceof Error ? error.message : 'still loading'}`,

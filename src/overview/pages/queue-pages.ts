@@ -91,7 +91,7 @@ export class QueuePages {
       queue: { ...view, ...(problems[0] && { problem: problems[0] }) },
       workers: (queue?.activity.workers ?? []).slice(0, maxOnPage).map(workerView),
       jobs: { ...jobs, count },
-      ...(queue && !list?.jobs && { isUnread: true }),
+      ...((queue ? !list?.jobs : mayBeMissing(snapshot, thing)) && { isUnread: true }),
       ...(list?.order && { order: list.order }),
       errorGroups: groups.slice(0, maxErrorGroups),
       groupedCount: summaries.length,
@@ -110,7 +110,7 @@ export class QueuePages {
     return {
       ...{ view: 'job', summary: snapshot.summary, id },
       queue: { ...view, ...(isUnreadable && { problem: newerVersion(resource, `job ${id}`) }) },
-      ...(queue && (!page || isUnreadable) && { isUnread: true }),
+      ...((queue ? !page || isUnreadable : mayBeMissing(snapshot, resource)) && { isUnread: true }),
       ...(job && { job: { ...job, ...(blockedBy && { blockedBy }) } }),
     };
   }
@@ -135,6 +135,11 @@ async function read<Input, Page>(
   { id, input }: { readonly id: string; readonly input: Input },
 ): Promise<Page | undefined> {
   return summary.store.isAnswering ? cache.read(id, input) : cache.last(id);
+}
+
+/** Returns whether a queue can exist although it is not in the snapshot. */
+function mayBeMissing({ unread }: Snapshot, queue: ResourceId): boolean {
+  return unread.some(({ namespace }) => namespace === undefined || namespace === queue.namespace);
 }
 
 /** Returns the state that shows the queue's problem, or else the first state that has jobs. */

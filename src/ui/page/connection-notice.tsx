@@ -1,10 +1,11 @@
 import type { JSX } from 'preact';
 import type { Summary } from '../../overview/views.js';
 import { Downtime } from './age.js';
-import { hasData } from './summary.js';
+import { hrefOf, type Route } from './route.js';
+import { hasData, isIncomplete } from './summary.js';
 import type { ViewState } from './view-state.js';
 
-/** Explains why the page may be out of date, and since when. */
+/** Explains why the page may be out of date or incomplete. */
 export function ConnectionNotice({ state }: { readonly state: ViewState }): JSX.Element | null {
   const summary = state.shown?.view.summary;
   if (state.rejection !== undefined)
@@ -22,7 +23,9 @@ export function ConnectionNotice({ state }: { readonly state: ViewState }): JSX.
         <AsOf summary={summary} /> Reconnecting automatically. <small>{state.lost.reason}</small>
       </div>
     );
-  if (summary === undefined || summary.store.isAnswering) return null;
+  if (summary === undefined) return null;
+  if (summary.store.isAnswering)
+    return isIncomplete(summary) ? <Incomplete route={state.shown?.route} /> : null;
   return (
     <div class="stale">
       <b>
@@ -31,6 +34,17 @@ export function ConnectionNotice({ state }: { readonly state: ViewState }): JSX.
       <AsOf summary={summary} /> Applications that also cannot reach etcd cannot acquire locks, and lose the
       locks they hold when their leases expire. Reconnecting automatically.{' '}
       <small>{summary.store.error}</small>
+    </div>
+  );
+}
+
+/** The overview and the etcd page list the problem itself. */
+function Incomplete({ route }: { readonly route: Route | undefined }): JSX.Element | null {
+  if (route?.view === 'etcd' || (route?.view === 'home' && route.search === undefined)) return null;
+  return (
+    <div class="stale incomplete">
+      <b>Incomplete data.</b> Some keys could not be read, so this page may be out of date or omit holders,
+      waiters and jobs. <a href={hrefOf({ view: 'etcd' })}>Show the reason</a>
     </div>
   );
 }

@@ -10,6 +10,11 @@ export function hasData({ store, revision, namespaces }: Summary): boolean {
   );
 }
 
+/** Returns whether a namespace, or the list of namespaces, could not be read in full. */
+export function isIncomplete({ causes }: Summary): boolean {
+  return causes.some(({ cause, namespace }) => cause === 'unreadable' && namespace === undefined);
+}
+
 /** Returns a total for one namespace, or for all of them if `namespace` is undefined. */
 export function totalOf({ namespaces }: Summary, namespace: string | undefined, total: Total): number {
   return namespaces

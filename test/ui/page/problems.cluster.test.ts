@@ -245,3 +245,30 @@ describe('a problem', () => {
     expect(await links(page, '.about')).toEqual([['orders/42', '#/mutex/shop/orders%2F42']]);
   });
 });
+
+it('warns of incomplete data on the pages that do not list the problem', async () => {
+  const problem = sample.problem({
+    cause: 'unreadable',
+    title: 'Incomplete data',
+    text: 'permission denied',
+  });
+  let summary = summaryWith([problem]);
+  const show = () =>
+    ui.server.show(({ view }) =>
+      view === 'locks' ? { view, summary, page: { rows: [], count: 0 } } : { ...sample.busyHome(), summary },
+    );
+  show();
+  const page = await ui.open('#/locks');
+  const notice = page.locator('.stale');
+  expect(await notice.innerText()).toContain('Incomplete data');
+
+  await notice.getByRole('link').click();
+  await page.getByText('permission denied').first().waitFor();
+  expect(await notice.count()).toBe(0);
+
+  await page.getByPlaceholder('Name or job id').fill('orders');
+  await notice.waitFor();
+  summary = summaryWith([queueProblem('mails', 'unreadable')]);
+  show();
+  await notice.waitFor({ state: 'detached' });
+});
