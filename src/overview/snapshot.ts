@@ -3,7 +3,7 @@ import type { Holder } from '../session/holder.js';
 import type { NamespaceCache } from './cache/namespace-cache.js';
 import { diagnose, type FullDiagnosis, type Resources } from './diagnosis/diagnose.js';
 import { checkEtcd, type Unread, unreadFinding } from './diagnosis/etcd.js';
-import { problemOf } from './diagnosis/root-causes.js';
+import { problemOf, type RootCause } from './diagnosis/root-causes.js';
 import type { FirstSeen } from './first-seen.js';
 import type { QueueState } from './queues/queue-state.js';
 import { compareIds } from './resource-id.js';
@@ -16,6 +16,8 @@ import { causeCounts, externalProblemCounts, namespaceView } from './totals.js';
 import type { ResourceId, StoreView, Summary } from './views.js';
 
 const maxProblems = 50;
+/** Problems of etcd can explain the others or make them unreliable, so this many are always listed. */
+const reservedForEtcd = 10;
 
 export interface NamespaceState {
   readonly cache: NamespaceCache;
@@ -80,11 +82,18 @@ export function snapshotOf(state: CacheState): Snapshot {
           ...(externalProblems && { externalProblems }),
         };
       }),
-      problems: rootCauses.slice(0, maxProblems).map((root) => problemOf(root)),
+      problems: listed(rootCauses).map((root) => problemOf(root)),
       problemCount: rootCauses.length,
       criticalCount: rootCauses.filter(({ severity }) => severity === 'critical').length,
       causes: causeCounts(rootCauses),
       allowsChanges: false,
     },
   };
+}
+
+function listed(rootCauses: readonly RootCause[]): readonly RootCause[] {
+  const ofEtcd = rootCauses.filter(({ finding }) => finding.about === undefined);
+  const kept = new Set(ofEtcd.slice(0, reservedForEtcd));
+  for (const root of rootCauses) if (kept.size < maxProblems) kept.add(root);
+  return rootCauses.filter((root) => kept.has(root));
 }

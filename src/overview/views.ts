@@ -412,7 +412,7 @@ export interface Summary {
   readonly revision: string;
   readonly store: StoreView;
   readonly namespaces: readonly NamespaceView[];
-  /** The 50 most urgent root causes, in order. The counts below cover all of them. */
+  /** Up to 50 root causes: those of etcd and the most urgent others, by urgency. The counts cover all. */
   readonly problems: readonly Problem[];
   readonly problemCount: number;
   readonly criticalCount: number;
@@ -457,8 +457,8 @@ export interface QueueRequest {
   readonly state?: ListedState | 'auto';
   readonly after?: string;
   /**
-   * Lists dead letters by time instead of by id, unless there are more than 20,000. Completed jobs are always
-   * listed newest first.
+   * Lists dead letters by time instead of by id, unless there are more than 20,000 or they are not
+   * indexed yet. Completed jobs are always listed newest first.
    */
   readonly order?: 'newest';
   /** Lists only the dead letters of one `ErrorGroup`, newest first. */
@@ -511,7 +511,7 @@ export type View = { readonly summary: Summary } & (
       readonly order?: 'newest';
       /** The number of retained outcomes of completed jobs, and of jobs canceled while running. */
       readonly completedCount: number;
-      /** The 20 largest groups among the newest dead letters, of which `groupedCount` have been read. */
+      /** The 20 largest groups among the `groupedCount` dead letters that have been read. */
       readonly errorGroups: readonly ErrorGroup[];
       readonly groupedCount: number;
       readonly history?: History;

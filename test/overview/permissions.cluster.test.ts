@@ -81,4 +81,6 @@ it.each([
     expect(summary.namespaces).toMatchObject([counts]);
     expect(summary.problems[0]?.text).toMatch(mentioning('shop', 'permission denied'));
   }, guardMs);
+  const thing = { namespace: 'shop', kind: 'queue', name: 'none' } as const;
+  expect('isUnread' in (await overview.read({ view: 'job', thing, id: '0' }))).toBe(folder === 'lock');
 });

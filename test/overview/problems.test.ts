@@ -267,6 +267,15 @@ it('lists at most 50 problems but counts all of them', async () => {
   expect((await scene.read({ view: 'home' })).summary.criticalCount).toBe(55);
 });
 
+it('lists incomplete data even if there are 50 more urgent problems', async () => {
+  for (let i = 0; i < 55; i++) await scene.api.queue(`q${i}`).enqueue(i);
+  await problemsAfter(60);
+  vi.spyOn(scene.viewer.store, 'txn').mockRejectedValue(new UnavailableError('too slow'));
+  await problemsAfter(5);
+  const { problems } = (await scene.read({ view: 'home' })).summary;
+  expect(problems.map(({ cause }) => cause)).toEqual([...times(49, () => 'no-worker'), 'unreadable']);
+});
+
 const member = { name: 'one', address: 'one:2379', isLeader: true };
 
 it.each<[string, string, Partial<StoreView>]>([

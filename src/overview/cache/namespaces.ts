@@ -55,9 +55,11 @@ export class Namespaces {
   get unread(): readonly Unread[] {
     const unread = [...this.#watched].flatMap(([name, { cache, queues }]) => {
       const [error = queues.failure] = cache.failures.values();
-      return error !== undefined || cache.isLate ? [{ namespace: name, error }] : [];
+      const includesQueues = !cache.isReady || queues.failure !== undefined;
+      return error !== undefined || cache.isLate ? [{ namespace: name, includesQueues, error }] : [];
     });
-    return this.#hasSearched ? unread : [{ namespace: undefined, error: undefined }, ...unread];
+    if (this.#hasSearched) return unread;
+    return [{ namespace: undefined, includesQueues: true, error: undefined }, ...unread];
   }
 
   /** @throws AuthError if the user may read nothing at all */

@@ -11,6 +11,8 @@ export const overQuota = 'NOSPACE';
 export interface Unread {
   /** Undefined for the list of namespaces. */
   readonly namespace: string | undefined;
+  /** False if only other resources are affected. */
+  readonly includesQueues: boolean;
   /** Undefined while it is loading. */
   readonly error: unknown;
 }

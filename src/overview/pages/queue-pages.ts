@@ -139,7 +139,9 @@ async function read<Input, Page>(
 
 /** Returns whether a queue can exist although it is not in the snapshot. */
 function mayBeMissing({ unread }: Snapshot, queue: ResourceId): boolean {
-  return unread.some(({ namespace }) => namespace === undefined || namespace === queue.namespace);
+  return unread.some(
+    ({ namespace = queue.namespace, includesQueues }) => includesQueues && namespace === queue.namespace,
+  );
 }
 
 /** Returns the state that shows the queue's problem, or else the first state that has jobs. */

@@ -10,7 +10,7 @@ import { groupByPattern, patternOf, shortError } from './error-groups.js';
 import { type DatedKey, newestKeys } from './newest-keys.js';
 import { VersionCache } from './version-cache.js';
 
-/** The number of newest dead letters that are read, once each, and grouped by error. */
+/** The newest this many of the listed dead letters are read, once each, and grouped by error. */
 const maxSummaries = 1_000;
 /** The keys are listed when their number changes, and this often in case one has replaced another. */
 const relistMs = 30_000;

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import type { Summary } from '../../overview/views.js';
 import { Downtime } from './age.js';
-import { hrefOf, type Route } from './route.js';
+import { hrefOf } from './route.js';
 import { hasData, isIncomplete } from './summary.js';
 import type { ViewState } from './view-state.js';
 
@@ -25,7 +25,7 @@ export function ConnectionNotice({ state }: { readonly state: ViewState }): JSX.
     );
   if (summary === undefined) return null;
   if (summary.store.isAnswering)
-    return isIncomplete(summary) ? <Incomplete route={state.shown?.route} /> : null;
+    return isIncomplete(summary) && state.shown?.route.view !== 'etcd' ? <Incomplete /> : null;
   return (
     <div class="stale">
       <b>
@@ -38,9 +38,7 @@ export function ConnectionNotice({ state }: { readonly state: ViewState }): JSX.
   );
 }
 
-/** The overview and the etcd page list the problem itself. */
-function Incomplete({ route }: { readonly route: Route | undefined }): JSX.Element | null {
-  if (route?.view === 'etcd' || (route?.view === 'home' && route.search === undefined)) return null;
+function Incomplete(): JSX.Element {
   return (
     <div class="stale incomplete">
       <b>Incomplete data.</b> Some keys could not be read, so this page may be out of date or omit holders,

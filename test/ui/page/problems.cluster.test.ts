@@ -246,7 +246,7 @@ describe('a problem', () => {
   });
 });
 
-it('warns of incomplete data on the pages that do not list the problem', async () => {
+it('warns of incomplete data on every page but the one that gives the reason', async () => {
   const problem = sample.problem({
     cause: 'unreadable',
     title: 'Incomplete data',
@@ -266,7 +266,7 @@ it('warns of incomplete data on the pages that do not list the problem', async (
   await page.getByText('permission denied').first().waitFor();
   expect(await notice.count()).toBe(0);
 
-  await page.getByPlaceholder('Name or job id').fill('orders');
+  await page.getByRole('link', { name: /^Overview/ }).click();
   await notice.waitFor();
   summary = summaryWith([queueProblem('mails', 'unreadable')]);
   show();
