@@ -16,7 +16,7 @@ import { causeCounts, externalProblemCounts, namespaceView } from './totals.js';
 import type { ResourceId, StoreView, Summary } from './views.js';
 
 const maxProblems = 50;
-/** Problems of etcd can explain the others or make them unreliable, so this many are always listed. */
+/** The slots reserved for etcd problems, which can explain the other problems or make them unreliable. */
 const reservedForEtcd = 10;
 
 export interface NamespaceState {

@@ -10,7 +10,7 @@ import { groupByPattern, patternOf, shortError } from './error-groups.js';
 import { type DatedKey, newestKeys } from './newest-keys.js';
 import { VersionCache } from './version-cache.js';
 
-/** The newest this many of the listed dead letters are read, once each, and grouped by error. */
+/** The number of dead letters that are read, once each, and grouped by error: the newest of those listed. */
 const maxSummaries = 1_000;
 /** The keys are listed when their number changes, and this often in case one has replaced another. */
 const relistMs = 30_000;
