@@ -1,16 +1,7 @@
 // Builds `dist` incrementally. Does nothing if it is up to date.
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import {
-  chmodSync,
-  copyFileSync,
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
@@ -44,19 +35,9 @@ async function compile() {
   const args = ['-p', 'tsconfig.build.json', '--incremental', '--tsBuildInfoFile', `${cache}/tsc.json`];
   if (spawnSync(process.execPath, [tsc, ...args], { stdio: 'inherit' }).status !== 0) return false;
   chmodSync('dist/cli/main.js', 0o755);
-  addReleasedSignatures();
   await import('./build-page.js');
   await import('./build-handler-programs.js');
   return true;
-}
-
-/** See `src/released-signatures.ts`. */
-function addReleasedSignatures() {
-  copyFileSync('src/released-signatures.ts', 'dist/released-signatures.d.ts');
-  const statement = "import './released-signatures.js';\n";
-  const index = readFileSync('dist/index.d.ts', 'utf8');
-  if (index.includes(statement)) return;
-  writeFileSync('dist/index.d.ts', index.replace('//# sourceMappingURL', `${statement}$&`));
 }
 
 /** @param {string} folder */

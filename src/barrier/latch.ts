@@ -96,6 +96,9 @@ export class CountDownLatch {
    * @throws OutcomeUnknownError if the arrival may or may not have been counted. It is safe to retry with the
    *   same id
    */
+  arrive(id?: string, options?: AbortOptions): Promise<boolean>;
+  /** The signature without options, for use as a callback. @hidden */
+  arrive(id?: string): Promise<boolean>;
   async arrive(id?: string, options?: AbortOptions): Promise<boolean> {
     const what = `${this.#line.title}: arrive`;
     const name = id === undefined ? this.#connection.runtime.id().toString(16) : encodeName(id);
@@ -135,6 +138,9 @@ export class CountDownLatch {
    * @throws ConflictError if the latch was created with a different count
    * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
+  remaining(options?: AbortOptions): Promise<number>;
+  /** The signature without options, for use as a callback. @hidden */
+  remaining(): Promise<number>;
   async remaining(options?: AbortOptions): Promise<number> {
     const { callOrder, closing } = this.#connection;
     closing.throwIfAborted();
@@ -182,6 +188,9 @@ export class CountDownLatch {
    * @throws UnavailableError (nothing was changed); OutcomeUnknownError (the latch may or may not have been
    *   deleted); AuthError
    */
+  reset(options?: AbortOptions): Promise<void>;
+  /** The signature without options, for use as a callback. @hidden */
+  reset(): Promise<void>;
   async reset(options?: AbortOptions): Promise<void> {
     return withStoreTimeout(
       this.#connection,

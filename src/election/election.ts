@@ -155,6 +155,9 @@ export class Election {
    *
    * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
+  leader(options?: AbortOptions): Promise<Leader | undefined>;
+  /** The signature without options, for use as a callback. @hidden */
+  leader(): Promise<Leader | undefined>;
   async leader(options?: AbortOptions): Promise<Leader | undefined> {
     this.#connection.closing.throwIfAborted();
     const oldest = get(prefix(this.#line.prefix), { sort: ['create', 'ascend'], limit: 1 });
@@ -169,6 +172,9 @@ export class Election {
    * @throws ConflictError if a ticket was written by a newer version of Conclave
    * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
+  candidates(options?: AbortOptions): Promise<readonly Candidate[]>;
+  /** The signature without options, for use as a callback. @hidden */
+  candidates(): Promise<readonly Candidate[]>;
   async candidates(options?: AbortOptions): Promise<readonly Candidate[]> {
     const [state] = await abortableRead(options, 'election.candidates', () => this.#acquirer.read());
     return (state?.tickets ?? []).map((ticket) => this.#candidateOf(ticket));

@@ -45,7 +45,12 @@ import {
 } from './model/options.js';
 import { Retention } from './model/retention.js';
 import type { Schedule } from './schedule/schedule.js';
-import { type ScheduleEntry, type ScheduleOptions, Schedules } from './schedule/schedules.js';
+import {
+  type NewSchedule,
+  type ScheduleEntry,
+  type ScheduleOptions,
+  Schedules,
+} from './schedule/schedules.js';
 import { Search } from './model/search.js';
 import type { QueueContext } from './model/context.js';
 import { waitFor } from './read/wait-for.js';
@@ -168,6 +173,12 @@ export class Queue<T = unknown> {
    * @throws the same errors as `enqueue`. If the call needs several transactions, the jobs from those before
    *   the failure stay in the queue.
    */
+  enqueueAll(
+    jobs: readonly NewJob<InputOf<T>, JobId>[],
+    options?: AbortOptions,
+  ): Promise<readonly Enqueued[]>;
+  /** The signature without options, for use as a callback. @hidden */
+  enqueueAll(jobs: readonly NewJob<InputOf<T>>[]): Promise<readonly Enqueued[]>;
   async enqueueAll(
     jobs: readonly NewJob<InputOf<T>, JobId>[],
     options?: AbortOptions,
@@ -194,6 +205,12 @@ export class Queue<T = unknown> {
    * @throws TypeError if the dependencies form a cycle or refer to a job that is not in `jobs`
    * @throws the same errors as `enqueueAll`. Dependencies are enqueued before their dependents.
    */
+  enqueueFlow(
+    jobs: readonly FlowJob<InputOf<T>, JobId>[],
+    options?: AbortOptions,
+  ): Promise<readonly Enqueued[]>;
+  /** The signature without options, for use as a callback. @hidden */
+  enqueueFlow(jobs: readonly FlowJob<InputOf<T>>[]): Promise<readonly Enqueued[]>;
   async enqueueFlow(
     jobs: readonly FlowJob<InputOf<T>, JobId>[],
     options?: AbortOptions,
@@ -410,6 +427,13 @@ export class Queue<T = unknown> {
    * @throws the same errors as `schedule`. Some schedules may already be stored, and it is safe to call
    *   again.
    */
+  scheduleAll(
+    set: string,
+    schedules: readonly ScheduleEntry<InputOf<T>>[],
+    options?: AbortOptions,
+  ): Promise<readonly Schedule[]>;
+  /** The signature without options, for use as a callback. @hidden */
+  scheduleAll(set: string, schedules: readonly NewSchedule<InputOf<T>>[]): Promise<readonly Schedule[]>;
   async scheduleAll(
     set: string,
     schedules: readonly ScheduleEntry<InputOf<T>>[],
@@ -426,6 +450,9 @@ export class Queue<T = unknown> {
    * @returns false if there is no such schedule
    * @throws the same errors as `enqueue`
    */
+  unschedule(name: string, options?: AbortOptions): Promise<boolean>;
+  /** The signature without options, for use as a callback. @hidden */
+  unschedule(name: string): Promise<boolean>;
   async unschedule(name: string, options?: AbortOptions): Promise<boolean> {
     return this.#schedules.remove(name, signalOf(options, this.#title('unschedule')));
   }
@@ -436,6 +463,9 @@ export class Queue<T = unknown> {
    * @throws ConflictError if a newer version of Conclave wrote one of them
    * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
+  schedules(options?: AbortOptions): Promise<readonly Schedule[]>;
+  /** The signature without options, for use as a callback. @hidden */
+  schedules(): Promise<readonly Schedule[]>;
   async schedules(options?: AbortOptions): Promise<readonly Schedule[]> {
     return abortableRead(options, this.#title('schedules'), () => this.#schedules.list());
   }
@@ -446,6 +476,9 @@ export class Queue<T = unknown> {
    *
    * @throws the same errors as `enqueue`
    */
+  pause(options?: AbortOptions): Promise<void>;
+  /** The signature without options, for use as a callback. @hidden */
+  pause(): Promise<void>;
   async pause(options?: AbortOptions): Promise<void> {
     const { holder, runtime } = this.#connection.options;
     const { paused } = this.#context.layout;
@@ -466,6 +499,9 @@ export class Queue<T = unknown> {
    *
    * @throws the same errors as `enqueue`
    */
+  resume(options?: AbortOptions): Promise<void>;
+  /** The signature without options, for use as a callback. @hidden */
+  resume(): Promise<void>;
   async resume(options?: AbortOptions): Promise<void> {
     const { store } = this.#connection;
     await this.#writePaused('resume', options, async (signal) => {
@@ -480,6 +516,9 @@ export class Queue<T = unknown> {
    *
    * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
+  inspect(options?: AbortOptions): Promise<QueueState>;
+  /** The signature without options, for use as a callback. @hidden */
+  inspect(): Promise<QueueState>;
   async inspect(options?: AbortOptions): Promise<QueueState> {
     return abortableRead(options, this.#title('inspect'), () => inspect(this.#context));
   }
@@ -492,6 +531,9 @@ export class Queue<T = unknown> {
    * @throws ConflictError if a newer version of Conclave wrote the job
    * @throws UnavailableError, ClosedError, AuthError
    */
+  get(id: JobId, options?: AbortOptions): Promise<JobInfo | JobEnd | undefined>;
+  /** The signature without options, for use as a callback. @hidden */
+  get(id: string): Promise<JobInfo | JobEnd | undefined>;
   async get(id: JobId, options?: AbortOptions): Promise<JobInfo | JobEnd | undefined> {
     const what = this.#title('get');
     return abortableRead(options, what, () => getJob(this.#context, toJobId(id, what)));
@@ -525,6 +567,9 @@ export class Queue<T = unknown> {
    * @returns false if the job is not waiting, because it is running, has finished, or does not exist
    * @throws the same errors as `enqueue`
    */
+  change(id: JobId, change: JobChange<InputOf<T>>, options?: AbortOptions): Promise<boolean>;
+  /** The signature without options, for use as a callback. @hidden */
+  change(id: string, change: JobChange<InputOf<T>>): Promise<boolean>;
   async change(id: JobId, change: JobChange<InputOf<T>>, options?: AbortOptions): Promise<boolean> {
     const what = this.#title('change');
     const call = { id: toJobId(id, what), signal: signalOf(options, what) };
@@ -554,6 +599,9 @@ export class Queue<T = unknown> {
    * @returns whether the job was `waiting` or `running`, or undefined if it has finished or does not exist
    * @throws the same errors as `enqueue`
    */
+  cancel(id: JobId, options?: AbortOptions): Promise<'waiting' | 'running' | undefined>;
+  /** The signature without options, for use as a callback. @hidden */
+  cancel(id: string): Promise<'waiting' | 'running' | undefined>;
   async cancel(id: JobId, options?: AbortOptions): Promise<'waiting' | 'running' | undefined> {
     const what = this.#title('cancel');
     const was = await cancel(this.#context, toJobId(id, what), signalOf(options, what));

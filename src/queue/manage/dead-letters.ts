@@ -66,6 +66,9 @@ export class DeadLetters {
    *
    * @throws UnavailableError, ClosedError, AuthError
    */
+  list(options?: AbortOptions): AsyncGenerator<DeadLetter, void, undefined>;
+  /** The signature without options, for use as a callback. @hidden */
+  list(): AsyncGenerator<DeadLetter, void, undefined>;
   async *list(options?: AbortOptions): AsyncGenerator<DeadLetter, void, undefined> {
     const signal = signalOf(options, this.#title('list'));
     for await (const page of this.#pages(signal)) yield* page.map(letterIn);
@@ -76,6 +79,9 @@ export class DeadLetters {
    *
    * @throws the same errors as `list`; TypeError or RangeError for an invalid id
    */
+  get(id: JobId, options?: AbortOptions): Promise<DeadLetter | undefined>;
+  /** The signature without options, for use as a callback. @hidden */
+  get(id: string): Promise<DeadLetter | undefined>;
   async get(id: JobId, options?: AbortOptions): Promise<DeadLetter | undefined> {
     const { connection, layout } = this.#context;
     connection.closing.throwIfAborted();
@@ -95,6 +101,9 @@ export class DeadLetters {
    * @throws ResourceExhaustedError or UnavailableError, in which case the job stays in the dead-letter queue
    * @throws OutcomeUnknownError, after which it is safe to call again
    */
+  retry(jobId: JobId, options?: AbortOptions): Promise<boolean>;
+  /** The signature without options, for use as a callback. @hidden */
+  retry(id: string): Promise<boolean>;
   async retry(jobId: JobId, options?: AbortOptions): Promise<boolean> {
     const what = this.#title('retry');
     const id = toJobId(jobId, what);
@@ -120,6 +129,9 @@ export class DeadLetters {
    * @returns the number of jobs retried
    * @throws the same errors as `retry`. Jobs from earlier transactions are already back in the queue.
    */
+  retryAll(options?: AbortOptions): Promise<number>;
+  /** The signature without options, for use as a callback. @hidden */
+  retryAll(): Promise<number>;
   async retryAll(options?: AbortOptions): Promise<number> {
     const { layout } = this.#context;
     const what = this.#title('retryAll');
@@ -146,6 +158,9 @@ export class DeadLetters {
    * @returns false if there is no such dead-letter job
    * @throws the same errors as `retry`
    */
+  drop(jobId: JobId, options?: AbortOptions): Promise<boolean>;
+  /** The signature without options, for use as a callback. @hidden */
+  drop(id: string): Promise<boolean>;
   async drop(jobId: JobId, options?: AbortOptions): Promise<boolean> {
     const what = this.#title('drop');
     const id = toJobId(jobId, what);

@@ -187,6 +187,16 @@ export class Delivery<T = unknown> extends Hold {
    * @throws TypeError if the result is not JSON-serializable, RangeError if it exceeds 900,000 bytes, or a
    *   validation error of `enqueue` for a follow-up job. In these cases the delivery stays unsettled.
    */
+  ack(result?: unknown, options?: AckOptions): Promise<void>;
+  /** The signature without options, for use as a callback. @hidden */
+  ack(result?: unknown): Promise<void>;
+  /**
+   * The signature that TypeScript infers from. A wrapper of `ack` gets options when it is called directly, and
+   * an index as a callback of `map`. The intersection lets the wrapper read `options.next` in both cases.
+   *
+   * @hidden
+   */
+  ack(result?: unknown, options?: AckOptions | (number & AckOptions)): Promise<void>;
   async ack(result?: unknown, options: AckOptions = {}): Promise<void> {
     // A number is the index that `ack` receives as a callback of `map` or `forEach`.
     if (typeof options !== 'number') checkOptions(options, ['next'], 'ack');

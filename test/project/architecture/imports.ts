@@ -24,7 +24,6 @@ const mayImport: Layers = {
   ...Object.fromEntries(primitives.map((primitive) => [primitive, foundation])),
   shutdown: ['hold', 'base'],
   'deprecated.ts': primitives,
-  'released-signatures.ts': [...primitives, ...foundation],
   'primitives.ts': [...primitives, ...foundation],
   'conclave.ts': ['primitives.ts', 'shutdown', ...foundation],
   'first-answer.ts': ['conclave.ts', ...foundation],
