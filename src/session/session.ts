@@ -47,6 +47,8 @@ class SessionGroup {
   readonly backgroundWork: Set<Promise<void>> = new Set();
   /** The dependents that `close` is waiting for. */
   readonly stopping: Set<Promise<void>> = new Set();
+  /** No member has an earlier deadline. It saves `isAlive` from visiting every member on every call. */
+  aliveUntil = Infinity;
 }
 
 /**
@@ -226,9 +228,14 @@ export class Session {
   get remainingMs(): number {
     this.options.thread?.catchUp();
     if (this.signal.aborted) return 0;
+    return Math.max(0, this.#earliestDeadline() - this.#runtime.now());
+  }
+
+  /** Returns the deadline of the session as a whole, which is lost with any of its leases. */
+  #earliestDeadline(): number {
     let earliest = Infinity;
     for (const member of this.#group.members) earliest = Math.min(earliest, member.#deadline.at);
-    return Math.max(0, earliest - this.#runtime.now());
+    return earliest;
   }
 
   /**
@@ -251,7 +258,10 @@ export class Session {
   isAlive(): boolean {
     this.options.thread?.catchUp();
     if (this.signal.aborted) return false;
-    const lateMs = this.#runtime.now() - this.#deadline.at;
+    const group = this.#group;
+    const now = this.#runtime.now();
+    if (now >= group.aliveUntil) group.aliveUntil = this.#earliestDeadline();
+    const lateMs = now - group.aliveUntil;
     // A restored cluster may still have the lease, along with tickets that were released since the snapshot.
     // Tickets are identified only by revisions, which a restore invalidates.
     if (this.store.generation !== this.#generation) this.#lose('revoked');
@@ -416,6 +426,7 @@ export class Session {
   }
 
   #scheduleDeadline(): void {
+    this.#group.aliveUntil = Math.min(this.#group.aliveUntil, this.#deadline.at);
     this.#deadlineTimer?.cancel();
     const delayMs = this.#deadline.at - this.#runtime.now();
     this.#deadlineTimer = this.#runtime.setTimer(

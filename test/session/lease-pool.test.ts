@@ -223,6 +223,25 @@ describe('a session and its extensions', () => {
     await acquire(10);
   });
 
+  it.each([
+    { expired: 'first lease', runMs: 0, pauseMs: 4_000 },
+    { expired: 'extension', runMs: 1_500, pauseMs: 3_500 },
+  ])('are lost after a pause past the deadline of the $expired #pool-pause', async (row) => {
+    const [first] = await fill();
+    await world.advance(1_000);
+    const extended = await client.mutex('m').acquire();
+    const hold = row.expired === 'extension' ? first : extended;
+    await world.advance(row.runMs);
+    world.pause(client);
+    await world.advance(row.pauseMs);
+
+    const seen = { isHeld: hold?.isHeld(), aborted: [first?.signal.aborted, extended.signal.aborted] };
+
+    world.resume(client);
+    await world.advance(options.sessionTtlMs);
+    expect(seen).toEqual({ isHeld: false, aborted: [true, true] });
+  });
+
   it('report the earliest deadline as their health #pool-health', async () => {
     await fill();
     await world.advance(1_000);

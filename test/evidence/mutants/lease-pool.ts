@@ -78,4 +78,11 @@ export const leasePoolMutants: readonly Mutant[] = [
     replace: 'if (true as boolean) return',
     test: 'pool-fresh',
   },
+  {
+    name: 'lease pool: a hold checks only the deadline of its own lease',
+    file: 'src/session/session.ts',
+    find: 'now - group.aliveUntil',
+    replace: 'now - this.#deadline.at',
+    test: 'pool-pause',
+  },
 ];
