@@ -203,6 +203,7 @@ export class SessionMonitor {
     if (!(error instanceof CompactedError)) return;
     // Re-read the keys to cover the compacted revisions, then resume the watch from there.
     const revision = (await this.resync()) ?? error.compactRevision;
-    if (this.#isWatching()) this.#watchFrom(revision + 1n);
+    // The periodic resync may have reopened the watch in the meantime.
+    if (this.#isWatching() && !this.#watch) this.#watchFrom(revision + 1n);
   }
 }

@@ -5,6 +5,7 @@ import { Conclave } from '../../src/conclave.js';
 import { Engine } from '../../src/memory/engine.js';
 import { MemoryTransport } from '../../src/memory/transport.js';
 import { type StreamListener, TransportError, type WatchMessage } from '../../src/store/transport.js';
+import { World } from '../../src/testing/index.js';
 import { ManualRuntime } from '../support/fixtures/manual-runtime.js';
 import { RecordingTransport } from '../support/rig/recording-transport.js';
 
@@ -53,4 +54,19 @@ it('a session whose watch was temporarily denied receives events immediately onc
   await other.forceRelease('mutex', 'm', { reason: 'x' });
   await settled();
   expect(hold.isHeld()).toBe(false);
+});
+
+it('a compaction that overlaps the periodic resync leaves one watch #one-session-watch', async () => {
+  await using world = await World.open();
+  const client = await world.client();
+  const session = await client.withSession();
+  await world.advance(14_700);
+  world.delayReply(client, { method: 'txn', ms: 1_000 });
+  world.compactUnderWatches(client);
+  await world.advance(5_000);
+  expect(world.watches(client)).toHaveLength(1);
+
+  await world.run(session.close());
+  await world.settle();
+  expect(world.watches(client)).toEqual([]);
 });

@@ -338,4 +338,11 @@ export const sessionMutants: readonly Mutant[] = [
     replace: 'const hidden = undefined;',
     test: 'lock-123',
   },
+  {
+    name: 'a compaction during the periodic resync opens a second watch',
+    file: 'src/session/session-monitor.ts',
+    find: ' && !this.#watch)',
+    replace: ')',
+    test: 'one-session-watch',
+  },
 ];
