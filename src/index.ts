@@ -90,7 +90,7 @@ export type { SetOptions } from './config/writer.js';
 export type { BarrierRound, CyclicBarrier } from './barrier/cyclic-barrier.js';
 export type { DoubleBarrier } from './barrier/double-barrier.js';
 export type { BarrierProgress } from './barrier/arrival.js';
-export type { BarrierOptions } from './barrier/options.js';
+export type { ArrivalOptions, BarrierOptions } from './barrier/options.js';
 export type { BarrierEntry } from './barrier/barrier-entry.js';
 export type { CloseGateOptions, Gate } from './barrier/gate.js';
 export type { CountDownLatch, Latch, LatchOptions, LatchProgress } from './barrier/latch.js';

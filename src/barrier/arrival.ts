@@ -1,7 +1,8 @@
-import { BrokenBarrierError, ConflictError } from '../base/errors.js';
+import { toText } from '../base/bytes.js';
+import { BrokenBarrierError, ConflictError, isConclaveError } from '../base/errors.js';
 import type { Place } from '../base/keys.js';
 import { serializable } from '../base/serializable.js';
-import { raceWithGrace, type Wait, type WaitOptions } from '../base/wait.js';
+import { checkOptions, raceWithGrace, type Wait, withGrace } from '../base/wait.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { observe, type ObserveOptions } from '../hold/observe.js';
 import { sessionForWait } from '../hold/session-for-wait.js';
@@ -12,6 +13,7 @@ import type { Ticket } from '../line/ticket.js';
 import { withRoom } from '../session/lease-pool.js';
 import type { Session } from '../session/session.js';
 import { prefix } from '../store/model/operations.js';
+import { AbandonedTickets, type PartyCall } from './abandoned-tickets.js';
 import {
   ArrivalDecision,
   type ArrivalResult,
@@ -22,7 +24,9 @@ import { type BackgroundCleanup, withBackgroundCleanup } from './background-clea
 import { BarrierKeys, type BarrierKind } from './barrier-keys.js';
 import { BarrierLine } from './barrier-line.js';
 import { BarrierState } from './barrier-state.js';
+import type { ArrivalOptions } from './options.js';
 import type { BarrierParty } from './outcome-value.js';
+import { PartyId, unmarkIfAny } from './party-id.js';
 import { removeAllIf } from './unneeded-keys.js';
 import { createWithdrawalKey, withdraw, withdrawRejected } from './withdrawal.js';
 
@@ -38,16 +42,26 @@ export interface TrippedArrival {
   readonly line: BarrierLine<ArrivalResult>;
   readonly ticket: Ticket;
   readonly result: TrippedRound;
+  readonly id: PartyId | undefined;
+}
+
+/** The state of one call of `enter`. */
+interface Attempt {
+  readonly call: PartyCall;
+  readonly session: Session;
+  readonly wait: Wait;
+  readonly cleanup: BackgroundCleanup;
 }
 
 /**
- * Handles a party's arrival at a barrier, from the call until the round trips. A failed attempt leaves no
- * keys behind.
+ * Handles a party's arrival at a barrier, from the call until the round trips. The ticket of a failed attempt
+ * is removed in the background, and at the latest before the client's next arrival.
  */
 export class Arrival {
   readonly connection: ClientContext;
   readonly keys: BarrierKeys;
   readonly rules: BarrierRules;
+  readonly abandoned: AbandonedTickets;
 
   /** @throws TypeError, RangeError for an invalid name or path */
   constructor(
@@ -56,6 +70,7 @@ export class Arrival {
     { kind, parties }: { readonly kind: BarrierKind; readonly parties: number },
   ) {
     this.connection = connection;
+    this.abandoned = AbandonedTickets.of(connection.store);
     this.keys = new BarrierKeys(connection.namespace, kind, place);
     this.rules = { keys: this.keys, parties, isExclusive: kind === 'double barrier' };
   }
@@ -69,26 +84,21 @@ export class Arrival {
    *
    * @param use called with the ticket in the same event loop turn in which the round is seen to have tripped
    */
-  async enter<T>(options: WaitOptions, use: (entered: TrippedArrival) => T): Promise<T> {
-    const { title, prefix } = this.keys;
-    return withWait(this.connection, options, `${title} (${prefix})`, async (wait) => {
+  async enter<T>(options: ArrivalOptions, use: (entered: TrippedArrival) => T): Promise<T> {
+    const { keys } = this;
+    const what = `${keys.title} (${keys.prefix})`;
+    checkOptions(options, ['timeoutMs', 'signal', 'id'], what);
+    const { timeoutMs, signal } = options;
+    const id = options.id === undefined ? undefined : new PartyId(keys, options.id);
+    return withWait(this.connection, { timeoutMs, signal }, what, async (wait) => {
       const session = await sessionForWait(this.connection, wait);
+      const removing = this.abandoned.remove(keys, session, wait);
+      if (removing) await removing;
       const turning = this.connection.runtime.untilLoopTurns?.(); // 1,000 parties may arrive in one turn
       if (turning) await wait.race(turning);
-      return withBackgroundCleanup(session, async (cleanup) => {
-        const { line, ticket, result } = await this.#enter(session, wait, cleanup);
-        try {
-          if (result.kind === 'gone') return await ticket.explainGone(wait.signal);
-          session.assertAlive();
-          // A party passes while `close` is in progress, as the others do, but not after `close` has returned.
-          this.connection.closed.throwIfAborted();
-          if (result.kind === 'tripped') return use({ line, ticket, result });
-          if (result.kind === 'broken') throw this.broken(result.by);
-          throw new ConflictError(`${title}: ${result.reason}`);
-        } catch (error) {
-          if (result.kind !== 'refused' || !result.isWithdrawn) cleanup.add(line.remove(ticket));
-          throw error;
-        }
+      return withBackgroundCleanup(session, (cleanup) => {
+        const call: PartyCall = { keys, id, ticket: undefined };
+        return this.abandoned.track(call, wait, this.#pass({ call, session, wait, cleanup }, use));
       });
     });
   }
@@ -119,36 +129,79 @@ export class Arrival {
     return new BrokenBarrierError(message, { key, party: holder });
   }
 
+  async #pass<T>(attempt: Attempt, use: (entered: TrippedArrival) => T): Promise<T> {
+    const { call, session, wait, cleanup } = attempt;
+    const { line, ticket, result } = await this.#enter(attempt);
+    if (result.kind !== 'tripped') this.abandoned.forget(call);
+    try {
+      if (result.kind === 'gone') return await this.#explainGone(ticket, attempt);
+      // A party inside a double barrier relies on its ticket, which a session in doubt may have lost.
+      const staysInside = result.kind === 'tripped' && this.rules.isExclusive;
+      while (staysInside && !ticket.session.isValid()) await this.#resolveDoubt(ticket.session, wait);
+      session.assertAlive();
+      // A party passes while `close` is in progress, as the others do, but not after `close` has returned.
+      this.connection.closed.throwIfAborted();
+      if (result.kind === 'tripped') return use({ line, ticket, result, id: call.id });
+      if (result.kind === 'broken') throw this.broken(result.by);
+      throw new ConflictError(`${this.keys.title}: ${result.reason}`);
+    } catch (error) {
+      if (result.kind !== 'refused' || !result.isWithdrawn) cleanup.add(line.remove(ticket));
+      throw error;
+    }
+  }
+
+  /** The round has tripped, so a party that gives up still waits for one request timeout. */
+  #resolveDoubt(session: Session, wait: Wait): Promise<void> {
+    wait.waitReason = '; etcd has not confirmed the session yet';
+    const grace = { signal: wait.ended, graceMs: session.requestTimeoutMs };
+    return withGrace(this.connection.runtime, grace, (ended) => session.untilValid(ended));
+  }
+
+  #explainGone(ticket: Ticket, { call: { id }, wait }: Attempt): Promise<never> {
+    return ticket.explainGone(wait.signal).catch((cause: unknown) => {
+      if (!id || wait.ended.aborted || !isConclaveError(cause, 'CONFLICT')) throw cause;
+      const reason = `another call arrived with the id ${JSON.stringify(id.id)}, or ${ticket.key} was deleted`;
+      throw new ConflictError(`${this.keys.title}: ${reason}. Give each party its own id`, { cause });
+    });
+  }
+
   async #enter(
-    session: Session,
-    wait: Wait,
-    cleanup: BackgroundCleanup,
-  ): Promise<Omit<TrippedArrival, 'result'> & { readonly result: ArrivalResult }> {
+    attempt: Attempt,
+  ): Promise<Pick<TrippedArrival, 'line' | 'ticket'> & { readonly result: ArrivalResult }> {
     const { keys, rules } = this;
+    const { call, session, wait } = attempt;
+    const { id } = call;
+    let owner = session;
     let isTaken = false;
     const line = new BarrierLine(this.connection, keys, {
       ticketPrefix: keys.arrivals,
       decision: new ArrivalDecision(rules),
-      opsToEnter: (ticket) => [ticket, createWithdrawalKey(keys)],
+      id,
+      opsToEnter: (ticket) => {
+        call.ticket = { session: owner, key: toText(ticket.key) };
+        return [ticket, createWithdrawalKey(keys), ...(id ? [id.mark(ticket)] : [])];
+      },
       opsToLeave: (ticketKey, lineItself) => [
         ...(isTaken ? [] : [withdrawRejected(keys, ticketKey)]),
         removeAllIf(keys, lineItself.isOnly(ticketKey)),
       ],
     });
     const options = { keys: 1, signal: wait.ended, retriesUnavailable: true };
-    const taking = withRoom(session, options, (owner) =>
-      takeTicket(line.request(owner, { parties: rules.parties }, wait), options),
-    ).finally(() => (isTaken = true));
+    const taking = withRoom(session, options, (withSpace) => {
+      owner = withSpace;
+      const request = line.request(owner, { parties: rules.parties }, wait);
+      return id ? id.take(request, wait) : takeTicket(request, options);
+    }).finally(() => (isTaken = true));
     try {
       wait.waitReason = '; etcd has not responded yet';
       const ticket = await wait.race(taking);
       const result = await line.untilDecided(ticket, wait);
       if (result.kind !== 'refused') return { line, ticket, result };
       // An outcome that covers this party may have been written in the meantime.
-      const late = await wait.race(withdraw(keys, ticket));
+      const late = await wait.race(this.#withdraw(call, ticket));
       return { line, ticket, result: late ?? { ...result, isWithdrawn: true } };
     } catch (error) {
-      const result = await this.#giveUp(session, taking, wait, cleanup);
+      const result = await this.#giveUp(attempt, taking);
       if (!result) throw error;
       return { line, ticket: await taking, result };
     } finally {
@@ -163,12 +216,17 @@ export class Arrival {
    *   it is not known yet
    */
   async #giveUp(
-    session: Session,
+    { call, session, wait: { signal }, cleanup }: Attempt,
     taking: Promise<Ticket>,
-    { signal }: Wait,
-    cleanup: BackgroundCleanup,
   ): Promise<ArrivalResult | undefined> {
-    const withdrawing = taking.then((ticket) => withdraw(this.keys, ticket));
+    const withdrawing = taking.then(
+      (ticket) => this.#withdraw(call, ticket),
+      (error: unknown) => {
+        // After other errors, the ticket may exist. See `takeTicket`.
+        if (error === signal.reason && session.isAlive()) this.abandoned.forget(call);
+        throw error;
+      },
+    );
     const grace = { signal, graceMs: session.requestTimeoutMs };
     const result = await raceWithGrace(this.connection.runtime, withdrawing, grace).catch(() => undefined);
     if (!result) {
@@ -178,6 +236,12 @@ export class Arrival {
       );
       cleanup.add(leaving);
     }
+    return result;
+  }
+
+  async #withdraw(call: PartyCall, ticket: Ticket): Promise<ArrivalResult | undefined> {
+    const result = await withdraw(this.keys, ticket, unmarkIfAny(call.id, ticket.key));
+    if (!result) this.abandoned.forget(call);
     return result;
   }
 }

@@ -10,12 +10,14 @@ import { type NotTaken, takeTicketIf } from '../line/take.js';
 import { Ticket } from '../line/ticket.js';
 import type { Dependent } from '../session/session-monitor.js';
 import { compare, type Compare, type Op, prefix, remove, txn } from '../store/model/operations.js';
+import type { PartyCall } from './abandoned-tickets.js';
 import type { Arrival, TrippedArrival } from './arrival.js';
 import type { TrippedRound } from './arrival-decision.js';
 import { type BackgroundCleanup, withBackgroundCleanup } from './background-cleanup.js';
 import { BarrierLine } from './barrier-line.js';
 import { DepartureDecision } from './departure-decision.js';
 import type { Outcome } from './outcome-value.js';
+import { unmarkIfAny } from './party-id.js';
 import { stopLeaving } from './stop-leaving.js';
 import { removeAllIf } from './unneeded-keys.js';
 
@@ -54,16 +56,18 @@ export class BarrierEntry implements AsyncDisposable {
   readonly #arrival: Arrival;
   readonly #ticket: Ticket;
   readonly #entered: TrippedRound;
+  readonly #call: PartyCall;
   readonly #stopped = new Cancellation();
   readonly #dependent: Link<Dependent>;
   #leaving: Promise<void> | undefined;
   #body: Promise<unknown> | undefined;
 
   /** @internal Entries are created by the barrier. */
-  constructor(arrival: Arrival, { ticket, result }: TrippedArrival) {
+  constructor(arrival: Arrival, { ticket, result, id }: TrippedArrival) {
     this.#arrival = arrival;
     this.#ticket = ticket;
     this.#entered = result;
+    this.#call = { keys: arrival.keys, id, ticket };
     this.key = ticket.key;
     this.round = result.round;
     this.index = result.index;
@@ -105,7 +109,10 @@ export class BarrierEntry implements AsyncDisposable {
    *   inside
    */
   async leave(options: WaitOptions = {}): Promise<void> {
-    this.#leaving ??= this.#leave(this.#startWait(options));
+    if (!this.#leaving) {
+      const wait = this.#startWait(options);
+      this.#leaving = this.#arrival.abandoned.track(this.#call, wait, this.#leave(wait));
+    }
     return this.#leaving;
   }
 
@@ -174,7 +181,7 @@ export class BarrierEntry implements AsyncDisposable {
       signal: session.signal,
       retriesUnavailable: true,
       if: this.#ticket.guards(),
-      then: [remove(this.key)],
+      then: [remove(this.key), ...unmarkIfAny(this.#call.id, this.key)],
     });
     try {
       const outcome = await this.#untilAllLeft(line, taking, wait).catch(async (error: unknown) => {
@@ -247,6 +254,7 @@ export class BarrierEntry implements AsyncDisposable {
     const taken = await taking.catch(() => undefined);
     // The party could not leave cleanly. Its ticket is deleted, so the other parties see it as dead.
     if (taken === undefined) return leaveLine(this.#ticket);
+    this.#arrival.abandoned.forget(this.#call);
     this.#ticket.session.messages.end(this.key);
     if (taken instanceof Ticket) await line.remove(taken);
   }

@@ -1,5 +1,12 @@
 import { toBytes } from '../base/bytes.js';
-import { type LineFolder, linePrefix, type Place, placeText, ticketNameIn } from '../base/keys.js';
+import {
+  encodeName,
+  type LineFolder,
+  linePrefix,
+  type Place,
+  placeText,
+  ticketNameIn,
+} from '../base/keys.js';
 import { type KeyRange, prefix, prefixEnd, range } from '../store/model/operations.js';
 
 export type BarrierKind = 'double barrier' | 'cyclic barrier';
@@ -64,7 +71,16 @@ export class BarrierKeys {
     return `${this.#departures}${hex(round)}/out`;
   }
 
-  /** Parses a key of this barrier. Returns undefined for any other key. */
+  /**
+   * Returns the key prefix for the markers of the tickets with this party id. See `PartyId`.
+   *
+   * @throws TypeError, RangeError for an invalid id
+   */
+  idMarkers(id: string): string {
+    return `${this.prefix}id/${encodeName(id, `${this.title}: id`)}/`;
+  }
+
+  /** Parses a key of this barrier. Returns undefined for an id marker or an unknown key. */
   read(key: string): BarrierKey | undefined {
     if (key.startsWith(this.arrivals)) return { kind: 'arrival', ticket: ticketNameIn(key) };
     if (key === this.withdrawal) return { kind: 'withdrawal' };

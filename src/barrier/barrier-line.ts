@@ -11,6 +11,7 @@ import type { Op } from '../store/model/operations.js';
 import type { BarrierKeys } from './barrier-keys.js';
 import type { Decision } from './decision.js';
 import { LocalParties } from './local-parties.js';
+import { type PartyId, unmarkIfAny } from './party-id.js';
 import { TicketRemover } from './ticket-remover.js';
 import { unneededKeys } from './unneeded-keys.js';
 
@@ -18,6 +19,8 @@ export interface BarrierLineSpec<Result> extends Pick<LineSpec, 'opsToEnter'> {
   /** The key prefix of the tickets in this wait queue. */
   readonly ticketPrefix: string;
   readonly decision: Decision<Result>;
+  /** The id whose marker is deleted with the ticket. @default none */
+  readonly id?: PartyId | undefined;
   /** See `TicketRequest`. @default false */
   readonly isUnordered?: boolean;
   /** Returns the operations to commit together with the deletion of a ticket. */
@@ -56,7 +59,7 @@ export class BarrierLine<Result> {
       ticketPrefix: spec.ticketPrefix,
       ...(spec.opsToEnter && { opsToEnter: spec.opsToEnter }),
       title: keys.title,
-      opsToLeave: (ticketKey) => this.#opsToLeave(ticketKey),
+      opsToLeave: (ticketKey) => [...unmarkIfAny(spec.id, ticketKey), ...this.#opsToLeave(ticketKey)],
     });
   }
 

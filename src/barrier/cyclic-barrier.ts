@@ -1,9 +1,8 @@
-import type { WaitOptions } from '../base/wait.js';
 import type { Place } from '../base/keys.js';
 import { serializable } from '../base/serializable.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { type BarrierProgress, Arrival } from './arrival.js';
-import { type BarrierOptions, checkParties } from './options.js';
+import { type ArrivalOptions, type BarrierOptions, checkParties } from './options.js';
 
 /** A round in which all parties have arrived, as seen by one of those parties. */
 export interface BarrierRound {
@@ -22,6 +21,8 @@ export interface BarrierRound {
  *
  * Guarantees:
  * - No party passes until all parties of its round were waiting at the same etcd revision.
+ * - A round never counts a rejected call together with a later call of the same client, or two calls with the
+ *   same `id`. Without an `id`, a process that restarts within its session TTL can be counted twice.
  * - The outcome of a round is written once, so it is the same for all its parties, including those that learn
  *   of it late.
  * - If a party dies while waiting and another party detects that, all parties of the round get
@@ -55,13 +56,15 @@ export class CyclicBarrier {
    * one request timeout, the call rejects with the original error, even though the round may have tripped.
    *
    * @throws BrokenBarrierError if a party died; ConflictError if other parties specify a different number of
-   *   parties
+   *   parties, or if another call arrives with the same `id`
    * @throws WaitTimeoutError; the signal's reason; SessionLostError; ClosedError; AuthError; TypeError,
    *   RangeError for invalid options, before any request is sent
    */
-  async wait(options: WaitOptions = {}): Promise<BarrierRound> {
-    return this.#arrival.enter(options, ({ line, ticket, result: { round, index } }) => {
-      ticket.session.runInBackground(line.remove(ticket));
+  async wait(options: ArrivalOptions = {}): Promise<BarrierRound> {
+    return this.#arrival.enter(options, ({ line, ticket, id, result: { round, index } }) => {
+      const removal = line.remove(ticket);
+      ticket.session.runInBackground(removal);
+      id?.ignoreDuring(ticket, removal);
       return serializable({ round, index });
     });
   }

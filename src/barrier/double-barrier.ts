@@ -1,8 +1,7 @@
-import type { WaitOptions } from '../base/wait.js';
 import type { Place } from '../base/keys.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { type BarrierProgress, Arrival } from './arrival.js';
-import { type BarrierOptions, checkParties } from './options.js';
+import { type ArrivalOptions, type BarrierOptions, checkParties } from './options.js';
 import { BarrierEntry } from './barrier-entry.js';
 
 /**
@@ -12,6 +11,8 @@ import { BarrierEntry } from './barrier-entry.js';
  *
  * Guarantees:
  * - No party enters until all parties of the round were waiting at the same etcd revision.
+ * - A round never counts a rejected call together with a later call of the same client, or two calls with the
+ *   same `id`. Without an `id`, a process that restarts within its session TTL can be counted twice.
  * - The outcome of a round is written once, so it is the same for all its parties, including those that learn
  *   of it late.
  * - `leave` resolves when all parties of the round have left. It rejects with `BrokenBarrierError` if a party
@@ -49,11 +50,12 @@ export class DoubleBarrier {
    * original error. If the round did trip in that case, the other parties see this party as dead.
    *
    * @throws BrokenBarrierError if a party died; ConflictError if all parties have already arrived, if the
-   *   previous round is still inside, or if other parties specify a different number of parties
+   *   previous round is still inside, if other parties specify a different number of parties, or if another
+   *   call arrives with the same `id`
    * @throws WaitTimeoutError; the signal's reason; SessionLostError; ClosedError; AuthError; TypeError,
    *   RangeError for invalid options, before any request is sent
    */
-  async enter(options: WaitOptions = {}): Promise<BarrierEntry> {
+  async enter(options: ArrivalOptions = {}): Promise<BarrierEntry> {
     return this.#arrival.enter(options, (entered) => new BarrierEntry(this.#arrival, entered));
   }
 
@@ -65,7 +67,7 @@ export class DoubleBarrier {
    *
    * @throws any error of `enter`; the error thrown by `work`; otherwise any error of `leave`
    */
-  async run<T>(work: (entry: BarrierEntry) => T | Promise<T>, options: WaitOptions = {}): Promise<T> {
+  async run<T>(work: (entry: BarrierEntry) => T | Promise<T>, options: ArrivalOptions = {}): Promise<T> {
     if (typeof work !== 'function') throw new TypeError('run requires a function');
     const { connection } = this.#arrival;
     // Start the callback in the same turn in which the party enters, so that `close` knows about it.

@@ -1,12 +1,13 @@
 import { ticketNameIn } from '../base/keys.js';
-import type { Ticket } from '../line/ticket.js';
+import type { Ticket, TicketEntry } from '../line/ticket.js';
 import { kvsOf } from '../store/model/results.js';
-import { compare, type Op, put, remove, txn } from '../store/model/operations.js';
+import { compare, type Compare, type Op, put, remove, txn } from '../store/model/operations.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';
 import { fastBackoff, isUnavailableOrUnknown, retry } from '../store/request/retry.js';
 import type { BarrierKeys } from './barrier-keys.js';
 import { type ArrivalResult, arrivalResultIn } from './arrival-decision.js';
 import { BarrierState } from './barrier-state.js';
+import type { TicketId } from './ticket-list.js';
 import { removeAllIf } from './unneeded-keys.js';
 
 /**
@@ -30,15 +31,20 @@ export function withdrawRejected({ withdrawal }: BarrierKeys, ticketKey: string)
  * ticket's create revision is unchanged, so a delayed duplicate request has no effect. Retries until etcd
  * responds or the session ends. Works while etcd is over quota.
  *
+ * @param also the operations to commit with the deletion
  * @returns the decided result if the ticket still exists, or undefined if it was deleted
  * @throws AuthError
  */
-export async function withdraw(keys: BarrierKeys, ticket: Ticket): Promise<ArrivalResult | undefined> {
+export async function withdraw(
+  keys: BarrierKeys,
+  ticket: Ticket,
+  also: readonly Op[],
+): Promise<ArrivalResult | undefined> {
   const { session } = ticket;
   const turning = session.options.runtime.untilLoopTurns?.(); // 1,000 parties may give up in one turn
   if (turning) await turning;
   let record: Op = put(keys.withdrawal, ticketNameIn(ticket.key));
-  const result = await retry(session.options.runtime, () => withdrawOnce(keys, ticket, record), {
+  const result = await retry(session.options.runtime, () => withdrawOnce(keys, ticket, { record, also }), {
     signal: session.signal,
     backoff: fastBackoff,
     shouldRetry: (error) => {
@@ -50,26 +56,41 @@ export async function withdraw(keys: BarrierKeys, ticket: Ticket): Promise<Arriv
   return result;
 }
 
-/** @param record changes the withdrawal key, which invalidates every proposal that counts this party */
-async function withdrawOnce(
+/** Returns a condition that is true if no outcome covers the ticket. */
+export function isUndecided(keys: BarrierKeys, { createRevision }: TicketId): Compare {
+  return compare.createRevision(keys.outcomesFrom(createRevision), '=', 0n);
+}
+
+/**
+ * Returns the operation that withdraws an undecided ticket. The other parties see the deletion and the
+ * withdrawal at the same revision. If there are none, no withdrawal is recorded, so that no keys remain.
+ *
+ * @param record changes the withdrawal key, which invalidates every proposal that counts this party
+ */
+export function deleteAsWithdrawn(
   keys: BarrierKeys,
-  ticket: Ticket,
+  { line, key }: Pick<TicketEntry, 'line' | 'key'>,
   record: Op,
-): Promise<ArrivalResult | undefined> {
-  const { session, key, entries } = ticket;
-  const line = entries[0]?.line;
-  if (!line) return undefined;
-  const isUndecided = compare.createRevision(keys.outcomesFrom(ticket.createRevision), '=', 0n);
-  // The other parties see the deletion and the withdrawal at the same revision. If there are no other
-  // parties, no withdrawal is recorded, so that no keys are left behind.
-  const withdrawal = txn({
+): Op {
+  return txn({
     if: line.isOnly(key),
     then: [remove(key), removeAllIf(keys, [])],
     else: [remove(key), record],
   });
+}
+
+async function withdrawOnce(
+  keys: BarrierKeys,
+  ticket: Ticket,
+  { record, also }: { readonly record: Op; readonly also: readonly Op[] },
+): Promise<ArrivalResult | undefined> {
+  const { session, key, entries } = ticket;
+  const line = entries[0]?.line;
+  if (!line) return undefined;
+  const then = [deleteAsWithdrawn(keys, { line, key }, record), ...also];
   const reads = line.reads();
   const { succeeded, header, responses } = await session.store.commitAlone(
-    { if: [...ticket.guards(), isUndecided], then: [withdrawal], else: reads },
+    { if: [...ticket.guards(), isUndecided(keys, ticket)], then, else: reads },
     { timeoutMs: session.requestTimeoutMs, signal: session.signal },
   );
   session.options.runtime.probe('barrier.withdrawn');

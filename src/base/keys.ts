@@ -156,13 +156,13 @@ function pathOf(place: Place): string {
   return path;
 }
 
-export function encodeName(name: string): string {
-  if (typeof name !== 'string' || name === '') throw new TypeError('name must be a non-empty string');
+export function encodeName(name: string, what = 'name'): string {
+  if (typeof name !== 'string' || name === '') throw new TypeError(`${what} must be a non-empty string`);
   if (name.length <= maxNameBytes && needsNoEscaping.test(name)) return name;
-  if (!name.isWellFormed()) throw new TypeError('name contains a lone surrogate');
+  if (!name.isWellFormed()) throw new TypeError(`${what} contains a lone surrogate`);
   const encoded = encodeURIComponent(name);
   if (encoded.length > maxNameBytes)
-    throw new RangeError(`name is longer than ${maxNameBytes} bytes after escaping`);
+    throw new RangeError(`${what} is longer than ${maxNameBytes} bytes after escaping`);
   return encoded;
 }
 

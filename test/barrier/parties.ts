@@ -1,4 +1,4 @@
-import { type Conclave, type Op, prefix, toText, type WaitOptions } from '../../src/index.js';
+import { type ArrivalOptions, type Conclave, type Op, prefix, toText } from '../../src/index.js';
 import type { RequestTo, World } from '../../src/testing/index.js';
 
 /** Returns the keys under a prefix, with the prefix removed. */
@@ -10,7 +10,7 @@ export async function keysBelow(world: World, start: string): Promise<string[]> 
 export const doubleAt = (name: string): string => `conclave/double-barrier/${name}/`;
 export const cyclicAt = (name: string): string => `conclave/cyclic-barrier/${name}/`;
 
-type Arrive = (client: Conclave, parties: number, options?: WaitOptions) => Promise<unknown>;
+type Arrive = (client: Conclave, parties: number, options?: ArrivalOptions) => Promise<unknown>;
 
 /** The call that arrives at the barrier "b", for each kind of barrier. */
 export const arrivals: readonly (readonly [kind: string, arrive: Arrive])[] = [
@@ -35,3 +35,8 @@ export const isEntry = ({ then: [op] }: Txn): boolean =>
  * Matches a transaction that moves a party from inside the barrier to the parties that are waiting to leave.
  */
 export const isLeave = ({ then }: Txn): boolean => putsAt('/leave/', then.slice(1));
+/** Matches a transaction that fences the session of an abandoned ticket. */
+export const isFence = ({ then: [op] }: Txn): boolean => op?.kind === 'txn' && putsAt('/session/', op.then);
+/** Matches a transaction that withdraws the ticket of another call. */
+export const isEviction = ({ then: [op] }: Txn): boolean =>
+  op?.kind === 'txn' && op.then[0]?.kind === 'txn' && isWithdrawal(op.then[0]);

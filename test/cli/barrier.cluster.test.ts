@@ -13,6 +13,17 @@ describe('conclave barrier', () => {
     expect(JSON.parse(stdout)).toMatchObject({ name: cli.name, round: String(round) });
   });
 
+  it('exits with 64 if another party arrives with its id', async () => {
+    const barrier = cli.other.cyclicBarrier(cli.name, { parties: 2 });
+    const replaced = cli.run('barrier', 'meet', cli.name, '--parties', '2', '--id', 'host-7');
+    for await (const { arrived } of barrier.observe()) if (arrived === 1) break;
+    const meeting = barrier.wait({ id: 'host-7' });
+    const { status, stderr } = await replaced;
+    expect(status).toBe(64);
+    expect(stderr).toMatch(mentioning('host-7'));
+    await Promise.all([meeting, barrier.wait()]);
+  });
+
   it('exits with 75 if not all parties arrive before the timeout', async () => {
     const { status, stderr } = await cli.run(
       'barrier',

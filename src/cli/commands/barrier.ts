@@ -21,7 +21,7 @@ const gatePathOption = {
   description: 'use a raw etcd key instead of NAME, as recipes.Barrier does in Go',
 } as const;
 
-/** A conflict means that other clients specified a different count. */
+/** A conflict means that other clients specified a different count, or the same party id. */
 const failures = { CONFLICT: exitStatus.usage };
 
 const meet = command({
@@ -29,21 +29,23 @@ const meet = command({
   description: `Wait until N processes reach a barrier.
 
 All N processes then continue, and the barrier resets for the next round. On a terminal, a progress bar shows how many
-have arrived.`,
+have arrived. Pass --id if a process may be restarted, so that it is counted only once. A process that is replaced
+while it is still waiting exits with status 64.`,
   examples: ['conclave barrier meet build --parties 3 --timeout 10m'],
   operands: ['NAME'],
   options: {
     parties: { ...count, description: 'number of processes to wait for; must be the same in every client' },
+    id: { value: 'ID', description: 'replace a waiting process with this ID (default: count every process)' },
     timeout,
   },
   statuses: { 75: 'timed out, or another process died while waiting' },
   failures,
   async run(conclave, { operands: [name], options }, { print, signals }) {
-    const { parties, timeout: timeoutMs = Infinity } = options;
+    const { parties, id, timeout: timeoutMs = Infinity } = options;
     const barrier = conclave.cyclicBarrier(name, { parties });
     const signal = signals.interruption();
     const { round, index } = await withProgress(name, parties, barrier, () =>
-      barrier.wait({ signal, timeoutMs }),
+      barrier.wait({ id, signal, timeoutMs }),
     );
     print({ name, round: String(round), index }, `round  ${round}`, `index  ${index}`);
   },

@@ -1,0 +1,138 @@
+import { toText } from '../base/bytes.js';
+import type { Wait } from '../base/wait.js';
+import { whenAborted } from '../base/when-aborted.js';
+import { ConcurrencyLimit } from '../line/concurrency-limit.js';
+import type { Session } from '../session/session.js';
+import { compare, get, type Op, prefix, put, txn } from '../store/model/operations.js';
+import { kvsOf } from '../store/model/results.js';
+import type { Store } from '../store/store.js';
+import type { BarrierKeys } from './barrier-keys.js';
+import { evict, sendBeforeArrival } from './eviction.js';
+import { type PartyId, unmarkIfAny } from './party-id.js';
+
+/** A call that is responsible for a party's ticket. */
+export interface PartyCall {
+  readonly keys: BarrierKeys;
+  readonly id: PartyId | undefined;
+  /** The ticket, from when it is requested until `forget`. */
+  ticket: { readonly session: Session; readonly key: string } | undefined;
+}
+
+const instances = new WeakMap<Store, AbandonedTickets>();
+
+/**
+ * The barrier tickets that a client's rejected calls may have left in etcd, or may still create there. They
+ * are removed before the client arrives at that barrier again, because a caller that retries would otherwise
+ * be counted twice.
+ */
+export class AbandonedTickets {
+  /** By barrier, the calls that have rejected or are giving up, each with a promise that it has settled. */
+  readonly #calls = new Map<string, Map<PartyCall, Promise<void>>>();
+  readonly #removals = new ConcurrencyLimit(1);
+  readonly #knownSessions = new WeakSet<Session>();
+
+  /** Returns the instance that all sessions and children of a client share. */
+  static of(store: Store): AbandonedTickets {
+    const instance = instances.get(store) ?? new AbandonedTickets();
+    instances.set(store, instance);
+    return instance;
+  }
+
+  /**
+   * Returns `result`, and records the call's ticket if it rejects. The record starts when the wait ends,
+   * because a caller may abort and retry without awaiting the rejection.
+   */
+  track<T>(call: PartyCall, wait: Wait, result: Promise<T>): Promise<T> {
+    const record = (): void => {
+      if (!call.ticket) return;
+      const calls = this.#calls.get(call.keys.prefix) ?? new Map<PartyCall, Promise<void>>();
+      this.#calls.set(call.keys.prefix, calls.set(call, settled));
+    };
+    const settled = result.then(() => this.forget(call), record);
+    whenAborted(wait.ended, record);
+    return result;
+  }
+
+  /** Records that the call's ticket cannot affect a later arrival. Idempotent. */
+  forget(call: PartyCall): void {
+    call.ticket = undefined;
+    const calls = this.#calls.get(call.keys.prefix);
+    calls?.delete(call);
+    if (calls?.size === 0) this.#calls.delete(call.keys.prefix);
+  }
+
+  /**
+   * Resolves when the barrier's abandoned tickets are gone and no delayed request can create them.
+   *
+   * @param session the session that is about to arrive
+   * @returns undefined if there are none
+   * @throws the same errors as `sendBeforeArrival`
+   */
+  remove(keys: BarrierKeys, session: Session, wait: Wait): Promise<void> | undefined {
+    if (!this.#knownSessions.has(session)) this.#forgetExpired();
+    this.#knownSessions.add(session);
+    const calls = this.#calls.get(keys.prefix);
+    if (!calls) return undefined;
+    wait.waitReason = '; etcd has not yet confirmed the withdrawal of an earlier call';
+    return this.#removals.run(keys.prefix, wait.ended, async () => {
+      const earlier = [...calls.keys()];
+      // A call that is giving up still resolves if its round has tripped, and then needs its ticket.
+      await wait.race(Promise.all(calls.values()));
+      for (const [owner, owned] of bySession(earlier)) await this.#removeOwned(keys, { owner, owned }, wait);
+    });
+  }
+
+  async #removeOwned(
+    keys: BarrierKeys,
+    { owner, owned }: { readonly owner: Session; readonly owned: ReadonlyMap<string, PartyCall> },
+    wait: Wait,
+  ): Promise<void> {
+    const { store } = owner;
+    const commit = (then: readonly Op[]): ReturnType<Store['commitAlone']> =>
+      sendBeforeArrival(store.runtime, wait, () =>
+        store.commitAlone({ then }, { timeoutMs: owner.requestTimeoutMs, signal: wait.signal }),
+      );
+    const { responses } = await commit([fence(owner), get(prefix(keys.arrivals), { keysOnly: true })]);
+    for (const { key: bytes, createRevision } of kvsOf(responses)) {
+      const key = toText(bytes);
+      const call = owned.get(key);
+      if (call) await commit([evict(keys, { key, createRevision }, 'delete'), ...unmarkIfAny(call.id, key)]);
+    }
+    for (const call of owned.values()) this.forget(call);
+  }
+
+  /** Frees the records of barriers that are never used again. If this fails, the next session retries. */
+  #forgetExpired(): void {
+    const calls = [...this.#calls.values()].flatMap((each) => [...each.keys()]);
+    for (const [{ signal, store, leaseId }, owned] of bySession(calls)) {
+      if (!signal.aborted) continue;
+      store.lease.timeToLive(leaseId).then(
+        ({ grantedTtlSeconds }) => {
+          // The remaining time is no proof, because it is also negative while a lease awaits revocation.
+          if (grantedTtlSeconds === 0) for (const call of owned.values()) this.forget(call);
+        },
+        () => {},
+      );
+    }
+  }
+}
+
+/**
+ * Returns the operation that advances a session's epoch (see `Epoch`), even if the session is lost. Revoking
+ * the lease instead would take the safety margin away from the locks on it.
+ */
+function fence({ key }: Session): Op {
+  const touch = put(key, '', { ignoreValue: true, ignoreLease: true });
+  return txn({ if: [compare.createRevision(key, '>', 0n)], then: [touch] });
+}
+
+/** Indexes the calls that still have a ticket by its session and its key. */
+function bySession(calls: readonly PartyCall[]): Map<Session, Map<string, PartyCall>> {
+  const sessions = new Map<Session, Map<string, PartyCall>>();
+  for (const call of calls) {
+    if (!call.ticket) continue;
+    const { session, key } = call.ticket;
+    sessions.set(session, (sessions.get(session) ?? new Map<string, PartyCall>()).set(key, call));
+  }
+  return sessions;
+}

@@ -1,0 +1,86 @@
+import { toText } from '../base/bytes.js';
+import { ticketNameIn } from '../base/keys.js';
+import type { Wait } from '../base/wait.js';
+import { takeTicketIf } from '../line/take.js';
+import { Ticket, type TicketRequest } from '../line/ticket.js';
+import type { Session } from '../session/session.js';
+import { compare, type Op, prefix, put, type PutOp, remove } from '../store/model/operations.js';
+import type { Store } from '../store/store.js';
+import type { BarrierKeys } from './barrier-keys.js';
+import { evict, sendBeforeArrival } from './eviction.js';
+
+/** The tickets that have passed a cyclic barrier and are being removed, by the prefix of their id. */
+const passedTickets = new WeakMap<Store, Map<string, Ticket>>();
+
+/**
+ * Ensures that at most one undecided ticket has a given id at any revision. Proposers can therefore ignore
+ * ids, as released versions do. The id is stored in a marker key that is created and deleted with the ticket.
+ */
+export class PartyId {
+  readonly id: string;
+  readonly #keys: BarrierKeys;
+  readonly #markers: string;
+
+  constructor(keys: BarrierKeys, id: string) {
+    this.id = id;
+    this.#keys = keys;
+    this.#markers = keys.idMarkers(id);
+  }
+
+  /** Returns the operation that creates the marker of a ticket. */
+  mark({ key, lease }: PutOp): Op {
+    return put(this.#markers + ticketNameIn(toText(key)), '', { lease });
+  }
+
+  /** Returns the operation that deletes the marker of a ticket. */
+  unmark(ticketKey: string): Op {
+    return remove(this.#markers + ticketNameIn(ticketKey));
+  }
+
+  /** Like `takeTicket`, but first withdraws a waiting ticket that has this id. */
+  async take(request: TicketRequest, wait: Wait): Promise<Ticket> {
+    const { session } = request;
+    for (;;) {
+      const isUnused = compare.createRevision(prefix(this.#markers), '<', this.#passedAt(session) + 1n);
+      const taken = await takeTicketIf(request, {
+        signal: wait.ended,
+        retriesUnavailable: true,
+        if: [isUnused],
+      });
+      if (taken instanceof Ticket) return taken;
+      await sendBeforeArrival(session.options.runtime, wait, () => this.#evictEarlier(session, wait));
+    }
+  }
+
+  /** Lets the next arrival ignore a ticket that has passed, in case it overtakes the ticket's removal. */
+  ignoreDuring(ticket: Ticket, removal: Promise<void>): void {
+    const { store } = ticket.session;
+    const passed = passedTickets.get(store) ?? new Map<string, Ticket>();
+    passedTickets.set(store, passed.set(this.#markers, ticket));
+    void removal.then(() => {
+      if (passed.get(this.#markers) === ticket) passed.delete(this.#markers);
+    });
+  }
+
+  /** Returns a create revision up to which all tickets are known to be decided. */
+  #passedAt({ store }: Session): bigint {
+    const ticket = passedTickets.get(store)?.get(this.#markers);
+    // The revisions of a lost session may predate a restore.
+    return ticket?.session.isAlive() ? ticket.createRevision : 0n;
+  }
+
+  /** A decided ticket loses only its marker, because its owner may be inside or about to read the outcome. */
+  async #evictEarlier({ store, requestTimeoutMs: timeoutMs }: Session, { signal }: Wait): Promise<void> {
+    const { kvs } = await store.get(prefix(this.#markers), { timeoutMs, signal });
+    for (const { key: marker, createRevision } of kvs) {
+      const key = this.#keys.arrivals + ticketNameIn(toText(marker));
+      const then = [evict(this.#keys, { key, createRevision }, 'keep'), remove(marker)];
+      await store.commitAlone({ then }, { timeoutMs, signal });
+    }
+  }
+}
+
+/** Returns the operations to commit with the deletion of a ticket that may have an id. */
+export function unmarkIfAny(id: PartyId | undefined, ticketKey: string): readonly Op[] {
+  return id ? [id.unmark(ticketKey)] : [];
+}
