@@ -11,6 +11,7 @@ import type { ClientContext } from './client-context.js';
 import type { Line, LineState } from '../line/line.js';
 import { checkKind, type LineKind, lineKinds, lineOf } from '../line/line-kinds.js';
 import { commitExactlyOnce } from './exactly-once.js';
+import { findSessionKey } from '../session/find-session.js';
 import { withRoom } from '../session/lease-pool.js';
 import { encodeMessage, type ReleaseMessage } from '../session/release-message.js';
 import { readContent, readTicket, type TicketInfo } from '../line/ticket-value.js';
@@ -110,11 +111,21 @@ export async function revokeTicket(
   wait: Wait,
 ): Promise<boolean> {
   const key = toText(ticket.key);
-  const at = sessionKeyOf(ticket);
   const name = ticketNameIn(key);
-  const removals = [key, ...(at ? [messageKey(at, 'ask', name)] : [])].map((each) => remove(each));
-  const mark = at ? { key: messageKey(at, 'forced', name), message } : undefined;
-  return commitIfTicketExists(connection, ticket, removals, mark, wait);
+  const revoke = (at?: string): Promise<boolean> => {
+    const removals = [key, ...(at ? [messageKey(at, 'ask', name)] : [])].map((each) => remove(each));
+    const mark = at ? { key: messageKey(at, 'forced', name), message } : undefined;
+    return commitIfTicketExists(connection, ticket, removals, mark, wait);
+  };
+  const stated = sessionKeyOf(ticket);
+  if (stated) return revoke(stated);
+  const { store, namespace } = connection;
+  const found = await findSessionKey(store, ticket, { namespace, signal: wait.signal });
+  return revoke(found).catch((error: unknown) => {
+    // Permission for the path is enough to remove a candidate. Its periodic resync then detects the loss.
+    if (found && isConclaveError(error, 'AUTH')) return revoke();
+    throw error;
+  });
 }
 
 interface TicketNotice {
@@ -174,7 +185,7 @@ const noValue = new Uint8Array();
 
 /**
  * Returns the key of the session that owns a ticket, under which messages to it are stored. Undefined for
- * other kinds of clients.
+ * other kinds of clients, and for the candidates of a `{ path }` election.
  */
 function sessionKeyOf(ticket: KeyValue): string | undefined {
   const ns = readContent(ticket)?.holder?.ns;

@@ -37,11 +37,12 @@ export async function removeAbandoned(
   try {
     await retry(options.runtime, attempt, { signal, shouldRetry: isUnavailableOrUnknown });
   } catch {
-    retry(options.runtime, attempt, {
+    const removal = retry(options.runtime, attempt, {
       signal,
       backoff: deniedBackoff,
       isBackground: true,
       shouldRetry: (error) => !isConclaveError(error, 'CLOSED'),
-    }).catch(() => {});
+    });
+    void session.revived.ignoreDuring(name, removal);
   }
 }

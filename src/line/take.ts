@@ -71,6 +71,7 @@ async function takeWithRetries(request: TicketRequest, options: ConditionalTake)
   const keys = lines.map((line) => line.keyOf(name));
   let taken: Ticket | NotTaken | undefined;
   let attempts = 0;
+  const { newestEnded } = session.messages;
   const attempt = (): Promise<Ticket | NotTaken> => {
     attempts++;
     return tryToTake(request, keys, options);
@@ -82,12 +83,15 @@ async function takeWithRetries(request: TicketRequest, options: ConditionalTake)
       shouldRetry: (error) =>
         Boolean(options.retriesUnavailable) && isUnavailable(error) && session.isAlive(),
     });
-    return taken;
+    if (!(taken instanceof Ticket) || taken.createRevision > newestEnded) return taken;
   } finally {
     if (!(taken instanceof Ticket)) session.messages.end(name);
     // The only request that used this name failed its conditions, so the name can be reused.
     if (line !== undefined && attempts === 1 && Array.isArray(taken)) session.names.recycle(line, name);
   }
+  // A snapshot restore revived an earlier ticket with this name. Its token and its value are outdated.
+  await leaveLine(taken);
+  return takeWithRetries(request, options);
 }
 
 /**

@@ -133,6 +133,7 @@ export class Ticket {
     this.entries = entries;
     this.createRevision = createRevision;
     this.messages = request.session.messages.created(this.key, createRevision, entries.length);
+    for (const { key } of entries) request.session.revived.recordLocation(key);
     this.#gotResponse = gotResponse;
     this.#takenAt = request.session.options.runtime.now();
   }

@@ -97,7 +97,7 @@ export async function commitAndSettle<Result>(
     const before = commit.doneBefore?.(refusal);
     if (before !== undefined) return before;
     const [sessionKv] = self ? kvsOf([self]) : [];
-    if (!session.epoch.observe(sessionKv)) throw session.signal.reason;
+    if (!session.epoch.observe(sessionKv, epoch)) throw session.signal.reason;
     session.assertAlive(); // if the cluster was replaced, the comparisons failed for unrelated reasons
     const result = sessionKv?.modRevision === epoch.operand ? await commit.refused(refusal) : undefined;
     if (result !== undefined) return result;

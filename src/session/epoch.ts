@@ -2,14 +2,7 @@ import { isConclaveError, NotFoundError } from '../base/errors.js';
 import { fastBackoff, isUnavailableOrUnknown, retry } from '../store/request/retry.js';
 import type { Runtime } from '../base/runtime.js';
 import { raceSignal } from '../base/wait.js';
-import {
-  compare,
-  type Compare,
-  get,
-  type GetOp,
-  type NumberCompare,
-  put,
-} from '../store/model/operations.js';
+import { compare, get, type GetOp, type NumberCompare, put } from '../store/model/operations.js';
 import type { GetResult, KeyValue } from '../store/model/results.js';
 import type { Store } from '../store/store.js';
 import type { Origin } from './open-lease.js';
@@ -79,7 +72,7 @@ export class Epoch {
    * Returns the comparison that every transaction must include if it creates or overwrites a key. It fails
    * once the epoch has advanced.
    */
-  guard(): Compare {
+  guard(): NumberCompare {
     if (this.#guard?.operand !== this.#modRevision)
       this.#guard = compare.modRevision(this.#key, '=', this.#modRevision);
     return this.#guard;
@@ -88,10 +81,12 @@ export class Epoch {
   /**
    * Updates the epoch from the session key in a response.
    *
-   * @returns false if the session key is gone
+   * @param guard the result of `guard()` that the request contained
+   * @returns false if the session key is gone, or if a snapshot restore has rolled it back, after which every
+   *   guard would fail
    */
-  observe(kv: KeyValue | undefined): boolean {
-    if (kv?.createRevision !== this.#createRevision) {
+  observe(kv: KeyValue | undefined, guard?: NumberCompare): boolean {
+    if (kv?.createRevision !== this.#createRevision || kv.modRevision < (guard?.operand ?? 0n)) {
       this.#onGone();
       return false;
     }

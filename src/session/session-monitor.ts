@@ -58,6 +58,8 @@ export interface SessionMonitorOptions {
   readonly messages: Pick<SessionMessages, 'receive'>;
   /** Called when the session key has been deleted. */
   readonly onGone: () => void;
+  /** Called after each successful periodic resync. @default nothing is called */
+  readonly onResynced?: () => void;
 }
 
 /**
@@ -151,6 +153,7 @@ export class SessionMonitor {
       if (revision !== undefined) {
         if (this.#watch) this.#watch.skipThrough(revision);
         else this.#watchFrom(revision + 1n);
+        this.#options.onResynced?.();
       }
       this.#scheduleResync();
     };

@@ -18,6 +18,7 @@ import { type Dependent, SessionMonitor } from './session-monitor.js';
 import { SessionMessages } from './ticket-messages.js';
 import { TicketNames } from './ticket-names.js';
 import { Receipts, type Witness } from './receipts.js';
+import { RevivedTickets } from './revived-tickets.js';
 
 /**
  * If the session notices its deadline more than this long after it passed, the deadline timer did not fire on
@@ -73,6 +74,8 @@ export class Session {
   latestClaim: Witness | undefined;
   readonly messages: SessionMessages = new SessionMessages();
   readonly names: TicketNames;
+  /** @internal */
+  readonly revived: RevivedTickets;
   readonly store: Store;
   /** Aborts with `SessionLostError` when the session is lost or closed. */
   readonly signal: AbortSignal;
@@ -128,6 +131,7 @@ export class Session {
     this.names = new TicketNames(leaseId);
     this.receipts = new Receipts(receiptPrefix(options.namespace, leaseId));
     this.signal = this.#controller.signal;
+    this.revived = new RevivedTickets(this, group.backgroundWork);
     this.#runtime = options.runtime;
     this.#deadline = deadline;
     const onGone = (): void => this.#lose('revoked');
@@ -153,6 +157,7 @@ export class Session {
       dependents: this.#dependents,
       messages: this.messages,
       onGone,
+      onResynced: () => void this.revived.sweep(),
     });
     const { thread } = options;
     this.#inThread = thread?.keep(leaseId, {

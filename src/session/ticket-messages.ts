@@ -27,6 +27,10 @@ export class TicketMessages {
     this.#title = title;
   }
 
+  get createRevision(): bigint | undefined {
+    return this.#createRevision;
+  }
+
   /**
    * Sets the create revision of the ticket. Older messages refer to an earlier ticket with the same name and
    * are ignored.
@@ -75,6 +79,12 @@ export interface Message {
 export class SessionMessages {
   readonly #tickets = new Map<string, TicketMessages>();
   #keyCount = 0;
+  #newestEnded = 0n;
+
+  /** The highest create revision of the tickets that have ended, or 0n if none has. */
+  get newestEnded(): bigint {
+    return this.#newestEnded;
+  }
 
   /** True if no ticket exists or is being created. */
   get isEmpty(): boolean {
@@ -84,6 +94,11 @@ export class SessionMessages {
   /** The number of keys of the tickets that are known to exist. */
   get keyCount(): number {
     return this.#keyCount;
+  }
+
+  /** Checks whether a ticket with this name exists or is being created. */
+  has(ticket: string): boolean {
+    return this.#tickets.has(ticket);
   }
 
   /**
@@ -111,13 +126,15 @@ export class SessionMessages {
   }
 
   /**
-   * Stops collecting messages for a ticket.
+   * Stops collecting messages for a ticket. If its keys remain on the lease, `RevivedTickets` removes them.
    *
    * @param key one of the ticket's keys, or its name
    */
   end(key: string): void {
     const name = ticketNameIn(key);
     this.#keyCount -= this.#tickets.get(name)?.keyCount ?? 0;
+    const createRevision = this.#tickets.get(name)?.createRevision ?? 0n;
+    if (createRevision > this.#newestEnded) this.#newestEnded = createRevision;
     this.#tickets.delete(name);
   }
 

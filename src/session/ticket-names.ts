@@ -1,9 +1,7 @@
 import { ticketName } from '../base/keys.js';
 
-/**
- * The maximum number of wait queues for which reusable names are kept. The least recently used are evicted.
- */
-const maxLines = 10_000;
+/** The maximum number of wait queues that a session remembers. The least recently used are evicted. */
+export const maxLines = 10_000;
 
 /**
  * Allocates the names of a session's tickets.
@@ -48,4 +46,14 @@ export class TicketNames {
     const [oldest] = this.#free.keys();
     if (oldest !== undefined) this.#free.delete(oldest);
   }
+
+  /** Ensures that no name that has been recycled so far is used again. */
+  forgetReusable(): void {
+    this.#free.clear();
+  }
+}
+
+/** Checks whether a session with this lease could have allocated the name. A yield appends `.1`, `.2`, etc. */
+export function isTicketNameOf(leaseId: bigint, name: string): boolean {
+  return /^([0-9a-f]+)-\d+(\.\d+)?$/.exec(name)?.[1] === leaseId.toString(16);
 }

@@ -239,3 +239,31 @@ describe('the lock of a lost session', () => {
     expect(await ticketsOf(world, 'm')).toEqual([]);
   });
 });
+
+describe('the sweep for revived tickets leaves a ticket to its pending removal', () => {
+  it('after a creation, so that the delay marker is removed too #sweep-after-abandon', async () => {
+    await using world = await World.open();
+    const client = await opened(world);
+    world.dropReply(client, { method: 'txn', where: isTake });
+    const restore = deny(world, after(isTake, touching('conclave/delay/')));
+    await world.run(outcome(client.mutex('m', { lockDelayMs: 1_000 }).acquire()));
+    await client.mutex('later').run(() => {});
+    await world.advance(20_000);
+    expect(await ticketsOf(world, 'm')).toHaveLength(1);
+    restore();
+    await world.advance(5_000);
+    expect((await world.store.get(prefix('conclave/delay/'))).kvs).toEqual([]);
+  });
+
+  it('in the background #sweep-after-background', async () => {
+    await using world = await World.open();
+    const client = await opened(world);
+    const hold = await client.mutex('m').acquire();
+    hold.session.messages.end(hold.key);
+    hold.session.runInBackground(world.sleep(client, 20_000).then(() => hold[Symbol.asyncDispose]()));
+    await world.advance(19_000);
+    const tickets = await ticketsOf(world, 'm');
+    await world.advance(2_000);
+    expect(tickets).toHaveLength(1);
+  });
+});

@@ -1,5 +1,5 @@
 import { get, prefix, toText } from '../../../src/index.js';
-import type { World } from '../../../src/testing/index.js';
+import type { Peer, World } from '../../../src/testing/index.js';
 
 const folders = ['lock', 'rw', 'semaphore', 'election'];
 
@@ -12,4 +12,16 @@ export function abandonedTickets({ engine }: World, namespace: string): string[]
     .flatMap((folder) => engine.execute('get', get(prefix(`${namespace}/${folder}/`))).kvs)
     .filter(({ lease }) => lease !== 0n)
     .map(({ key }) => toText(key));
+}
+
+/**
+ * Returns the keys that a client tried to remove as revived tickets, which is the only request that compares a
+ * lease. The simulation restores no snapshot, so the client had forgotten each of them.
+ */
+export function sweptTickets(world: World, peer: Peer): string[] {
+  return world
+    .calls(peer)
+    .flatMap((call) => (call.method === 'txn' ? call.request.if : []))
+    .filter(({ target }) => target === 'lease')
+    .map(({ range }) => toText(range.key));
 }
