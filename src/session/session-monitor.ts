@@ -161,7 +161,8 @@ export class SessionMonitor {
   }
 
   #watchFrom(startRevision: bigint): void {
-    this.#watch = this.#store.listen(
+    // The recovery from a compaction and the periodic resync may both try to reopen the watch.
+    this.#watch ??= this.#store.listen(
       prefix(this.#options.key),
       { startRevision },
       {
@@ -206,7 +207,6 @@ export class SessionMonitor {
     if (!(error instanceof CompactedError)) return;
     // Re-read the keys to cover the compacted revisions, then resume the watch from there.
     const revision = (await this.resync()) ?? error.compactRevision;
-    // The periodic resync may have reopened the watch in the meantime.
-    if (this.#isWatching() && !this.#watch) this.#watchFrom(revision + 1n);
+    if (this.#isWatching()) this.#watchFrom(revision + 1n);
   }
 }

@@ -341,8 +341,8 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'a compaction during the periodic resync opens a second watch',
     file: 'src/session/session-monitor.ts',
-    find: ' && !this.#watch)',
-    replace: ')',
+    find: 'this.#watch ??=',
+    replace: 'this.#watch =',
     test: 'one-session-watch',
   },
   {
