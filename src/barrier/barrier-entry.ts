@@ -5,10 +5,12 @@ import { ticketNameIn } from '../base/keys.js';
 import type { Link } from '../base/linked-list.js';
 import { serializable } from '../base/serializable.js';
 import { raceSignal, Wait, type WaitOptions, withGrace } from '../base/wait.js';
+import { untilAborted } from '../base/when-aborted.js';
 import { leaveLine } from '../line/remove-ticket.js';
 import { type NotTaken, takeTicketIf } from '../line/take.js';
 import { Ticket } from '../line/ticket.js';
 import type { Dependent } from '../session/session-monitor.js';
+import { enclosingCallbacks } from '../session/tasks.js';
 import { compare, type Compare, type Op, prefix, remove, txn } from '../store/model/operations.js';
 import type { PartyCall } from './abandoned-tickets.js';
 import type { Arrival, TrippedArrival } from './arrival.js';
@@ -59,6 +61,9 @@ export class BarrierEntry implements AsyncDisposable {
   readonly #call: PartyCall;
   readonly #stopped = new Cancellation();
   readonly #dependent: Link<Dependent>;
+  readonly #owners = enclosingCallbacks();
+  /** Aborts when `leave` is called. */
+  readonly #left = new Cancellation();
   #leaving: Promise<void> | undefined;
   #body: Promise<unknown> | undefined;
 
@@ -81,6 +86,7 @@ export class BarrierEntry implements AsyncDisposable {
     this.#dependent = ticket.session.remember({
       key: ticket.key,
       createRevision: ticket.createRevision,
+      owners: () => this.#owners,
       stop: (reason) => this.#stop(reason),
       sessionLost: (error) => this.#stopped.abort(error),
       keyGone: () => this.#stopped.abort(ticket.messages.goneError(ticket.key)),
@@ -88,7 +94,7 @@ export class BarrierEntry implements AsyncDisposable {
     });
     // The round tripped just before `close`, which may have stopped the session's dependents already.
     const closeReason: unknown = arrival.connection.closing.reason;
-    if (closeReason instanceof Error) ticket.session.trackStop(this.#stop(closeReason));
+    if (closeReason instanceof Error) ticket.session.stopDependent(this.#dependent.value, closeReason);
   }
 
   /**
@@ -160,6 +166,7 @@ export class BarrierEntry implements AsyncDisposable {
   async #leave(wait: Wait): Promise<void> {
     const { session } = this.#ticket;
     try {
+      this.#left.abort(undefined);
       session.forget(this.#dependent);
       session.assertAlive();
       wait.abortOn(session.signal);
@@ -264,6 +271,11 @@ export class BarrierEntry implements AsyncDisposable {
     await Promise.resolve(); // `during` is called just after the constructor
     // If there is a callback, wait for it. It leaves the barrier when it finishes.
     if (this.#body) await this.#body.catch(() => {});
+    else
+      await Promise.race([
+        this.#arrival.connection.tasks.untilUnused(this.#owners),
+        untilAborted(this.#left),
+      ]);
     await this[Symbol.asyncDispose]();
   }
 }

@@ -33,3 +33,8 @@ export function whenAborted(signal: Signal, listener: () => void): () => void {
     if (listeners.isEmpty) signal.removeEventListener('abort', listeners.onAbort);
   };
 }
+
+/** Resolves when `signal` aborts. */
+export function untilAborted(signal: Signal): Promise<void> {
+  return new Promise((resolve) => void whenAborted(signal, resolve));
+}

@@ -2,7 +2,7 @@ import type { AbortOptions } from '../base/abort-options.js';
 import { CallOrder } from '../base/call-order.js';
 import { ConflictError } from '../base/errors.js';
 import { checkOptions, type Wait, type WaitOptions } from '../base/wait.js';
-import { CallbackContext } from '../hold/callback-context.js';
+import { CallbackContext } from '../base/callback-context.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import { withWait } from '../hold/with-wait.js';
 import type { ClientContext } from '../hold/client-context.js';

@@ -13,7 +13,7 @@ import type { LineViews } from '../line/line-view.js';
 import { soloTurn, type LocalQueue, type LocalTurn, type LocalWait } from './local-queue.js';
 import { describeBlockers, hintFor, noResponse } from './wait-messages.js';
 import { untilLockDelaysPass } from './until-lock-delays-pass.js';
-import { heldInContext } from './callback-context.js';
+import { heldInContext } from './held-in-context.js';
 import { withRoom } from '../session/lease-pool.js';
 import type { Session } from '../session/session.js';
 import { sessionForWait } from './session-for-wait.js';

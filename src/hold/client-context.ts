@@ -1,6 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { Mutex } from 'async-mutex';
-import { whenAborted } from '../base/when-aborted.js';
+import { untilAborted } from '../base/when-aborted.js';
 import { CallOrder } from '../base/call-order.js';
 import { Cancellation } from '../base/cancellation.js';
 import { ClosedError } from '../base/errors.js';
@@ -9,11 +9,11 @@ import type { Runtime } from '../base/runtime.js';
 import { checkTimeout, settledWithin } from '../base/wait.js';
 import type { Store } from '../store/store.js';
 import { LineViews } from '../line/line-view.js';
-import { CallbackContext } from './callback-context.js';
 import { LocalQueues } from './local-queue.js';
 import type { SessionOptions } from '../session/open-lease.js';
 import { LockDelayClock } from '../line/lock-delay-clock.js';
 import { Session } from '../session/session.js';
+import { Tasks } from '../session/tasks.js';
 
 export interface CloseOptions {
   /** How long to wait for running callbacks to finish, in milliseconds. @default 10000 */
@@ -28,36 +28,6 @@ interface Origin {
 
 export const defaultDrainTimeoutMs = 10_000;
 const idleBatchDelayMs = 10_000;
-
-/**
- * Work that `close` waits for: a callback running under a hold, or a request whose outcome is being
- * determined.
- */
-class Task {
-  /** Describes a user's callback. Undefined for the library's own work, for which a drain does not wait. */
-  readonly title: string | undefined;
-  readonly ended: Cancellation = new Cancellation();
-  /**
-   * Aborts when the task itself calls `close`. The task may be awaiting that call, so two tasks that both call
-   * `close` would deadlock if they waited for each other.
-   */
-  readonly calledClose: Cancellation = new Cancellation();
-
-  constructor(title: string | undefined) {
-    this.title = title;
-  }
-
-  /** Resolves when the task has ended or is itself waiting for `close`. */
-  untilDone(): Promise<void> {
-    return Promise.race([this.ended, this.calledClose].map(untilAborted));
-  }
-}
-
-function untilAborted(signal: Cancellation): Promise<void> {
-  return new Promise((resolve) => void whenAborted(signal, resolve));
-}
-
-const tasksInContext = new CallbackContext<Task>();
 
 /**
  * The state shared by all primitives of one Conclave: the store, the session, the wait queue views and the
@@ -77,6 +47,7 @@ export class ClientContext {
   /** Orders the writes to each etcd key, across all objects that write it. */
   readonly callOrder: CallOrder = new CallOrder();
   readonly lockDelayClock: LockDelayClock;
+  readonly tasks: Tasks = new Tasks(() => [...this.#children].map(({ tasks }) => tasks));
   /** If true, a lost session is not replaced. */
   readonly isForOneSession: boolean;
   /** Aborts with `ClosedError` when a drain starts or `close` is called. Long-running calls then stop. */
@@ -100,7 +71,6 @@ export class ClientContext {
   readonly #parent: ClientContext | undefined;
   /** The child contexts that are still open. */
   readonly #children = new Set<ClientContext>();
-  readonly #tasks = new Set<Task>();
   #session: Session | undefined;
   #closed: Promise<void> | undefined;
   #shutdownReason: Error | undefined;
@@ -109,7 +79,7 @@ export class ClientContext {
     this.store = store;
     this.stopping = this.#stopper.signal;
     setMaxListeners(0, this.stopping); // every part of an application may listen to it
-    this.options = { ...options, stopping: this.stopping };
+    this.options = { ...options, stopping: this.stopping, tasks: this.tasks };
     this.runtime = options.runtime;
     this.views = new LineViews(store, options.runtime);
     this.idleViews = new LineViews(store, options.runtime, { batchDelayMs: idleBatchDelayMs });
@@ -199,15 +169,7 @@ export class ClientContext {
    * @param title describes a user's callback, for which a drain waits too
    */
   runCallback<T>(start: () => Promise<T>, title?: string): Promise<T> {
-    const task = new Task(title);
-    this.#tasks.add(task);
-    const work = tasksInContext.run(() => (this.#tasks.has(task) ? task : undefined), start);
-    const onEnd = (): void => {
-      this.#tasks.delete(task);
-      task.ended.abort(undefined);
-    };
-    work.then(onEnd, onEnd);
-    return work;
+    return this.tasks.run(start, title);
   }
 
   /** Stops the long-running calls of this context and its children. Other calls keep working. Idempotent. */
@@ -229,31 +191,16 @@ export class ClientContext {
     return reason !== undefined && reason === this.#shutdownReason;
   }
 
-  /** Resolves when no callback of a user is running, except for those that are waiting for `close`. */
-  async untilCallbacksEnd(): Promise<void> {
-    this.#excuseCallers();
-    while (this.#callbacks().length > 0) await Promise.all(this.#callbacks().map((task) => task.untilDone()));
-  }
-
-  /** Returns the titles of the callbacks for which `untilCallbacksEnd` is waiting. */
-  runningCallbacks(): string[] {
-    return this.#callbacks().flatMap(({ title }) => title ?? []);
-  }
-
-  #callbacks(): Task[] {
-    const own = [...this.#tasks].filter(
-      ({ title, calledClose }) => title !== undefined && !calledClose.aborted,
-    );
-    return [...own, ...[...this.#children].flatMap((child) => child.#callbacks())];
-  }
-
   /**
    * Rejects new calls and pending waits, signals callbacks to stop, waits for them, and releases all holds by
    * deleting their keys. Idempotent, and never rejects. The store stays open until its owner closes it.
    */
   close({ drainTimeoutMs = defaultDrainTimeoutMs }: CloseOptions = {}): Promise<void> {
-    this.#closed ??= this.#close(checkTimeout(drainTimeoutMs, 'drainTimeoutMs'));
-    return this.#closed;
+    checkTimeout(drainTimeoutMs, 'drainTimeoutMs');
+    // A child that is closing with its parent waits for the parent's callbacks, until it is closed directly:
+    // the caller may be one of them.
+    void this.tasks.waitForCallbacks(this.runtime, drainTimeoutMs);
+    return (this.#closed ??= this.#close(drainTimeoutMs));
   }
 
   /**
@@ -263,26 +210,15 @@ export class ClientContext {
    * @returns undefined if `close` does not wait for the caller
    */
   closedExceptCallers(): Promise<void> | undefined {
-    return this.#excuseCallers().length > 0 ? this.#othersClosed() : undefined;
-  }
-
-  /** Marks the enclosing callbacks as waiting for `close`, and returns them. */
-  #excuseCallers(): Task[] {
-    const callers = tasksInContext.around().filter((task) => this.#waitsFor(task));
-    for (const task of callers) task.calledClose.abort(undefined);
-    return callers;
-  }
-
-  #waitsFor(task: Task): boolean {
-    return this.#tasks.has(task) || [...this.#children].some((child) => child.#waitsFor(task));
+    this.tasks.waiveCallersHolds();
+    return this.tasks.excuseCallers().length > 0 ? this.#othersClosed() : undefined;
   }
 
   async #othersClosed(): Promise<void> {
     await Promise.all([
       ...[...this.#children].map((child) => child.#othersClosed()),
-      ...[...this.#tasks].map((task) => task.untilDone()),
-      // `close` has already started to release the holds that have no callback.
-      this.#opening.waitForUnlock().then(() => this.#session?.untilBackgroundWorkEnds()),
+      ...this.tasks.own().map((task) => task.untilDone()),
+      this.#opening.waitForUnlock().then(() => this.#session?.untilUnusedAreReleased()),
     ]);
   }
 
@@ -293,12 +229,12 @@ export class ClientContext {
     this.#stopper.abort(reason);
     if (this.#shutdownReason) this.drained.abort(reason);
     await Promise.all([
-      ...children.map((child) => child.close({ drainTimeoutMs })),
+      ...children.map((child) => (child.#closed ??= child.#close(drainTimeoutMs))),
       this.#closeSession(reason, drainTimeoutMs),
       // This includes callbacks whose session was lost. They were signaled to stop and need time to do so.
       settledWithin(
         this.runtime,
-        Promise.all([...this.#tasks].map(({ ended }) => untilAborted(ended))),
+        Promise.all(this.tasks.own().map(({ ended }) => untilAborted(ended))),
         drainTimeoutMs,
       ),
     ]);

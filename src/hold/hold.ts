@@ -14,9 +14,10 @@ import type { Link } from '../base/linked-list.js';
 import { fencedOutError, suspectSessionReason, unknownCommitError } from './hold-errors.js';
 import type { Dependent } from '../session/session-monitor.js';
 import type { TicketMessages } from '../session/ticket-messages.js';
+import { enclosingCallbacks, type Task } from '../session/tasks.js';
 import { whenAborted } from '../base/when-aborted.js';
 import type { Session } from '../session/session.js';
-import { type ContextGrant, heldInContext } from './callback-context.js';
+import { type ContextGrant, heldInContext } from './held-in-context.js';
 
 interface CallbackOptions {
   /** The signals of the long-running call that runs the callback. */
@@ -95,6 +96,8 @@ export class Hold implements AsyncDisposable {
   #releasing: Promise<void> | undefined;
   /** The callback that is running under this hold, if any. */
   #body: Promise<unknown> | undefined;
+  /** The callbacks that run under this hold or acquired it. `close` does not release it while they run. */
+  #owners: readonly Task[];
   #defersRelease = false;
   #stopSignals: StopSignals | undefined;
   #stopping: Cancellation | undefined;
@@ -129,10 +132,14 @@ export class Hold implements AsyncDisposable {
     this.#stopped = replaced ? replaced.#stopped : new Cancellation();
     this.#releaseRequest = replaced ? replaced.#passOnTo(this) : ticket.messages.releaseRequest;
     this.#grantedAt = session.options.runtime.now();
+    const { lock } = ticket.request;
+    // The library acquires its own holds in the async context of an arbitrary caller.
+    this.#owners = replaced ? replaced.#owners : lock ? enclosingCallbacks() : [];
     this.#dependents = ticket.entries.map(({ key, line }) =>
       session.remember({
         key,
         createRevision: this.fencingToken,
+        owners: () => this.#owners,
         stop: (reason) => this.#stop(reason),
         sessionLost: (error) => this.#lose(error),
         keyGone: () => this.keyGone(key),
@@ -142,7 +149,6 @@ export class Hold implements AsyncDisposable {
     grant.join();
     session.options.runtime.probe('hold.granted');
     report('conclave:acquired', () => ({ key: this.key, fencingToken: this.fencingToken, waitedMs }));
-    const { lock } = ticket.request;
     this.#activity =
       lock &&
       Activity.start('hold', session.options.runtime, () => ({
@@ -254,6 +260,7 @@ export class Hold implements AsyncDisposable {
       await this[Symbol.asyncDispose]();
       throw this.signal.reason;
     }
+    this.assignToCallback();
     this.#defersRelease = defersRelease;
     this.#stopSignals = stop;
     const body = heldInContext.run(
@@ -271,6 +278,11 @@ export class Hold implements AsyncDisposable {
     } finally {
       forget?.();
     }
+  }
+
+  /** Keeps `close` from releasing the hold while the calling callback runs. @internal */
+  assignToCallback(): void {
+    this.#owners = enclosingCallbacks();
   }
 
   /** Sets the activity in which the callback runs. The activity ends with the hold. @internal */
@@ -441,12 +453,14 @@ export class Hold implements AsyncDisposable {
 
   async #stop(reason: Error): Promise<void> {
     if (!this.#stopSignals?.outlastsClose) this.requestStop(reason);
-    // A hold from `acquire()` has nothing to wait for. A callback is awaited, and its hold is released when
-    // it returns.
     if (this.#body) await this.#body.catch(() => {});
-    const released = this[Symbol.asyncDispose]();
-    this.grant.ticket.session.runInBackground(released);
-    await released;
+    else await Promise.race([this.session.options.tasks?.untilUnused(this.#owners), this.#untilReleased()]);
+    await this.#latest()[Symbol.asyncDispose]();
+  }
+
+  /** Stays pending if the hold is lost, because the code under it may still be running. */
+  #untilReleased(): Promise<void> {
+    return new Promise((resolve) => this.#whenFinished(() => this.#latest().#loss ?? resolve()));
   }
 
   /**

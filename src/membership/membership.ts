@@ -3,6 +3,7 @@ import { ClosedError, isConclaveError } from '../base/errors.js';
 import { PublicAbortController } from '../base/outside-callbacks.js';
 import type { InputOf, StandardSchema } from '../base/schema.js';
 import { Wait, type WaitOptions } from '../base/wait.js';
+import { untilAborted } from '../base/when-aborted.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { wheneverHeld } from '../hold/whenever-held.js';
 import type { MemberValue } from './member-value.js';
@@ -158,6 +159,12 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
   async #untilEnded(registration: Registration): Promise<void> {
     this.#registration = registration;
     await registration.writeUpdates();
+    const { closing, tasks } = this.#parts.connection;
+    if (closing.aborted && !this.#leaving.signal.aborted) {
+      // Running callbacks may rely on the member's id, so it stays registered while `close` waits for them.
+      this.#controller.abort(closing.reason);
+      await untilAborted(tasks.waitEnded);
+    }
     this.#registration = undefined;
   }
 }

@@ -3,7 +3,7 @@ import { toText } from '../base/bytes.js';
 import { serializable } from '../base/serializable.js';
 import { ClosedError, isConclaveError } from '../base/errors.js';
 import { checkOptions, Wait } from '../base/wait.js';
-import { whenAborted } from '../base/when-aborted.js';
+import { untilAborted, whenAborted } from '../base/when-aborted.js';
 import { Acquirer } from '../hold/acquirer.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { Drain } from '../hold/drain.js';
@@ -279,7 +279,3 @@ export class Shards<Membership extends ShardMember = ShardMember> {
 }
 
 const left = new ClosedError('the member has left its group');
-
-function untilAborted(signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => void whenAborted(signal, resolve));
-}

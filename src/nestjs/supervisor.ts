@@ -168,7 +168,8 @@ export class Supervisor implements Owner {
   async #letWorkFinish(): Promise<void> {
     const { runtime, drainTimeoutMs } = this.#options;
     const connection = Conclave.connectionOf(this.conclave);
-    const untilIdle = (): Promise<void> => connection.untilCallbacksEnd().then(() => this.#untilCallsEnd());
+    const untilIdle = (): Promise<void> =>
+      connection.tasks.untilCallbacksEnd().then(() => this.#untilCallsEnd());
     const reason = new ClosedError(shuttingDown);
     const atStart = [...this.#running.keys()];
     this.#drainDeadline = runtime.now() + drainTimeoutMs;
@@ -181,7 +182,7 @@ export class Supervisor implements Owner {
     const overdue =
       this.#running.size > 0
         ? atStart.flatMap((work) => this.#running.get(work) ?? [])
-        : connection.runningCallbacks();
+        : connection.tasks.runningCallbacks();
     if (overdue.length === 0) return;
     this.#warnOfTimeout(overdue, 'so it is aborted');
     for (const hold of this.#holds) hold.interrupt(reason);

@@ -11,6 +11,7 @@ import { retry } from '../store/request/retry.js';
 import type { Store } from '../store/store.js';
 import type { Holder } from './holder.js';
 import type { KeepAliveThread } from './keep-alive-thread.js';
+import type { Tasks } from './tasks.js';
 
 export interface SessionOptions {
   readonly runtime: Runtime;
@@ -23,6 +24,8 @@ export interface SessionOptions {
   readonly keysPerLease?: number | undefined;
   /** Aborts when the session's client starts to shut down or close. @default never */
   readonly stopping?: Signal;
+  /** The running tasks of the session's client. @internal */
+  readonly tasks?: Tasks;
   /** Keeps the session alive while the event loop is blocked. @internal */
   readonly thread?: KeepAliveThread | undefined;
 }

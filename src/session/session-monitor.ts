@@ -13,6 +13,7 @@ import { get, prefix, type TxnOp } from '../store/model/operations.js';
 import type { KeyValue, StoreEvent } from '../store/model/results.js';
 import type { Store } from '../store/store.js';
 import type { Watch } from '../store/watch/watch.js';
+import type { Task } from './tasks.js';
 import type { SessionMessages } from './ticket-messages.js';
 
 /**
@@ -22,6 +23,8 @@ import type { SessionMessages } from './ticket-messages.js';
 export interface Dependent {
   readonly key: string;
   readonly createRevision: bigint;
+  /** Returns the callbacks that `stop` waits for, however long they run. @default none */
+  owners?(): readonly Task[];
   /** Asks the dependent to stop. Resolves once its key has been released, and never rejects. */
   stop(reason: Error): Promise<void>;
   /** Called synchronously when the session is lost. */

@@ -8,6 +8,7 @@ import { PublicAbortController } from '../base/outside-callbacks.js';
 import { isUnavailableOrUnknown, retry } from '../store/request/retry.js';
 import { type Runtime, sleep, type Timer } from '../base/runtime.js';
 import { raceSignal, settledWithin } from '../base/wait.js';
+import { untilAborted } from '../base/when-aborted.js';
 import type { KeptLease, Renewal } from '../store/lease/keep-alive.js';
 import type { Store } from '../store/store.js';
 import { Deadline } from './deadline.js';
@@ -46,8 +47,8 @@ class SessionGroup {
   /** The session, followed by its extensions. */
   readonly members: Set<Session> = new Set();
   readonly backgroundWork: Set<Promise<void>> = new Set();
-  /** The dependents that `close` is waiting for. */
-  readonly stopping: Set<Promise<void>> = new Set();
+  /** The dependents that `close` is waiting for, by the result of their `stop`. */
+  readonly stopping: Map<Promise<void>, Dependent> = new Map();
   /** No member has an earlier deadline. It saves `isAlive` from visiting every member on every call. */
   aliveUntil = Infinity;
 }
@@ -87,7 +88,7 @@ export class Session {
   readonly #group: SessionGroup;
   readonly #isExtension: boolean;
   readonly #backgroundWork: Set<Promise<void>>;
-  readonly #stopping: Set<Promise<void>>;
+  readonly #stopping: Map<Promise<void>, Dependent>;
   readonly #kept: KeptLease;
   readonly #monitor: SessionMonitor;
   readonly #inThread: SessionInThread | undefined;
@@ -355,9 +356,19 @@ export class Session {
     if (!this.isAlive()) return;
     const { members } = this.#group;
     const dependents = [...members].flatMap((member) => member.#dependents.links());
-    for (const dependent of dependents) this.trackStop(dependent.value.stop(reason));
-    const drained = this.#drain();
-    await settledWithin(this.#runtime, drained, drainTimeoutMs);
+    for (const dependent of dependents) this.stopDependent(dependent.value, reason);
+    const drained = settledWithin(this.#runtime, this.#drain(), drainTimeoutMs);
+    const { tasks } = this.options;
+    if (tasks && !tasks.waitEnded.aborted) {
+      // Releases start only after the wait for callbacks, which may use up the whole timeout.
+      await untilAborted(tasks.waitEnded);
+      await settledWithin(
+        this.#runtime,
+        this.#untilUnusedStop(),
+        Math.min(drainTimeoutMs, this.requestTimeoutMs),
+      );
+    }
+    await drained;
     // Check `#stopping`, not `#dependents`, which is cleared when the session is lost. Callbacks may still be
     // running then, and revoking the lease would take away the safety margin that they need to stop.
     if (this.#stopping.size > 0) {
@@ -369,17 +380,31 @@ export class Session {
   }
 
   /**
-   * Makes `close` wait until a dependent has stopped. A dependent that is registered after `close` started
-   * must stop itself and call this method.
+   * Stops a dependent, and makes `close` wait for that. A dependent that is registered after `close` started
+   * must call this method itself.
    */
-  trackStop(stopped: Promise<void>): void {
-    this.#stopping.add(stopped);
+  stopDependent(dependent: Dependent, reason: Error): void {
+    const stopped = dependent.stop(reason);
+    this.#stopping.set(stopped, dependent);
     void stopped.finally(() => this.#stopping.delete(stopped));
+  }
+
+  /** Resolves when `close` has released everything except the holds that running callbacks own. */
+  async untilUnusedAreReleased(): Promise<void> {
+    const { tasks } = this.options;
+    if (tasks) await untilAborted(tasks.waitEnded);
+    await this.#untilUnusedStop();
+    await this.untilBackgroundWorkEnds();
+  }
+
+  async #untilUnusedStop(): Promise<void> {
+    for (const [stopped, dependent] of this.#stopping)
+      if (!this.options.tasks?.isInUse(dependent.owners?.() ?? [])) await stopped;
   }
 
   async #drain(): Promise<void> {
     do {
-      await Promise.all(this.#stopping);
+      await Promise.all(this.#stopping.keys());
       await this.untilBackgroundWorkEnds();
     } while (this.#stopping.size > 0);
   }

@@ -57,15 +57,15 @@ export class ClientDrain {
     const connection = this.#connection;
     const ended = this.#ended;
     const timeOut = (): void => {
-      const running = connection.runningCallbacks();
+      const running = connection.tasks.runningCallbacks();
       if (running.length > 0 && !ended.aborted) warn(timeoutMessage(running, timeoutMs));
       ended.abort(undefined);
     };
     const timer =
       timeoutMs === Infinity ? undefined : connection.runtime.setTimer(timeoutMs, timeOut, { isLimit: true });
     // Check only after waiting, because an `onDrain` may still be added in the turn of this call.
-    do await raceSignal(connection.untilCallbacksEnd(), ended).catch(() => {});
-    while (!ended.aborted && connection.runningCallbacks().length > 0);
+    do await raceSignal(connection.tasks.untilCallbacksEnd(), ended).catch(() => {});
+    while (!ended.aborted && connection.tasks.runningCallbacks().length > 0);
     timer?.cancel();
     ended.abort(undefined);
     return close();

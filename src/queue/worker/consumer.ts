@@ -410,6 +410,7 @@ export class Consumer {
       waitedMs: receiver?.wait.waitedMs() ?? 0,
       timeoutMs: job.body.timeoutMs ?? this.#options.timeoutMs,
       maxRunning: this.#options.maxRunning,
+      permit: receiver?.permit,
       onEnd: () => {
         void receiver?.permit?.release().catch(() => {});
         this.#listener.onGroup(job.body.group);

@@ -12,6 +12,7 @@ import { Grant } from '../../hold/grant.js';
 import { Hold } from '../../hold/hold.js';
 import { TicketWriter } from '../../line/ticket-writer.js';
 import { encodeTicket } from '../../line/ticket-value.js';
+import { detachCallback } from '../../session/tasks.js';
 import { isUnavailable, retry } from '../../store/request/retry.js';
 import { enqueueWith, NextJob, prepareNext, toQueues } from '../enqueue/next-job.js';
 import { storedFailure } from '../model/attempts.js';
@@ -82,6 +83,7 @@ export class Delivery<T = unknown> extends Hold {
   #timeoutError: WaitTimeoutError | undefined;
   #timeoutMs = Infinity;
   #maxRunning = Infinity;
+  #permit: Hold | undefined;
   #limit: Timer | undefined;
 
   /** @internal */
@@ -89,7 +91,7 @@ export class Delivery<T = unknown> extends Hold {
     context: QueueContext,
     job: OwnedJob,
     value: T,
-    { waitedMs, timeoutMs, maxRunning, onEnd }: DeliveryOptions,
+    { waitedMs, timeoutMs, maxRunning, permit, onEnd }: DeliveryOptions,
   ): Delivery<T> {
     const decision = new Decision();
     const ended = (): void => {
@@ -112,6 +114,7 @@ export class Delivery<T = unknown> extends Hold {
     );
     delivery.#timeoutMs = timeoutMs;
     delivery.#maxRunning = maxRunning;
+    delivery.#permit = permit;
     return delivery;
   }
 
@@ -313,8 +316,10 @@ export class Delivery<T = unknown> extends Hold {
     return reporting;
   }
 
-  /** Starts the attempt and its timeout. @internal */
+  /** Starts the attempt and its timeout, in the async context of the code that gets the job. @internal */
   begin(): void {
+    this.assignToCallback();
+    this.#permit?.assignToCallback();
     const { runtime } = this.grant.ticket.session.options;
     const startedAt = runtime.now();
     this.#decision.onMade = (verdict) => this.#recordAttempt(verdict, runtime.now() - startedAt);
@@ -354,6 +359,7 @@ export class Delivery<T = unknown> extends Hold {
           trouble = await raceWithGrace(runtime, running, grace);
         } catch {
           this.#decision.decide('cancel', { kind: 'cancelled' }); // the handler keeps running without its job
+          detachCallback(running);
         }
         onHandled();
       },
@@ -532,6 +538,8 @@ export interface DeliveryOptions {
   readonly timeoutMs: number;
   /** The queue's option, which progress reports repeat in the worker's profile. */
   readonly maxRunning: number;
+  /** The permit with which the job runs, if the queue has a `maxRunning`. */
+  readonly permit: Hold | undefined;
   /** Called after the last attempt to settle the job, however it ends. */
   readonly onEnd: () => void;
 }

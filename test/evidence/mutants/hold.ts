@@ -251,7 +251,7 @@ export const holdMutants: readonly Mutant[] = [
   },
   {
     name: 'the innermost callback context hides the outer ones',
-    file: 'src/hold/callback-context.ts',
+    file: 'src/base/callback-context.ts',
     find: '[...around.filter((outer) => outer() !== undefined), current]',
     replace: '[current]',
     test: 'lock-81',

@@ -124,7 +124,7 @@ export const shutdownMutants: readonly Mutant[] = [
     name: 'shutdown: the drain ends before the onDrain of the same turn',
     file: 'src/shutdown/shutdown.ts',
     find: 'do await raceSignal(',
-    replace: 'do if (connection.runningCallbacks().length > 0) await raceSignal(',
+    replace: 'do if (connection.tasks.runningCallbacks().length > 0) await raceSignal(',
     test: 'shutdown-joined',
   },
   {
@@ -137,7 +137,7 @@ export const shutdownMutants: readonly Mutant[] = [
   {
     name: 'shutdown: a callback that starts after the last check is interrupted',
     file: 'src/shutdown/shutdown.ts',
-    find: 'while (!ended.aborted && connection.runningCallbacks().length > 0);',
+    find: 'while (!ended.aborted && connection.tasks.runningCallbacks().length > 0);',
     replace: 'while (false);',
     test: 'shutdown-next-callback',
   },

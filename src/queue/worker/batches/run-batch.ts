@@ -3,6 +3,7 @@ import { inOwnContext } from '../../../base/in-own-context.js';
 import { raceWithGrace } from '../../../base/wait.js';
 import { whenAborted } from '../../../base/when-aborted.js';
 import { isCausedByDrain } from '../../../hold/drain.js';
+import { detachCallback } from '../../../session/tasks.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Delivery } from '../delivery.js';
 import { FailJob } from '../fail-job.js';
@@ -55,8 +56,11 @@ export async function runBatch<T>(deliveries: readonly Delivery<T>[], run: Batch
     return undefined;
   };
   const grace = { signal: unwanted, graceMs: supervisor.drainTimeoutMs };
-  const running = raceWithGrace(context.connection.runtime, inOwnContext(call), grace);
-  const failure = await running.catch((error: unknown) => ({ error }));
+  const running = inOwnContext(call);
+  const failure = await raceWithGrace(context.connection.runtime, running, grace).catch((error: unknown) => ({
+    error,
+  }));
+  if (unwanted.aborted) detachCallback(running);
   for (const each of forget) each();
   // As in `work`, a handler is expected to throw once it has been signaled to stop.
   const isExpected = stopped.aborted || isCausedByDrain(failure?.error, drain.stopping);

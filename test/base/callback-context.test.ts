@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 
-import { CallbackContext } from '../../src/hold/callback-context.js';
+import { CallbackContext } from '../../src/base/callback-context.js';
 
 it('a chain of nested callbacks does not retain the contexts that have finished', () => {
   const context = new CallbackContext<string>();

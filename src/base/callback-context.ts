@@ -1,13 +1,4 @@
-import { callbackStorage } from '../base/outside-callbacks.js';
-import type { Grant } from './grant.js';
-import type { TicketSpec } from '../line/ticket-spec.js';
-
-/** The grant behind a hold, and the spec with which it was acquired. */
-export interface ContextGrant {
-  readonly grant: Grant;
-  /** Undefined if the hold cannot be reacquired in any mode. */
-  readonly spec: TicketSpec | undefined;
-}
+import { callbackStorage } from './outside-callbacks.js';
 
 /** Returns the value that a callback runs under, or undefined once that value no longer applies. */
 type Current<T> = () => T | undefined;
@@ -32,11 +23,3 @@ export class CallbackContext<T> {
     return (this.#storage.getStore() ?? []).map((current) => current()).filter((each) => each !== undefined);
   }
 }
-
-/**
- * The holds of the enclosing `run` and `lead` callbacks. Acquiring one of them again would deadlock. Reading
- * this context checks each session's deadline.
- *
- * Holds from `acquire()` are not tracked, because there is no way to know which code runs under them.
- */
-export const heldInContext: CallbackContext<ContextGrant> = new CallbackContext();
