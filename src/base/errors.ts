@@ -82,6 +82,11 @@ export class HoldLostError extends ConclaveError {
   readonly code = 'HOLD_LOST';
   readonly key: string;
   readonly fencingToken: bigint;
+  /**
+   * True if the hold is not lost, but cannot be trusted until the next lease renewal. It still has its ticket,
+   * so check it again later or release it. Only `assertHeld()` sets this, because it cannot wait.
+   */
+  declare readonly inDoubt?: boolean;
 
   constructor(message: string, hold: HoldFacts, options?: ErrorOptions) {
     super(message, options);

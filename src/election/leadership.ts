@@ -48,7 +48,7 @@ export class Leadership extends Hold {
 
   /**
    * Changes the value that observers see. Takes one round trip and does not change the fencing token. Values
-   * are written in call order.
+   * are written in call order. While the session is in doubt, the call first waits for a lease renewal.
    *
    * @throws RangeError if the value is too large. No request was sent.
    * @throws HoldLostError if leadership is lost, after which no value can be written
@@ -59,7 +59,7 @@ export class Leadership extends Hold {
   async proclaim(value: string, ignored?: unknown): Promise<void> {
     warnOfIgnoredOptions(ignored, 'leadership.proclaim');
     checkValue(value, this.#line.title);
-    this.assertHeld();
+    this.assertActive();
     this.#pendingValues.push(value);
     try {
       await this.#write(value);
@@ -115,7 +115,7 @@ export class Leadership extends Hold {
     const { runtime } = session.options;
     const wait = Wait.start(runtime, options, `${title}: transfer to ${key}`, session.store.timeoutMs);
     try {
-      this.assertHeld();
+      this.assertActive();
       wait.abortOn(this.ended);
       await this.#transfers.run(this.key, wait.ended, () => this.#appoint(key, wait));
     } finally {
@@ -162,6 +162,7 @@ export class Leadership extends Hold {
   /** Rewrites the ticket, in call order. @param value @default the value does not change */
   #write(value?: string): Promise<void> {
     return this.#writes.runExclusive(async () => {
+      while (!this.session.isValid()) await this.resolveDoubt();
       const { ticket, heldSince } = this.grant;
       const transferTo = this.#transferTo;
       const fields = {

@@ -1,11 +1,12 @@
-import { FencedOutError, type HoldFacts, OutcomeUnknownError } from '../base/errors.js';
+import { FencedOutError, type HoldFacts, HoldLostError, OutcomeUnknownError } from '../base/errors.js';
 
-/**
- * Explains why a hold is unreliable while its session is in doubt, which means that the lease may have
- * expired.
- */
-export const suspectSessionReason =
-  'etcd elected a new leader, or the wall clock jumped (the machine may have been suspended); the next lease renewal will show whether the session survived';
+/** Explains that a hold is unreliable because its session is in doubt: the lease may have expired. */
+export function inDoubtError(title: string, hold: HoldFacts): HoldLostError {
+  const text =
+    `${title} is not safe to use: etcd elected a new leader, or the wall clock jumped (the machine may have been suspended). ` +
+    'The next lease renewal will show whether the session survived. Check the hold again later, or release it.';
+  return Object.assign(new HoldLostError(text, hold), { inDoubt: true });
+}
 
 /**
  * Refines an `OutcomeUnknownError` for a guarded write, whose outcome becomes final when the ticket is

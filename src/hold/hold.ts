@@ -11,7 +11,7 @@ import type { StopSignals } from './drain.js';
 import type { Grant } from './grant.js';
 import type { TicketSpec } from '../line/ticket-spec.js';
 import type { Link } from '../base/linked-list.js';
-import { fencedOutError, suspectSessionReason, unknownCommitError } from './hold-errors.js';
+import { fencedOutError, inDoubtError, unknownCommitError } from './hold-errors.js';
 import type { Dependent } from '../session/session-monitor.js';
 import type { TicketMessages } from '../session/ticket-messages.js';
 import { enclosingCallbacks, type Task } from '../session/tasks.js';
@@ -174,7 +174,8 @@ export class Hold implements AsyncDisposable {
   /**
    * Asserts that it is safe to continue.
    *
-   * @throws HoldLostError if `isHeld()` returns false
+   * @throws HoldLostError if `isHeld()` returns false. If the error's `inDoubt` is true, the hold may recover,
+   *   and you still have to release it.
    */
   assertHeld(): void {
     if (this.isHeld()) return;
@@ -253,6 +254,9 @@ export class Hold implements AsyncDisposable {
   async runAndRelease<T>(work: (hold: this) => T | Promise<T>, options: CallbackOptions = {}): Promise<T> {
     const { stop, defersRelease = false } = options;
     const forget = stop && whenAborted(stop.ending, () => this.requestStop(stop.ending.reason));
+    // Other callbacks may have run since the grant, so the clock is checked in the tick that starts this one.
+    while (!this.isHeld() && this.#state === 'held' && !this.#stopped.aborted)
+      await this.session.untilValid(this.#stopped).catch(() => {});
     if (stop?.stopping.aborted) this.requestStop(stop.stopping.reason);
     // The hold was lost or signaled to stop before the callback started.
     if (this.#stopped.aborted) {
@@ -344,6 +348,18 @@ export class Hold implements AsyncDisposable {
   protected assertActive(): void {
     this.#checkForLoss();
     if (this.#state !== 'held') throw this.#loss ?? this.#notHeld();
+  }
+
+  /**
+   * Waits until the session is no longer in doubt, or this hold has ended. Call it in a loop on `isHeld()`, so
+   * that the last check runs in the tick that relies on it.
+   *
+   * @internal
+   * @throws HoldLostError if the hold has already ended
+   */
+  async resolveDoubt(): Promise<void> {
+    this.assertActive();
+    await this.session.untilValid(this.ended).catch(() => {});
   }
 
   protected keyGone(key: string): void {
@@ -491,8 +507,8 @@ export class Hold implements AsyncDisposable {
   }
 
   #notHeld(): HoldLostError {
-    const why = this.#state === 'released' ? 'it has been released' : suspectSessionReason;
-    return new HoldLostError(`${this.#title()} is not safe to use: ${why}`, this);
+    if (this.#state === 'held') return inDoubtError(this.#title(), this);
+    return new HoldLostError(`${this.#title()} is not safe to use: it has been released`, this);
   }
 
   #facts(): { readonly key: string; readonly fencingToken: bigint; readonly heldMs: number } {

@@ -2,6 +2,7 @@ import { isConclaveError } from '../base/errors.js';
 import { inOwnContext } from '../base/in-own-context.js';
 import { sleep } from '../base/runtime.js';
 import { checkTimeout, raceSignal, Wait } from '../base/wait.js';
+import { warn } from '../base/warnings.js';
 import type { ClientContext } from './client-context.js';
 import { checkDrainOptions, Drain, isCausedByDrain } from './drain.js';
 import type { Hold } from './hold.js';
@@ -147,6 +148,12 @@ async function runWhileHeld<H extends Hold>(
       const isDraining = drain.outlastsClose || connection.isShutdown(drain.stopping.reason);
       const isExpected =
         isCausedByStop(error, hold) || (isDraining && isCausedByDrain(error, drain.stopping));
+      // The loop continues, but nothing else would reveal that a healthy hold was given up.
+      if (isExpected && isConclaveError(error, 'HOLD_LOST') && error.inDoubt)
+        warn(
+          `${title}: released ${hold.key}, because assertHeld() threw while the session was only in doubt. ` +
+            'To keep the hold, catch errors whose inDoubt is true, and check again later.',
+        );
       outcome = isExpected ? 'lost' : { error };
     });
   try {

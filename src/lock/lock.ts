@@ -62,7 +62,7 @@ export class Lock<H extends Hold> {
    * `work` to finish.
    *
    * @throws the error thrown by `work`
-   * @throws HoldLostError if `work` succeeded but the lock was lost before it finished
+   * @throws HoldLostError if the lock was lost before `work` could start, or before it finished successfully
    * @throws any error from `acquire`, in which case `work` is not called
    */
   async run<T>(work: (hold: H) => T | Promise<T>, options: WaitOptions = {}): Promise<T> {

@@ -109,7 +109,8 @@ export class ReadHold extends Hold {
   }
 
   /**
-   * Upgrades to a write lock if there are no other holders or waiters. Never waits, and takes one round trip.
+   * Upgrades to a write lock if there are no other holders or waiters. Never waits for them, and takes one
+   * round trip.
    *
    * On success, this hold ends. The new hold has its own fencing token, which fences out all earlier holders.
    * A `read.run` callback continues under the new hold, which is released when the callback returns.
@@ -121,7 +122,7 @@ export class ReadHold extends Hold {
    *   cases.
    */
   async tryUpgrade(): Promise<WriteHold | undefined> {
-    this.assertHeld();
+    while (!this.isHeld()) await this.resolveDoubt();
     if (this.#isUpgrading || this.grant.isShared) return undefined;
     this.#isUpgrading = true;
     const { ticket } = this.grant;
@@ -152,8 +153,7 @@ export class ReadHold extends Hold {
     const hold = new WriteHold(this.grant.replacedBy(ticket), this);
     await this.release();
     // Do not grant a hold while the session is in doubt.
-    await ticket.session.untilValid(ticket.session.signal).catch(() => {});
-    hold.assertHeld();
+    while (!hold.isHeld()) await hold.resolveDoubt();
     return hold;
   }
 }
@@ -221,7 +221,7 @@ export class WriteHold extends Hold {
    * @throws AlreadyHeldError if a callback holds the lock more than once (`reentrant`)
    */
   async downgrade(): Promise<ReadHold> {
-    this.assertHeld();
+    while (!this.isHeld()) await this.resolveDoubt();
     if (this.grant.isShared) {
       throw new AlreadyHeldError(
         `cannot downgrade ${this.key}: it is held more than once (reentrant), and the other holds still need the write lock`,

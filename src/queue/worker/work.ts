@@ -173,7 +173,11 @@ class Worker<T> {
         supervisor.claimed();
         // Nothing may be awaited between spending the token, or checking a prefetched job, and the handler.
         if (this.#prefetching) await this.#handleWithOverlap(delivery, this.#prefetching.settlements);
-        else if (!token || token.spend() || (await token.spendLate(signal, delivery.signal)))
+        else if (
+          !token ||
+          token.spend() ||
+          ((await token.spendLate(signal, delivery.signal)) && delivery.isHeld())
+        )
           await this.#handle(delivery, onHandled);
         else await delivery[Symbol.asyncDispose]();
       } catch (error) {
