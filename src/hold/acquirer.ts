@@ -155,6 +155,7 @@ export class Acquirer {
       if (!turn) return undefined;
       const ticket = await this.#tryEnter(session, spec, wait, turn);
       if (ticket) return await this.#grant(ticket, turn, wait, make);
+      turn.foundTaken();
       void turn.end();
       return undefined;
     } catch (error) {
@@ -247,7 +248,8 @@ export class Acquirer {
    */
   async #grant<H extends Hold>(ticket: Ticket, turn: LocalTurn, wait: Wait, make: MakeHold<H>): Promise<H> {
     try {
-      if (ticket.entries.some(({ line }) => line.delay)) await wait.race(untilLockDelaysPass(ticket, wait));
+      if (ticket.entries.some(({ line }) => line.delay))
+        await wait.race(untilLockDelaysPass(ticket, wait, () => turn.blocked()));
       if (!ticket.session.isValid()) wait.waitReason = noResponse;
       // The session check and the abort check must run in the same tick in which the hold is registered.
       while (!ticket.session.isValid()) await ticket.session.untilValid(wait.ended);
@@ -282,6 +284,7 @@ export class Acquirer {
 
   /** Ends the turn in the background, once it is known whether a ticket is left over. */
   #abandon(session: Session, left: Promise<Ticket | undefined>, turn: LocalTurn): void {
+    turn.leaving();
     session.runInBackground(left.then((ticket) => turn.end(ticket)));
   }
 
@@ -363,6 +366,7 @@ async function leftoverTicket(
  */
 async function releaseTicket(ticket: Ticket, turn: LocalTurn): Promise<boolean> {
   let next: Ticket | undefined;
+  turn.leaving();
   try {
     const removal = await (turn.hasSuccessor(ticket) ? requeueTicket(ticket) : removeTicket(ticket));
     next = removal.next;

@@ -1,5 +1,5 @@
 import type { Signal } from '../base/cancellation.js';
-import { LinkedList } from '../base/linked-list.js';
+import { type Link, LinkedList } from '../base/linked-list.js';
 import { whenAborted } from '../base/when-aborted.js';
 import { leaveLine } from '../line/remove-ticket.js';
 import type { Session } from '../session/session.js';
@@ -28,6 +28,10 @@ export interface LocalTurn {
   hasSuccessor(ticket: Ticket): boolean;
   /** Reports that the ticket has to wait. */
   blocked(): void;
+  /** Reports that an attempt that does not wait found the lock taken. */
+  foundTaken(): void;
+  /** Reports that the ticket is being released or given up. */
+  leaving(): void;
   /** Reports that the ticket was admitted. @returns the turn to end on release */
   granted(): LocalTurn;
   /**
@@ -43,6 +47,8 @@ export const soloTurn: LocalTurn = {
   ticket: undefined,
   hasSuccessor: () => false,
   blocked: () => {},
+  foundTaken: () => {},
+  leaving: () => {},
   granted: () => soloTurn,
   end: async (ticket) => ticket && leaveLine(ticket),
 };
@@ -53,8 +59,13 @@ type AcceptsTicket = (ticket: Ticket) => boolean;
 interface Contender {
   readonly accepts: AcceptsTicket;
   readonly admit: (turn: LocalTurn) => void;
-  /** If set, called to turn the contender away as soon as any turn has to wait in etcd. */
-  readonly decline?: () => void;
+}
+
+/** A contender that waits only until there is evidence that the lock is taken. */
+interface Attempt {
+  /** The number of turns that had started before the call. */
+  readonly turnsBefore: number;
+  readonly decline: () => void;
 }
 
 /**
@@ -70,8 +81,10 @@ export class LocalQueue {
   readonly #waiting = new LinkedList<Contender>();
   #turns = 0;
   readonly #maxTurns: number;
-  /** The number of turns that are waiting in etcd. */
-  #blocked = 0;
+  readonly #attempts = new Map<Link<Contender>, Attempt>();
+  /** The turns that prove the lock to be taken, because they hold it or are waiting in etcd. */
+  readonly #proofs = new Set<Turn>();
+  #startedTurns = 0;
   /** The turn that started last. */
   #latest: Turn | undefined;
 
@@ -102,32 +115,43 @@ export class LocalQueue {
   }
 
   /**
-   * Gets a turn without waiting for a holder.
+   * Gets a turn without waiting for a holder. A request in flight proves nothing, because it may fail, so this
+   * waits for its outcome.
    *
-   * @returns undefined if other tasks in this process are ahead
+   * @returns undefined if another task in this process holds the lock, or has found it taken
    * @throws the signal's reason, as soon as it aborts
    */
   async tryToEnter(signal: Signal): Promise<LocalTurn | undefined> {
-    if (this.#wait === 'until released') return this.isBusy ? undefined : this.#turn(undefined);
-    if (this.#blocked > 0) return undefined;
-    if (this.#waiting.isEmpty) {
+    if (this.#proofs.size > 0) return undefined;
+    if (this.#wait === 'until released') {
+      if (!this.isBusy) return this.#turn(undefined);
+    } else if (this.#waiting.isEmpty) {
+      // This attempt leaves no waiting ticket behind, so it only has to wait for earlier contenders that have
+      // no ticket yet.
       this.#notifyIfIdle();
       return soloTurn;
     }
     signal.throwIfAborted();
-    // This attempt leaves no waiting ticket behind, so it only has to wait for earlier contenders that have
-    // no ticket yet.
-    return new Promise((admit, reject) => {
-      this.#add({ accepts: () => false, admit, decline: () => admit(undefined) }, signal, reject);
+    return new Promise((resolve, reject) => {
+      const admit = (turn?: LocalTurn): void => {
+        this.#attempts.delete(link);
+        resolve(turn);
+      };
+      const link = this.#add({ accepts: () => false, admit }, signal, (reason) => {
+        this.#attempts.delete(link);
+        reject(reason);
+      });
+      this.#attempts.set(link, { turnsBefore: this.#startedTurns, decline: admit });
     });
   }
 
-  #add(contender: Contender, signal: Signal, reject: (reason: unknown) => void): void {
+  #add(contender: Contender, signal: Signal, reject: (reason: unknown) => void): Link<Contender> {
     const link = this.#waiting.add(contender);
     whenAborted(signal, () => {
       this.#waiting.remove(link);
       reject(signal.reason);
     });
+    return link;
   }
 
   /**
@@ -138,18 +162,37 @@ export class LocalQueue {
     return turn === this.#latest && (this.#waiting.first?.accepts(ticket) ?? false);
   }
 
-  /** Records that a turn has to wait in etcd. */
-  blocked(): void {
-    this.#blocked++;
-    for (const link of this.#waiting.links()) {
-      if (!link.value.decline) continue;
+  /** Records that a turn holds the lock or is waiting in etcd. */
+  addProof(turn: Turn): void {
+    this.#proofs.add(turn);
+    this.#declineAttemptsBefore(Infinity);
+  }
+
+  removeProof(turn: Turn): void {
+    this.#proofs.delete(turn);
+  }
+
+  /**
+   * Shares the result of an attempt with those made before its turn started. For later attempts, it may be
+   * stale. With several holders, it does not apply to other modes or numbers of permits.
+   */
+  foundTaken(turnNumber: number): void {
+    if (this.#wait === 'until released') this.#declineAttemptsBefore(turnNumber);
+  }
+
+  #declineAttemptsBefore(turnNumber: number): void {
+    for (const [link, { turnsBefore, decline }] of this.#attempts) {
+      if (turnsBefore >= turnNumber) return;
       this.#waiting.remove(link);
-      link.value.decline();
+      decline();
     }
   }
 
   granted(turn: Turn): LocalTurn {
-    if (this.#wait === 'until released') return turn;
+    if (this.#wait === 'until released') {
+      turn.proveTaken();
+      return turn;
+    }
     void turn.end();
     return soloTurn;
   }
@@ -158,7 +201,6 @@ export class LocalQueue {
     const canHandOver = left !== undefined && this.canHandOver(turn, left);
     // Contenders that arrive in the meantime wait until the ticket is removed.
     if (left && !canHandOver) await leaveLine(left);
-    if (turn.isBlocked) this.#blocked--;
     this.#turns--;
     if (canHandOver) this.#admitNext(left);
     while (this.#turns < this.#maxTurns && !this.#waiting.isEmpty) this.#admitNext(undefined);
@@ -171,7 +213,7 @@ export class LocalQueue {
 
   #turn(ticket: Ticket | undefined): LocalTurn {
     this.#turns++;
-    this.#latest = new Turn(this, ticket);
+    this.#latest = new Turn(this, ticket, ++this.#startedTurns);
     return this.#latest;
   }
 
@@ -183,11 +225,12 @@ export class LocalQueue {
 class Turn implements LocalTurn {
   readonly ticket: Ticket | undefined;
   readonly #queue: LocalQueue;
-  isBlocked = false;
-  #hasEnded = false;
+  readonly #number: number;
+  #state: 'active' | 'leaving' | 'ended' = 'active';
 
-  constructor(queue: LocalQueue, ticket: Ticket | undefined) {
+  constructor(queue: LocalQueue, ticket: Ticket | undefined, number: number) {
     this.#queue = queue;
+    this.#number = number;
     this.ticket = ticket;
   }
 
@@ -196,9 +239,20 @@ class Turn implements LocalTurn {
   }
 
   blocked(): void {
-    if (this.isBlocked) return;
-    this.isBlocked = true;
-    this.#queue.blocked();
+    this.proveTaken();
+  }
+
+  proveTaken(): void {
+    if (this.#state === 'active') this.#queue.addProof(this);
+  }
+
+  foundTaken(): void {
+    this.#queue.foundTaken(this.#number);
+  }
+
+  leaving(): void {
+    if (this.#state === 'active') this.#state = 'leaving';
+    this.#queue.removeProof(this);
   }
 
   granted(): LocalTurn {
@@ -207,8 +261,9 @@ class Turn implements LocalTurn {
 
   end(left?: Ticket): Promise<void> {
     // A hold that is lost as it is created ends its turn before `granted` does.
-    if (this.#hasEnded) return soloTurn.end(left);
-    this.#hasEnded = true;
+    if (this.#state === 'ended') return soloTurn.end(left);
+    this.#state = 'ended';
+    this.#queue.removeProof(this);
     return this.#queue.end(this, left);
   }
 }

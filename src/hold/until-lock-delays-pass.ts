@@ -7,9 +7,12 @@ import type { Ticket } from '../line/ticket.js';
  *
  * @throws the same errors as `LockDelay.pass`
  */
-export async function untilLockDelaysPass(ticket: Ticket, wait: Wait): Promise<void> {
+export async function untilLockDelaysPass(ticket: Ticket, wait: Wait, onDelayed: () => void): Promise<void> {
   const { session, createRevision, entries } = ticket;
-  const onWaiting = (what: string): void => void (wait.waitReason = what);
+  const onWaiting = (what: string): void => {
+    wait.waitReason = what;
+    onDelayed();
+  };
   await withOwnSignal(wait.signal, (childSignal) =>
     Promise.all(
       entries.map(async ({ line, key, taken }) =>

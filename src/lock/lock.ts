@@ -48,6 +48,8 @@ export class Lock<H extends Hold> {
    * other process, and a failed attempt leaves nothing in etcd. A crashed holder counts as a holder until its
    * lease expires. With `lockDelayMs`, the first attempt after that starts the delay.
    *
+   * If another task in this process has a request for the same mutex in flight, the call waits for its outcome.
+   *
    * @returns the hold, or undefined if the lock is unavailable. That includes a non-reentrant lock held by
    *   the calling callback.
    * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`

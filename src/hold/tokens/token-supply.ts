@@ -149,6 +149,8 @@ export class TokenSupply {
     const line = this.#line;
     for (let conflicts = 0; ;) {
       wait.ended.throwIfAborted();
+      // Local waiters may only be waiting for etcd, and an outage must not look like an exhausted limit.
+      if (!this.#waiters.isEmpty) await wait.race(line.refresh());
       if (!this.#waiters.isEmpty) return false;
       if (this.#use(count)) return true;
       if (line.free < count) await wait.race(line.refresh());

@@ -1,0 +1,101 @@
+import { describe, expect, it } from 'vitest';
+import { type Conclave, UnavailableError } from '../../src/index.js';
+import { World } from '../../src/testing/index.js';
+import { outcome } from './observe.js';
+
+const sessionTtlMs = 60_000;
+const times = <T>(length: number, make: () => T) => Array.from({ length }, make);
+
+const locks = {
+  mutex: (client: Conclave) => client.mutex('m'),
+  'write lock': (client: Conclave) => client.rwLock('l').write,
+  semaphore: (client: Conclave) => client.semaphore('s', { limit: 1 }),
+  'multi-lock': (client: Conclave) => client.multiLock(['a', 'b']),
+};
+
+// guarantees.md: taken-needs-evidence
+describe.each(Object.entries(locks))('tryAcquire of a %s', (_, lockOf) => {
+  it.each(['tryAcquire', 'acquire', 'release'] as const)(
+    'reports an outage in time while a local %s is pending #try-reports-outage',
+    async (pending) => {
+      await using world = await World.open();
+      const client = await world.client({ sessionTtlMs });
+      const lock = lockOf(client);
+      const hold = await lock.acquire();
+      if (pending !== 'release') await hold.release();
+      world.partition(client);
+      void outcome(pending === 'release' ? hold.release() : lock[pending]());
+
+      const attempts = Promise.all(times(10, () => outcome(lock.tryAcquire())));
+      const results = await world.run(attempts, { limitMs: client.store.timeoutMs + 1 });
+
+      for (const result of results) expect(result).toBeInstanceOf(UnavailableError);
+      world.heal(client);
+      await world.advance(20_000);
+    },
+  );
+
+  it('grants exactly one of many concurrent attempts #try-one-winner', async () => {
+    await using world = await World.open();
+    const lock = lockOf(await world.client());
+
+    const holds = await world.run(Promise.all(times(10, () => lock.tryAcquire())), { limitMs: 100 });
+
+    expect(holds.filter(Boolean)).toHaveLength(1);
+  });
+});
+
+describe('tryAcquire of a mutex', () => {
+  async function heldElsewhere(world: World, options = {}) {
+    const [client, other] = [await world.client({ sessionTtlMs }), await world.client()];
+    const hold = await other.mutex('m', options).acquire();
+    await client.mutex('warm-up').run(() => {});
+    world.latency(client, { replyMs: 100 });
+    return { client, other, hold, mutex: client.mutex('m', options) };
+  }
+
+  it('needs two round trips for any number of concurrent attempts #try-shares-result', async () => {
+    await using world = await World.open();
+    const { mutex } = await heldElsewhere(world);
+
+    const holds = await world.run(Promise.all(times(1_000, () => mutex.tryAcquire())));
+
+    expect(holds.filter(Boolean)).toEqual([]);
+    expect(world.now()).toBe(200);
+  });
+
+  it('does not rely on what etcd read before the call #try-stale-result', async () => {
+    await using world = await World.open();
+    const { mutex, hold } = await heldElsewhere(world);
+    const first = mutex.tryAcquire();
+    await world.advance(50);
+    await hold.release();
+
+    expect(await world.run(mutex.tryAcquire())).toBeDefined();
+    expect(await first).toBeUndefined();
+  });
+
+  it('does not wait for a local task that is waiting out a lock delay #try-during-delay', async () => {
+    await using world = await World.open();
+    const { mutex, other } = await heldElsewhere(world, { lockDelayMs: 30_000 });
+    await world.expireSession(other);
+    const waiting = mutex.run(() => {});
+
+    expect(await world.run(mutex.tryAcquire(), { limitMs: 500 })).toBeUndefined();
+    await world.run(waiting);
+  });
+});
+
+it('tryTake reports an outage while a local take is pending #try-take-outage', async () => {
+  await using world = await World.open();
+  const client = await world.client({ sessionTtlMs });
+  const limiter = client.rateLimiter('r', { max: 10, perMs: 1_000 });
+  world.partition(client);
+  const taking = limiter.take();
+  await world.advance(100);
+
+  expect(await world.run(outcome(limiter.tryTake()))).toBeInstanceOf(UnavailableError);
+  world.heal(client);
+  await world.run(taking);
+  await world.advance(60_000);
+});
