@@ -29,6 +29,7 @@ export type { ForceReleaseOptions, RequestReleaseOptions } from './hold/request-
 export type { DatabaseUsage } from './base/quota.js';
 export type { Health, HealthOptions } from './hold/health.js';
 export type { Hold } from './hold/hold.js';
+export { ignoreEnclosingHolds } from './hold/held-in-context.js';
 export type { TryOptions } from './hold/acquirer.js';
 export { ForcedRelease, ReleaseRequest } from './session/release-message.js';
 export type { TicketInfo } from './line/ticket-value.js';

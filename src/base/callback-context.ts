@@ -18,6 +18,11 @@ export class CallbackContext<T> {
     return this.#storage.run([...around.filter((outer) => outer() !== undefined), current], work);
   }
 
+  /** Runs `work` as if no callback enclosed it. */
+  exit<R>(work: () => R): R {
+    return this.#storage.run(undefined, work);
+  }
+
   /** Returns the values of all enclosing callbacks, outermost first. */
   around(): readonly T[] {
     return (this.#storage.getStore() ?? []).map((current) => current()).filter((each) => each !== undefined);

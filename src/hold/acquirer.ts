@@ -11,7 +11,7 @@ import type { Hold } from './hold.js';
 import type { Line, LineState } from '../line/line.js';
 import type { LineViews } from '../line/line-view.js';
 import { soloTurn, type LocalQueue, type LocalTurn, type LocalWait } from './local-queue.js';
-import { describeBlockers, hintFor, noResponse } from './wait-messages.js';
+import { describeBlockers, hintFor, inheritedContextHint, noResponse } from './wait-messages.js';
 import { untilLockDelaysPass } from './until-lock-delays-pass.js';
 import { heldInContext } from './held-in-context.js';
 import { withRoom } from '../session/lease-pool.js';
@@ -309,7 +309,7 @@ export class Acquirer {
     const facts = { key, fencingToken: createRevision };
     const hint = hintFor({ mayBeReentrant: isReentrant !== undefined, isSameRequest });
     return new AlreadyHeldError(
-      `${title} is already held by the enclosing callback (key ${key}), so acquiring it again could deadlock. ${hint}`,
+      `${title} is already held by the enclosing callback (key ${key}), so acquiring it again could deadlock. ${hint} ${inheritedContextHint}`,
       facts,
     );
   }

@@ -16,3 +16,20 @@ export interface ContextGrant {
  * Holds from `acquire()` are not tracked, because there is no way to know which code runs under them.
  */
 export const heldInContext: CallbackContext<ContextGrant> = new CallbackContext();
+
+/**
+ * Calls `work` as an independent task, and returns its result. A lock that `work` acquires waits for the holds
+ * of enclosing callbacks like any other contender, instead of reentering them or throwing `AlreadyHeldError`.
+ *
+ * Use it for code that only inherited the async context of a callback, such as a task of a shared `p-queue`,
+ * or background work that the callback does not await. If the callback does await it, the two deadlock.
+ *
+ * @throws TypeError if `work` is not a function
+ */
+export function ignoreEnclosingHolds<T>(work: () => T): T {
+  if (typeof work !== 'function')
+    throw new TypeError(
+      `ignoreEnclosingHolds requires a function, such as () => mutex.run(work), got ${typeof work}`,
+    );
+  return heldInContext.exit(work);
+}

@@ -27,3 +27,7 @@ export function hintFor(request: {
   if (request.isSameRequest) return 'Reuse that hold, or create the lock with { reentrant: true }.';
   return 'That hold was acquired with different names or in a different mode.';
 }
+
+/** The advice for an `AlreadyHeldError` whose caller is not really part of the callback. */
+export const inheritedContextHint =
+  "If this call only inherited that callback's async context, for example through a shared task queue, wrap the task in AsyncResource.bind() when you submit it, or wrap this call in ignoreEnclosingHolds().";

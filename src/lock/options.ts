@@ -6,6 +6,9 @@ export interface ReentrantOptions {
    * The nested hold has the same key and fencing token, and the lock is released when both holds are
    * released. By default, reacquiring throws `AlreadyHeldError`, because it is usually a mistake.
    *
+   * The callback is recognized by its async context. Unrelated code that inherits that context, for example
+   * through a shared task queue, would run beside the holder. See `ignoreEnclosingHolds`.
+   *
    * @default false
    */
   readonly reentrant?: boolean;
