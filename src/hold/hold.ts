@@ -497,7 +497,8 @@ export class Hold implements AsyncDisposable {
     this.#signalEnd();
     report('conclave:lost', () => ({ ...this.#facts(), error: cause }));
     this.#activity?.fail(this.#loss).end();
-    // Let local waiters proceed. There is nothing left to release in etcd.
+    // Let local waiters proceed, and remove the remaining keys of a multi-lock.
+    this.grant.ticket.isLost = true;
     void this.grant.leave().catch(() => {});
   }
 

@@ -117,7 +117,8 @@ async function removeOnce(ticket: Ticket): Promise<TicketRemoval> {
   const { session, entries, createRevision } = ticket;
   const removals = entries.map(({ line, key }): TxnOp => {
     const mine = compare.createRevision(key, '=', createRevision);
-    return { kind: 'txn', if: [mine], then: [remove(key), ...line.opsToLeave(key)], else: [] };
+    const leaving = ticket.isLost && line.delay ? [] : line.opsToLeave(key);
+    return { kind: 'txn', if: [mine], then: [remove(key), ...leaving], else: [] };
   });
   const [only, ...others] = removals;
   const removal: TxnOp =

@@ -100,6 +100,8 @@ export class Ticket {
   readonly #gotResponse: boolean;
   readonly #takenAt: number;
   #isGone = false;
+  /** True if the hold on this ticket was lost. Removing the ticket then leaves its lock-delay markers. */
+  isLost = false;
 
   /**
    * Finds the ticket in read results by any one of its keys. If another of its keys was removed, that is

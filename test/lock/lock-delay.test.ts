@@ -610,3 +610,23 @@ describe('a task with a lock delay queued behind a local task without one', () =
     },
   );
 });
+
+// guarantees.md: lock-delay
+describe('a multi-lock that loses one name', () => {
+  it.each(['force-released', 'deleted'])(
+    'keeps the delay of the others if it was %s #lost-keeps-markers',
+    async (how) => {
+      await using world = await World.open();
+      const [holder, client] = [await opened(world), await opened(world)];
+      const hold = await holder.multiLock(['from', 'to'], { lockDelayMs }).acquire();
+      const starts = ['from', 'to'].map((name) => mutex(client, name).run(() => world.now()));
+      await world.settle();
+      const lostAt = world.now();
+
+      if (how === 'deleted') await world.store.delete(hold.key).then(() => outcome(hold.commit([])));
+      else await client.forceRelease('mutex', 'from');
+
+      expect(await world.run(Promise.all(starts))).toEqual([lostAt + lockDelayMs, lostAt + lockDelayMs]);
+    },
+  );
+});
