@@ -280,9 +280,9 @@ export class Conclave extends Primitives implements AsyncDisposable {
 
   /**
    * Closes the client. New calls and pending waits reject with `ClosedError`. Running callbacks are
-   * signaled to stop and keep their holds while `close` waits for them. All holds are then released by
-   * deleting their keys. A callback that is still running after `drainTimeoutMs` keeps its key until the
-   * lease expires. Idempotent.
+   * signaled to stop, and `close` waits for them. Only then are the remaining holds released by deleting their
+   * keys. A callback that is still running after `drainTimeoutMs` keeps its holds until the lease expires,
+   * including those that it got from `acquire`. Idempotent.
    *
    * Afterward, no timer keeps the process alive and no socket remains open. The exception is a connection
    * attempt that the network silently drops, which the kernel abandons after about two minutes.

@@ -623,7 +623,7 @@ describe('a multi-lock that loses one name', () => {
       await world.settle();
       const lostAt = world.now();
 
-      if (how === 'deleted') await world.store.delete(hold.key).then(() => outcome(hold.commit([])));
+      if (how === 'deleted') await world.store.remove(hold.key).then(() => outcome(hold.commit([])));
       else await client.forceRelease('mutex', 'from');
 
       expect(await world.run(Promise.all(starts))).toEqual([lostAt + lockDelayMs, lostAt + lockDelayMs]);

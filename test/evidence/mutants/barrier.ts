@@ -159,7 +159,7 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'barrier: close does not stop a party that enters while it is in progress',
     file: 'src/barrier/barrier-entry.ts',
-    find: 'if (closeReason instanceof Error) ticket.session.trackStop(this.#stop(closeReason));',
+    find: 'if (closeReason instanceof Error) ticket.session.stopDependent(this.#dependent.value, closeReason);',
     replace: '',
     test: 'barrier-15',
   },

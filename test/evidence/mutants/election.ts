@@ -188,7 +188,7 @@ export const electionMutants: readonly Mutant[] = [
   {
     name: 'proclaim does not check that the leadership is still held',
     file: 'src/election/leadership.ts',
-    find: '    this.assertHeld();\n    this.#pendingValues',
+    find: '    this.assertActive();\n    this.#pendingValues',
     replace: '    this.#pendingValues',
     test: 'election-42',
   },

@@ -465,7 +465,7 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'a release deletes the tickets of other clients',
     file: 'src/line/remove-ticket.ts',
-    find: 'if: [mine], then: [remove(key), ...line.opsToLeave(key)], else: []',
+    find: 'if: [mine], then: [remove(key), ...leaving], else: []',
     replace:
       'if: [], then: [remove({ key: Buffer.from(line.prefix), end: Buffer.from(`${line.prefix}~`) })], else: []',
     test: 'lock-32',

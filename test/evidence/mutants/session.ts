@@ -273,15 +273,15 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'close does not wait for callbacks',
     file: 'src/session/session.ts',
-    find: 'const drained = this.#drain();',
-    replace: 'const drained = Promise.resolve();',
+    find: 'this.#drain(), drainTimeoutMs',
+    replace: 'Promise.resolve(), drainTimeoutMs',
     test: 'lock-57',
   },
   {
     name: 'close revokes the lease before draining',
     file: 'src/session/session.ts',
-    find: 'await settledWithin(this.#runtime, drained, drainTimeoutMs);',
-    replace: 'await this.#revoke();\n    await settledWithin(this.#runtime, drained, drainTimeoutMs);',
+    find: 'const drained = ',
+    replace: 'await this.#revoke();\n    const drained = ',
     test: 'lock-56',
   },
   {
