@@ -65,7 +65,6 @@ export class BarrierEntry implements AsyncDisposable {
   /** Aborts when `leave` is called. */
   readonly #left = new Cancellation();
   #leaving: Promise<void> | undefined;
-  #body: Promise<unknown> | undefined;
 
   /** @internal Entries are created by the barrier. */
   constructor(arrival: Arrival, { ticket, result, id }: TrippedArrival) {
@@ -131,13 +130,10 @@ export class BarrierEntry implements AsyncDisposable {
    * @internal Runs `work` inside the barrier, then leaves.
    * @param signal aborts the wait for the other parties
    */
-  during<T>(work: (entry: BarrierEntry) => T | Promise<T>, signal: AbortSignal | undefined): Promise<T> {
-    const body = this.#run(work, signal);
-    this.#body = body;
-    return body;
-  }
-
-  async #run<T>(work: (entry: BarrierEntry) => T | Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+  async during<T>(
+    work: (entry: BarrierEntry) => T | Promise<T>,
+    signal: AbortSignal | undefined,
+  ): Promise<T> {
     let result: T;
     try {
       result = await work(this);
@@ -268,14 +264,7 @@ export class BarrierEntry implements AsyncDisposable {
 
   async #stop(reason: Error): Promise<void> {
     this.#stopped.abort(reason);
-    await Promise.resolve(); // `during` is called just after the constructor
-    // If there is a callback, wait for it. It leaves the barrier when it finishes.
-    if (this.#body) await this.#body.catch(() => {});
-    else
-      await Promise.race([
-        this.#arrival.connection.tasks.untilUnused(this.#owners),
-        untilAborted(this.#left),
-      ]);
+    await Promise.race([this.#arrival.connection.tasks.untilUnused(this.#owners), untilAborted(this.#left)]);
     await this[Symbol.asyncDispose]();
   }
 }

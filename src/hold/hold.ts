@@ -271,13 +271,13 @@ export class Hold implements AsyncDisposable {
       () => this.#latest().#granted(),
       () => toPromise(() => within(this.#activity, () => work(this))),
     );
-    this.#setBody(body); // the callback may already have upgraded or downgraded the hold
+    this.#body = body;
     try {
       const result = await body;
-      await this.#setBody(undefined).release();
+      await this.#endCallback().release();
       return result;
     } catch (error) {
-      await this.#setBody(undefined)[Symbol.asyncDispose](); // Report the callback's error, not a release error.
+      await this.#endCallback()[Symbol.asyncDispose](); // Report the callback's error, not a release error.
       throw error;
     } finally {
       forget?.();
@@ -390,7 +390,6 @@ export class Hold implements AsyncDisposable {
    *   apply to a new ticket.
    */
   #passOnTo(next: Hold): Cancellation {
-    next.#body = this.#body;
     next.#succession = this.#succession ??= { latest: next };
     next.#succession.latest = next;
     const [shared, own] = [this.#releaseRequest, next.#messages.releaseRequest];
@@ -428,16 +427,11 @@ export class Hold implements AsyncDisposable {
     for (const dependent of this.#dependents) this.grant.ticket.session.forget(dependent);
   }
 
-  /**
-   * Records the running callback, or clears it when the callback finishes.
-   *
-   * @returns the latest successor of this hold, which is the one to release
-   */
-  #setBody(body: Promise<unknown> | undefined): Hold {
-    const latest = this.#latest();
-    this.#body = latest.#body = body;
-    if (!body) this.#defersRelease = false;
-    return latest;
+  /** Records that the callback has finished. @returns the hold to release, which may have replaced this one */
+  #endCallback(): Hold {
+    this.#body = undefined;
+    this.#defersRelease = false;
+    return this.#latest();
   }
 
   async #release(): Promise<void> {

@@ -554,7 +554,7 @@ describe.each(Object.entries(changes))('close at any point during %s', (name, be
     }
   });
 
-  it('inside a callback aborts the callback and keeps its key until it finishes #lock-111', async () => {
+  it('inside a callback aborts the callback and keeps its key until it finishes', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const seen: unknown[] = [];

@@ -253,7 +253,10 @@ describe('a session and its extensions', () => {
   it('are closed together, once the callbacks on all leases have returned #pool-close', async () => {
     const events = sessionEvents();
     await fill();
-    const running = client.mutex('m').run(() => world.sleep(client, 3_000));
+    const running = client.mutex('m').run(async ({ signal }) => {
+      await world.sleep(client, 3_000);
+      expect(signal.reason).toMatchObject({ code: 'CLOSED' });
+    });
     await world.settle();
     const closing = client.close();
     await world.advance(2_000);

@@ -173,8 +173,8 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'barrier: a party that enters during close leaves before its callback returns',
     file: 'src/barrier/barrier-entry.ts',
-    find: 'await Promise.resolve();',
-    replace: '',
+    find: 'untilUnused(this.#owners)',
+    replace: 'untilUnused([])',
     test: 'barrier-15',
   },
   {
@@ -217,8 +217,8 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'barrier: close does not wait for the callback of a party that has entered',
     file: 'src/barrier/barrier-entry.ts',
-    find: 'if (this.#body) await this.#body.catch(() => {});',
-    replace: '',
+    find: 'untilAborted(this.#left)',
+    replace: 'undefined',
     test: 'barrier-14',
   },
   {

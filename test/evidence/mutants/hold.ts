@@ -469,17 +469,17 @@ export const holdMutants: readonly Mutant[] = [
     test: 'lock-91',
   },
   {
-    name: 'close does not wait for a callback that immediately upgraded or downgraded its hold',
+    name: 'close releases the upgraded or downgraded hold of a late callback',
     file: 'src/hold/hold.ts',
-    find: 'this.#setBody(body); // the callback may already have upgraded or downgraded the hold',
-    replace: 'this.#body = body;',
-    test: 'lock-111',
+    find: 'replaced ? replaced.#owners',
+    replace: 'replaced ? []',
+    test: 'close-late-owner',
   },
   {
     name: 'a release error masks the error of the callback',
     file: 'src/hold/hold.ts',
-    find: "await this.#setBody(undefined)[Symbol.asyncDispose](); // Report the callback's error, not a release error.",
-    replace: 'await this.#setBody(undefined).release();',
+    find: "await this.#endCallback()[Symbol.asyncDispose](); // Report the callback's error, not a release error.",
+    replace: 'await this.#endCallback().release();',
     test: 'lock-52',
   },
   {
@@ -520,7 +520,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'run releases the original hold instead of its successor',
     file: 'src/hold/hold.ts',
-    find: 'return latest;',
+    find: 'return this.#latest();',
     replace: 'return this;',
     test: 'lock-117',
   },

@@ -271,10 +271,11 @@ export const sessionMutants: readonly Mutant[] = [
     test: 'hold-20',
   },
   {
-    name: 'close does not wait for callbacks',
+    name: 'close does not wait for callbacks (both guards)',
     file: 'src/session/session.ts',
     find: 'this.#drain(), drainTimeoutMs',
     replace: 'Promise.resolve(), drainTimeoutMs',
+    also: { file: 'src/session/session.ts', find: 'tasks && !tasks.waitEnded.aborted', replace: 'false' },
     test: 'lock-57',
   },
   {
