@@ -207,6 +207,8 @@ describe('a double barrier', () => {
     await world.settle();
     world.suspend(client);
     await barrier(other).enter();
+    await world.settle();
+    world.lagWatches(client, 2 * ttlMs); // the client reads the outcome, but not yet the end of its session
     await world.advance(2 * ttlMs);
     world.resume(client);
 
