@@ -70,8 +70,8 @@ const keptRevisions = 10_000;
  *   not share it: each thread gets its own engine, so two threads can hold the same lock.
  *
  * @throws TypeError, RangeError for invalid options, before any I/O
- * @throws UnavailableError if no endpoint responds within `connectTimeoutMs`. The message lists the
- *   endpoints.
+ * @throws UnavailableError if no endpoint responds within `connectTimeoutMs`, or if the endpoints belong to
+ *   different clusters and none has a majority. The message lists the endpoints.
  * @throws UnsupportedError if an incompatible version of this package in the same process shares
  *   `memory:<name>`, or if `keepAlive: 'thread'` is used with `memory:` or where the thread cannot start,
  *   such as in a bundle

@@ -3,6 +3,7 @@ import { sessionKey } from './base/keys.js';
 import type { Runtime } from './base/runtime.js';
 import { checkTimeout } from './base/wait.js';
 import type { Conclave } from './conclave.js';
+import { hasConflictingClusters } from './store/request/rejections.js';
 import { TransportError } from './store/transport.js';
 
 /** Options that control how `connect` waits for the first response from etcd. */
@@ -81,7 +82,10 @@ function toConnectError(error: unknown, where: string): unknown {
     return new AuthError(`cannot connect to ${where}: ${error.message}`, { cause: error });
   if (!(error instanceof UnavailableError)) return error;
   const reason = error.cause instanceof TransportError ? error.cause.detail : error.message;
-  const text = `cannot connect to ${where}: ${reason}.${schemeAdvice(reason)} Is etcd running there?`;
+  const advice = hasConflictingClusters(error)
+    ? ' Use the endpoints of a single cluster.'
+    : `${schemeAdvice(reason)} Is etcd running there?`;
+  const text = `cannot connect to ${where}: ${reason}.${advice}`;
   return new UnavailableError(text, { cause: error });
 }
 

@@ -41,6 +41,8 @@ interface Definition<Operands extends readonly string[], Own extends Options, Re
   readonly sessionTtlMs?: (request: Request) => number;
   /** Runs the command even if etcd is unreachable. @default false */
   readonly startsWithoutEtcd?: boolean;
+  /** Runs the command even if its endpoints disagree about the cluster. @default false */
+  readonly allowsConflictingClusters?: boolean;
   /** Runs the command. Resolves to the exit status, or to nothing for status 0. */
   readonly run: (conclave: Conclave, request: Request, context: Context) => Promise<number> | Promise<void>;
 }
@@ -57,7 +59,15 @@ export function command<
   const Own extends Options,
   Request = Arguments<Operands, Own>,
 >(definition: Definition<Operands, Own, Request>): Command {
-  const { prepare, run, sessionTtlMs, failures, startsWithoutEtcd, ...description } = definition;
+  const {
+    prepare,
+    run,
+    sessionTtlMs,
+    failures,
+    startsWithoutEtcd,
+    allowsConflictingClusters,
+    ...description
+  } = definition;
   const requestOf = async ({ own, common }: Parsed<Operands, Own>): Promise<Request> =>
     prepare ? await prepare(own, common) : (own as Request); // without `prepare`, Request defaults to Arguments
   return {
@@ -70,6 +80,7 @@ export function command<
       let outage: Outage | undefined;
       const settings = {
         failures,
+        allowsConflictingClusters,
         ...(sessionTtlMs && { sessionTtlMs: sessionTtlMs(request) }),
         ...(startsWithoutEtcd && { onUnreachable: (reported: Outage) => void (outage = reported) }),
       };

@@ -75,6 +75,10 @@ export class EtcdTransport implements Transport {
     return this.#connections.get(endpoint)?.isOpen ?? false;
   }
 
+  connectionTo(endpoint: string): object | undefined {
+    return this.#isClosed || !this.#admitted.has(endpoint) ? undefined : this.#connection(endpoint);
+  }
+
   unary<M extends Method>(
     endpoint: string,
     method: M,

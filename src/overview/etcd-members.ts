@@ -7,7 +7,7 @@ import type { EtcdMemberView, StoreView } from './views.js';
 /** The status of the etcd members. There are none in memory, or if the user may not request it. */
 export type EtcdState = Pick<StoreView, 'members' | 'memberCount' | 'alarms'>;
 
-/** The status at one endpoint. It has no id if the endpoint is unreachable. */
+/** The status at one endpoint. It has no id if the endpoint is unreachable or in another cluster. */
 type MemberStatus = Omit<EtcdMemberView, 'name'> & { readonly id?: bigint };
 
 const timeoutMs = 2_000;
@@ -71,6 +71,10 @@ async function readStatus(store: Store, address: string): Promise<MemberStatus |
       endpoint: address,
       timeoutMs,
     });
+    if (store.identity.isOther(header.clusterId)) {
+      const error = `belongs to another cluster (${header.clusterId.toString(16)})`;
+      return { address, isLeader: false, version, error };
+    }
     return {
       id: header.memberId,
       address,

@@ -95,8 +95,9 @@ export class KeepAliveThread {
   }
 
   #send(command: Command): void {
-    const { generation, endpoints, context } = this.#store;
-    this.#thread?.send({ ...command, knowledge: { generation, endpoints, mark: context.highWater.latest } });
+    const { generation, endpoints, identity, context } = this.#store;
+    const knowledge = { generation, endpoints, clusterId: identity.id, mark: context.highWater.latest };
+    this.#thread?.send({ ...command, knowledge });
   }
 
   /**

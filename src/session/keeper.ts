@@ -77,13 +77,14 @@ export class Keeper {
     await this.#current?.store.close();
   }
 
-  #syncStore({ generation, mark, endpoints }: ClusterView): Store {
+  #syncStore({ generation, clusterId, mark, endpoints }: ClusterView): Store {
     // The cluster was replaced: its old revisions and Raft terms are meaningless, and its sessions are lost.
-    if (this.#current?.generation !== generation) {
+    if (this.#current?.generation !== generation || this.#current.store.identity.isOther(clusterId ?? 0n)) {
       void this.close();
       this.#current = { store: new Store(this.#options.openTransport(), this.#options), generation };
     }
     const { store } = this.#current;
+    store.identity.id ??= clusterId;
     store.context.highWater.merge(mark);
     if (endpoints.join() !== store.endpoints.join()) {
       for (const endpoint of endpoints) store.context.transport.admin?.admit(endpoint);

@@ -8,6 +8,7 @@ import type { KeyValue } from '../store/model/results.js';
  */
 export interface ClusterView {
   readonly generation: number;
+  readonly clusterId?: bigint | undefined;
   readonly mark: Mark;
   readonly endpoints: readonly string[];
 }

@@ -12,6 +12,8 @@ import type { StoreContext } from './request/context.js';
 import { Endpoints } from './request/endpoints.js';
 import { type Apart, GroupCommit } from './request/group-commit.js';
 import { HighWater } from './request/high-water.js';
+import { ClusterIdentity } from './identity/cluster-identity.js';
+import { GuardedTransport } from './identity/guarded-transport.js';
 import { KeepAlive } from './lease/keep-alive.js';
 import { Leases } from './lease/lease.js';
 import { Maintenance } from './admin/maintenance.js';
@@ -127,6 +129,8 @@ export class Store {
   /** @internal */
   readonly context: StoreContext;
   /** @internal */
+  readonly identity: ClusterIdentity;
+  /** @internal */
   readonly txnLimit: TxnLimit;
   /** @internal */
   readonly storage: StorageMonitor;
@@ -137,13 +141,16 @@ export class Store {
   readonly #endpoints: Endpoints;
   readonly #highWater = new HighWater();
 
-  constructor(transport: Transport, { runtime, timeoutMs = 5_000, watchHeartbeatMs = 1_000 }: StoreOptions) {
-    this.#transport = transport;
+  constructor(unguarded: Transport, { runtime, timeoutMs = 5_000, watchHeartbeatMs = 1_000 }: StoreOptions) {
     this.runtime = runtime;
-    this.#endpoints = new Endpoints(runtime, transport.endpoints);
-    this.#endpoints.onOnlyOneFailed = (endpoint) => transport.redial?.(endpoint);
+    this.#endpoints = new Endpoints(runtime, unguarded.endpoints);
+    this.#endpoints.onOnlyOneFailed = (endpoint) => unguarded.redial?.(endpoint);
     this.timeoutMs = checkTimeout(timeoutMs);
-    const context = { transport, runtime, endpoints: this.#endpoints, highWater: this.#highWater };
+    const shared = { runtime, endpoints: this.#endpoints, highWater: this.#highWater };
+    this.identity = new ClusterIdentity({ ...shared, transport: unguarded }, timeoutMs);
+    const transport = new GuardedTransport(unguarded, this.identity);
+    this.#transport = transport;
+    const context = { ...shared, transport };
     this.context = context;
     this.#caller = new Caller(context, timeoutMs);
     this.storage = new StorageMonitor(context, this.#caller);
@@ -152,7 +159,11 @@ export class Store {
     this.#groups = new GroupCommit(transport, runtime, { limit: this.txnLimit, permissions });
     this.#hub = new WatchHub(context, watchHeartbeatMs);
     this.lease = new Leases(this.#caller, new KeepAlive(context), runtime, timeoutMs);
-    const admin = new AdminCaller(this.#caller, this.#endpoints, transport.admin);
+    const admin = new AdminCaller(this.#caller, this.#endpoints, {
+      admin: transport.admin,
+      unguarded: unguarded.admin,
+      identity: this.identity,
+    });
     this.cluster = new Cluster(admin, this.#endpoints, runtime, timeoutMs);
     this.auth = new Auth(admin);
     this.maintenance = new Maintenance(admin, this.#endpoints, runtime, timeoutMs);

@@ -27,6 +27,13 @@ export interface Transport {
    */
   isConnected?(endpoint: string): boolean;
   /**
+   * Returns an object that identifies the connection that a request to the endpoint would use now, or
+   * undefined if no request can be sent. Omitted by transports that have no connections.
+   *
+   * @internal
+   */
+  connectionTo?(endpoint: string): object | undefined;
+  /**
    * Sends a request once, without retries. Rejects only with `TransportError`. When `signal` aborts, it
    * rejects promptly with the status `cancelled`, but the request may still be applied.
    */

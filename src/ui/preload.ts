@@ -9,7 +9,7 @@ export async function preloadModules({ store }: Conclave): Promise<void> {
   new Headers();
   // Any administration call loads the package first. This call is aborted before it can be sent.
   const controller = new AbortController();
-  const call = store.maintenance.status({ signal: controller.signal });
+  const call = store.maintenance.status({ endpoint: store.endpoint, signal: controller.signal });
   controller.abort();
   await call.catch(() => {});
 }

@@ -13,6 +13,7 @@ it('does not report a member as down because its own first request was slow', as
     endpoints: ['one:2379'],
     cluster: { list: async () => ({ members: [{ id: 1n, name: 'one', clientUrls: [] }] }) },
     maintenance: { status, alarms: async () => ({ alarms: [] }) },
+    identity: { isOther: () => false },
   } as unknown as Store;
   expect(await readEtcdState(store, unknownEtcd)).toMatchObject({
     members: [{ name: 'one', isLeader: true }],

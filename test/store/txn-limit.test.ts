@@ -39,7 +39,7 @@ async function userOf(world: World, version = '3.4.23'): Promise<Conclave> {
     if (args[1] === 'txn' && isDenied(args[2] as TxnOp)) throw etcdError('permissionDenied');
     return { ...(await unary(...args)), version };
   };
-  Object.assign(transport, { hasUser: true, unary: restricted });
+  Object.defineProperties(transport, { hasUser: { value: true }, unary: { value: restricted } });
   return client;
 }
 

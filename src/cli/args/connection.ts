@@ -1,4 +1,5 @@
 import { type Conclave, connect, type ConnectOptions, isConclaveError } from '../../index.js';
+import { hasConflictingClusters } from '../../store/request/rejections.js';
 import { Failure, failureOf, type StatusByCode, usageError, withAdvice } from '../failure.js';
 import { defined, type OptionValues } from './option.js';
 import { loginOf } from './login.js';
@@ -64,6 +65,8 @@ export interface ConnectionSettings extends Pick<ConnectOptions, 'sessionTtlMs'>
   readonly failures?: StatusByCode | undefined;
   /** If set, an unreachable etcd is reported to this callback, and the command runs anyway. */
   readonly onUnreachable?: ((outage: Outage) => void) | undefined;
+  /** If set, endpoints that disagree about the cluster yield a client that can only request their status. */
+  readonly allowsConflictingClusters?: boolean | undefined;
 }
 
 /** How long a command that also runs without etcd waits for it, so that wrong credentials fail at startup. */
@@ -94,7 +97,7 @@ export async function withConclave<T>(
 
 async function open(
   given: CommonValues,
-  { onUnreachable, ...settings }: ConnectionSettings,
+  { onUnreachable, allowsConflictingClusters, ...settings }: ConnectionSettings,
 ): Promise<Conclave> {
   const values = withEnvironment(given);
   const login = await loginOf(values, (name) => (given[name] === undefined ? variables[name] : `--${name}`));
@@ -102,6 +105,7 @@ async function open(
   try {
     const endpoints = endpointsOf(values);
     const options = { ...settings, ...login.options, ...defined({ namespace, holder }), endpoints };
+    if (allowsConflictingClusters) return await connectDespiteConflict(options);
     return await (onUnreachable ? connectIfReachable(options, onUnreachable) : connect(options));
   } catch (error) {
     const { status, message } = failureOf(error);
@@ -117,6 +121,15 @@ async function open(
     if (unmentioned.length === 0) throw error;
     const advice = `Settings read from the environment: ${unmentioned.join(', ')}`;
     throw new Failure(status, withAdvice(message, advice), { cause: error });
+  }
+}
+
+async function connectDespiteConflict(options: ConnectOptions): Promise<Conclave> {
+  try {
+    return await connect(options);
+  } catch (error) {
+    if (!hasConflictingClusters(error)) throw error;
+    return connect({ ...options, skipFirstResponse: true });
   }
 }
 

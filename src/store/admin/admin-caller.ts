@@ -1,6 +1,7 @@
 import { UnsupportedError } from '../../base/errors.js';
 import { serializableResponse } from '../../base/serializable.js';
 import { checkOptions } from '../../base/wait.js';
+import type { ClusterIdentity } from '../identity/cluster-identity.js';
 import type { Caller, CallOptions } from '../request/caller.js';
 import type { Endpoints } from '../request/endpoints.js';
 import type { AdminTransport } from '../transport.js';
@@ -34,16 +35,27 @@ const ownOptions: { readonly [M in AdminMethod]?: readonly string[] } = {
 /** How long `findEndpoint` waits for the status of a member. */
 const probeMs = 2_000;
 
+interface Parts {
+  readonly admin: AdminTransport | undefined;
+  /** The transport that also reaches members of other clusters. */
+  readonly unguarded: AdminTransport | undefined;
+  readonly identity: ClusterIdentity;
+}
+
 /** Sends cluster administration requests. */
 export class AdminCaller {
   readonly #caller: Caller;
   readonly #endpoints: Endpoints;
   readonly #admin: AdminTransport | undefined;
+  readonly #unguarded: AdminTransport | undefined;
+  readonly #identity: ClusterIdentity;
 
-  constructor(caller: Caller, endpoints: Endpoints, admin: AdminTransport | undefined) {
+  constructor(caller: Caller, endpoints: Endpoints, { admin, unguarded, identity }: Parts) {
     this.#caller = caller;
     this.#endpoints = endpoints;
     this.#admin = admin;
+    this.#unguarded = unguarded;
+    this.#identity = identity;
   }
 
   /**
@@ -82,7 +94,9 @@ export class AdminCaller {
     request: AdminCalls[M]['request'],
     options: MemberOptions,
   ): Promise<AdminCalls[M]['response']> {
-    const admin = this.transport(method);
+    // The status of a given endpoint is how tools find out which cluster it belongs to.
+    const isInspection = method === 'maintenance.status' && options.endpoint !== undefined;
+    const admin = (isInspection ? this.#unguarded : undefined) ?? this.transport(method);
     const targetsOneMember = ownOptions[method]?.includes('endpoint') ?? false;
     const isStaleAllowed = targetsOneMember || ('linearizable' in request && !request.linearizable);
     const response = await this.#caller.make(
@@ -100,7 +114,7 @@ export class AdminCaller {
 
   /**
    * Requests the status from all endpoints in use concurrently, and returns the first endpoint whose status
-   * satisfies `matches`.
+   * satisfies `matches`. Members of other clusters never match.
    *
    * @returns undefined if every member responded and none matches
    * @throws the error of a member that did not respond, if no other member matches
@@ -113,8 +127,8 @@ export class AdminCaller {
     const timeoutMs = Math.min(probeMs, limitMs);
     const mismatch = new Error('another member');
     const probes = this.#endpoints.all.map(async (endpoint) => {
-      if (matches(await this.send('maintenance.status', {}, { endpoint, signal, timeoutMs })))
-        return endpoint;
+      const status = await this.send('maintenance.status', {}, { endpoint, signal, timeoutMs });
+      if (!this.#identity.isOther(status.header.clusterId) && matches(status)) return endpoint;
       throw mismatch;
     });
     try {

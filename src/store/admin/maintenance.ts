@@ -46,7 +46,7 @@ export class Maintenance {
 
   /**
    * Returns the status of an etcd member. Works even if the cluster has no Raft leader or the member cannot
-   * reach it.
+   * reach it. With `endpoint`, it also works for a member of another cluster, unlike all other methods.
    */
   async status(options?: MemberOptions): Promise<MemberStatus> {
     return this.#caller.call('maintenance.status', options, () => ({}));

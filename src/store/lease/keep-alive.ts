@@ -49,8 +49,8 @@ export interface KeepAliveListener {
    */
   refused(error: ConclaveError): void;
   /**
-   * Called before each renewal. Return false for a lease past its deadline, because renewing it would block
-   * the stream until the lease is revoked.
+   * Called before each renewal, and when the cluster was replaced. Return false for a lease past its
+   * deadline, because renewing it would block the stream until the lease is revoked.
    */
   mayRenew(): boolean;
 }
@@ -140,6 +140,9 @@ export class KeepAlive {
     this.#endpoints = endpoints;
     this.#highWater = highWater;
     highWater.onNewTerm = () => this.#doubt();
+    highWater.onNewGeneration = () => {
+      for (const kept of this.#leases.values()) if (!kept.listener.mayRenew()) this.remove(kept);
+    };
     endpoints.whenLeft((endpoint, why) => {
       if (this.#stream?.endpoint === endpoint) this.#broken(why);
     });

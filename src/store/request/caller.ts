@@ -63,7 +63,7 @@ export interface Request<T> {
 }
 
 /** A response. Some responses have no header. */
-interface HasHeader {
+export interface HasHeader {
   readonly header?: Header;
 }
 
@@ -356,7 +356,7 @@ function isPermanent(error: TransportError): boolean {
 
 const reads: ReadonlySet<Method> = new Set<Method>(['get', 'status', 'leaseList', 'leaseTimeToLive']);
 
-function isMutation(method: Method, request: Calls[Method]['request']): boolean {
+export function isMutation(method: Method, request: Calls[Method]['request']): boolean {
   return method === 'txn' ? hasWrites(request as TxnOp) : !reads.has(method);
 }
 

@@ -67,6 +67,10 @@ export class Endpoints {
     return this.#all.map(({ endpoint }) => endpoint);
   }
 
+  get count(): number {
+    return this.#all.length;
+  }
+
   /** Replaces the list of endpoints, keeping the state of those that remain. An empty list is ignored. */
   replace(endpoints: readonly string[]): void {
     const all = endpoints.map(

@@ -10,7 +10,7 @@ export type Mark = Pick<Header, 'revision' | 'raftTerm'>;
  *
  * Both values only increase within one cluster. If a request went through the Raft log and its response has
  * lower values than were known when it was sent, the cluster was replaced: etcd was re-created or restored
- * from a snapshot.
+ * from a snapshot. `ClusterIdentity` alone cannot detect that, because such a cluster can keep its id.
  */
 export class HighWater {
   // These are fields instead of getters because every step of every call reads them.
@@ -21,6 +21,8 @@ export class HighWater {
   onNewTerm: () => void = () => {};
   /** Called when the cluster has been replaced, with the revision of the new cluster. */
   onClusterReplaced: (revision: bigint) => void = () => {};
+  /** Called first when the cluster has been replaced, so that sessions end before anything else reacts. */
+  onNewGeneration: () => void = () => {};
   /**
    * Called for a response below the high-water mark. Either the response is stale or the cluster was
    * replaced.
@@ -67,16 +69,18 @@ export class HighWater {
     // reported it.
     const isAlreadyReported =
       this.latest.revision < markAtSend.revision || this.latest.raftTerm < markAtSend.raftTerm;
-    if (proof === 'logged' && !isAhead && !isAlreadyReported) this.#clusterReplaced(header, markAtSend);
+    if (proof === 'logged' && !isAhead && !isAlreadyReported) this.clusterReplaced(header, markAtSend);
     else this.observe(header);
     if (proof !== 'present' || header.revision >= markAtSend.revision) return true;
     this.onStaleResponse();
     return false;
   }
 
-  #clusterReplaced(header: Mark, known: Mark): void {
+  /** Starts a new generation at the mark of the new cluster, which ends all watches and sessions. */
+  clusterReplaced(header: Mark, known: Mark = this.latest): void {
     this.latest = { revision: header.revision, raftTerm: header.raftTerm };
     this.generation++;
+    this.onNewGeneration();
     report('conclave:other-store', () => ({ revision: header.revision, known: known.revision }));
     this.onClusterReplaced(header.revision);
     this.onNewTerm();

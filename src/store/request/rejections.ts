@@ -10,6 +10,11 @@ export function hasTooManyOps(error: unknown): boolean {
   return detailOf(error).includes('too many operations');
 }
 
+/** Returns whether the client could not choose a cluster at startup, because its endpoints disagree. */
+export function hasConflictingClusters(error: unknown): boolean {
+  return detailOf(error).includes('belong to different clusters');
+}
+
 /** Returns etcd's message from the error or from one of its causes. */
 function detailOf(error: unknown): string {
   for (let each = error; each instanceof Error; each = each.cause)

@@ -44,6 +44,7 @@ const mayImport: Layers = {
     'base/quota.ts',
     'etcd/pem.ts',
     'etcd/tls.ts',
+    'store/request/rejections.ts',
     'server',
     'overview',
     'ui',

@@ -53,6 +53,7 @@ The checks write a temporary key, NAMESPACE/doctor/probe-PID, and then delete it
     },
   },
   statuses: { 1: 'a problem was found (warnings and notes exit with 0)' },
+  allowsConflictingClusters: true,
   async run(conclave, { options: { ttl: sessionTtlMs } }, { print, username }) {
     const verdicts = new Set<Verdict>();
     const report = (findings: readonly Finding[]): void => {
@@ -64,10 +65,17 @@ The checks write a temporary key, NAMESPACE/doctor/probe-PID, and then delete it
     const results = await Promise.all(
       conclave.store.endpoints.map((endpoint) => requestStatus(conclave, endpoint)),
     );
-    const reachable = results.flatMap((each) => ('status' in each ? [each] : []));
+    const responded = results.flatMap((each) => ('status' in each ? [each] : []));
     if (results.every((each) => 'error' in each)) throw reasonOf(results);
+    const { identity } = conclave.store;
+    if (identity.id === undefined) {
+      report(evaluateEndpoints(results)); // the other checks need a cluster
+      return exitStatus.problemFound;
+    }
+    const reachable = responded.filter(({ status }) => !identity.isOther(status.header.clusterId));
     const isDev = await isDevServer(conclave);
-    report(isDev ? [aboutDevServer()] : evaluateEndpoints(results));
+    if (isDev) report([aboutDevServer()]);
+    if (!isDev || reachable.length < responded.length) report(evaluateEndpoints(results));
     const context = { conclave, reachable, hasLogin: username !== undefined, sessionTtlMs };
     for (const [name, check] of Object.entries(checks))
       if (!isDev || !clusterOnlyChecks.includes(name)) report(await runCheck(name, check, context));
