@@ -2,6 +2,8 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import type { SimulatedMutant } from '../mutants/mutant.js';
 import { eachMutant, search } from './search.js';
 
+const limitMs = 3_600_000;
+
 export interface HuntOptions {
   readonly mutants: readonly SimulatedMutant[];
   /** The last seed to try. Full-size runs try a twentieth as many seeds. */
@@ -15,16 +17,17 @@ export interface HuntOptions {
 }
 
 /**
- * Finds and prints the first seed that kills each mutant.
+ * Finds and prints the first seed that kills each mutant, unless its recorded seed still does.
  *
  * @returns the number of mutants that no seed kills
  */
 export async function hunt({ mutants, lastSeed, root }: HuntOptions): Promise<number> {
   let hidden = 0;
   await eachMutant(mutants, async (mutant) => {
+    if (await isStillKilled(mutant)) return;
     const last = mutant.simulation.size === 'full' ? Math.ceil(lastSeed / 20) : lastSeed;
     const began = performance.now();
-    const { seed, rule, what } = await search(mutant, { firstSeed: 1, lastSeed: last, limitMs: 3_600_000 });
+    const { seed, rule, what } = await search(mutant, { firstSeed: 1, lastSeed: last, limitMs });
     const found =
       seed === undefined ? `no seed of ${last}` : `seed ${seed}, ${rule}: ${what?.split('\n')[0]}`;
     console.log(`${mutant.name}: ${found} (${Math.round(performance.now() - began)} ms)`);
@@ -32,6 +35,11 @@ export async function hunt({ mutants, lastSeed, root }: HuntOptions): Promise<nu
     else if (root !== undefined) write(mutant, { seed, rule }, `${root}test/evidence/mutants/`);
   });
   return hidden;
+}
+
+async function isStillKilled(mutant: SimulatedMutant): Promise<boolean> {
+  const { seed, rule } = mutant.simulation;
+  return (await search(mutant, { firstSeed: seed, lastSeed: seed, limitMs, rule })).seed !== undefined;
 }
 
 function write(

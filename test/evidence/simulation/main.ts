@@ -8,7 +8,7 @@
  * - `--version eed2243` runs `--workload` (by default `mixed-queue`) on a release, from `--first-seed` to `--last-seed`,
  *   and lists each kind of violation. With `--version current` as well, old and new clients run together.
  * - `--hunt TEXT` searches up to `--last-seed` for the first seed that kills each mutant with TEXT in its name, and `--write`
- *   stores it. Run `--hunt '' --write` after changing faults or workloads.
+ *   stores it. A recorded seed that still kills is kept. Run `--hunt '' --write` after changing faults or workloads.
  *
  * Prints one line per part, and failures in full. `--verbose` and `--long` print every check.
  */
