@@ -37,6 +37,12 @@ export const rules: Readonly<Record<string, string>> = {
     'a transfer that resolved went to its target; one that rejected had a reason, and its caller still leads',
   order: 'candidates lead by priority and then by arrival, unless a transfer resolved',
   overlap: 'no candidate is elected while the callback of an earlier leader runs, unless a session was lost',
+  section:
+    'critical sections overlap only after a lost session, a force-release, or a close outside any callback',
+  deadline: 'no callback starts under a hold that is past its deadline',
+  callers: 'a barrier round has as many distinct callers as parties',
+  loss: 'after a method reports a loss, the signal has aborted and the ticket disappears',
+  taken: 'a lock is reported as taken only on evidence of a holder or waiter',
   delay: 'after a loss, no client is admitted before the lock delay has elapsed',
   plan: 'shards are divided evenly, and no more of them move than necessary',
   liveness: 'every client completes a round once the faults stop',

@@ -3,6 +3,8 @@ import type { Peer, World } from '../../../src/testing/index.js';
 import type { Random } from '../../../src/testing/random.js';
 import type { Change, Entry } from '../history/record.js';
 import { overtrust } from './lease-judge.js';
+import type { Plan } from './plan.js';
+import { ProcessRuntime } from './process-runtime.js';
 import { overstay } from './stall-judge.js';
 import type { Library } from '../workload/library.js';
 import { Scribe } from '../workload/scribe.js';
@@ -16,6 +18,9 @@ export interface ClientParts {
   readonly random: Random;
   readonly ttlMs: number;
   readonly clockRate: number;
+  readonly scheduling: Plan['scheduling'];
+  /** Returns whether the client may block its event loop, which counts as a fault. */
+  readonly mayCompute: () => boolean;
   /** Whether the machine never sleeps, so that timers fire on time unless the process is paused. */
   readonly isAwake: boolean;
   /**
@@ -58,6 +63,8 @@ export class SimulatedClient {
   readonly ended: Promise<void>;
   readonly #parts: ClientParts;
   readonly #conclave: Conclave;
+  readonly #runtime: ProcessRuntime;
+  #isComputing = false;
   readonly #claims = new Map<string, Hold>();
   /** The holds whose tickets were deleted and that have not been checked yet. */
   readonly #gone = new Map<Hold, Departure>();
@@ -76,8 +83,9 @@ export class SimulatedClient {
     const { maxStallMs, keysPerLease } = parts.workload;
     this.peer = world.peer({ name, clockRate, hasThread: maxStallMs !== undefined });
     const { runtime, transport, thread } = this.peer;
+    this.#runtime = new ProcessRuntime(runtime, parts.random.split(0));
     this.#conclave = parts.library.open(transport, {
-      runtime,
+      runtime: parts.scheduling === 'immediate' ? runtime : this.#runtime,
       sessionTtlMs: ttlMs,
       dialTimeoutMs: 2_000,
       holder: name,
@@ -87,6 +95,26 @@ export class SimulatedClient {
       startThread: thread?.start.bind(thread),
     });
     this.ended = this.#work();
+  }
+
+  /** Whether the client is stalled until the World reaches the end of its computation. */
+  get isComputing(): boolean {
+    return this.#isComputing;
+  }
+
+  resumeIfComputed(): void {
+    if (!this.#isComputing || this.#runtime.aheadMs > 0) return;
+    this.#isComputing = false;
+    this.#parts.world.resume(this.peer);
+  }
+
+  #compute(ms: number): void {
+    const { world, mayCompute } = this.#parts;
+    // A fault that has paused the process would resume it too early.
+    if (!mayCompute() || (this.peer.activity !== 'running' && !this.#isComputing)) return;
+    this.#isComputing = true;
+    this.#runtime.compute(ms);
+    world.stall(this.peer);
   }
 
   /** Records that the client's leases end early, so its view of its holds may briefly be wrong. */
@@ -220,6 +248,7 @@ export class SimulatedClient {
       random,
       signal,
       pause: (ms) => this.#pause(ms, signal),
+      compute: (ms) => this.#compute(ms),
       call: (call, on, input, ...rest) => {
         this.#termBefore = this.#parts.world.engine.raftTerm;
         if (enders.has(call)) {
@@ -246,7 +275,7 @@ export class SimulatedClient {
         signal.removeEventListener('abort', end);
         resolve();
       };
-      const timer = this.peer.runtime.setTimer(signal.aborted ? 0 : ms, end);
+      const timer = this.#runtime.setTimer(signal.aborted ? 0 : ms, end);
       signal.addEventListener('abort', end, { once: true });
     });
   }

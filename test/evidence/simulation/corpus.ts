@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs';
+import type { Violation } from '../history/record.js';
 import { type Check, check } from './check.js';
 import type { Plan } from './plan.js';
 import { run } from './run.js';
@@ -13,7 +14,8 @@ export interface Old {
 }
 
 /**
- * Replays every plan that once failed, and checks that it passes.
+ * Replays every plan that once failed, and checks that it passes. Each plan runs with both kinds of
+ * scheduling, because it may reach its bug only with the kind under which it was recorded.
  *
  * @param path the path of corpus.json
  */
@@ -21,7 +23,11 @@ export async function playCorpus(path: string): Promise<Check[]> {
   const corpus = JSON.parse(readFileSync(path, 'utf8')) as readonly Old[];
   const checks: Check[] = [];
   for (const { what, plan, bugOf } of corpus) {
-    const { violations } = await run(plan, workloadNamed(plan.workload), { trace: false });
+    const violations: Violation[] = [];
+    for (const scheduling of ['production', 'immediate'] as const) {
+      const outcome = await run({ ...plan, scheduling }, workloadNamed(plan.workload), { trace: false });
+      violations.push(...outcome.violations);
+    }
     const details = violations.map(({ rule, what: how }) => `${rule}: ${how}`).join('; ');
     checks.push(check(`corpus: ${bugOf}: ${plan.workload}: ${what}`, violations.length === 0, details));
   }

@@ -47,6 +47,13 @@ export interface Plan {
    * @default no elections
    */
   readonly electionEveryMs?: number;
+  /**
+   * With `production`, clients batch reads, coalesce notifications and yield to the event loop. With
+   * `immediate`, they do not, as in a user's World.
+   *
+   * @default 'production'
+   */
+  readonly scheduling?: 'production' | 'immediate';
 }
 
 /** The ranges for a plan's number of clients, length and number of faults. */

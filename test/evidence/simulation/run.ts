@@ -77,6 +77,7 @@ class Run {
    */
   readonly #isTrustJudged: boolean;
   readonly #isAwake: boolean;
+  #mayCompute = true;
   #lastMoment = 0;
   #closedAt = Infinity;
   #nextElection: Timer | undefined;
@@ -155,6 +156,8 @@ class Run {
       strike(fault, this.#scene);
     }
     await this.#passUntil(lengthMs);
+    this.#mayCompute = false;
+    while (this.#seats.some(({ isComputing }) => isComputing)) await this.#pass(sliceMs);
   }
 
   /** Clears the faults, and checks that all clients make progress. */
@@ -197,7 +200,7 @@ class Run {
     await this.#locksBecomeAvailable();
     await world.run(this.#seat(0).finish(), { limitMs: finishLimitMs });
     this.#nextElection?.cancel();
-    this.#closedAt = world.now();
+    this.#closedAt = this.#moment();
     const closed = Promise.all(this.#seats.map((client) => client.close()));
     await world.run(closed, { limitMs: endLimitMs });
     await this.#leasesEnd();
@@ -270,6 +273,8 @@ class Run {
       random: this.#random.split(100 * seat + generation),
       ttlMs,
       clockRate: clockRates[seat] ?? 1,
+      scheduling: this.#plan.scheduling,
+      mayCompute: () => this.#mayCompute,
       isAwake: this.#isAwake,
       looksInStalls: seat % 2 === 0,
       stopping: this.#stopping.signal,
@@ -305,6 +310,7 @@ class Run {
     await this.#world.advance(ms);
     if (this.#isTrustJudged) for (const client of this.#seats) client.judgeLease();
     for (const client of this.#seats) client.judgeStall();
+    for (const client of this.#seats) client.resumeIfComputed();
   }
 
   async #passUntil(end: number): Promise<void> {

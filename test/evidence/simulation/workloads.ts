@@ -1,3 +1,5 @@
+import { applicationBarriers } from '../workload/application/barriers.js';
+import { applicationHolders } from '../workload/application/holders.js';
 import { barrier } from '../workload/barrier.js';
 import { leadCallbacks, runCallbacks, shutdownCallbacks } from '../workload/callbacks.js';
 import { config } from '../workload/config.js';
@@ -63,6 +65,8 @@ export const workloads: readonly Workload[] = [
   spreadQueue,
   spreadShards,
   shutdownCallbacks,
+  ...applicationHolders,
+  ...applicationBarriers,
 ];
 
 /** @throws RangeError if no workload has this name */

@@ -19,6 +19,8 @@ export interface Desk {
    * aborts.
    */
   pause(ms: number): Promise<void>;
+  /** Blocks the event loop for `ms` milliseconds. Only a simulation does so, and only while it injects faults. */
+  compute?(ms: number): void;
   /**
    * Runs a call, and records it with its result. An error is recorded and rethrown; `outcomeOf` decides which
    * errors leave the outcome unknown.

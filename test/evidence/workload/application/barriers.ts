@@ -1,0 +1,64 @@
+import type { BarrierEntry, WaitOptions } from '../../../../src/index.js';
+import { Primitives } from '../../../../src/primitives.js';
+import { checkCallers } from '../../history/invariants/callers.js';
+import { patience } from '../patience.js';
+import type { Workload } from '../workload.js';
+import { Application, applicationSettings } from './application.js';
+import { work } from './locks.js';
+
+const name = 'application';
+const parties = 3;
+
+/** Applications whose tasks arrive at a barrier again after every error. */
+// guarantees.md: barrier-agreement
+export const applicationBarriers: readonly Workload[] = [
+  workloadOf('app-barrier', (app, wait) => app.conclave.cyclicBarrier(name, { parties }).wait(wait)),
+  workloadOf('app-double-barrier', enterAndLeave),
+  {
+    ...workloadOf('app-party-id-barrier', (app, wait) =>
+      app.conclave.cyclicBarrier(name, { parties }).wait({ ...wait, id: partyIdOf(app) }),
+    ),
+    weight: 8,
+  },
+];
+
+function workloadOf(
+  workload: string,
+  arrive: (app: Application, wait: WaitOptions) => Promise<unknown>,
+): Workload {
+  return {
+    ...applicationSettings,
+    name: workload,
+    clients: parties,
+    async turn(desk) {
+      const { random, signal } = desk;
+      // The other parties time out and retry while one is late.
+      if (random.next() < 0.3) await desk.pause(random.between(0, 2_000));
+      const app = random.next() < 0.8 ? Application.longLived(desk) : await Application.withSession(desk);
+      const taskOf = (caller: number) => () =>
+        app.call('arrive', { caller, parties }, () => arrive(app, { signal, timeoutMs: patience(random) }));
+      await app.run((app.chance(0.15) ? [0, 1] : [0]).map(taskOf));
+    },
+    sometimes: ['retry', 'arrive: ok', 'arrive: WAIT_TIMEOUT', 'arrive: SESSION_LOST', 'arrive: CLOSED'],
+    judge: checkCallers,
+  };
+}
+
+/** Records and returns an id that a process shares with the process that replaces it after a crash. */
+function partyIdOf(app: Application): string {
+  const [id = ''] = app.desk.name.split('.');
+  app.note('party id', { id });
+  return id;
+}
+
+async function enterAndLeave(app: Application, wait: WaitOptions): Promise<void> {
+  const barrier = app.conclave.doubleBarrier(name, { parties });
+  const callback = ({ key }: BarrierEntry): Promise<void> => {
+    const session = Primitives.connectionOf(app.conclave).openSession;
+    app.note('callback', { key, isOverdue: !session || !key.includes(session.leaseId.toString(16)) });
+    return work(app, undefined, { depth: 0, isInCallback: true });
+  };
+  if (app.chance(0.6)) return barrier.run(callback, wait);
+  const entry = await barrier.enter(wait);
+  await work(app, undefined, { depth: 0, isInCallback: false }).finally(() => entry.leave(wait));
+}
