@@ -217,7 +217,7 @@ export class ClientContext {
   async #othersClosed(): Promise<void> {
     await Promise.all([
       ...[...this.#children].map((child) => child.#othersClosed()),
-      ...this.tasks.own().map((task) => task.untilDone()),
+      ...this.tasks.own().map((task) => this.tasks.untilDone(task)),
       this.#opening.waitForUnlock().then(() => this.#session?.untilUnusedAreReleased()),
     ]);
   }

@@ -164,6 +164,7 @@ export class LocalQueue {
 
   /** Records that a turn holds the lock or is waiting in etcd. */
   addProof(turn: Turn): void {
+    if (turn.isLeaving) return;
     this.#proofs.add(turn);
     this.#declineAttemptsBefore(Infinity);
   }
@@ -190,7 +191,7 @@ export class LocalQueue {
 
   granted(turn: Turn): LocalTurn {
     if (this.#wait === 'until released') {
-      turn.proveTaken();
+      this.addProof(turn);
       return turn;
     }
     void turn.end();
@@ -226,7 +227,8 @@ class Turn implements LocalTurn {
   readonly ticket: Ticket | undefined;
   readonly #queue: LocalQueue;
   readonly #number: number;
-  #state: 'active' | 'leaving' | 'ended' = 'active';
+  isLeaving = false;
+  #hasEnded = false;
 
   constructor(queue: LocalQueue, ticket: Ticket | undefined, number: number) {
     this.#queue = queue;
@@ -239,11 +241,7 @@ class Turn implements LocalTurn {
   }
 
   blocked(): void {
-    this.proveTaken();
-  }
-
-  proveTaken(): void {
-    if (this.#state === 'active') this.#queue.addProof(this);
+    this.#queue.addProof(this);
   }
 
   foundTaken(): void {
@@ -251,7 +249,7 @@ class Turn implements LocalTurn {
   }
 
   leaving(): void {
-    if (this.#state === 'active') this.#state = 'leaving';
+    this.isLeaving = true;
     this.#queue.removeProof(this);
   }
 
@@ -261,9 +259,9 @@ class Turn implements LocalTurn {
 
   end(left?: Ticket): Promise<void> {
     // A hold that is lost as it is created ends its turn before `granted` does.
-    if (this.#state === 'ended') return soloTurn.end(left);
-    this.#state = 'ended';
-    this.#queue.removeProof(this);
+    if (this.#hasEnded) return soloTurn.end(left);
+    this.#hasEnded = true;
+    this.leaving();
     return this.#queue.end(this, left);
   }
 }

@@ -102,7 +102,8 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
    * @throws AuthError if a permission was revoked. The member is then removed when its session ends
    */
   async leave(): Promise<void> {
-    if (this.signal.aborted) return;
+    // A client that is closing keeps the member registered while it waits for callbacks.
+    if (this.signal.aborted && this.signal.reason !== this.#parts.connection.closing.reason) return;
     this.#leaving.abort(new ClosedError(`${this.#parts.title} has left`));
     await this.#lifecycle.catch((error: unknown) => {
       // A Conclave that is closing removes the member too.
@@ -163,7 +164,7 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
     if (closing.aborted && !this.#leaving.signal.aborted) {
       // Running callbacks may rely on the member's id, so it stays registered while `close` waits for them.
       this.#controller.abort(closing.reason);
-      await untilAborted(tasks.waitEnded);
+      await Promise.race([tasks.waitEnded, this.#leaving.signal].map(untilAborted));
     }
     this.#registration = undefined;
   }

@@ -5,26 +5,13 @@ import { settledWithin } from '../base/wait.js';
 import { untilAborted } from '../base/when-aborted.js';
 
 /** Work that `close` waits for: a user's callback, or the library's own work, such as a pending release. */
-export class Task {
+export interface Task {
   /** Describes a user's callback. Undefined for the library's own work, for which a drain does not wait. */
   readonly title: string | undefined;
-  readonly ended: Cancellation = new Cancellation();
+  readonly client: Tasks;
+  readonly ended: Cancellation;
   /** Aborts with `ended`, or later if the task ended without waiting for its callback. */
-  returned: Cancellation = this.ended;
-  /**
-   * Aborts when the task itself calls `close`. The task may be awaiting that call, so two tasks that both call
-   * `close` would deadlock if they waited for each other.
-   */
-  readonly calledClose: Cancellation = new Cancellation();
-
-  constructor(title: string | undefined) {
-    this.title = title;
-  }
-
-  /** Resolves when the task has ended or is itself waiting for `close`. */
-  untilDone(): Promise<void> {
-    return Promise.race([this.ended, this.calledClose].map(untilAborted));
-  }
+  returned: Cancellation;
 }
 
 const tasksInContext = new CallbackContext<Task>();
@@ -59,7 +46,13 @@ export class Tasks {
   readonly waitEnded: Cancellation = new Cancellation();
   readonly #running = new Set<Task>();
   readonly #children: () => readonly Tasks[];
-  readonly #waivers = new WeakMap<Task, Cancellation>();
+  /**
+   * Aborts when the task calls `close` on this client or an ancestor. The task may be awaiting that call, so
+   * two tasks that both call `close` would deadlock if they waited for each other.
+   */
+  readonly #calledClose = signalPerTask();
+  /** Aborts when the task gives up its holds on this client. */
+  readonly #waiverOf = signalPerTask();
 
   constructor(children: () => readonly Tasks[]) {
     this.#children = children;
@@ -67,12 +60,13 @@ export class Tasks {
 
   /** Calls `start` as a task, which ends when the returned promise settles. */
   run<T>(start: () => Promise<T>, title?: string): Promise<T> {
-    const task = new Task(title);
+    const ended = new Cancellation();
+    const task: Task = { title, client: this, ended, returned: ended };
     this.#running.add(task);
     const work = tasksInContext.run(() => (task.returned.aborted ? undefined : task), start);
     const onEnd = (): void => {
       this.#running.delete(task);
-      task.ended.abort(undefined);
+      ended.abort(undefined);
     };
     work.then(onEnd, onEnd);
     return work;
@@ -83,6 +77,11 @@ export class Tasks {
     return [...this.#running];
   }
 
+  /** Resolves when the task has ended or is itself waiting for `close`. */
+  untilDone(task: Task): Promise<void> {
+    return Promise.race([task.ended, this.#calledClose(task)].map(untilAborted));
+  }
+
   /** Returns the titles of the callbacks for which `untilCallbacksEnd` is waiting. */
   runningCallbacks(): string[] {
     return this.#callbacks().flatMap(({ title }) => title ?? []);
@@ -91,13 +90,14 @@ export class Tasks {
   /** Resolves when no callback of a user is running, except for those that are waiting for `close`. */
   async untilCallbacksEnd(): Promise<void> {
     this.excuseCallers();
-    while (this.#callbacks().length > 0) await Promise.all(this.#callbacks().map((task) => task.untilDone()));
+    while (this.#callbacks().length > 0)
+      await Promise.all(this.#callbacks().map((task) => this.untilDone(task)));
   }
 
   /** Marks the enclosing tasks of this client as waiting for `close`, and returns them. */
   excuseCallers(): Task[] {
     const callers = tasksInContext.around().filter((task) => this.#includes(task));
-    for (const task of callers) task.calledClose.abort(undefined);
+    for (const task of callers) for (const tasks of this.#tree()) tasks.#calledClose(task).abort(undefined);
     return callers;
   }
 
@@ -130,23 +130,26 @@ export class Tasks {
         await Promise.race([task.returned, this.#waiverOf(task)].map(untilAborted));
   }
 
-  #waiverOf(task: Task): Cancellation {
-    const waiver = this.#waivers.get(task) ?? new Cancellation();
-    this.#waivers.set(task, waiver);
-    return waiver;
-  }
-
   #callbacks(): Task[] {
     return this.#tree()
       .flatMap((tasks) => tasks.own())
-      .filter(({ title, calledClose }) => title !== undefined && !calledClose.aborted);
+      .filter((task) => task.title !== undefined && !this.#calledClose(task).aborted);
   }
 
   #includes(task: Task): boolean {
-    return this.#tree().some((tasks) => tasks.#running.has(task));
+    return this.#tree().includes(task.client);
   }
 
   #tree(): Tasks[] {
     return [this, ...this.#children().flatMap((child) => child.#tree())];
   }
+}
+
+function signalPerTask(): (task: Task) => Cancellation {
+  const signals = new WeakMap<Task, Cancellation>();
+  return (task) => {
+    const signal = signals.get(task) ?? new Cancellation();
+    signals.set(task, signal);
+    return signal;
+  };
 }

@@ -131,3 +131,23 @@ describe.each(Object.entries(starts))('%s', (_, start) => {
     },
   );
 });
+
+it('doubt before a handler starts uses neither the timeout nor an attempt of its job', async () => {
+  await using world = await World.open();
+  world.allowKeys('conclave/');
+  const client = await world.client();
+  const queue = client.queue('q', { timeoutMs: 300, attempts: 1 });
+  await Promise.all(names.map((name) => queue.enqueue(name)));
+  const handled: unknown[] = [];
+  world.delayReply(client, { method: 'keepAlive', ms: 900 });
+
+  void queue.work(
+    ({ value }) => {
+      if (handled.push(value) === 2) world.jumpWall(client, hourMs);
+    },
+    { concurrency: names.length },
+  );
+  await world.advance(2_000);
+
+  expect(handled.sort()).toEqual(names);
+});

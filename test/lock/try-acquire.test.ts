@@ -99,3 +99,19 @@ it('tryTake reports an outage while a local take is pending #try-take-outage', a
   await world.run(taking);
   await world.advance(60_000);
 });
+
+it('tryTake needs no request while a local take is waiting in etcd', async () => {
+  await using world = await World.open();
+  const client = await world.client({ sessionTtlMs });
+  const limiter = client.rateLimiter('r', { max: 1, perMs: 1_000 });
+  await limiter.take();
+  const taking = limiter.take();
+  await world.advance(100);
+  const sent = world.calls(client).length;
+
+  expect(await limiter.tryTake()).toBe(false);
+
+  expect(world.calls(client)).toHaveLength(sent);
+  await world.run(taking);
+  await world.advance(60_000);
+});

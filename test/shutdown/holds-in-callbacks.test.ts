@@ -120,6 +120,57 @@ describe.each(Object.entries(holds))('a %s acquired', (_, acquire) => {
 });
 
 describe('close', () => {
+  it('keeps the lock of a timed-out handler that calls it', async () => {
+    await using world = await open();
+    const client = await world.client();
+    const queue = await withJob(client, { timeoutMs: 100, attempts: 1 });
+    let isHeld: boolean | undefined;
+    const handler = async () => {
+      const hold = await client.mutex('m').acquire();
+      await world.sleep(client, 500);
+      await client.close();
+      isHeld = hold.isHeld();
+    };
+    void queue.work(handler, { drainTimeoutMs: 100, onError: () => {} });
+
+    await world.advance(600);
+
+    expect(isHeld).toBe(true);
+    expect(await ticketsOf(world, 'm')).toEqual([]);
+  });
+
+  it('keeps all holds for a callback that closed only a child', async () => {
+    await using world = await open();
+    const client = await world.client();
+    const hold = await client.mutex('m').acquire();
+    const child = await client.withSession();
+    const running = child.mutex('outer').run(async () => {
+      await child.close();
+      await world.sleep(client, 1_000);
+      return hold.isHeld();
+    });
+    await world.advance(100);
+
+    await world.run(client.close());
+
+    expect(await running).toBe(true);
+  });
+
+  it('lets a member leave while it waits for callbacks', async () => {
+    await using world = await open();
+    const [client, other] = [await world.client(), await world.client()];
+    const member = await client.group('g').join('value');
+    void client.mutex('m').run(() => world.sleep(client, 3_000));
+    await world.advance(0);
+    const closing = client.close();
+    await world.advance(100);
+
+    await world.run(member.leave(), { limitMs: 100 });
+
+    expect((await other.group('g').members()).members).toEqual([]);
+    await world.run(closing);
+  });
+
   it('keeps the maxRunning permit of a handler that is still running #close-keeps-permit', async () => {
     await using world = await open();
     const [client, other] = [await world.client(), await world.client()];

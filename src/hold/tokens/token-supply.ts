@@ -47,6 +47,8 @@ export class TokenSupply {
   readonly #rate: Rate;
   readonly #waiters = new LinkedList<Waiter>();
   #isSupplying = false;
+  /** True while the waiters have a ticket in etcd. */
+  #isQueued = false;
   /** The maximum number of tokens to reserve ahead of demand. */
   readonly #share: number;
   /** Aborts when the block that is being reserved is no longer needed. */
@@ -150,7 +152,7 @@ export class TokenSupply {
     for (let conflicts = 0; ;) {
       wait.ended.throwIfAborted();
       // Local waiters may only be waiting for etcd, and an outage must not look like an exhausted limit.
-      if (!this.#waiters.isEmpty) await wait.race(line.refresh());
+      if (!this.#waiters.isEmpty && !this.#isQueued) await wait.race(line.refresh());
       if (!this.#waiters.isEmpty) return false;
       if (this.#use(count)) return true;
       if (line.free < count) await wait.race(line.refresh());
@@ -208,10 +210,16 @@ export class TokenSupply {
     this.#waiters.forEach(({ count }) => (wanted += count));
     void this.#block?.giveUp();
     const size = Math.max(atLeast, Math.min(this.#share, Math.max(wanted, this.#expectedDemand())));
-    // Replace any earlier transient error.
-    const onQueued = (): void =>
+    const onQueued = (): void => {
+      this.#isQueued = true;
+      // Replace any earlier transient error.
       this.#waiters.forEach(({ wait }) => (wait.waitReason = this.#exhaustedReason));
-    this.#startBlock(await this.#line.take({ weight: size, minWeight: atLeast }, signal, onQueued));
+    };
+    try {
+      this.#startBlock(await this.#line.take({ weight: size, minWeight: atLeast }, signal, onQueued));
+    } finally {
+      this.#isQueued = false;
+    }
   }
 
   #startBlock(ticket: KeptTicket): TokenBlock {

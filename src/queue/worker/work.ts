@@ -171,6 +171,11 @@ class Worker<T> {
         delivery = await takeNext();
         failures = 0;
         supervisor.claimed();
+        // Waiting for a session in doubt would count against the job's timeout, so return the job instead.
+        if (!delivery.isHeld() && !delivery.stopped.aborted) {
+          await delivery[Symbol.asyncDispose]();
+          continue;
+        }
         // Nothing may be awaited between spending the token, or checking a prefetched job, and the handler.
         if (this.#prefetching) await this.#handleWithOverlap(delivery, this.#prefetching.settlements);
         else if (

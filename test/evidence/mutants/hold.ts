@@ -682,8 +682,8 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'callbacks that await close wait for each other',
     file: 'src/session/tasks.ts',
-    find: '[this.ended, this.calledClose].map(',
-    replace: '[this.ended].map(',
+    find: '[task.ended, this.#calledClose(task)].map(',
+    replace: '[task.ended].map(',
     test: 'lock-3',
   },
   {
@@ -851,7 +851,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'rate: an outage looks like an exhausted limit',
     file: 'src/hold/tokens/token-supply.ts',
-    find: 'if (!this.#waiters.isEmpty) await wait.race(line.refresh());',
+    find: 'if (!this.#waiters.isEmpty && !this.#isQueued) await wait.race(line.refresh());',
     replace: '',
     test: 'try-take-outage',
   },

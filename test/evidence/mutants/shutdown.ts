@@ -228,8 +228,8 @@ export const shutdownMutants: readonly Mutant[] = [
   {
     name: 'close removes a member before it waits for callbacks',
     file: 'src/membership/membership.ts',
-    find: 'await untilAborted(tasks.waitEnded);',
-    replace: '',
+    find: 'tasks.waitEnded',
+    replace: 'closing',
     test: 'close-keeps-member',
   },
   {
