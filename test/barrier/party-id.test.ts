@@ -16,6 +16,7 @@ describe.each(arrivals)('a party id at a %s barrier', (kind, arriveAt) => {
   const start = `conclave/${kind}-barrier/b/`;
   const arrive = (client: Conclave, id?: string): Promise<unknown> => outcome(arriveAt(client, 3, { id }));
 
+  // guarantees.md: barrier-party-id
   it.each(fates)('counts a restarted process once, with a request %s #barrier-id', async (_, strike) => {
     for (const where of [isEntry, isEviction]) {
       await using world = await World.open();

@@ -99,6 +99,7 @@ describe.each(arrivals)('a retry at a %s barrier', (kind, arriveAt) => {
     },
   };
 
+  // guarantees.md: barrier-retry
   it.each(Object.entries(rejections))('counts once after %s #barrier-retry', async (_, reject) => {
     await using world = await World.open();
     const client = await opened(world, ttlMs);

@@ -165,6 +165,7 @@ describe('when the member in use becomes a cluster of its own', () => {
     await expect(run(store.put('key', '', { lease: 8n }))).rejects.toMatchObject({ code: 'NOT_FOUND' });
   });
 
+  // guarantees.md: stray-member
   it('holds and watches survive a short outage of the other members #stray-outage', async () => {
     const { network, client, store } = await connected();
     const hold = await run(client.mutex('m').acquire());
