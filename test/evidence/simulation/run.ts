@@ -9,7 +9,7 @@ import { forbiddenPath, nemesis, type Workload } from '../workload/workload.js';
 import { SimulatedClient } from './client.js';
 import { Dump } from './dump.js';
 import type { Plan } from './plan.js';
-import { abandonedTickets } from './abandoned-tickets.js';
+import { abandonedTickets, sweptTickets } from './abandoned-tickets.js';
 import { judgeHarmless } from './stall-judge.js';
 import { type Scene, strike } from './strike.js';
 
@@ -227,6 +227,8 @@ class Run {
       await world.advance(5 * sliceMs);
     for (const key of abandonedTickets(world, namespace))
       this.#report('available', `${key} still exists ${availableLimitMs} ms after all calls have returned`);
+    for (const key of this.#all.flatMap(({ peer }) => sweptTickets(world, peer)))
+      this.#report('liveness', `${key} was forgotten until the sweep for revived tickets found it`);
   }
 
   /** Clears the faults, but not the permission that the clients never have. */
