@@ -419,7 +419,7 @@ export class Hold implements AsyncDisposable {
       this.#commitsInFlight--;
       if (response.succeeded) return response;
       const [self] = response.responses[0].kvs;
-      if (!session.epoch.observe(self) || self?.modRevision === epoch.operand) return undefined;
+      if (!session.epoch.observe(self, epoch) || self?.modRevision === epoch.operand) return undefined;
     }
   }
 

@@ -234,18 +234,21 @@ describe('after a restore that the session survives', () => {
     expect(tickets()).toEqual([old.key]);
   });
 
-  it.each(['acquire'])('%s ends a session whose epoch was rolled back #epoch-restored', async (call) => {
-    const hold = await client.mutex('m').acquire();
-    await undo(() => hold.session.epoch.fenceThenRead([]));
-    let requests = 0;
-    onRequest = () => {
-      if (++requests === 20) throw new Error('the call retries forever');
-    };
-    const calling = call === 'commit' ? hold.commit([put('k', '')]) : client.mutex('n').acquire();
-    calling.catch(() => {});
-    await pass(1_000);
-    expect(hold.signal.reason).toMatchObject({ cause: { reason: 'revoked' } });
-  });
+  it.each(['acquire', 'commit'])(
+    '%s ends a session whose epoch was rolled back #epoch-restored',
+    async (call) => {
+      const hold = await client.mutex('m').acquire();
+      await undo(() => hold.session.epoch.fenceThenRead([]));
+      let requests = 0;
+      onRequest = () => {
+        if (++requests === 20) throw new Error('the call retries forever');
+      };
+      const calling = call === 'commit' ? hold.commit([put('k', '')]) : client.mutex('n').acquire();
+      calling.catch(() => {});
+      await pass(1_000);
+      expect(hold.signal.reason).toMatchObject({ cause: { reason: 'revoked' } });
+    },
+  );
 });
 
 it('the sweep costs one request per resync, and none before the first release #revived-cost', async () => {

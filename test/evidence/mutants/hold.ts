@@ -434,7 +434,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'a commit is rejected because another request advanced the epoch',
     file: 'src/hold/hold.ts',
-    find: 'if (!session.epoch.observe(self) || self?.modRevision === epoch.operand) return undefined;',
+    find: 'if (!session.epoch.observe(self, epoch) || self?.modRevision === epoch.operand) return undefined;',
     replace: 'return undefined;',
     test: 'lock-19',
   },
