@@ -8,8 +8,16 @@ import { warnOfJsonLoss } from './json-loss.js';
  * generic code satisfies the constraint.
  */
 export type Json<T> = ([T] extends [Same<T>] ? { readonly type: unknown } : { readonly type: never })['type'];
-/** A constraint for types that do not survive a JSON round trip. This is the opposite of {@link Json}. */
-export type NotJson<T> = [T] extends [Same<T>] ? never : unknown;
+/**
+ * A constraint for types that do not survive a JSON round trip. This is the opposite of {@link Json}, except
+ * that it accepts `any`: `Parameters<>`, `.call` and wrappers infer `NotJson<any>` for the value, and `never`
+ * would make them unusable.
+ */
+export type NotJson<T> = [T] extends [Same<T>]
+  ? unknown extends T
+    ? ReturnType<typeof JSON.parse>
+    : never
+  : unknown;
 
 /** `T`, with `never` in place of every part that JSON would change. */
 type Same<T> = unknown extends T
