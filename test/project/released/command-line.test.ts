@@ -7,7 +7,7 @@ const usageError = 64;
 it('the recorded command lines use every command and option of the latest release', () => {
   const latest = releases.at(-1)!;
   const commands = latest.load('./dist/cli/commands.js')['commands'] as { name: string; options: object }[];
-  const common = latest.load('./dist/cli/connection.js')['commonOptions'] as object;
+  const common = latest.load('./dist/cli/args/connection.js')['commonOptions'] as object;
   // An option that no longer exists is a usage error too, so such lines prove nothing about their options.
   const lines = commandLines()
     .filter(([, [result]]) => result !== undefined && result.status !== usageError)

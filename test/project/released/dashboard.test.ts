@@ -33,6 +33,23 @@ const actions: readonly object[] = [
   { do: 'open', thing: thing('gate', 'maintenance') },
 ];
 
+const addedIn5411ad2 = {
+  views: [
+    { view: 'home', history: true, search: 'failed' },
+    ...['barriers', 'rateLimiters', 'processes'].map((view) => ({ view })),
+    { view: 'barrier', thing: thing('cyclicBarrier', 'waiting') },
+    { view: 'barrier', thing: thing('latch', 'ready') },
+    { view: 'rateLimiter', thing: thing('rateLimiter', 'api') },
+    { view: 'job', thing: jobs, id: 'failed' },
+    { view: 'queue', thing: jobs, state: 'completed' },
+  ],
+  actions: [
+    { do: 'retry', thing: thing('queue', 'failing flow'), id: '*', scope: 'all' },
+    { do: 'drop', thing: thing('queue', 'error details'), id: '*', scope: 'all' },
+    { do: 'cancel', thing: jobs, id: 'nightly', scope: 'schedule' },
+  ],
+};
+
 it.each(releasesSince('eed2243'))(
   'the dashboard keeps the routes, status codes, JSON fields and Prometheus series of %s',
   async (_, release) => {
@@ -64,10 +81,11 @@ async function responsesOf(library: Package, release: Release): Promise<string[]
   };
   const post = (action: object, headers: Record<string, string> = { 'x-conclave': '1' }): Promise<void> =>
     send('/do', { method: 'POST', headers, body: JSON.stringify(action) });
+  const added = release.isAtLeast('5411ad2') ? addedIn5411ad2 : { views: [], actions: [] };
   try {
-    for (const view of views) await send(`/live?request=${JSON.stringify(view)}`);
+    for (const view of [...views, ...added.views]) await send(`/live?request=${JSON.stringify(view)}`);
     for (const path of ['/metrics', '/', '', '/nothing.js', '/do', '/live']) await send(path);
-    for (const action of actions) await post(action);
+    for (const action of [...actions, ...added.actions]) await post(action);
     const { key, fencingToken } = (await client.mutex('held').inspect()).holder!;
     await post({
       do: 'force',

@@ -17,9 +17,8 @@ export const compilerOptions: ts.CompilerOptions = {
 
 /** A name that applications can import. */
 export interface Export {
-  /** The name in the declarations, which may differ from `exportedAs`. */
+  /** The exported name, which may differ from the name in the declarations. */
   readonly name: string;
-  readonly exportedAs: string;
   readonly entry: string;
   /** Whether the name also exists at run time. */
   readonly isValue: boolean;
@@ -40,10 +39,7 @@ export class Declarations {
       const module = this.checker.getSymbolAtLocation(program.getSourceFile(file)!)!;
       return this.checker.getExportsOfModule(module).map((name): [ts.Symbol, Export] => {
         const symbol = this.#original(name);
-        return [
-          symbol,
-          { name: symbol.name, exportedAs: name.name, entry, isValue: !isTypeOnly(name), symbol },
-        ];
+        return [symbol, { name: name.name, entry, isValue: !isTypeOnly(name), symbol }];
       });
     });
     this.exports = new Map(exported);
@@ -54,6 +50,15 @@ export class Declarations {
     const symbol = this.checker.getSymbolAtLocation(name);
     if (symbol === undefined) throw new Error(`unknown: ${name.getText()}`);
     return this.#original(symbol);
+  }
+
+  /** Returns all signatures of the function that has this one, in the order that inference uses. */
+  overloadsOf(signature: ts.SignatureDeclaration): ts.SignatureDeclaration[] {
+    return this.checker
+      .getTypeAtLocation(signature)
+      .getNonNullableType()
+      .getCallSignatures()
+      .map((each) => each.getDeclaration());
   }
 
   /** Returns the import statement for a name that the declarations import from another package. */

@@ -5,7 +5,17 @@ import { everyUse } from './every-use.js';
 import { missingFrom } from './fields.js';
 import { current, oldest, type Package, releasesSince } from './released.js';
 
-describe.each(releasesSince())('the entry points of %s', (_, release) => {
+/** Uses that eed2243 already rejected. No signature accepts both them and what that release added. */
+const exceptions: Readonly<Record<string, readonly RegExp[]>> = {
+  '493d73e': [
+    // Only a wrapper of a single signature takes type arguments. An overload deprecates non-JSON results.
+    /wrap\(it\.waitFor\)<Result>/,
+    // A third argument is another error code, so a callback cannot ignore it.
+    /^isConclaveError: .*, extra: /,
+  ],
+};
+
+describe.each(releasesSince())('the entry points of %s', (commit, release) => {
   it.each([...release.entryPoints.keys()])('%s keeps its runtime exports', (entryPoint) => {
     const exportsOf = (library: Package): string[] =>
       Object.entries(library.load(entryPoint)).map(([name, value]) => `${name}:${typeof value}`);
@@ -14,17 +24,28 @@ describe.each(releasesSince())('the entry points of %s', (_, release) => {
   });
 
   it('a program that uses all their types, members, arguments and options still compiles', () => {
-    expect(objections(everyUse(new Declarations(release)), current.folder)).toEqual([]);
+    const errors = objections(everyUse(new Declarations(release)), current.folder);
+    expect(errors.filter((error) => !exceptions[commit]?.some((each) => each.test(error)))).toEqual([]);
   });
 });
 
-it('a method with a released signature also accepts its options, and nothing else in their place', () => {
-  const program = `import type { Queue } from 'conclave';
+it('a method whose signature differs between releases accepts the uses of each, and rejects invalid options', () => {
+  const program = `import type { AckOptions, Conclave, Delivery, Queue } from 'conclave';
     declare const queue: Queue;
     void ['a'].map(queue.cancel.bind(queue));
     void queue.cancel(1, { signal: AbortSignal.abort() });
     // @ts-expect-error
-    void queue.cancel('a', 5_000);`;
+    void queue.cancel('a', 5_000);
+
+    declare const delivery: Delivery;
+    const optionsOf = (...args: Parameters<Delivery['ack']>): AckOptions | undefined => args[1];
+    // @ts-expect-error
+    void delivery.ack(1, { nxet: [] });
+
+    declare const end: Awaited<ReturnType<Queue['waitFor']>>;
+    const result: number | undefined = end.state === 'completed' ? end.result : 0;
+    declare const config: ReturnType<Conclave['config']>;
+    const limit: number = config.current;`;
   expect(objections(program, current.folder)).toEqual([]);
 });
 
@@ -42,6 +63,27 @@ describe('the generated program', () => {
     ['an argument of that type', 'Counter', 'counter/counter', 'amount?: bigint | number', 'amount?: bigint'],
     ['the choice to leave out an argument', 'CountDownLatch', 'barrier/latch', 'id?: string', 'id: string'],
     ['its use as a callback', 'Election', 'election/election', 'leader()', 'leader(name?: string)'],
+    [
+      'the parameters of its last overload',
+      'Semaphore',
+      'lock/semaphore',
+      'resize(limit: number): Promise<void>;',
+      'resize(limit: number): Promise<void>; resize(): Promise<void>;',
+    ],
+    [
+      'the result of its last overload',
+      'Mutex',
+      'lock/mutex',
+      'inspect(): Promise<MutexState>;',
+      'inspect(): Promise<MutexState>; inspect(): Promise<never>;',
+    ],
+    [
+      'its use as a wrapped callback',
+      'RwLock',
+      'lock/rw-lock',
+      'inspect()',
+      'inspect(): Promise<RwLockState>; inspect(options?: object)',
+    ],
     ['a method', 'Gate', 'barrier/gate', 'open(): Promise<void>;', ''],
     ['a field', 'Roll', 'membership/roll', 'readonly revision: bigint;', ''],
     ['a result that is always there', 'Ids', 'counter/ids', 'Promise<bigint>', 'Promise<bigint | undefined>'],

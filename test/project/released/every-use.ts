@@ -5,7 +5,11 @@ import { Directions } from './directions.js';
 type Typed = ts.ClassDeclaration | ts.InterfaceDeclaration;
 type Generic = { readonly typeParameters?: ts.NodeArray<ts.TypeParameterDeclaration> | undefined };
 
-const helpers = ['declare function given<T>(): T;', 'declare function takes<T>(value: T): void;'];
+const helpers = [
+  'declare function given<T>(): T;',
+  'declare function takes<T>(value: T): void;',
+  'declare function wrap<A extends unknown[], R>(f: (...args: A) => R): (...args: A) => R;',
+];
 
 /**
  * Generates a program that uses every name, member, argument and option of a package, in every way that its
@@ -31,8 +35,7 @@ class Uses {
   program(): string {
     const exports = [...this.#declarations.exports.values()];
     const imports = exports.map(
-      ({ name, exportedAs, entry, isValue }) =>
-        `import ${isValue ? '' : 'type '}{ ${exportedAs} as ${name} } from '${entry}';`,
+      ({ name, entry, isValue }) => `import ${isValue ? '' : 'type '}{ ${name} } from '${entry}';`,
     );
     const uses = exports.flatMap((each) => [`// ${each.name}`, ...this.#usesOf(each)]);
     return [...imports, ...helpers, ...this.#unexported.values(), ...uses, ''].join('\n');
@@ -40,14 +43,15 @@ class Uses {
 
   #usesOf(it: Export): string[] {
     const isRead = this.#directions.has(it.symbol, 'read');
-    const isWritten = this.#directions.has(it.symbol, 'written');
+    // An interface that is merged with a class only adds overloads.
+    const isWritten = this.#directions.has(it.symbol, 'written') && !(it.symbol.flags & ts.SymbolFlags.Class);
     return it.symbol.declarations!.flatMap((declaration) => {
       if (ts.isFunctionDeclaration(declaration)) return this.#calls(it.name, declaration);
       if (ts.isVariableDeclaration(declaration)) return [takes(this.#text(declaration.type!), it.name)];
       if (ts.isTypeAliasDeclaration(declaration)) return this.#aliasUses(it.name, declaration, isWritten);
       if (ts.isClassDeclaration(declaration) || ts.isInterfaceDeclaration(declaration))
         return [
-          ...(isRead ? this.#readings(it.name, declaration) : []),
+          ...(isRead ? this.#readings(it, declaration) : []),
           ...(isWritten && ts.isInterfaceDeclaration(declaration) ? this.#writings(it, declaration) : []),
           ...(it.isValue && ts.isClassDeclaration(declaration) ? this.#classUses(it, declaration) : []),
         ];
@@ -56,9 +60,11 @@ class Uses {
   }
 
   /** Reads and calls all members of an object. */
-  #readings(name: string, declaration: Typed): string[] {
+  #readings({ name, symbol }: Export, declaration: Typed): string[] {
     const it = `it: ${name}${argumentsOf(declaration)}`;
-    return this.#within(declaration, [it], this.#members(declaration));
+    // A merged interface omits the constraints of its class.
+    const generic = symbol.declarations!.find(ts.isClassDeclaration) ?? declaration;
+    return this.#within(generic, [it], this.#members(declaration));
   }
 
   #members(declaration: Typed): string[] {
@@ -72,10 +78,16 @@ class Uses {
   #memberUses(owner: string, member: ts.ClassElement | ts.TypeElement): string[] {
     if (member.name === undefined) return []; // a constructor
     const it = owner + access(member.name);
-    if (ts.isMethodDeclaration(member) || ts.isMethodSignature(member)) return this.#calls(it, member);
+    if (ts.isMethodDeclaration(member) || ts.isMethodSignature(member)) {
+      const calls = this.#calls(it, member);
+      return member.questionToken ? [`if (${it}) {`, ...calls, '}'] : calls;
+    }
     // A constant is declared by its value: `readonly code = "AUTH"`.
     const { type, initializer, questionToken } = member as ts.PropertyDeclaration;
-    return [takes(this.#text((type ?? initializer)!) + (questionToken ? ' | undefined' : ''), it)];
+    return [
+      takes(this.#text((type ?? initializer)!) + (questionToken ? ' | undefined' : ''), it),
+      ...(type && ts.isFunctionTypeNode(type) && !questionToken ? this.#inferredForms(it, type) : []),
+    ];
   }
 
   /**
@@ -126,7 +138,7 @@ class Uses {
     return [
       `takes<boolean>(given<unknown>() instanceof ${name});`,
       ...statics.flatMap((each) => this.#memberUses(name, each)),
-      ...constructors.flatMap((each) => this.#calls(`new ${name}`, each, name)),
+      ...constructors.flatMap((each) => this.#calls(name, each, name)),
     ];
   }
 
@@ -160,16 +172,14 @@ class Uses {
     });
   }
 
-  /** Calls a function once with all arguments and options, and once with only the required arguments. */
   #calls(callee: string, signature: ts.SignatureDeclaration, result?: string): string[] {
-    const parameters = [...signature.parameters];
-    const needed = parameters.filter(({ questionToken, initializer }) => !questionToken && !initializer);
-    const call = (some: readonly ts.ParameterDeclaration[]): string => {
-      const values = some.map((each) => (each.dotDotDotToken ? '...' : '') + this.#argument(each.type!));
-      return `${callee}${argumentsOf(signature)}(${values.join(', ')})`;
-    };
+    return [...this.#directCalls(callee, signature, result), ...this.#inferredForms(callee, signature)];
+  }
+
+  #directCalls(callee: string, signature: ts.SignatureDeclaration, result?: string): string[] {
     const { type } = signature;
-    const calls = [call(parameters), ...(needed.length < parameters.length ? [call(needed)] : [])];
+    const start = `${ts.isConstructorDeclaration(signature) ? 'new ' : ''}${callee}${argumentsOf(signature)}`;
+    const calls = this.#argumentLists(signature).map((list) => `${start}(${list})`);
     if (type && ts.isTypePredicateNode(type)) {
       const about = calls.map(
         (each) => `if (${each.replace(given('unknown'), 'it')}) ${takes(this.#text(type.type!), 'it')}`,
@@ -177,17 +187,61 @@ class Uses {
       return this.#within(signature, ['it: unknown'], about);
     }
     const results = calls.map((each) => takes(result ?? this.#text(type!), each));
-    return this.#within(signature, [], [...results, ...this.#asCallback(callee, signature)]);
+    return this.#within(signature, [], results);
+  }
+
+  /** Uses a function as a value, so that the compiler infers its parameters and result. */
+  #inferredForms(callee: string, signature: ts.SignatureDeclaration): string[] {
+    const lists = this.#argumentLists(signature);
+    if (ts.isConstructorDeclaration(signature))
+      return lists.map((list) => takes(`ConstructorParameters<typeof ${callee}>`, `[${list}]`));
+    const overloads = this.#declarations.overloadsOf(signature);
+    const result = ts.isTypePredicateNode(signature.type!) ? 'boolean' : this.#text(signature.type!);
+    const bound = `${callee}.bind(null)`;
+    // `bind` keeps overloads and type parameters. A wrapper keeps type parameters if there is one signature.
+    const exact = [bound, ...(overloads.length === 1 ? [`wrap(${callee})`] : [])].flatMap((each) =>
+      lists.map((list) => takes(result, `${each}${argumentsOf(signature)}(${list})`)),
+    );
+    const uses = this.#within(signature, [], [...exact, ...this.#asCallback(bound, signature, 'unknown')]);
+    if (signature !== overloads.at(-1)) return uses;
+
+    // The other forms see only the last overload, with its type parameters replaced by their constraints.
+    const constraints = (signature.typeParameters ?? []).map(({ name, constraint }) => {
+      // An alias cannot refer to itself, as `Value extends Json<Value>` does.
+      const isUsable = constraint && namesIn(constraint).every(({ text }) => text !== name.text);
+      return `type ${name.text} = ${isUsable ? this.#text(constraint) : 'unknown'};`;
+    });
+    const type = `typeof ${callee.replace('[', '[typeof ')}`;
+    return [
+      ...uses,
+      '{',
+      ...constraints,
+      takes(result, given(`ReturnType<${type}>`)),
+      ...lists.flatMap((list) => [
+        takes(`ReturnType<${type}>`, `${callee}${argumentsOf(signature)}(${list})`),
+        takes(`Parameters<${type}>`, `[${list}]`),
+        takes(result, `${callee}.call(null, ${list})`),
+        takes(result, `${callee}.bind(null, ${list})()`),
+        takes(result, `wrap(${callee})(${list})`),
+      ]),
+      ...this.#asCallback(`wrap(${callee})`, signature, 'number'),
+      '}',
+    ];
   }
 
   /** Passes a function as a callback that gets one more argument than it declares, as `map` does. */
-  #asCallback(callee: string, signature: ts.SignatureDeclaration): string[] {
-    const { parameters, typeParameters } = signature;
-    const isVariadic = parameters.some((each) => each.dotDotDotToken);
-    // Type arguments would have to satisfy every overload of a generic function.
-    if (ts.isConstructorDeclaration(signature) || isVariadic || typeParameters) return [];
+  #asCallback(callee: string, { parameters }: ts.SignatureDeclaration, extra: string): string[] {
+    if (parameters.some((each) => each.dotDotDotToken)) return [];
     const declared = parameters.map((each, index) => `p${index}: ${this.#text(each.type!)}`);
-    return [takes(`(${[...declared, 'extra: unknown'].join(', ')}) => unknown`, callee)];
+    return [takes(`(${[...declared, `extra: ${extra}`].join(', ')}) => unknown`, callee)];
+  }
+
+  /** Returns one list with all arguments and options, and one with only the required arguments. */
+  #argumentLists({ parameters }: ts.SignatureDeclaration): string[] {
+    const needed = parameters.filter(({ questionToken, initializer }) => !questionToken && !initializer);
+    return [parameters, ...(needed.length < parameters.length ? [needed] : [])].map((some) =>
+      some.map((each) => (each.dotDotDotToken ? '...' : '') + this.#argument(each.type!)).join(', '),
+    );
   }
 
   /** Writes options as an object literal, so that the compiler reports unknown properties. */
@@ -230,7 +284,12 @@ class Uses {
       const statement = ts.findAncestor(declaration, ts.isStatement)!;
       this.#unexported.set(symbol.name, this.#text(statement).replace(/^export /, ''));
     }
-    return node.getText();
+    // Two entry points may declare the same name, and export it under different ones.
+    return namesIn(node).reduceRight((text, name) => {
+      const exported = this.#declarations.exports.get(this.#declarations.symbolOf(name))?.name ?? name.text;
+      const start = name.getStart() - node.getStart();
+      return text.slice(0, start) + exported + text.slice(start + name.text.length);
+    }, node.getText());
   }
 }
 

@@ -7,10 +7,12 @@ describe.each(releases.map(({ commit }) => commit))('%s and a client with lease 
   it.each(['released', 'current'])('request and force the release of a %s holder', async (version) => {
     await using world = await World.open();
     const { transport, runtime } = world.peer();
-    await using released = libraryOf(commit).open(transport, { runtime });
+    await using released = libraryOf(commit).open(transport, { runtime, keysPerLease: 1 });
     const current = await world.client({ keysPerLease: 1 });
-    const other = await current.mutex('fills the first lease').acquire();
     const [holder, requester] = version === 'current' ? [current, released] : [released, current];
+    // Releases before 5411ad2 have no extensions, and ignore `keysPerLease`.
+    const other = await holder.mutex('fills the first lease').acquire();
+    await requester.mutex('fills its first lease too').acquire();
     const hold = await holder.mutex('m').acquire();
 
     await requester.requestRelease('mutex', 'm', { reason: 'deploy' });

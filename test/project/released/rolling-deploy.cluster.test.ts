@@ -572,6 +572,83 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     expect(await theirs!.tryTake({ tokens: 2 })).toBe(true);
     expect(await mine!.tryTake()).toBe(false);
   });
+
+  if (!release.isAtLeast('5411ad2')) return;
+
+  it('a strict group keeps its order across a retry, whose error details the other version reads', async () => {
+    const options = { strictGroupOrder: true };
+    const [mine, theirs] = [first.queue('strict', options), second.queue('strict', options)];
+    await mine.enqueueAll([1, 2n].map((id) => ({ id, value: 'x', group: 'g' })));
+    const error = Object.assign(new Error('no mail', { cause: new Error('no route') }), { code: 'EMAIL' });
+    await (await mine.receive(patient)).retry({ delayMs: 3_600_000, error });
+    expect(await theirs.get(1)).toMatchObject({
+      errors: [{ code: 'EMAIL', causes: [{ error: 'Error: no route' }] }],
+    });
+    expect(await theirs.get(2)).toMatchObject({ state: 'grouped' });
+    await theirs.change(1, { delayMs: 0 });
+    for (const id of ['1', '2']) {
+      const delivery = await theirs.receive(patient);
+      expect(delivery.id).toBe(id);
+      await delivery.ack();
+    }
+  });
+
+  it('maxWaitMs counts from the first enqueue of either version', async () => {
+    const debounce = { id: 'index', replace: true, delayMs: 3_600_000, maxWaitMs: 3_600_000 };
+    await first.queue('debounced').enqueue(1, debounce);
+    const { jobs } = await second.queue('debounced').jobs({ state: 'delayed' });
+    await second.queue('debounced').enqueue(2, debounce);
+    const job = (await first.queue('debounced').jobs({ state: 'delayed' })).jobs[0]!;
+    expect(job.value).toBe(2);
+    expect(job.runAt!.getTime()).toBeLessThanOrEqual(jobs[0]!.runAt!.getTime());
+  });
+
+  it('a batch handler gets the jobs of the other version by their changed priority', async () => {
+    const queue = first.queue('batches');
+    await queue.enqueueAll(['a', 'b', 'c'].map((id) => ({ id, value: 'x' })));
+    await queue.change('c', { priority: 7 });
+    const stop = new AbortController();
+    const batches: string[][] = [];
+    await second.queue('batches').workBatches(
+      (jobs) => {
+        batches.push(jobs.map(({ id }) => id));
+        stop.abort();
+      },
+      { maxBatchSize: 3, maxWaitMs: 30_000, drain: true, signal: stop.signal },
+    );
+    expect(batches).toEqual([['c', 'a', 'b']]);
+    expect((await queue.jobs({ state: 'completed' })).jobs).toHaveLength(3);
+  });
+
+  it('a shutdown finishes the running job, and leaves the prefetched jobs to the other version', async () => {
+    const queue = second.queue('shutdown');
+    await queue.enqueueAll(['quick', 'running', 'prefetched'].map((id) => ({ id, value: 'x' })));
+    await using leaving = await connectAs(one, namespace, 'leaving');
+    const started: string[] = [];
+    const working = leaving.queue('shutdown').work(
+      async ({ id }) => {
+        started.push(id);
+        if (id === 'running') await aborted(leaving.stopping);
+      },
+      { prefetch: 2 },
+    );
+    await vi.waitFor(() => expect(started).toContain('running'), patience);
+    await Promise.all([leaving.shutdown(), working]);
+    expect(await queue.get('running')).toMatchObject({ state: 'completed' });
+    const next = await queue.receive(patient);
+    expect([next.id, next.attempt]).toEqual(['prefetched', 1]);
+    await next.ack();
+  });
+
+  it('a lock delay that one version starts with tryAcquire is reported and honored by the other', async () => {
+    const mutex = (client: Conclave) => client.mutex('delayed', { lockDelayMs: 3_600_000 });
+    await using crashed = await second.withSession();
+    const { key } = await mutex(crashed).acquire();
+    await second.store.lease.revoke(crashed.leaseId);
+    expect(await mutex(first).tryAcquire()).toBeUndefined();
+    expect((await mutex(second).inspect()).lockDelay).toMatchObject({ previousKey: key, isRunning: true });
+    expect(await mutex(second).tryAcquire()).toBeUndefined();
+  });
 });
 
 describe(`${oldest.commit}, which has no flows, replace or error history:`, () => {

@@ -396,6 +396,68 @@ describe.each(releasesSince('eed2243'))('with the features of %s, the current ve
   });
 });
 
+describe.each(releasesSince('5411ad2'))('with the features of %s, the current version', (_, release) => {
+  it('keeps the order of a strict group whose first job waits for a retry', async () => {
+    await using old = await OldStore.open(release);
+    const queue = old.client.queue('strict', { strictGroupOrder: true });
+    expect(await drain(old, queue, ({ id }) => id)).toEqual(['1', '2']);
+  });
+
+  it('counts maxWaitMs from the stored start of a debounce', async () => {
+    await using old = await OldStore.open(release);
+    const queue = old.client.queue('debounced');
+    await old.world.advance(60_000);
+    await queue.enqueue('latest', { id: 'index', replace: true, delayMs: 60_000, maxWaitMs: 90_000 });
+    await old.endOldProcesses();
+    const delivery = await old.world.run(queue.receive({ timeoutMs: 50_000 }));
+    expect(delivery.value).toBe('latest');
+  });
+
+  it('honors a changed priority', async () => {
+    await using old = await OldStore.open(release);
+    expect(await drain(old, old.client.queue('reordered'), ({ id }) => id)).toEqual(['second', 'first']);
+  });
+
+  it('reads the code, causes and stack of an error', async () => {
+    await using old = await OldStore.open(release);
+    const stack = expect.stringContaining('mail.js') as string;
+    expect(await old.client.queue('error details').deadLetters.get('failed')).toMatchObject({
+      errors: [{ code: 'EMAIL', causes: [{ error: 'Error: no route' }], stack }],
+    });
+  });
+
+  it('claims a job behind stalled workers and their alert', async () => {
+    await using old = await OldStore.open(release);
+    const queue = old.client.queue('alerted');
+    const receiving = queue.receive({ timeoutMs: 5_000 });
+    await old.world.settle();
+    await queue.enqueue('new');
+    expect(await old.world.run(receiving)).toMatchObject({ value: 'new' });
+  });
+
+  it('respects and force-releases a hold on a lease extension', async () => {
+    await using old = await OldStore.open(release);
+    const client = await old.world.client({ namespace: 'extended' });
+    expect(await client.mutex('second').tryAcquire()).toBeUndefined();
+    await client.forceRelease('mutex', 'second', { reason: 'stuck' });
+    expect(await client.mutex('second').tryAcquire()).toBeDefined();
+    expect(await client.mutex('first').tryAcquire()).toBeUndefined();
+  });
+
+  it.each([
+    ['transferring', ['leader', 'passed', 'target']],
+    ['transferred', ['target', 'passed']],
+  ])('joins an election (%s), and leads once its candidates are gone', async (namespace, order) => {
+    await using old = await OldStore.open(release);
+    const election = (await old.world.client({ namespace })).election('boss');
+    const elected = election.campaign('new');
+    await old.world.advance(1_000);
+    expect((await election.candidates()).map(({ value }) => value)).toEqual([...order, 'new']);
+    await old.endOldProcesses();
+    expect((await old.world.run(elected)).isHeld()).toBe(true);
+  });
+});
+
 /**
  * Expires the old processes' sessions, runs a worker for two minutes, and returns the handler's results in
  * order.

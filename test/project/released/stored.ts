@@ -57,7 +57,7 @@ export class OldStore implements AsyncDisposable {
       const puts = due.map(({ key, value, lease = 0 }) => put(key, value, { lease: BigInt(lease) }));
       await store.txn({ then: puts.length > 0 ? puts : [put('nothing', '')] });
     }
-    const sessions = leasesOf(stored.keys.filter(({ key }) => key.startsWith('conclave/session/')));
+    const sessions = leasesOf(stored.keys.filter(({ key }) => /^\w+\/session\//.test(key)));
     return new OldStore(world, await world.client(), sessions);
   }
 

@@ -25,7 +25,17 @@ it.each(releasesSince('eed2243'))(
     const before = await telemetryOf(release);
     expect(new Set(before.metrics.map(firstWord))).toEqual(new Set(documented));
     expect(new Set(before.spans.map(firstWord))).toEqual(
-      new Set(['wait', 'hold', 'enqueue', 'process', 'ack', 'retry', 'fail', 'release']),
+      new Set([
+        'wait',
+        'hold',
+        'enqueue',
+        'process',
+        'ack',
+        'retry',
+        'fail',
+        'release',
+        ...(release.isAtLeast('5411ad2') ? ['receive'] : []),
+      ]),
     );
     const now = await telemetryOf(current);
     expect(missingFrom(now.metrics, before.metrics)).toEqual([]);

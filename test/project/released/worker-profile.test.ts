@@ -7,7 +7,7 @@ import { releasesSince } from './released.js';
 
 it.each(releasesSince())(
   '%s shares maxRunning with a worker that writes a profile, and reads its progress',
-  async (commit) => {
+  async (commit, release) => {
     await using world = await World.open();
     const peer = world.peer({ name: 'released' });
     const released = libraryOf(commit).open(peer.transport, { runtime: peer.runtime });
@@ -29,7 +29,10 @@ it.each(releasesSince())(
     const { running } = await world.run(one.inspect());
     expect(running.map(({ progress }) => progress)).toEqual(['started', 'started']);
     const { kvs } = await world.store.get(prefix('conclave/queue/q/active/'));
-    expect(kvs.flatMap((kv) => workerProfileIn(kv) ?? [])).toEqual([{ concurrency: 3, maxRunning: 2 }]);
+    const profile = { concurrency: 3, maxRunning: 2 };
+    expect(kvs.flatMap((kv) => workerProfileIn(kv) ?? [])).toEqual(
+      release.isAtLeast('5411ad2') ? [profile, profile] : [profile],
+    );
     await world.advance(5_000);
     expect(done.toSorted()).toEqual([0, 1, 2, 3, 4, 5]);
     stop.abort();
