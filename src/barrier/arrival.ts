@@ -234,7 +234,7 @@ export class Arrival {
         async (late) => late && leaveLine(await taking),
         async () => leaveLine(await taking),
       );
-      cleanup.add(leaving);
+      cleanup.add(leaving.then(() => session.isAlive() && this.abandoned.forget(call)));
     }
     return result;
   }

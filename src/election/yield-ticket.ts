@@ -36,7 +36,7 @@ export async function yieldTicket(ticket: Ticket, seen: Seen): Promise<Ticket> {
     });
     return current ?? (await ticket.explainGone(session.signal));
   } catch (error) {
-    session.runInBackground(removeBoth(ticket, nextKey));
+    session.runInBackground(session.revived.ignoreDuring([ticket.key, nextKey], removeBoth(ticket, nextKey)));
     session.assertAlive();
     if (!isSpaceExceeded(error)) throw error;
     throw new ResourceExhaustedError('etcd is over its space quota: cannot create a ticket', {

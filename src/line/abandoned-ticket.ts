@@ -35,7 +35,8 @@ export async function removeAbandoned(
   const attempt = (): Promise<unknown> =>
     store.commitAlone({ then }, { timeoutMs: session.requestTimeoutMs, signal });
   try {
-    await retry(options.runtime, attempt, { signal, shouldRetry: isUnavailableOrUnknown });
+    const removal = retry(options.runtime, attempt, { signal, shouldRetry: isUnavailableOrUnknown });
+    await session.revived.ignoreDuring(keys, removal);
   } catch {
     const removal = retry(options.runtime, attempt, {
       signal,
@@ -43,6 +44,6 @@ export async function removeAbandoned(
       isBackground: true,
       shouldRetry: (error) => !isConclaveError(error, 'CLOSED'),
     });
-    void session.revived.ignoreDuring(name, removal);
+    session.revived.ignoreDuring(keys, removal).catch(() => {});
   }
 }

@@ -52,10 +52,14 @@ export async function requeueTicket(ticket: Ticket): Promise<TicketRemoval> {
   let removed: TicketRemoval | undefined;
   try {
     removed = await removeWithRetry(ticket, (_, attempts) => exchangeOnce(ticket, nextKeys, attempts));
-    return removed;
+    if (!removed.next || removed.next.createRevision > ticket.createRevision) return removed;
+    // A snapshot restore revived an earlier ticket with the new name. Its fencing token is outdated.
+    await leaveLine(removed.next);
+    return { existed: false, next: undefined };
   } catch (error) {
     // An earlier attempt may have created the next ticket, or may still do so until the old ticket is gone.
-    ticket.session.runInBackground(leaveLine(ticket).then(() => removeAbandoned(ticket.request, nextKeys)));
+    const removal = leaveLine(ticket).then(() => removeAbandoned(ticket.request, nextKeys));
+    ticket.session.runInBackground(ticket.session.revived.ignoreDuring(nextKeys, removal));
     throw error;
   } finally {
     if (!removed?.next) messages.end(name);

@@ -37,16 +37,15 @@ interface Owner {
  */
 export class RevivedTickets {
   readonly #session: Owner;
-  readonly #backgroundWork: ReadonlySet<Promise<void>>;
   readonly #folders: readonly string[];
   /** The prefixes of tickets outside `#folders`, least recently used first. */
   readonly #paths = new Set<string>();
-  readonly #ignoredNames = new Set<string>();
+  /** The removals in progress, each with the names of its tickets. */
+  readonly #removals = new Map<Promise<unknown>, readonly string[]>();
   #isSweeping = false;
 
-  constructor(session: Owner, backgroundWork: ReadonlySet<Promise<void>>) {
+  constructor(session: Owner) {
     this.#session = session;
-    this.#backgroundWork = backgroundWork;
     this.#folders = ticketFolders.map((folder) => folderPrefix(session.options.namespace, folder));
   }
 
@@ -61,11 +60,10 @@ export class RevivedTickets {
     this.#paths.delete(oldest);
   }
 
-  /** Leaves a ticket to a removal that is not part of the session's background work. Never rejects. */
-  async ignoreDuring(name: string, removal: Promise<unknown>): Promise<void> {
-    this.#ignoredNames.add(name);
-    await removal.catch(() => {});
-    this.#ignoredNames.delete(name);
+  /** Leaves unused tickets to their own removal, which also cleans up around them. Settles like `removal`. */
+  ignoreDuring<T>(keys: readonly string[], removal: Promise<T>): Promise<T> {
+    this.#removals.set(removal, keys.map(ticketNameIn));
+    return removal.finally(() => this.#removals.delete(removal));
   }
 
   /** Sends one request if nothing was revived, and none before the session's first release. Never rejects. */
@@ -76,8 +74,6 @@ export class RevivedTickets {
     try {
       const { keys } = await store.lease.timeToLive(leaseId, { keys: true, signal });
       const unused = keys.map(toText).filter((key) => this.#isUnusedTicket(key));
-      // A removal in progress goes first, because it also cleans up around the ticket.
-      if (unused.length > 0) await Promise.all(this.#backgroundWork);
       for (const key of unused) await this.#removeIfRevived(key).catch(ignoreDenial);
     } catch {
       // The next sweep retries.
@@ -101,7 +97,8 @@ export class RevivedTickets {
   #isUnusedTicket(key: string): boolean {
     const { leaseId, messages } = this.#session;
     const name = ticketNameIn(key);
-    if (messages.has(name) || this.#ignoredNames.has(name) || !isTicketNameOf(leaseId, name)) return false;
+    if (messages.has(name) || !isTicketNameOf(leaseId, name)) return false;
+    if ([...this.#removals.values()].some((names) => names.includes(name))) return false;
     return this.#isInFolder(key) || this.#paths.has(pathOf(key));
   }
 

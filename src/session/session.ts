@@ -132,7 +132,7 @@ export class Session {
     this.names = new TicketNames(leaseId);
     this.receipts = new Receipts(receiptPrefix(options.namespace, leaseId));
     this.signal = this.#controller.signal;
-    this.revived = new RevivedTickets(this, group.backgroundWork);
+    this.revived = new RevivedTickets(this);
     this.#runtime = options.runtime;
     this.#deadline = deadline;
     const onGone = (): void => this.#lose('revoked');

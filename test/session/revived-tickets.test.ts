@@ -186,6 +186,32 @@ describe('after a restore that the session survives', () => {
     },
   );
 
+  it('a local waiter does not inherit a revived ticket #revived-not-inherited', async () => {
+    const mutex = client.mutex('m');
+    const [first, second, third, fourth] = [
+      mutex.acquire(),
+      mutex.acquire(),
+      mutex.acquire(),
+      mutex.acquire(),
+    ];
+    await soon((await first).release());
+    await undo(async () => (await second).release());
+    const undone = await third;
+
+    await expect(undone.release()).rejects.toMatchObject({ code: 'HOLD_LOST' });
+
+    expect((await soon(fourth)).fencingToken).toBeGreaterThan(undone.fencingToken);
+  });
+
+  it('a pending call at a barrier does not delay the removal', async () => {
+    const party = await waiting((signal) => client.cyclicBarrier('b', { parties: 2 }).wait({ signal }));
+    const hold = await soon(client.mutex('m').acquire());
+    await undo(() => hold.release());
+    await pass(sweepMs);
+    expect(tickets()).toEqual([expect.stringContaining('cyclic-barrier')]);
+    await party[Symbol.asyncDispose]();
+  });
+
   it('a ticket that reuses the name during the sweep stays #revived-reused', async () => {
     const hold = await client.mutex('m').acquire();
     await undo(() => hold.release());

@@ -90,7 +90,7 @@ export const electionMutants: readonly Mutant[] = [
   {
     name: 'a yield that failed leaves its ticket in the wait queue',
     file: 'src/election/yield-ticket.ts',
-    find: 'session.runInBackground(removeBoth(ticket, nextKey));',
+    find: 'session.runInBackground(session.revived.ignoreDuring([ticket.key, nextKey], removeBoth(ticket, nextKey)));',
     replace: '',
     simulation: { workload: 'succession', size: 'micro', seed: 20, rule: 'liveness' },
   },

@@ -454,15 +454,22 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'restore: the sweep overtakes the removal of an abandoned ticket',
     file: 'src/session/revived-tickets.ts',
-    find: 'this.#ignoredNames.add(name);',
+    find: 'this.#removals.set(removal, keys.map(ticketNameIn));',
     replace: '',
     test: 'sweep-after-abandon',
   },
   {
     name: 'restore: the sweep overtakes a removal in the background',
     file: 'src/session/revived-tickets.ts',
-    find: 'if (unused.length > 0) await Promise.all(this.#backgroundWork);',
-    replace: '',
+    find: 'names.includes(name)',
+    replace: 'false',
     test: 'sweep-after-background',
+  },
+  {
+    name: 'restore: a local hand-over adopts a revived ticket',
+    file: 'src/line/remove-ticket.ts',
+    find: 'removed.next.createRevision > ticket.createRevision',
+    replace: 'true',
+    test: 'revived-not-inherited',
   },
 ];
