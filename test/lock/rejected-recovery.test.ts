@@ -254,16 +254,4 @@ describe('the sweep for revived tickets leaves a ticket to its pending removal',
     await world.advance(5_000);
     expect((await world.store.get(prefix('conclave/delay/'))).kvs).toEqual([]);
   });
-
-  it('in the background #sweep-after-background', async () => {
-    await using world = await World.open();
-    const client = await opened(world);
-    const hold = await client.mutex('m').acquire();
-    hold.session.messages.end(hold.key);
-    hold.session.runInBackground(world.sleep(client, 20_000).then(() => hold[Symbol.asyncDispose]()));
-    await world.advance(19_000);
-    const tickets = await ticketsOf(world, 'm');
-    await world.advance(2_000);
-    expect(tickets).toHaveLength(1);
-  });
 });

@@ -73,7 +73,7 @@ it('every citation names an id of its page', () => {
 });
 
 it('every citation is directly above a test, a scenario or a workload', () => {
-  const test = /^(it|test|describe)\b|^export const \w+: (Scenario|Workload) =/;
+  const test = /^(it|test|describe)\b|^export const \w+: (Scenario|Workload|readonly Workload\[\]) =/;
   expect(citations.filter(({ code }) => !test.test(code))).toEqual([]);
 });
 

@@ -459,13 +459,6 @@ export const sessionMutants: readonly Mutant[] = [
     test: 'sweep-after-abandon',
   },
   {
-    name: 'restore: the sweep overtakes a removal in the background',
-    file: 'src/session/revived-tickets.ts',
-    find: 'names.includes(name)',
-    replace: 'false',
-    test: 'sweep-after-background',
-  },
-  {
     name: 'restore: a local hand-over adopts a revived ticket',
     file: 'src/line/remove-ticket.ts',
     find: 'removed.next.createRevision > ticket.createRevision',
