@@ -519,7 +519,7 @@ export const lineMutants: readonly Mutant[] = [
     find: 'isReader(mine) ? older.every(isReader)',
     replace: 'isReader(mine) ? older.slice(0, 1).every(isReader)',
     test: 'lock-114',
-    simulation: { workload: 'rw-lock', size: 'micro', seed: 2, rule: 'I4' },
+    simulation: { workload: 'rw-lock', size: 'micro', seed: 6, rule: 'I1' },
   },
   {
     name: 'a writer is admitted while one reader holds the lock',

@@ -77,7 +77,7 @@ export const lockMutants: readonly Mutant[] = [
     find: 'then: [remove(key), ticket.removeRequest()],',
     replace: 'then: [ticket.removeRequest()],',
     test: 'lock-115',
-    simulation: { workload: 'rw-lock', size: 'micro', seed: 2, rule: 'I1' },
+    simulation: { workload: 'rw-lock', size: 'micro', seed: 3, rule: 'I1' },
   },
   {
     name: 'a downgrade removes write access from another hold',

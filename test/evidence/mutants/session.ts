@@ -54,7 +54,7 @@ export const sessionMutants: readonly Mutant[] = [
     find: 'if: [epoch, ...commit.if],',
     replace: 'if: [...commit.if],',
     test: 'lock-28',
-    simulation: { workload: 'mutex', size: 'micro', seed: 234, rule: 'liveness' },
+    simulation: { workload: 'mutex', size: 'micro', seed: 128, rule: 'available' },
   },
   {
     name: 'the epoch is not updated from a response',
@@ -144,7 +144,7 @@ export const sessionMutants: readonly Mutant[] = [
       replace: '',
     },
     test: 'lock-29',
-    simulation: { workload: 'mutex', size: 'micro', seed: 234, rule: 'liveness' },
+    simulation: { workload: 'mutex', size: 'micro', seed: 128, rule: 'available' },
   },
   {
     name: 'exactly once: the final read is one revision too late',

@@ -210,7 +210,7 @@ export const storeMutants: readonly Mutant[] = [
     find: "(outcome === 'unknown' && !isUnsafeToRepeat)",
     replace: "outcome === 'unknown'",
     test: 'store-11',
-    simulation: { workload: 'mutex', size: 'micro', seed: 30, rule: 'liveness' },
+    simulation: { workload: 'mutex', size: 'micro', seed: 64, rule: 'I10' },
   },
   {
     name: 'a failed endpoint is retried immediately',

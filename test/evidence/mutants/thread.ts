@@ -159,7 +159,7 @@ export const threadMutants: readonly Mutant[] = [
     find: "this.#send({ kind: 'heartbeat' });",
     replace: '',
     test: 'session-5',
-    simulation: { workload: 'threaded-mutex', size: 'micro', seed: 21, rule: 'T1' },
+    simulation: { workload: 'threaded-mutex', size: 'micro', seed: 31, rule: 'T1' },
   },
   {
     name: 'thread: a stall is measured from the last heartbeat',
