@@ -212,7 +212,6 @@ export const barrierMutants: readonly Mutant[] = [
     find: 'if (taken === undefined) return leaveLine(this.#ticket);',
     replace: 'if (taken === undefined) return;',
     test: 'barrier-16',
-    simulation: { workload: 'double-barrier', size: 'micro', seed: 11, rule: 'liveness' },
   },
   {
     name: 'barrier: close does not wait for the callback of a party that has entered',

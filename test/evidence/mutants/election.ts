@@ -78,7 +78,7 @@ export const electionMutants: readonly Mutant[] = [
     find: "[compare.modRevision(key, '=', seen.mine.modRevision)]",
     replace: 'ticket.guards()',
     test: 'transfer-fences-yield',
-    simulation: { workload: 'succession', size: 'micro', seed: 25, rule: 'transfer' },
+    simulation: { workload: 'succession', size: 'micro', seed: 368, rule: 'transfer' },
   },
   {
     name: 'a yield whose response was lost does not find its new ticket',

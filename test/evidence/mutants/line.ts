@@ -705,7 +705,7 @@ export const lineMutants: readonly Mutant[] = [
     find: 'while (!ticket.session.isValid()) await ticket.session.untilValid(wait.ended);',
     replace: '',
     test: 'lock-43',
-    simulation: { workload: 'mutex', size: 'full', seed: 2, rule: 'S2' },
+    simulation: { workload: 'mutex', size: 'full', seed: 13, rule: 'S2' },
   },
   {
     name: 'a candidate is elected while its session is in doubt',

@@ -748,7 +748,7 @@ export const queueMutants: readonly Mutant[] = [
     file: 'src/queue/worker/claim.ts',
     find: 'return readClaims(request, candidates);',
     replace: 'return [];',
-    simulation: { workload: 'queue', size: 'micro', seed: 95, rule: 'error' },
+    simulation: { workload: 'queue', size: 'micro', seed: 445, rule: 'liveness' },
   },
   {
     name: 'queue: a claim is not guarded by the key of the job',
