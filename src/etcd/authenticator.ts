@@ -13,9 +13,17 @@ export interface Tokens {
   renewedToken(rejected: Token): Promise<Token>;
 }
 
-/** Sends a request. If the server rejects the token, retries once with a new token. */
-export async function authenticated<T>(tokens: Tokens, send: (token: Token) => Promise<T>): Promise<T> {
-  const token = await tokens.token();
+/**
+ * Sends a request. If the server rejects the token, retries once with a new token.
+ *
+ * @param defersLogin whether the first attempt has no token
+ */
+export async function authenticated<T>(
+  tokens: Tokens,
+  send: (token: Token) => Promise<T>,
+  defersLogin = false,
+): Promise<T> {
+  const token = defersLogin ? undefined : await tokens.token();
   try {
     return await send(token);
   } catch (error) {

@@ -83,14 +83,16 @@ export class EtcdTransport implements Transport {
     endpoint: string,
     method: M,
     request: Calls[M]['request'],
-    { signal, requireLeader }: UnaryOptions,
+    { signal, requireLeader, defersLogin }: UnaryOptions,
   ): Promise<Calls[M]['response']> {
     const definition: RpcDefinition<Calls[M]['request'], Calls[M]['response']> = unaryRpcs[method];
     return this.#calls.runUntil(signal, endpoint, async (call) => {
       const connection = this.#connection(endpoint);
       try {
-        return await authenticated(connection, (token) =>
-          connection.unary(call, definition, request, { token, requireLeader }),
+        return await authenticated(
+          connection,
+          (token) => connection.unary(call, definition, request, { token, requireLeader }),
+          defersLogin,
         );
       } catch (error) {
         if (isConnectionFailure(asTransportError(error))) this.#drop(connection);

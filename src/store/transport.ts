@@ -98,6 +98,12 @@ export interface UnaryOptions {
    * waiting for a leader.
    */
   readonly requireLeader: boolean;
+  /**
+   * Whether to log in only if etcd rejects the request without a token.
+   *
+   * @internal
+   */
+  readonly defersLogin?: boolean;
 }
 
 /**

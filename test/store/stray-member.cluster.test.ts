@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../src/index.js';
 import { conclave } from '../cli/conclave-program.js';
 import { Cluster } from '../support/rig/cluster.js';
@@ -41,6 +41,22 @@ it('doctor and status show the stray member, and doctor does so even without a m
   expect([doctor.status, tie.status]).toEqual([1, 1]);
   for (const { stdout } of [doctor, tie]) expect(stdout).toMatch(/^problem +endpoints/m);
   expect(status.stdout).toContain('another cluster');
+});
+
+it('a member is identified without a login, which can need quorum', async () => {
+  const secured = await Cluster.start();
+  onTestFinished(() => secured.dispose());
+  await secured.etcdctl('user', 'add', 'root:secret');
+  await secured.etcdctl('auth', 'enable');
+  const password = vi.fn(() => 'secret');
+  await using client = await connect({
+    endpoints: secured.endpoints,
+    username: 'root',
+    password,
+    skipFirstResponse: true,
+  });
+  expect(await client.store.identity.probe(client.store.endpoint)).toHaveProperty('clusterId');
+  expect(password).not.toHaveBeenCalled();
 });
 
 it('members are identified while etcd is over quota', async () => {

@@ -5,6 +5,7 @@ import { Engine } from '../../src/memory/engine.js';
 import { MemoryTransport } from '../../src/memory/transport.js';
 import { Keeper } from '../../src/session/keeper.js';
 import { put } from '../../src/store/model/operations.js';
+import { hasConflictingClusters } from '../../src/store/request/rejections.js';
 import { type AdminTransport, type Transport, TransportError } from '../../src/store/transport.js';
 import { ManualRuntime } from './manual-runtime.js';
 import { neverSent } from './scripted-transport.js';
@@ -24,6 +25,8 @@ class Network implements Transport {
   readonly endpoints: readonly string[];
   readonly sent: string[] = [];
   readonly delaysMs = new Map<string, number>();
+  readonly connecting = new Set<string>();
+  readonly learners = new Set<string>();
   readonly #targets = new Map<string, Target>();
   readonly #links = new Map<string, MemoryTransport>();
   readonly #connections = new Map<string, object>();
@@ -51,19 +54,25 @@ class Network implements Transport {
     this.sent.push(`${endpoint} ${method}`);
     const target = this.#targets.get(endpoint);
     const delayMs = this.delaysMs.get(endpoint);
+    const link = this.#links.get(endpoint)!;
     if (target instanceof TransportError) throw target;
+    if (this.learners.has(endpoint) && method !== 'status')
+      throw new TransportError('unavailable', 'etcdserver: rpc not supported for learner');
     if (target === 'silent' || delayMs)
       await new Promise<void>((resolve, reject) => {
         if (delayMs) runtime.setTimer(delayMs, resolve);
         whenAborted(options.signal, () => reject(neverSent('canceled', 'cancelled')));
       });
-    return this.#links.get(endpoint)!.unary(endpoint, method, request, options);
+    return link.unary(endpoint, method, request, options);
   };
 
   readonly admin = {
+    admit: () => {},
     unary: (endpoint: string, method: string) => {
       this.sent.push(`${endpoint} ${method}`);
       const engine = this.#targets.get(endpoint) as Engine;
+      if (method === 'cluster.list')
+        return Promise.resolve({ ...engine.execute('status', {}), members: [{ clientUrls: [endpoint] }] });
       return Promise.resolve(method === 'maintenance.status' ? engine.execute('status', {}) : {});
     },
   } as unknown as AdminTransport;
@@ -79,7 +88,7 @@ class Network implements Transport {
   }
 
   isConnected(endpoint: string): boolean {
-    return this.#targets.get(endpoint) instanceof Engine;
+    return this.#targets.get(endpoint) instanceof Engine && !this.connecting.has(endpoint);
   }
 
   reset(endpoint: string): void {
@@ -241,6 +250,18 @@ describe('a new cluster id', () => {
     },
   );
 
+  it('is kept after a late response of the former cluster #stray-late', async () => {
+    const { network, client, store } = await connected(1);
+    network.delaysMs.set('a', 500);
+    const late = store.get('key');
+    await runtime.advance(50);
+    network.delaysMs.clear();
+    network.route('a', stray);
+    await clusterOf(client);
+    expect((await run(late)).header.clusterId).toBe(0xbbn);
+    expect(store.generation).toBe(1);
+  });
+
   it('is not followed from half of the endpoints #stray-half', async () => {
     const { network, client } = await connected(2);
     network.route('a', stray);
@@ -293,6 +314,20 @@ describe('at startup', () => {
     expect(await clusterOf(client)).toBe(0xaan);
   });
 
+  it.each(['unimplemented', 'unauthenticated', 'permission-denied'] as const)(
+    'a proxy that responds with %s is skipped #stray-proxy',
+    async (status) => {
+      const proxy = new TransportError(status, 'the server is not etcd');
+      expect(await clusterOf(clientOf(new Network(proxy, real)))).toBe(0xaan);
+    },
+  );
+
+  it('a learner is identified #stray-learner', async () => {
+    const network = new Network(stray, real, real);
+    network.learners.add('c');
+    expect(await clusterOf(clientOf(network))).toBe(0xaan);
+  });
+
   it('a wrong password does not lead to the member that has no users #stray-password', async () => {
     const denied = neverSent('invalid user ID or password', 'invalid-argument');
     await expect(clusterOf(clientOf(new Network(stray, denied, denied)))).rejects.toMatchObject({
@@ -309,6 +344,60 @@ describe('at startup', () => {
     await runtime.advance(10_000);
     expect(hold.signal.aborted).toBe(true);
     expect(await clusterOf(client)).toBe(0xaan);
+  });
+});
+
+describe('a provisional choice', () => {
+  async function lateTie() {
+    const network = new Network(stray, real, down);
+    network.connecting.add('b');
+    network.delaysMs.set('b', 700);
+    const client = clientOf(network);
+    const hold = await run(client.mutex('m').acquire());
+    await runtime.advance(500);
+    return { network, client, hold };
+  }
+
+  it('is suspended by a late tie, with a neutral warning #stray-late-tie', async () => {
+    const { network, client, hold } = await lateTie();
+    await expect(run(client.store.put('key', ''))).rejects.toSatisfy(hasConflictingClusters);
+    expect(network.sent).not.toContain('a put');
+    await runtime.advance(30_000);
+    expect(hold.signal.aborted).toBe(true);
+    expect(warnings.filter((each) => each.startsWith('b '))).toEqual([
+      expect.stringContaining('either may be'),
+    ]);
+    network.route('c', real);
+    expect(await clusterOf(client)).toBe(0xaan);
+  });
+
+  it('accepts no response during a tie, even to an earlier request #stray-tie-response', async () => {
+    const network = new Network(stray, real, down);
+    network.connecting.add('b');
+    network.delaysMs.set('b', 700);
+    const client = clientOf(network);
+    await clusterOf(client);
+    network.delaysMs.set('a', 500);
+    await expect(run(client.store.put('key', ''))).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+  });
+
+  it('resumes when the other cluster is gone, but does not move without a majority #stray-tie-ends', async () => {
+    const { network, client } = await lateTie();
+    network.route('a', down);
+    await expect(clusterOf(client)).rejects.toSatisfy(hasConflictingClusters);
+    network.route('a', stray);
+    network.route('b', down);
+    expect(await clusterOf(client)).toBe(0xbbn);
+  });
+
+  it('is not made permanent by cluster.sync #stray-sync', async () => {
+    const network = new Network(stray, down, down);
+    const client = clientOf(network);
+    await run(client.store.cluster.sync());
+    for (const endpoint of 'bc') network.route(endpoint, real);
+    await runtime.advance(10_000);
+    expect(await clusterOf(client)).toBe(0xaan);
+    expect((await run(client.store.cluster.sync())).endpoints).toHaveLength(1);
   });
 });
 

@@ -44,18 +44,18 @@ interface Parts {
 
 /** Sends cluster administration requests. */
 export class AdminCaller {
+  readonly identity: ClusterIdentity;
   readonly #caller: Caller;
   readonly #endpoints: Endpoints;
   readonly #admin: AdminTransport | undefined;
   readonly #unguarded: AdminTransport | undefined;
-  readonly #identity: ClusterIdentity;
 
   constructor(caller: Caller, endpoints: Endpoints, { admin, unguarded, identity }: Parts) {
     this.#caller = caller;
     this.#endpoints = endpoints;
     this.#admin = admin;
     this.#unguarded = unguarded;
-    this.#identity = identity;
+    this.identity = identity;
   }
 
   /**
@@ -128,7 +128,7 @@ export class AdminCaller {
     const mismatch = new Error('another member');
     const probes = this.#endpoints.all.map(async (endpoint) => {
       const status = await this.send('maintenance.status', {}, { endpoint, signal, timeoutMs });
-      if (!this.#identity.isOther(status.header.clusterId) && matches(status)) return endpoint;
+      if (!this.identity.isOther(status.header.clusterId) && matches(status)) return endpoint;
       throw mismatch;
     });
     try {

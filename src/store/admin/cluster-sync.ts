@@ -58,7 +58,9 @@ export async function syncEndpoints(
   options.signal?.throwIfAborted();
   const isReachable = probed.some(({ result }) => result === 'responsive');
   const usable = probed.filter(({ result }) => result === 'responsive' || result === 'silent');
-  if (isReachable) endpoints.replace(usable.map(({ endpoint }) => endpoint));
+  // A stray member advertises only itself, and would then be its own majority.
+  const next = new Set([...usable.map(({ endpoint }) => endpoint), ...caller.identity.awaitedEndpoints]);
+  if (isReachable) endpoints.replace([...next]);
   const ignored = probed.flatMap(({ endpoint, result }): IgnoredEndpoint[] => {
     if (result === 'responsive') return [];
     if (result !== 'silent') return [{ endpoint, reason: result }];

@@ -137,6 +137,9 @@ export class Cluster {
    * (`localhost`, container addresses). Do not call this method if all members advertise `localhost`: only
    * the member on this machine would remain in use.
    *
+   * Until a majority of the endpoints have reported the same cluster id, those that did not respond at
+   * startup remain in use too.
+   *
    * Each call syncs once. Call it periodically if the membership of the cluster changes.
    */
   async sync(options: CallOptions = {}): Promise<SyncedEndpoints> {

@@ -8,7 +8,7 @@ import { Survey } from './survey.js';
 
 /**
  * How long startup waits for more results if there is no majority, in twentieths of the call timeout. An
- * endpoint that has not accepted a connection is presumed dead, whereas a connected one may be logging in.
+ * endpoint that has not accepted a connection is presumed dead, whereas a connected one may just be busy.
  * Time is counted in steps so that a blocked event loop does not count.
  */
 const patience = { stepsPerTimeout: 20, unconnected: 2, connected: 10 };
@@ -27,8 +27,12 @@ export class ClusterIdentity {
   readonly #context: StoreContext;
   readonly #probes: IdentityProbes;
   readonly #stepMs: number;
-  /** The id that each stray endpoint had when the warning about it was emitted. */
-  readonly #warned = new Map<string, bigint>();
+  /** The latest warning about each endpoint. */
+  readonly #warned = new Map<string, string>();
+  /** The survey by which the cluster was chosen, until a majority confirms that choice. */
+  #provisional: Survey | undefined;
+  /** The error for all calls while the endpoints disagree and no cluster has ever had a majority. */
+  #conflict: TransportError | undefined;
   #choosing: Promise<Survey> | undefined;
   #confirmation: Timer | undefined;
   #isClosed = false;
@@ -49,6 +53,22 @@ export class ClusterIdentity {
     return endpoints.count > 1 && transport.connectionTo !== undefined;
   }
 
+  /** Whether there is a cluster that calls may use. */
+  get isChosen(): boolean {
+    return this.id !== undefined && !this.#conflict;
+  }
+
+  /** The endpoints that may yet overturn a choice that no majority has confirmed. */
+  get awaitedEndpoints(): readonly string[] {
+    const headers = this.#provisional?.headers;
+    return this.#context.endpoints.all.filter((each) => headers && headers.get(each)?.clusterId !== this.id);
+  }
+
+  /** Increases whenever the cluster is replaced. */
+  get generation(): number {
+    return this.#context.highWater.generation;
+  }
+
   /** Returns whether the id belongs to another cluster. Headers that etcd's gRPC proxy generates have no id. */
   isOther(clusterId: bigint): boolean {
     return clusterId !== this.id && clusterId !== 0n && this.id !== undefined;
@@ -58,10 +78,15 @@ export class ClusterIdentity {
    * Checks the header of a response. If it shows that the cluster was replaced, all sessions have ended when
    * this returns.
    *
+   * @param generation the generation in which the request was sent or the stream was opened
    * @returns the error to report instead of the response, if the response must not be used
    */
-  check(endpoint: string, header: Header): TransportError | undefined {
+  check(endpoint: string, header: Header, generation: number): TransportError | undefined {
+    if (this.#conflict) return this.#conflict;
     if (header.clusterId === this.id || header.clusterId === 0n) return undefined;
+    // A late response of the former cluster is no evidence that it is back.
+    if (generation !== this.generation)
+      return new TransportError('unavailable', this.#describeStray(endpoint, header));
     const { endpoints, transport } = this.#context;
     const isOnlyEndpoint = endpoints.count === 1 && endpoints.all.includes(endpoint);
     if (this.id === undefined || isOnlyEndpoint) {
@@ -83,12 +108,13 @@ export class ClusterIdentity {
   /**
    * Chooses the first cluster: the one with a majority, or else the only one that responds.
    *
-   * @returns the error to report for a request to `endpoint`, if no cluster could be chosen
+   * @returns the error to report for a request to `endpoint`, if no cluster could be chosen or the
+   *   endpoint refused the probe
    */
   async choose(endpoint: string): Promise<TransportError | undefined> {
     this.#choosing ??= this.#choose().finally(() => (this.#choosing = undefined));
     const survey = await this.#choosing;
-    return this.id === undefined ? survey.failure(endpoint) : undefined;
+    return this.isChosen ? survey.refusalBy(endpoint) : (this.#conflict ?? survey.failure(endpoint));
   }
 
   close(): void {
@@ -99,8 +125,9 @@ export class ClusterIdentity {
   async #choose(): Promise<Survey> {
     const survey = await this.#surveyLiveEndpoints();
     const { unopposed } = survey;
-    if (this.id === undefined && unopposed) {
+    if (this.id === undefined && unopposed && !this.#conflict) {
       this.#adopt(unopposed);
+      this.#provisional = survey;
       this.#confirmLater();
     }
     return survey;
@@ -116,7 +143,7 @@ export class ClusterIdentity {
         const { pending } = survey;
         const isAnyConnected = pending.some((endpoint) => transport.isConnected?.(endpoint));
         const maxSteps = isAnyConnected ? patience.connected : patience.unconnected;
-        if (this.id !== undefined || pending.length === 0 || steps >= maxSteps) return resolve(survey);
+        if (this.isChosen || pending.length === 0 || steps >= maxSteps) return resolve(survey);
         timer = runtime.setTimer(this.#stepMs, () => wait(survey, steps + 1), { isLimit: true });
       };
       this.#survey((survey) => wait(survey, 0));
@@ -147,13 +174,21 @@ export class ClusterIdentity {
         survey.record(endpoint, result);
         const { majority } = survey;
         if (majority && !wasDecided) this.#adopt(majority);
+        if (this.id === undefined || this.#provisional) this.#updateConflict(survey);
         if (survey.isDecided) for (const [each, header] of survey.headers) this.#warnIfStray(each, header);
         onResult(survey);
       });
     }
   }
 
+  /** Only a complete survey ends a conflict, because the member that disagreed may be the slowest. */
+  #updateConflict({ conflict, isDecided, unopposed }: Survey): void {
+    if (conflict) this.#conflict = conflict;
+    else if (isDecided && unopposed && !this.isOther(unopposed.clusterId)) this.#conflict = undefined;
+  }
+
   #adopt(header: Header): void {
+    this.#provisional = this.#conflict = undefined;
     const before = this.id;
     this.id = header.clusterId;
     if (before === undefined || before === this.id) return;
@@ -166,12 +201,15 @@ export class ClusterIdentity {
   }
 
   #warnIfStray(endpoint: string, header: Header): void {
-    if (!this.isOther(header.clusterId) || this.#warned.get(endpoint) === header.clusterId) return;
-    this.#warned.set(endpoint, header.clusterId);
-    warn(
-      `${this.#describeStray(endpoint, header)}, so this client does not use it. If the member lost its ` +
-        'data, stop it and add it to the cluster again. Otherwise, correct the endpoints.',
-    );
+    if (!this.isOther(header.clusterId)) return;
+    const text = this.#provisional
+      ? `${endpoint} reports etcd cluster ${header.clusterId.toString(16)}, and this client started with ` +
+        `${this.id?.toString(16) ?? ''}. Neither has a majority of the endpoints, so either may be the wrong ` +
+        'one, and calls fail. Compare the output of `etcdctl member list` for each endpoint.'
+      : `${this.#describeStray(endpoint, header)}, so this client does not use it. If the member lost its ` +
+        'data, stop it and add it to the cluster again. Otherwise, correct the endpoints.';
+    if (this.#warned.get(endpoint) !== text) warn(text);
+    this.#warned.set(endpoint, text);
   }
 
   #describeStray(endpoint: string, { clusterId }: Header): string {

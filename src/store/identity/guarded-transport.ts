@@ -92,9 +92,10 @@ export class GuardedTransport implements Transport {
       snapshot: (endpoint, signal) => this.#snapshot(admin, endpoint, signal),
       unary: async (endpoint, method, request, options) => {
         if (this.#identity.needsProbes) await this.#verify(endpoint, options.signal);
+        const { generation } = this.#identity;
         const response = await admin.unary(endpoint, method, request, options);
         const { header }: HasHeader = response;
-        if (header) this.#accept(endpoint, header);
+        if (header) this.#accept(endpoint, header, generation);
         return response;
       },
     };
@@ -114,6 +115,7 @@ export class GuardedTransport implements Transport {
     listener: StreamListener<Message>,
     open: (listener: StreamListener<Message>) => Stream<Command>,
   ): Stream<Command> {
+    const { generation } = this.#identity;
     const buffered: Command[] = [];
     let inner: Stream<Command> | undefined;
     let isClosed = false;
@@ -127,7 +129,7 @@ export class GuardedTransport implements Transport {
       listener.ended(error);
     };
     const message = (received: Message): void => {
-      const stray = this.#identity.check(endpoint, received.header);
+      const stray = this.#identity.check(endpoint, received.header, generation);
       if (stray) ended(stray);
       else if (!isClosed) listener.message(received);
     };
@@ -145,10 +147,11 @@ export class GuardedTransport implements Transport {
   /** Checks the outcome of a request that has just been sent. */
   #checked<T extends HasHeader>(endpoint: string, signal: Signal, sent: Promise<T>): Promise<T> {
     const connection = this.#connectionTo(endpoint);
+    const { generation } = this.#identity;
     return sent.then(
       (response) => {
         // The outcome of a rejected write is unknown, because the client may yet move to that cluster.
-        if (response.header) this.#accept(endpoint, response.header, connection);
+        if (response.header) this.#accept(endpoint, response.header, generation, connection);
         return response;
       },
       (error: unknown) => {
@@ -172,9 +175,10 @@ export class GuardedTransport implements Transport {
   async #verify(endpoint: string, signal: Signal): Promise<void> {
     await this.#untilChosen(endpoint, signal);
     const connection = this.#connectionTo(endpoint);
+    const { generation } = this.#identity;
     const result = await unlessAborted(this.#identity.probe(endpoint), signal);
     if (result instanceof TransportError) throw unsent(result);
-    const stray = this.#identity.check(endpoint, result);
+    const stray = this.#identity.check(endpoint, result, generation);
     if (stray) throw unsent(stray);
     if (connection) this.#clusterIds.set(connection, result.clusterId);
   }
@@ -185,14 +189,14 @@ export class GuardedTransport implements Transport {
   }
 
   /** @throws TransportError if the header is from another cluster */
-  #accept(endpoint: string, header: Header, connection?: object): void {
-    const stray = this.#identity.check(endpoint, header);
+  #accept(endpoint: string, header: Header, generation: number, connection?: object): void {
+    const stray = this.#identity.check(endpoint, header, generation);
     if (stray) throw stray;
     if (connection) this.#clusterIds.set(connection, header.clusterId);
   }
 
   get #mustChoose(): boolean {
-    return this.#identity.id === undefined && this.#identity.needsProbes;
+    return !this.#identity.isChosen && this.#identity.needsProbes;
   }
 
   #isVerified(endpoint: string): boolean {

@@ -3,12 +3,13 @@ import type { Runtime } from '../../base/runtime.js';
 import type { Header } from '../model/results.js';
 import { isSpaceExceeded } from '../request/outcome.js';
 import { memberProbe } from '../request/proof.js';
+import { isRejectedByLearner } from '../request/rejections.js';
 import { type Transport, TransportError } from '../transport.js';
 
 /** The header with which a member identified itself, or the reason why it did not. */
 export type ProbeResult = Header | TransportError;
 
-/** A probe includes connecting and logging in, for which the default `dialTimeoutMs` allows this long. */
+/** A probe includes connecting, for which the default `dialTimeoutMs` allows this long. */
 export const probeTimeoutMs = 5_000;
 
 /** Requests the cluster id of members. Each connection has at most one probe in flight. */
@@ -37,11 +38,13 @@ export class IdentityProbes {
     const abort = (): void => signal.abort(undefined);
     const timer = this.#runtime.setTimer(this.#timeoutMs, abort, { background: true, isLimit: true });
     // A member without a leader must be counted, or a stray member would win whenever quorum is lost.
-    const options = { signal, requireLeader: false };
+    // Such a member cannot complete a login either.
+    const options = { signal, requireLeader: false, defersLogin: true };
     try {
       const { header } = await this.#transport
         .unary(endpoint, 'txn', memberProbe, options)
-        .catch((error: unknown) => {
+        .catch((error: unknown): Promise<{ readonly header: Header }> => {
+          if (isRejectedByLearner(error)) return this.#transport.unary(endpoint, 'status', {}, options);
           if (!isSpaceExceeded(error)) throw error;
           // Over quota, etcd 3.4 rejects even an empty transaction.
           return this.#transport.unary(endpoint, 'leaseTimeToLive', { id: 0n, keys: false }, options);

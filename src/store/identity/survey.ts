@@ -1,5 +1,6 @@
 import type { Header } from '../model/results.js';
-import { blamesEndpoint } from '../request/outcome.js';
+import { blamesEndpoint, isAuthRejection } from '../request/outcome.js';
+import { ClusterConflict } from '../request/rejections.js';
 import { TransportError } from '../transport.js';
 import { noResponseFrom, type ProbeResult } from './identity-probes.js';
 
@@ -37,7 +38,7 @@ export class Survey {
   }
 
   /**
-   * A header of the only cluster that responded. A member that rejected the probe may belong to another
+   * A header of the only cluster that responded. A member that rejected the login may belong to another
    * cluster: a stray member has no users, so it alone accepts a wrong password.
    */
   get unopposed(): Header | undefined {
@@ -45,13 +46,27 @@ export class Survey {
     return this.#isSplit || this.#rejection ? undefined : first;
   }
 
-  /** Explains to a request for `endpoint` why the survey found no cluster to use. */
+  /** Explains to a request for `endpoint` why a survey without a conflict found no cluster. */
   failure(endpoint: string): TransportError {
-    if (!this.#isSplit) return this.#rejection ?? this.#errors.get(endpoint) ?? noResponseFrom(endpoint);
+    return this.#rejection ?? this.#errors.get(endpoint) ?? noResponseFrom(endpoint);
+  }
+
+  /** Returns an error that causes a failover if the endpoint refused the probe, as a misconfigured proxy does. */
+  refusalBy(endpoint: string): TransportError | undefined {
+    const cause = this.#errors.get(endpoint);
+    return cause && !blamesEndpoint(cause)
+      ? new TransportError('unavailable', cause.detail, { cause })
+      : undefined;
+  }
+
+  /** An error that lists the cluster ids, if they differ. */
+  get conflict(): TransportError | undefined {
+    if (!this.#isSplit) return undefined;
     const ids = [...this.headers].map(([each, { clusterId }]) => `${each} (${clusterId.toString(16)})`);
     return new TransportError(
       'unavailable',
       `the endpoints belong to different clusters, and none has a majority: ${ids.sort().join(', ')}`,
+      { cause: new ClusterConflict() },
     );
   }
 
@@ -60,7 +75,7 @@ export class Survey {
   }
 
   get #rejection(): TransportError | undefined {
-    return [...this.#errors.values()].find((error) => !blamesEndpoint(error));
+    return [...this.#errors.values()].find(isAuthRejection);
   }
 
   #votesFor({ clusterId }: Header): number {

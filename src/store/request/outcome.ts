@@ -125,6 +125,11 @@ export function blamesEndpoint(error: TransportError): boolean {
   return outcomeOf(error) !== 'refused' && !findKnownError(error)?.isClusterWide;
 }
 
+/** Returns whether etcd itself, as opposed to a proxy, rejected the credentials or their permissions. */
+export function isAuthRejection(error: TransportError): boolean {
+  return findKnownError(error)?.error === denied;
+}
+
 /**
  * Converts a transport error to a library error. All such conversions go through this function.
  *

@@ -10,9 +10,19 @@ export function hasTooManyOps(error: unknown): boolean {
   return detailOf(error).includes('too many operations');
 }
 
-/** Returns whether the client could not choose a cluster at startup, because its endpoints disagree. */
+/** Returns whether the member rejected a request because it is a learner. */
+export function isRejectedByLearner(error: unknown): boolean {
+  return detailOf(error).includes('rpc not supported for learner');
+}
+
+/** The cause by which `hasConflictingClusters` recognizes an error. */
+export class ClusterConflict extends Error {
+  override readonly name = 'ClusterConflict';
+}
+
+/** Returns whether the client could not choose a cluster, because its endpoints disagree. */
 export function hasConflictingClusters(error: unknown): boolean {
-  return detailOf(error).includes('belong to different clusters');
+  return error instanceof ClusterConflict || (error instanceof Error && hasConflictingClusters(error.cause));
 }
 
 /** Returns etcd's message from the error or from one of its causes. */

@@ -68,7 +68,7 @@ The checks write a temporary key, NAMESPACE/doctor/probe-PID, and then delete it
     const responded = results.flatMap((each) => ('status' in each ? [each] : []));
     if (results.every((each) => 'error' in each)) throw reasonOf(results);
     const { identity } = conclave.store;
-    if (identity.id === undefined) {
+    if (!identity.isChosen) {
       report(evaluateEndpoints(results)); // the other checks need a cluster
       return exitStatus.problemFound;
     }
