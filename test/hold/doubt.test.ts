@@ -21,11 +21,11 @@ const methods: Record<string, (client: Conclave, world: World) => Promise<[Hold,
   },
   tryUpgrade: async (client) => {
     const hold = await client.rwLock('l').read.acquire();
-    return [hold, hold.tryUpgrade];
+    return [hold, () => hold.tryUpgrade()];
   },
   downgrade: async (client) => {
     const hold = await client.rwLock('l').write.acquire();
-    return [hold, hold.downgrade];
+    return [hold, () => hold.downgrade()];
   },
 };
 
