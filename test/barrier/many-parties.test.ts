@@ -214,14 +214,15 @@ describe('parties in a single process', () => {
     const gaveUp = wait(client, stop.signal);
     void wait(crashed);
     await world.settle();
-    // The party has stopped waiting, but its watch stays open until the withdrawal completes.
+    // One party stops waiting, but its watch stays open for the next, whose ticket is still in flight.
     world.latency(client, { requestMs: 1_000 });
+    const next = wait(client);
+    await world.advance(10);
     stop.abort('enough');
     await world.advance(10);
     world.latency(client, {});
     await world.expireSession(crashed);
 
-    const next = wait(client);
     await world.run(gaveUp);
 
     const rounds = await world.run(Promise.all([next, wait(other), wait(other)]));

@@ -211,6 +211,7 @@ describe("after etcd is restored quickly enough that the process's lease survive
     await moveTo(engine);
     const other = Conclave.over(new MemoryTransport(engine), { runtime });
     await soon(other.mutex('m').acquire(), 2 * sessionTtlMs);
+    expect(hold.session.signal.reason).toMatchObject({ reason: 'revoked' });
     await soon(other.close());
   });
 

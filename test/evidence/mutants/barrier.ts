@@ -685,10 +685,15 @@ export const barrierMutants: readonly Mutant[] = [
     test: 'barrier-retry-records',
   },
   {
-    name: 'barrier arrival: a withdrawn ticket is removed again',
+    name: 'barrier arrival: a withdrawn ticket is removed again (both guards)',
     file: 'src/barrier/arrival.ts',
     find: 'if (!result) this.abandoned.forget(call);',
     replace: '',
+    also: {
+      file: 'src/barrier/arrival.ts',
+      find: 'session.isAlive() && this.abandoned.forget(call)',
+      replace: '{}',
+    },
     test: 'barrier-retry-cost',
   },
   {
