@@ -19,7 +19,7 @@ const isolated = 'test/**/*.isolated.test.ts';
 const site = 'test/site/*.test.ts';
 const forbidRealTime = 'test/support/setup/forbid-real-time.ts';
 
-/** Resolves an import of `src` to its output in `dist`, which Node loads and runs much faster than vitest's module runner. */
+/** Resolves an import of `src` to its output in `.modules`, which Node loads and runs much faster than vitest's module runner. */
 const compiledLibrary: Plugin = {
   name: 'compiled-library',
   enforce: 'pre',
@@ -28,7 +28,7 @@ const compiledLibrary: Plugin = {
     const path = relative(resolve('src'), resolve(dirname(importer), specifier));
     // The tests of NestJS 11 mock the packages that this folder imports.
     if (path.startsWith('..') || path.startsWith('nestjs')) return undefined;
-    const compiled = join(resolve('dist'), path);
+    const compiled = join(resolve('.modules'), path);
     return existsSync(compiled) ? compiled : undefined;
   },
 };
@@ -42,7 +42,7 @@ function project(name: string, groupOrder: number, options: Options): TestProjec
       name,
       maxWorkers,
       sequence: { groupOrder },
-      server: { deps: { external: [/\/dist\//] } },
+      server: { deps: { external: [/\/(dist|\.modules)\//] } },
       // `v8.queryObjects` is experimental, and many tests make a handler fail on purpose.
       execArgv: ['--disable-warning=ExperimentalWarning', '--disable-warning=ConclaveWarning'],
       // Timeouts only end a test that hangs: they leave room for a busy machine.

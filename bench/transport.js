@@ -33,7 +33,7 @@ process.on('exit', () => {
 });
 await etcd.start(program);
 
-const sides = [join(released, 'package/dist'), join(root, 'dist')].map((folder) =>
+const sides = [join(released, 'package/dist'), join(root, '.modules')].map((folder) =>
   fork(new URL('transport-worker.js', import.meta.url), [folder, etcd.endpoint]),
 );
 await Promise.all(sides.map((side) => once(side, 'message')));

@@ -1,7 +1,7 @@
 // Bundles the code that runs in queue handler processes, and writes it as strings to
-// dist/queue/worker/processes/programs.js.
+// dist/chunks/handler-programs.js.
 import { build } from 'esbuild';
-import { rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
 process.chdir(fileURLToPath(new URL('..', import.meta.url)));
@@ -26,7 +26,6 @@ async function bundle(name) {
 
 const programs = { main: await bundle('main'), watchdog: await bundle('watchdog') };
 writeFileSync(
-  'dist/queue/worker/processes/programs.js',
+  'dist/chunks/handler-programs.js',
   `export const programs = ${JSON.stringify(programs, null, 2)};\n`,
 );
-rmSync('dist/queue/worker/processes/child', { recursive: true, force: true }); // The tsc output for these sources is never loaded.

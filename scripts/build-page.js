@@ -1,4 +1,4 @@
-// Bundles the browser assets of the `conclave ui` dashboard into dist/ui/page-files.js.
+// Bundles the browser assets of the `conclave ui` dashboard into dist/chunks/page-files.js.
 import { build } from 'esbuild';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { basename } from 'node:path';
@@ -30,4 +30,7 @@ const files = {
   'index.html': readFileSync(at('src/ui/page/index.html'), 'utf8'),
   ...Object.fromEntries(outputFiles.map(({ path, text }) => [basename(path), text])),
 };
-writeFileSync(at('dist/ui/page-files.js'), `export const pageFiles = ${JSON.stringify(files, null, 2)};\n`);
+writeFileSync(
+  at('dist/chunks/page-files.js'),
+  `export const pageFiles = ${JSON.stringify(files, null, 2)};\n`,
+);

@@ -1,4 +1,4 @@
-import { Mutex } from 'async-mutex';
+import * as asyncMutex from 'async-mutex';
 import { boundMethod } from '../base/bound-method.js';
 import { CallOrder } from '../base/call-order.js';
 import { ConflictError, isConclaveError, UnsupportedError } from '../base/errors.js';
@@ -18,7 +18,7 @@ export class Leadership extends Hold {
   readonly #line: Line;
   readonly #candidacy: Candidacy;
   readonly #rewriter: TicketWriter;
-  readonly #writes = new Mutex();
+  readonly #writes = new asyncMutex.Mutex();
   readonly #transfers = new CallOrder();
   /** The value that the ticket is known to contain. */
   #value: string;

@@ -1,5 +1,5 @@
 import { setMaxListeners } from 'node:events';
-import { Mutex } from 'async-mutex';
+import * as asyncMutex from 'async-mutex';
 import { untilAborted } from '../base/when-aborted.js';
 import { CallOrder } from '../base/call-order.js';
 import { Cancellation } from '../base/cancellation.js';
@@ -62,7 +62,7 @@ export class ClientContext {
   readonly #stopper = new PublicAbortController();
   readonly #closer = new AbortController();
   readonly #closedController = new AbortController();
-  readonly #opening = new Mutex();
+  readonly #opening = new asyncMutex.Mutex();
   /**
    * The next attempt to open a session, shared by all calls made before it starts. Because it is shared,
    * callers that give up do not leave their own attempts queued on `#opening`.

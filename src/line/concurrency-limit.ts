@@ -1,4 +1,4 @@
-import { Semaphore } from 'async-mutex';
+import * as asyncMutex from 'async-mutex';
 import type { Signal } from '../base/cancellation.js';
 import { Registry } from '../base/registry.js';
 import { raceSignal } from '../base/wait.js';
@@ -6,7 +6,7 @@ import { raceSignal } from '../base/wait.js';
 /** Limits how many calls run concurrently for each key. The other calls start in call order. */
 export class ConcurrencyLimit {
   readonly #limit: number;
-  readonly #semaphores = new Registry<Semaphore>();
+  readonly #semaphores = new Registry<asyncMutex.Semaphore>();
 
   constructor(limit: number) {
     this.#limit = limit;
@@ -20,7 +20,7 @@ export class ConcurrencyLimit {
   run<T>(key: string, signal: Signal, work: () => Promise<T>): Promise<T> {
     return this.#semaphores.use(
       key,
-      () => new Semaphore(this.#limit),
+      () => new asyncMutex.Semaphore(this.#limit),
       async (semaphore) => {
         const isFull = semaphore.isLocked();
         const slot = semaphore.acquire();

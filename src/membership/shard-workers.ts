@@ -1,4 +1,4 @@
-import { Semaphore } from 'async-mutex';
+import * as asyncMutex from 'async-mutex';
 import { settledWithin } from '../base/wait.js';
 import { Acquirer } from '../hold/acquirer.js';
 import type { ClientContext } from '../hold/client-context.js';
@@ -31,7 +31,7 @@ export class ShardWorkers {
   readonly #layout: ShardsLayout;
   readonly #options: ShardWorkersOptions;
   readonly #spec: TicketSpec;
-  readonly #turns = new Semaphore(maxTurns);
+  readonly #turns = new asyncMutex.Semaphore(maxTurns);
   readonly #running = new Map<number, { readonly stop: AbortController; readonly ended: Promise<void> }>();
   #wanted: ReadonlySet<number> = new Set();
 

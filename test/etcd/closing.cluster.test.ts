@@ -127,7 +127,7 @@ describe('a process exits on its own after closing its transport', () => {
   /** Counts the timers that delay `close()` or the exit after it. Rejects if anything else keeps the process alive. */
   async function timersLeft(endpoint: string, body: string): Promise<number> {
     const args = ['--input-type=module', '-e', script(endpoint, body)];
-    const cwd = new URL('../../dist/', import.meta.url);
+    const cwd = new URL('../../.modules/', import.meta.url);
     const { stdout } = await promisify(execFile)(process.execPath, args, { cwd, timeout: guardMs });
     return Number.parseInt(stdout);
   }

@@ -14,7 +14,7 @@ const ttlMs = 6_000;
 const program = `
   const { once } = require('node:events');
   const { parentPort, workerData } = require('node:worker_threads');
-  const load = (file) => import(new URL(file, workerData.dist).href);
+  const load = (file) => import(new URL(file, workerData.modules).href);
   void (async () => {
     const [{ systemRuntime: runtime }, { EtcdTransport }, { Endpoints }, { HighWater }, { KeepAlive }] = await Promise.all(
       ['base/runtime.js', 'etcd/transport.js', 'store/request/endpoints.js', 'store/request/high-water.js', 'store/lease/keep-alive.js'].map(load),
@@ -52,8 +52,8 @@ afterAll(async () => {
 
 it('a worker thread keeps a lease alive while the main thread is blocked', async () => {
   const renewals = new Int32Array(new SharedArrayBuffer(4));
-  const dist = new URL('../../dist/', import.meta.url).href;
-  const workerData = { dist, endpoint: cluster.endpoints[0], ttlMs, renewals };
+  const modules = new URL('../../.modules/', import.meta.url).href;
+  const workerData = { modules, endpoint: cluster.endpoints[0], ttlMs, renewals };
   const worker = new Worker(program, { eval: true, workerData });
   await once(worker, 'message');
   const { lease } = conclave.store;

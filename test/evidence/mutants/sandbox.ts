@@ -50,6 +50,9 @@ export class Sandbox {
   async #start(): Promise<Copy> {
     const folder = mkdtempSync(join(tmpdir(), 'conclave-mutants-'));
     for (const name of copied) cpSync(join(this.#root, name), join(folder, name), { recursive: true });
+    // The modules replace the bundle, so that one rewritten file also reaches the tests' child processes.
+    cpSync(join(this.#root, '.modules'), join(folder, 'dist'), { recursive: true });
+    symlinkSync('dist', join(folder, '.modules'));
     symlinkSync(join(this.#root, 'node_modules'), join(folder, 'node_modules'));
     const child = fork(new URL('trial.js', import.meta.url), {
       cwd: folder,

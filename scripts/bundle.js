@@ -1,0 +1,63 @@
+// Bundles tsc's output in `.modules` into `dist`. Node loads a few large modules much faster than hundreds of
+// small ones. This uses Rolldown because esbuild renames classes, or with `keepNames` slows down every closure.
+import { chmodSync, cpSync, readFileSync } from 'node:fs';
+import { dirname, join, relative, resolve, sep } from 'node:path';
+import { build } from 'rolldown';
+import ts from 'typescript';
+
+/** @type {{ exports: Record<string, string | { default: string }> }} */
+const manifest = JSON.parse(readFileSync('package.json', 'utf8'));
+const publicEntries = Object.values(manifest.exports).flatMap((target) =>
+  typeof target === 'string' ? [] : target.default.replace(/^\.\/dist\/|\.js$/g, ''),
+);
+// The launcher finds the thread's program by its own path.
+const entries = [...publicEntries, 'cli/main', 'thread/main', 'thread/launcher'];
+
+/** Each chunk has the matching modules and their imports, except the modules of an earlier chunk. */
+const chunks = {
+  store: /^(etcd\/transport|session\/keeper|base\/clock-offset)\.js$/, // all that the keep-alive thread loads
+  primitives: /^connect\.js$/,
+  'dev-server': /^server\//,
+  dashboard: /^overview\/open-overview\.js$|^ui\/(?!index\.js)/,
+};
+
+await build({
+  input: Object.fromEntries(entries.map((name) => [name, resolve(`.modules/${name}.js`)])),
+  platform: 'node',
+  external: (specifier, importer, isResolved) =>
+    importer !== undefined && !isResolved && !specifier.startsWith('.'),
+  preserveEntrySignatures: 'strict',
+  plugins: [
+    {
+      name: 'tsc-source-maps',
+      load: (path) => ({ code: readFileSync(path, 'utf8'), map: readFileSync(`${path}.map`, 'utf8') }),
+    },
+  ],
+  output: {
+    dir: 'dist',
+    chunkFileNames: 'chunks/[name].js',
+    codeSplitting: {
+      groups: Object.entries(chunks).map(([name, pattern]) => ({
+        name,
+        test: (path) => pattern.test(relative('.modules', path).replaceAll(sep, '/')),
+      })),
+    },
+    sourcemap: true,
+    minify: false,
+    minifyInternalExports: false,
+    comments: { jsdoc: false }, // the declarations and the source maps have them
+  },
+});
+chmodSync('dist/cli/main.js', 0o755);
+copyPublicDeclarations();
+
+/** Copies the declarations of the entry points, and all declarations that they import. */
+function copyPublicDeclarations() {
+  const files = new Set(publicEntries.map((name) => `${name}.d.ts`));
+  for (const file of files) {
+    const source = join('.modules', file);
+    cpSync(source, join('dist', file));
+    for (const { fileName } of ts.preProcessFile(readFileSync(source, 'utf8')).importedFiles)
+      if (fileName.startsWith('.')) files.add(join(dirname(file), fileName.replace(/\.js$/, '.d.ts')));
+  }
+}
