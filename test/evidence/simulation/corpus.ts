@@ -17,9 +17,10 @@ export interface Old {
  * Replays every plan that once failed, and checks that it passes. Each plan runs with both kinds of
  * scheduling, because it may reach its bug only with the kind under which it was recorded.
  *
- * @param path the path of corpus.json
+ * @param root the root of the checkout, with a trailing "/"
  */
-export async function playCorpus(path: string): Promise<Check[]> {
+export async function playCorpus(root: string): Promise<Check[]> {
+  const path = `${root}test/evidence/simulation/corpus.json`;
   const corpus = JSON.parse(readFileSync(path, 'utf8')) as readonly Old[];
   const checks: Check[] = [];
   for (const { what, plan, bugOf } of corpus) {

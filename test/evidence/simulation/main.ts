@@ -1,7 +1,8 @@
 /**
- * `npm run simulate` runs the simulation and the scenarios on real clusters, as CI does. `npm run chaos:long` (`--long`) runs
+ * `npm run simulate` runs the simulation and the scenarios on real clusters. `npm run chaos:long` (`--long`) runs
  * them at full length, in one to two hours.
  *
+ * - `--short` runs only the corpus and a fixed number of seeds of every workload. It needs no etcd.
  * - `--only PART` runs some parts; `--scenario 18` and `--connection idle` select within a part.
  * - `--write`, which `--long` implies, records each part that ran in full in docs/internals/evidence.md.
  * - `--workload`, `--size` and `--seed` replay one seed. `--workload`, `--seconds` and `--first-seed` explore more seeds.
@@ -21,7 +22,7 @@ import { Batch } from './batch.js';
 import { type Check, check, output, summaryOf, writeReport } from './check.js';
 import { cleanCommit, recordRun } from './evidence.js';
 import { hunt } from './hunt.js';
-import { partsOf, type Part } from './parts.js';
+import { partsOf, type Part, shortPartsOf } from './parts.js';
 import { survey } from './survey.js';
 import { workloadNamed, workloads } from './workloads.js';
 
@@ -35,6 +36,7 @@ const { values } = argumentsOf({
     only: { type: 'string', multiple: true },
     scenario: { type: 'string', multiple: true },
     connection: { type: 'string' },
+    short: { type: 'boolean', default: false },
     long: { type: 'boolean', default: false },
     verbose: { type: 'boolean', default: false },
     version: { type: 'string', multiple: true },
@@ -60,6 +62,11 @@ const [seed, firstSeed, lastSeed, seconds] = orUsage(() => [
 const scenarios = orUsage(() =>
   values.scenario?.map((number) => numberOf('scenario', number, { isWhole: true })),
 );
+orUsage(() => {
+  const other = (['long', 'seconds', 'write'] as const).find((option) => values[option]);
+  if (values.short && other)
+    throw new RangeError(`--short cannot be combined with --${other}; omit one of them`);
+});
 const asksForSeeds = [values.workload, seconds, firstSeed].some((option) => option !== undefined);
 
 if (values.hunt !== undefined) await huntFor(values.hunt);
@@ -122,10 +129,10 @@ async function huntFor(part: string): Promise<void> {
 }
 
 async function playAll(only: readonly string[] | undefined): Promise<void> {
-  const { long } = values;
+  const { short, long } = values;
   // Each long run explores new seeds.
   const seedsFrom = firstSeed ?? (long ? Math.floor(Date.now() / 1_000) : 1);
-  const all = partsOf({
+  const all = (short ? shortPartsOf : partsOf)({
     root,
     workloads: chosen,
     isLong: long,

@@ -54,6 +54,26 @@ const places: readonly Probe[] = [
   'keep-alive.send',
 ];
 
+/** The parts of `--short`. They run the same seeds on every machine, too few to require rare states. */
+export function shortPartsOf({ root, workloads, firstSeed, maxSeconds }: PartsOptions): Record<string, Part> {
+  const microRuns = 40;
+  return {
+    corpus: () => playCorpus(root),
+    seeds: () =>
+      playSeeds({
+        workloads,
+        processes: 1,
+        firstSeed,
+        slice: microRuns,
+        seconds: 0,
+        atLeast: microRuns,
+        timesReached: 0,
+        atMost: microRuns,
+        maxSeconds,
+      }),
+  };
+}
+
 /** All parts of a run, in order. docs/internals/evidence.md describes each. */
 export function partsOf({
   root,
@@ -78,7 +98,7 @@ export function partsOf({
   // A round of every-method waits for longer than the limit even without a fault.
   const withShortRounds = workloads.filter(({ name }) => name !== 'every-method');
   return {
-    corpus: () => playCorpus(`${root}test/evidence/simulation/corpus.json`),
+    corpus: () => playCorpus(root),
     determinism: async () => [await playTwice(workloads, isLong ? 1_000 : 100)],
     placements: () => each(withTwoClients, (workload) => playPlacements(workload, places, isLong ? 1 : 9)),
     lasting: () => each(withShortRounds, (workload) => playLasting(workload, isLong ? 1 : 5)),
@@ -92,6 +112,7 @@ export function partsOf({
         workloads,
         processes: Math.min(2, availableParallelism()),
         firstSeed,
+        slice: 100,
         seconds,
         atLeast,
         timesReached: isLong ? 100 : 1,

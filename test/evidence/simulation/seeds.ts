@@ -9,6 +9,8 @@ export interface SeedsOptions {
   /** The number of processes, one per core. */
   readonly processes: number;
   readonly firstSeed: number;
+  /** The number of consecutive micro runs of a workload before each full run. */
+  readonly slice: number;
   /** The CPU time of each process. */
   readonly seconds: number;
   /** The minimum number of micro runs per workload. */
@@ -55,14 +57,16 @@ export async function playSeeds(options: SeedsOptions): Promise<Check[]> {
     return [
       check(`${name}: no violation in any seed`, failures.length === 0, figures),
       check(`${name}: at least ${needed} seeds were run`, small + large >= needed),
-      check(`${name}: interesting states were reached`, missing.length === 0, reached),
+      ...(timesReached > 0
+        ? [check(`${name}: interesting states were reached`, missing.length === 0, reached)]
+        : []),
     ];
   });
 }
 
 /** Runs seeds in one child process. Rejects if the process exits before it has reported on every workload. */
 function work(options: SeedsOptions, first: number): Promise<Report[]> {
-  const { workloads, processes, seconds, atLeast, timesReached, atMost, maxSeconds } = options;
+  const { workloads, processes, slice, seconds, atLeast, timesReached, atMost, maxSeconds } = options;
   return new Promise((resolve, reject) => {
     const child = fork(worker);
     const reports: Report[] = [];
@@ -81,6 +85,7 @@ function work(options: SeedsOptions, first: number): Promise<Report[]> {
       workloads: names,
       first,
       step: processes,
+      slice,
       seconds,
       atLeast: share(atLeast),
       timesReached: share(timesReached),

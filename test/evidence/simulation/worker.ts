@@ -10,6 +10,8 @@ export interface Job {
   /** The first seed. The process runs every `step`-th seed from there. */
   readonly first: number;
   readonly step: number;
+  /** The number of consecutive micro runs of a workload before each full run. */
+  readonly slice: number;
   /** The minimum CPU time to use. */
   readonly seconds: number;
   /** The minimum number of micro runs per workload. */
@@ -30,15 +32,12 @@ export interface Report {
   readonly sometimes: readonly (readonly [string, number])[];
 }
 
-/** The number of consecutive micro runs of a workload before each full run. */
-const slice = 100;
-
 process.once('message', (job: Job) => void work(job));
 // The parent is gone.
 process.once('disconnect', () => process.exit(1));
 
 async function work(job: Job): Promise<void> {
-  const { workloads, first, step, seconds, maxSeconds } = job;
+  const { workloads, first, step, slice, seconds, maxSeconds } = job;
   const now = performance.now.bind(performance);
   const end = now() + 1_000 * maxSeconds;
   const used = (): number => {
