@@ -18,6 +18,7 @@ export default defineConfig(
   {
     ignores: [
       'dist/',
+      '.modules/',
       'site/{dist,pages,.vitepress/cache}/',
       'node_modules/',
       '.cache/',
