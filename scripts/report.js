@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 
 /** @typedef {{ passed: number, failed: number, skipped: number }} Tally */
 /** @typedef {{ fullName: string, status: string, meta?: { skipReason?: string } }} TestResult */
-/** @typedef {{ status: string, assertionResults: TestResult[] }} FileResult */
+/** @typedef {{ name: string, status: string, assertionResults: TestResult[] }} FileResult */
 /** @typedef {{ testResults: FileResult[] }} Report */
 /** @typedef {{ name: string, reason: string | undefined }} Skip */
 

@@ -1,10 +1,15 @@
 // node scripts/test.js SUITE [vitest arguments]: runs a suite. Its last line is `N passed, N failed`.
+//
+// Outside CI, the suite `test` runs its smoke tests on the dev server if etcd is missing. `--without-etcd` forces that.
 import { spawn } from 'node:child_process';
 import { mkdirSync, rmSync } from 'node:fs';
+import { delimiter, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { changedFiles, testFoldersOf } from './changed-tests.js';
-import { add, isExcused, lastLine, objection, readReport, skips, tally } from './report.js';
+import { ensureEtcd } from './installed-etcd.js';
+import { add, failedRun, isExcused, lastLine, objection, readReport, skips, tally } from './report.js';
 
+const isCi = !['', '0', 'false'].includes(process.env['CI']?.toLowerCase() ?? '');
 const withoutEtcd = ['unit', 'isolated', 'realtime'];
 
 /**
@@ -60,7 +65,16 @@ function reportSkips(all) {
     const more = names.length > 5 ? `\n    and ${names.length - 5} more` : '';
     console.log(`skipped, ${reason}:\n    ${shown}${more}`);
   }
-  return process.env['CI'] ? all.filter((skip) => !isExcused(skip)).length : 0;
+  return isCi ? all.filter((skip) => !isExcused(skip)).length : 0;
+}
+
+/** @param {import('./report.js').Report | undefined} report */
+function reportDevServer(report) {
+  const testResults = report?.testResults.filter((file) => file.name.includes('.smoke.cluster.')) ?? [];
+  const { passed, failed } = tally({ testResults });
+  console.log(
+    `Skipped testing against a real etcd: ${passed + failed} smoke tests ran on the dev server instead.`,
+  );
 }
 
 const [name = '', ...rest] = process.argv.slice(2);
@@ -71,9 +85,21 @@ if (suite === undefined) {
 }
 
 process.chdir(fileURLToPath(new URL('..', import.meta.url)));
-const reportPath = `test-results/${name}.json`;
+const hidesEtcd = name === 'test' && rest.includes('--without-etcd');
+const reportPath = `test-results/${hidesEtcd ? 'without-etcd' : name}.json`;
 mkdirSync('test-results', { recursive: true });
 rmSync(reportPath, { force: true });
+
+const missingEtcd = name === 'test' && !hidesEtcd ? ensureEtcd() : undefined;
+if (missingEtcd !== undefined && isCi) {
+  console.log(`failed: CI is set, so the smoke tests need a real etcd. ${missingEtcd}`);
+  console.log(lastLine(failedRun));
+  process.exit(1);
+}
+const usesDevServer = hidesEtcd || missingEtcd !== undefined;
+process.env['SMOKE_TEST_SERVER'] = usesDevServer ? 'dev' : 'etcd';
+if (usesDevServer)
+  process.env['PATH'] = [resolve('test/support/fixtures/without-etcd'), process.env['PATH']].join(delimiter);
 
 const folders = name === 'fast' ? testFoldersOf(changedFiles()) : [];
 if (folders.length > 0) console.log(`changed: ${folders.join(' ')}`);
@@ -85,7 +111,7 @@ const ending = await runVitest(
     ...reporters,
     `--outputFile.json=${reportPath}`,
     ...folders,
-    ...rest,
+    ...rest.filter((arg) => !hidesEtcd || arg !== '--without-etcd'),
   ],
   suite.limitMinutes,
 );
@@ -99,6 +125,8 @@ if (unexcused > 0) {
   );
   sum = add(sum, { passed: 0, failed: unexcused, skipped: -unexcused });
 }
+if (usesDevServer) reportDevServer(report);
+if (missingEtcd !== undefined) console.log(missingEtcd);
 const why = ending.hung
   ? `still running after ${suite.limitMinutes} minutes`
   : objection(sum, ending.exitedWell);

@@ -4,13 +4,13 @@ import { expect, it } from 'vitest';
 import { connect } from '../../src/connect.js';
 import { prefix } from '../../src/store/model/operations.js';
 import { Client } from '../support/rig/client.js';
-import { Cluster } from '../support/rig/cluster.js';
+import { startServer } from '../support/rig/server.js';
 import { untilWaiting } from './fixture.js';
 
-it('a lock on a real etcd passes to the next process on release and when its holder is killed', async () => {
-  await using cluster = await Cluster.start();
+it('a lock passes to the next process on release and when its holder is killed', async () => {
+  await using server = await startServer();
   const namespace = randomUUID();
-  const options = { endpoints: cluster.endpoints, namespace, sessionTtlMs: 60_000 };
+  const options = { endpoints: server.endpoints, namespace, sessionTtlMs: 60_000 };
   const conclave = await connect(options);
   const mutex = conclave.mutex('smoke');
   await using first = await Client.connect(options);

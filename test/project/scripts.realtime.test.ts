@@ -1,4 +1,4 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
@@ -48,6 +48,72 @@ describe('the summary line of several runs', () => {
     ['runs without a test', [report('empty.json')], '0 passed, 1 failed'],
   ])('counts %s as a failure', async (_, args, line) => {
     await expect(summary(...args)).rejects.toThrow(line);
+  });
+});
+
+describe('the server of the smoke tests', () => {
+  const clone = join(folder, 'clone');
+  for (const path of ['package.json', 'scripts', 'test/support/fixtures/without-etcd'])
+    cpSync(join(root, path), join(clone, path), { recursive: true });
+
+  // This vitest prints what tests would find, and reports one unit test and one smoke test.
+  const testResults = ['a.test.ts', 'a.smoke.cluster.test.ts'].map((name) => ({
+    name,
+    ...file('passed', 'passed'),
+  }));
+  mkdirSync(join(clone, 'node_modules/vitest'), { recursive: true });
+  writeFileSync(
+    join(clone, 'node_modules/vitest/vitest.mjs'),
+    `import { spawnSync } from 'node:child_process';
+    import { writeFileSync } from 'node:fs';
+    const usable = ['etcd', 'etcdctl'].filter((program) => spawnSync(program).status === 0);
+    console.log('server=' + process.env.SMOKE_TEST_SERVER, 'usable=' + usable);
+    const path = process.argv.find((arg) => arg.startsWith('--outputFile')).split('=')[1];
+    writeFileSync(path, '${JSON.stringify({ testResults })}');`,
+  );
+
+  /** Runs a script with only the `installed` programs on the PATH. */
+  function script(command: string, installed: string[], env: Record<string, string> = {}): Promise<string> {
+    const PATH = mkdtempSync(join(folder, 'bin-'));
+    for (const program of installed) writeFileSync(join(PATH, program), '#!/bin/sh\n', { mode: 0o755 });
+    return run(process.execPath, command.split(' '), {
+      cwd: join(clone, 'scripts'),
+      env: { PATH, CI: '', ...env },
+    });
+  }
+
+  it.each(['test', 'cluster'])(
+    'is the installed etcd in the suite %s, whatever the environment selects',
+    async (suite) => {
+      const output = await script(`test.js ${suite}`, ['etcd', 'etcdctl'], { SMOKE_TEST_SERVER: 'dev' });
+      expect(output).toBe('server=etcd usable=etcd,etcdctl\n2 passed, 0 failed\n');
+    },
+  );
+
+  it.each(['', 'false', '0'])('is the dev server if etcd is missing and CI is "%s"', async (CI) => {
+    expect(await script('test.js test', [], { CI })).toMatch(
+      /^server=dev .* 1 smoke .*dev server.*apt-get.*brew.*releases\n2 passed, 0 failed\n$/s,
+    );
+  });
+
+  it('is the dev server if only etcdctl is missing', async () => {
+    expect(await script('test.js test', ['etcd'])).toMatch(/^server=dev .*find etcdctl/s);
+  });
+
+  it('is the dev server with --without-etcd, which hides the installed etcd, even in CI', async () => {
+    const output = await script('test.js test --without-etcd', ['etcd', 'etcdctl'], { CI: 'true' });
+    expect(output).toMatch(/^server=dev usable=\n.*dev server.*\n2 passed, 0 failed\n$/);
+  });
+
+  it('must be etcd in CI', async () => {
+    await expect(script('test.js test', [], { CI: 'true' })).rejects.toThrow(
+      /apt-get.*\n0 passed, 1 failed\n$/s,
+    );
+  });
+
+  it('does not replace a missing etcd for other commands', async () => {
+    await expect(script('ensure-etcd.js', [])).rejects.toThrow('apt-get');
+    expect(await script('test.js cluster', [])).toMatch(/^server=etcd /);
   });
 });
 

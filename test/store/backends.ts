@@ -2,7 +2,7 @@ import { systemRuntime } from '../../src/base/runtime.js';
 import { EtcdTransport } from '../../src/etcd/transport.js';
 import { Engine } from '../../src/memory/engine.js';
 import { MemoryTransport } from '../../src/memory/transport.js';
-import { Cluster } from '../support/rig/cluster.js';
+import { startServer } from '../support/rig/server.js';
 import type { Backend } from './contract.js';
 
 /** Starts the in-memory engine on the system clock. Unit tests replace that clock with `useVirtualClock`. */
@@ -14,12 +14,12 @@ export async function memoryBackend(): Promise<Backend> {
   };
 }
 
-/** Starts a single-member etcd. */
+/** Starts a single-member etcd, or the dev server if `npm test` runs without etcd. */
 export async function etcdBackend(): Promise<Backend> {
-  const cluster = await Cluster.start();
-  const { endpoints } = cluster;
+  const server = await startServer();
+  const { endpoints } = server;
   return {
     transport: () => new EtcdTransport({ endpoints, runtime: systemRuntime, dialTimeoutMs: 5_000 }),
-    [Symbol.asyncDispose]: () => cluster.dispose(),
+    [Symbol.asyncDispose]: () => server.dispose(),
   };
 }
