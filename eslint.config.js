@@ -1,7 +1,9 @@
 import { defineConfig } from 'eslint/config';
 import tseslint from 'typescript-eslint';
 
-const rawTimeAndChance = [
+const outsideLibrary = ['src/testing/**', 'src/cli/**', 'src/ui/page/**'];
+
+const nondeterministicGlobals = [
   'setTimeout',
   'setInterval',
   'setImmediate',
@@ -11,8 +13,25 @@ const rawTimeAndChance = [
   'WeakRef',
   'FinalizationRegistry',
   'crypto',
+  'global', // an alias of globalThis
 ];
 const useRuntime = 'Use the Runtime for time and randomness, so that the simulation can control them.';
+
+const restrictedSyntax = [
+  {
+    selector:
+      ':matches(AwaitExpression, ForOfStatement[await=true], VariableDeclaration[kind="await using"]):not(:function *)',
+    message: 'Move this into a function: require() cannot load a module with a top-level await.',
+  },
+  {
+    selector: 'ExportAllDeclaration, ExportDefaultDeclaration, ExportSpecifier[exported.name="default"]',
+    message: 'Export each name explicitly.',
+  },
+  {
+    selector: 'PropertyDefinition[definite=true], VariableDeclarator[definite=true]',
+    message: 'Initialize this, or add undefined to its type.',
+  },
+];
 
 export default defineConfig(
   {
@@ -55,14 +74,37 @@ export default defineConfig(
       '@typescript-eslint/unified-signatures': ['error', { ignoreOverloadsWithDifferentJSDoc: true }],
     },
   },
+  { files: ['src/**/*.{ts,tsx}'], rules: { 'no-restricted-syntax': ['error', ...restrictedSyntax] } },
   {
     files: ['src/**/*.ts'],
-    ignores: ['src/base/runtime.ts', 'src/testing/**', 'src/cli/**', 'src/ui/page/**'],
+    ignores: ['src/base/when-aborted.ts', ...outsideLibrary],
     rules: {
-      'no-restricted-globals': ['error', ...rawTimeAndChance.map((name) => ({ name, message: useRuntime }))],
+      'no-restricted-syntax': [
+        'error',
+        ...restrictedSyntax,
+        {
+          selector: 'MemberExpression[property.name="addEventListener"]',
+          message:
+            'Use whenAborted, which adds one listener per signal. Each listener slows a shared signal.',
+        },
+      ],
+    },
+  },
+  {
+    files: ['src/**/*.ts'],
+    ignores: ['src/base/runtime.ts', ...outsideLibrary],
+    rules: {
+      'no-restricted-globals': [
+        'error',
+        ...nondeterministicGlobals.map((name) => ({ name, message: useRuntime })),
+      ],
       'no-restricted-properties': [
         'error',
-        ...rawTimeAndChance.map((property) => ({ object: 'globalThis', property, message: useRuntime })),
+        ...nondeterministicGlobals.map((property) => ({
+          object: 'globalThis',
+          property,
+          message: useRuntime,
+        })),
         { object: 'Math', property: 'random', message: useRuntime },
         { object: 'process', property: 'hrtime', message: useRuntime },
         { object: 'process', property: 'nextTick', message: useRuntime },
@@ -72,15 +114,12 @@ export default defineConfig(
       'no-restricted-imports': [
         'error',
         {
-          paths: [
-            'crypto',
-            { name: 'node:crypto', allowImportNames: ['createHash'] }, // Hashing is deterministic.
-            'timers',
-            'node:timers',
-            'timers/promises',
-            'node:timers/promises',
-            'perf_hooks',
-            'node:perf_hooks',
+          patterns: [
+            {
+              regex: '^(node:)?(crypto|timers|timers/promises|perf_hooks|process)$',
+              allowImportNames: ['createHash'], // Hashing is deterministic.
+              message: useRuntime,
+            },
           ],
         },
       ],
