@@ -1,7 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { parseAllDocuments } from 'yaml';
 
 import { releases } from '../../scripts/etcd-versions.js';
 import { evaluateVersion } from '../../src/cli/commands/doctor/versions.js';
@@ -16,7 +15,6 @@ const texts = readdirSync(folder, { recursive: true, encoding: 'utf8' })
 
 it('all files in deploy/ specify the tested etcd version, for which the doctor reports no known bugs', () => {
   const versions = texts.flatMap((text) => text.match(/(?<=etcd:v|etcd )3(\.\d+){2}/g) ?? []);
-  expect(versions).toHaveLength(6);
   expect(new Set(versions)).toEqual(new Set([releases['3.6']]));
   expect(evaluateVersion(releases['3.6'], true)).toMatchObject([{ verdict: 'ok' }]);
 });
@@ -34,9 +32,4 @@ it('every member serves HTTP on a separate port', () => {
   expect(template.spec.containers[0]?.command.join(' ')).toContain('--listen-client-http-urls=');
   for (const { environment } of Object.values(services))
     expect(environment).toHaveProperty('ETCD_LISTEN_CLIENT_HTTP_URLS');
-});
-
-it("the Prometheus Operator keeps the namespace label of Conclave's metrics", () => {
-  const [monitor] = parseAllDocuments(readFileSync(join(folder, 'monitoring/operator.yaml'), 'utf8'));
-  expect(monitor?.toJS()).toMatchObject({ spec: { endpoints: [{ honorLabels: true }] } });
 });

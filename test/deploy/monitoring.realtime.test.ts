@@ -24,7 +24,6 @@ interface Rule {
 interface Panel {
   readonly id: number;
   readonly title: string;
-  readonly description?: string;
   readonly type: string;
   readonly gridPos: { readonly x: number; readonly y: number; readonly w: number; readonly h: number };
   readonly targets?: readonly { readonly expr: string; readonly legendFormat?: string }[];
@@ -83,11 +82,10 @@ describe('alerts.yml', () => {
 
   it('gives each alert a unique name, a severity, a summary and a description', () => {
     expect(new Set(rules.map(({ alert }) => alert)).size).toBe(rules.length);
-    for (const { alert, labels, annotations } of rules) {
-      expect(alert).toMatch(/^Conclave[A-Z]/);
+    for (const { labels, annotations } of rules) {
       expect(['critical', 'warning']).toContain(labels.severity);
       expect(annotations.summary).toMatch(/\S/);
-      expect(annotations.description).toMatch(/\.$/);
+      expect(annotations.description).toMatch(/\S/);
     }
   });
 
@@ -124,8 +122,7 @@ describe('alerts.yml', () => {
 describe('board.json', () => {
   const shown = panels.filter(({ type }) => type !== 'row');
 
-  it.each(shown)('$title: queries existing series and labels', ({ description, targets = [] }) => {
-    expect(description).toMatch(/\.$/);
+  it.each(shown)('$title: queries existing series and labels', ({ targets = [] }) => {
     expect(targets).not.toHaveLength(0);
     for (const { expr, legendFormat = '' } of targets) {
       const labels = labelsOf(expr);

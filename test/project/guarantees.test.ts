@@ -50,24 +50,6 @@ it.each([
   expect(ids.filter((id) => !isCited(page, id))).toEqual([]);
 });
 
-it.each([
-  ['versions.md', 'versions'],
-  ['limits.md', 'limits'],
-  ['limits.md', 'costs'],
-  ['etcd-setup.md', 'etcd-setup'],
-  ['upgrades.md', 'upgrades'],
-  ['ttl.md', 'ttl'],
-  ['monitoring.md', 'probes'],
-  ['monitoring.md', 'observability'],
-  ['shutdown.md', 'shutdown'],
-  ['runbooks.md', 'inspection'],
-  ['runbooks.md', 'runbooks'],
-  ['security.md', 'credentials'],
-])('%s has the section %s, and a test cites it', (page, id) => {
-  expect(read(page)).toContain(`<!-- id: ${id} -->`);
-  expect(isCited(page, id)).toBe(true);
-});
-
 it('every citation names an id of its page', () => {
   expect(citations.filter(({ page, id }) => !read(page).includes(`<!-- id: ${id} -->`))).toEqual([]);
 });

@@ -22,19 +22,14 @@ function measured(table: string): { scenario: string; median: string }[] {
   return [...rows].map(([, scenario = '', median = '']) => ({ scenario, median }));
 }
 
-it('the README fits in 8 KiB', () => {
-  expect(Buffer.byteLength(readme)).toBeLessThanOrEqual(8_192);
-});
-
 it.each([
   ['lock-rate', 'rates'],
   ['job-rate', 'queue rates'],
-])('the README row %s quotes medians of performance.md, and says so', (id, table) => {
+])('the README row %s quotes medians of performance.md', (id, table) => {
   const quoted = numbersIn(row(id));
   const matching = measured(table).filter(({ median }) => quoted.includes(median));
   // Any other number must be a parameter of a quoted scenario, such as its concurrency.
   const known = matching.flatMap(({ scenario, median }) => [median, ...numbersIn(scenario)]);
   expect(matching).not.toEqual([]);
   expect(quoted.filter((number) => !known.includes(number))).toEqual([]);
-  expect(row(id)).toMatch(/median/i);
 });

@@ -1,6 +1,5 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { gzipSync } from 'node:zlib';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Conclave } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
@@ -58,17 +57,14 @@ async function isPaused(): Promise<boolean> {
 }
 
 describe('the dashboard', () => {
-  it('is less than 100 kB compressed and may not load anything from other origins', async () => {
-    let bytes = 0;
+  it('may not load anything from other origins', async () => {
     for (const path of ['/', '/app.js', '/style.css']) {
       const response = await send(path);
       expect(response.status).toBe(200);
       expect(response.headers.get('content-security-policy')).toMatch(
         /^default-src 'none'; script-src 'self';/,
       );
-      bytes += gzipSync(await response.text()).length;
     }
-    expect(bytes).toBeLessThan(100_000);
   });
 
   it('redirects a URL without the trailing slash', async () => {

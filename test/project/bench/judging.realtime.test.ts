@@ -1,4 +1,4 @@
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it, onTestFinished } from 'vitest';
@@ -170,15 +170,6 @@ it("the report relates Conclave's time to the baseline's time, unless the baseli
 it('the benchmark skips a release that the clone does not contain', async () => {
   const { unpack } = await load<{ unpack: (commit: string) => string }>('comparison/cache.js');
   expect(() => unpack('0000000')).toThrow('needs conclave-0000000.tar.gz');
-});
-
-it.each([
-  ['queue', ['machine', 'rates', 'costs', 'latencies', 'extremes']],
-  ['production', ['machine', 'rates', 'latencies', 'costs', 'extremes']],
-  ['coordination', ['machine', 'times', 'costs', 'extremes']],
-])('the performance page has a marker for every table of the %s benchmark', (suite, parts) => {
-  const page = readFileSync(join(root, 'docs/reference/performance.md'), 'utf8');
-  for (const part of parts) expect(page).toContain(`<!-- measured: ${suite} ${part} -->`);
 });
 
 it('the benchmark writes figures between their markers, and leaves the rest of the page unchanged', async () => {

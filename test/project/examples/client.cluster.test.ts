@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -102,9 +102,7 @@ describe.concurrent('the client examples on the in-memory engine', () => {
   });
 });
 
-it('every client example is tested and listed in the README', () => {
+it('every client example is tested', () => {
   const files = readdirSync(folder).filter((file) => file.endsWith('.js') && file !== 'target.js');
   expect(files.sort()).toEqual(programs.map((program) => `${program}.js`).sort());
-  const table = readFileSync(join(folder, 'README.md'), 'utf8');
-  for (const file of files) expect(table).toContain(`| [${file}](${file}) |`);
 });

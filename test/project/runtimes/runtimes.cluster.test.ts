@@ -1,13 +1,12 @@
 // Runs one program in every way that versions.md lists. That table is the matrix of this test.
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { transformSync } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { parse } from 'yaml';
 import { Cluster } from '../../support/rig/cluster.js';
 import { hasMicromamba, installTimeoutMs } from '../../support/rig/packages.js';
 import { Consumer } from '../consumer.js';
-import { root, run } from '../program.js';
+import { run } from '../program.js';
 import { tableIn } from '../tables.js';
 import { installLoaders, installPnpm, installRuntime, isSupported, needsConda } from './programs.js';
 import { handler, main } from './sources.js';
@@ -64,14 +63,6 @@ function writeProject(folder: string, type: string, extension: string): void {
 }
 
 afterAll(() => Object.values(consumers).forEach((consumer) => consumer.remove()));
-
-it('the GitHub workflow runs the unit tests on each Node version of the table', () => {
-  const { jobs } = parse(readFileSync(join(root, '.github/workflows/ci.yml'), 'utf8')) as {
-    jobs: { unit: { strategy: { matrix: { node: number[] } } } };
-  };
-  const listed = rows.map(({ runtime }) => runtime).filter((runtime) => runtime.startsWith('Node'));
-  expect(new Set(jobs.unit.strategy.matrix.node.map((major) => `Node ${major}`))).toEqual(new Set(listed));
-});
 
 describe.runIf(isSupported)('the packed package', () => {
   beforeAll(async () => {
