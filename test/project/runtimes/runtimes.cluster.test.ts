@@ -2,7 +2,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { transformSync } from 'esbuild';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, it } from 'vitest';
 import { Cluster } from '../../support/rig/cluster.js';
 import { hasMicromamba, installTimeoutMs } from '../../support/rig/packages.js';
 import { Consumer } from '../consumer.js';
