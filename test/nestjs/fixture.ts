@@ -69,7 +69,6 @@ export class Fleet implements AsyncDisposable {
   async startBare(metadata: ModuleMetadata): Promise<INestApplicationContext> {
     const note = (message: unknown): void => void this.logged.push(String(message));
     const logger = { log: () => {}, warn: note, error: note };
-    // eslint-disable-next-line @typescript-eslint/no-unsafe-class-instance-assignment -- Nest declares its options as a class
     const app = await NestFactory.createApplicationContext(moduleOf(metadata), {
       logger,
       abortOnError: false,
