@@ -130,6 +130,11 @@ export default defineConfig(
     },
   },
   {
+    // `import { type A }` loads the module, which the lazy-loading rules of dependency-cruiser do not detect.
+    files: ['src/connect.ts', 'src/cli/**/*.ts', 'src/thread/launcher.ts'],
+    rules: { '@typescript-eslint/no-import-type-side-effects': 'error' },
+  },
+  {
     files: ['test/**/*.ts', 'examples/**/*.ts', 'bench/**/*.ts'],
     rules: {
       '@typescript-eslint/no-non-null-assertion': 'off',
