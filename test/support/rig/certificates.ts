@@ -1,11 +1,11 @@
 import { execFile } from 'node:child_process';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { generateKeyPairSync, randomInt } from 'node:crypto';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 
 const run = promisify(execFile);
-const newKey = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-days', '2'];
 
 /** A certificate and its key, as files (for etcd) and as strings (for the client). */
 export interface Identity {
@@ -68,16 +68,24 @@ async function issue(
 ): Promise<Identity> {
   const certFile = join(directory, `${name}.crt`);
   const keyFile = join(directory, `${name}.key`);
-  const signedBy = authority ? ['-CA', authority.certFile, '-CAkey', authority.keyFile] : [];
+  const requestFile = join(directory, `${name}.csr`);
+  const extensionsFile = join(directory, `${name}.ext`);
+  const signedBy = authority
+    ? ['-CA', authority.certFile, '-CAkey', authority.keyFile]
+    : ['-signkey', keyFile];
   const extensions = [
-    ...(names === undefined ? [] : ['-addext', `subjectAltName=${names}`]),
-    ...(authority ? ['-addext', 'basicConstraints=critical,CA:FALSE'] : []),
+    `basicConstraints=critical,CA:${authority ? 'FALSE' : 'TRUE'}`,
+    ...(names === undefined ? [] : [`subjectAltName=${names}`]),
   ];
+  const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+  await writeFile(keyFile, privateKey.export({ type: 'pkcs8', format: 'pem' }), { mode: 0o600 });
+  await writeFile(extensionsFile, extensions.join('\n'));
+  // `req -CA` would sign in one step, but it needs OpenSSL 3, and macOS ships LibreSSL.
+  await run('openssl', ['req', '-new', '-key', keyFile, '-subj', subject, '-out', requestFile]);
   await run('openssl', [
-    ...['req', '-x509', ...newKey, '-subj', subject],
+    ...['x509', '-req', '-sha256', '-days', '2', '-set_serial', String(randomInt(1, 2 ** 47))],
     ...signedBy,
-    ...extensions,
-    ...['-keyout', keyFile, '-out', certFile],
+    ...['-in', requestFile, '-extfile', extensionsFile, '-out', certFile],
   ]);
   return {
     certFile,
