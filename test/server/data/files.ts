@@ -1,4 +1,4 @@
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, realpath, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Engine } from '../../../src/memory/engine.js';
@@ -19,7 +19,8 @@ export class Files implements AsyncDisposable {
   }
 
   static async create(): Promise<Files> {
-    return new Files(await mkdtemp(join(tmpdir(), 'conclave-data-')));
+    // Errors report the real path, and the temporary directory may be behind a symlink, as on macOS.
+    return new Files(await mkdtemp(join(await realpath(tmpdir()), 'conclave-data-')));
   }
 
   async open(path: string = this.path, keptRevisions: number = Infinity): Promise<Data> {
