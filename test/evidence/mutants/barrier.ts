@@ -25,7 +25,7 @@ export const barrierMutants: readonly Mutant[] = [
       find: 'if (!last || (isExclusive && barrier.insideCount() > 0)) return undefined;',
       replace: 'if (!last) return undefined;',
     },
-    simulation: { workload: 'double-barrier', size: 'micro', seed: 64, rule: 'I6' },
+    simulation: { workload: 'double-barrier', size: 'micro', rule: 'I6' },
   },
   {
     name: 'barrier: parties that disagree on the party count wait for each other',
@@ -61,7 +61,7 @@ export const barrierMutants: readonly Mutant[] = [
     find: 'vanished.length <= withdrawals',
     replace: 'vanished.length === 0',
     test: 'barrier-8',
-    simulation: { workload: 'barrier', size: 'micro', seed: 1, rule: 'I6' },
+    simulation: { workload: 'barrier', size: 'micro', rule: 'I6' },
   },
   {
     name: 'barrier: a crash is not detected after another party withdraws',
@@ -75,28 +75,28 @@ export const barrierMutants: readonly Mutant[] = [
     file: 'src/barrier/arrival-decision.ts',
     find: 'if (dead) {',
     replace: 'if (dead && !tickets.find(dead)) tickets.add(dead);\n    if (dead && parties < 0) {',
-    simulation: { workload: 'barrier', size: 'micro', seed: 5, rule: 'I6' },
+    simulation: { workload: 'barrier', size: 'micro', rule: 'I6' },
   },
   {
     name: 'barrier: a round trips with one party too few',
     file: 'src/barrier/arrival-decision.ts',
     find: 'const last = tickets.all[first + parties - 1];',
     replace: 'const last = tickets.all[first + Math.max(0, parties - 2)];',
-    simulation: { workload: 'barrier', size: 'micro', seed: 1, rule: 'I6' },
+    simulation: { workload: 'barrier', size: 'micro', rule: 'I6' },
   },
   {
     name: 'barrier: the outcome of a round omits the last party',
     file: 'src/barrier/arrival-decision.ts',
     find: 'keys.outcome(last.createRevision)',
     replace: 'keys.outcome(last.createRevision - 1n)',
-    simulation: { workload: 'barrier', size: 'micro', seed: 1, rule: 'I6' },
+    simulation: { workload: 'barrier', size: 'micro', rule: 'I6' },
   },
   {
     name: 'barrier: the outcome of a round is decided twice',
     file: 'src/barrier/arrival-decision.ts',
     find: "compare.modRevision(keys.outcomes(), '<', revision + 1n),",
     replace: '',
-    simulation: { workload: 'barrier', size: 'micro', seed: 34, rule: 'I6' },
+    simulation: { workload: 'barrier', size: 'micro', rule: 'I6' },
   },
   {
     name: 'barrier: a round trips even though a party has withdrawn',
@@ -104,7 +104,7 @@ export const barrierMutants: readonly Mutant[] = [
     find: "compare.modRevision(keys.withdrawal, '=', withdrawal?.modRevision ?? 0n),",
     replace: '',
     test: 'barrier-6',
-    simulation: { workload: 'barrier', size: 'micro', seed: 108, rule: 'I6' },
+    simulation: { workload: 'barrier', size: 'micro', rule: 'I6' },
   },
   {
     name: 'barrier: a party that closes after the trip is rejected while the others pass',
@@ -112,7 +112,7 @@ export const barrierMutants: readonly Mutant[] = [
     find: 'this.connection.closed.throwIfAborted();',
     replace: 'this.connection.closing.throwIfAborted();',
     test: 'barrier-sweep',
-    simulation: { workload: 'barrier', size: 'micro', seed: 35, rule: 'I6' },
+    simulation: { workload: 'barrier', size: 'micro', rule: 'I6' },
   },
   {
     name: 'barrier: a callback starts after close has returned',
@@ -183,7 +183,7 @@ export const barrierMutants: readonly Mutant[] = [
     find: 'await this.#giveUp(taking, wait);',
     replace: 'undefined;',
     test: 'barrier-last-closes',
-    simulation: { workload: 'double-barrier', size: 'micro', seed: 20, rule: 'I6' },
+    simulation: { workload: 'double-barrier', size: 'micro', rule: 'I6' },
   },
   {
     name: 'barrier: a party that stops waiting to leave breaks a complete round',
@@ -226,7 +226,7 @@ export const barrierMutants: readonly Mutant[] = [
     find: "prefix(keys.arrivals), '>', round)",
     replace: "prefix(keys.arrivals), '>', 0n)",
     test: 'barrier-13',
-    simulation: { workload: 'double-barrier', size: 'micro', seed: 3, rule: 'I6' },
+    simulation: { workload: 'double-barrier', size: 'micro', rule: 'I6' },
   },
   {
     name: 'barrier: the departure outcome remains if a party of the next round has arrived',
@@ -360,14 +360,14 @@ export const barrierMutants: readonly Mutant[] = [
     find: 'if: [senderExists, ...proposal.if]',
     replace: 'if: [...proposal.if]',
     test: 'barrier-late-proposal',
-    simulation: { workload: 'double-barrier', size: 'micro', seed: 108, rule: 'I6' },
+    simulation: { workload: 'double-barrier', size: 'micro', rule: 'I6' },
   },
   {
     name: 'barrier: parties leave a double barrier before all are ready to leave',
     file: 'src/barrier/departure-decision.ts',
     find: 'if (tickets.length >= parties.length) {',
     replace: 'if (tickets.length >= parties.length - 1) {',
-    simulation: { workload: 'double-barrier', size: 'micro', seed: 1, rule: 'I6' },
+    simulation: { workload: 'double-barrier', size: 'micro', rule: 'I6' },
   },
   {
     name: 'barrier: a crash inside a double barrier is not detected',
@@ -381,7 +381,7 @@ export const barrierMutants: readonly Mutant[] = [
     file: 'src/barrier/departure-decision.ts',
     find: "if: [compare.createRevision(key, '=', 0n)],",
     replace: 'if: [],',
-    simulation: { workload: 'double-barrier', size: 'micro', seed: 8, rule: 'I6' },
+    simulation: { workload: 'double-barrier', size: 'micro', rule: 'I6' },
   },
   {
     name: 'gate: a neighboring key blocks the gate',
@@ -395,7 +395,7 @@ export const barrierMutants: readonly Mutant[] = [
     file: 'src/barrier/gate.ts',
     find: 'return kv === undefined || kv.createRevision !== closure.createRevision;',
     replace: 'return true;',
-    simulation: { workload: 'gate', size: 'micro', seed: 1, rule: 'I6' },
+    simulation: { workload: 'gate', size: 'micro', rule: 'I6' },
   },
   {
     name: 'gate: a waiter misses that the gate was briefly open',
@@ -430,7 +430,7 @@ export const barrierMutants: readonly Mutant[] = [
     file: 'src/barrier/latch.ts',
     find: 'return arrived >= this.#count;',
     replace: 'return arrived >= this.#count - 1;',
-    simulation: { workload: 'latch', size: 'micro', seed: 5, rule: 'I6' },
+    simulation: { workload: 'latch', size: 'micro', rule: 'I6' },
   },
   {
     name: 'latch: a waiter mistakes the next latch for its own after a reset',
@@ -603,9 +603,9 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'barrier: the withdrawal key that outlives a crash is not declared as persistent',
     file: 'src/base/keys.ts',
-    find: '|left$)/,',
-    replace: ')/,',
-    simulation: { workload: 'barrier', size: 'micro', seed: 21, rule: 'error' },
+    find: '/\\/(cyclic|double)-barrier\\/[^/]+\\/((leave\\/[^/]+\\/)?out(\\/|$)|left$)/,',
+    replace: '/\\/(cyclic|double)-barrier\\/[^/]+\\/((leave\\/[^/]+\\/)?out(\\/|$))/,',
+    simulation: { workload: 'barrier', size: 'micro', rule: 'error' },
   },
   {
     name: 'barrier arrival: a retry overtakes the removal of an abandoned ticket',

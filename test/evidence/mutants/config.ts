@@ -79,7 +79,7 @@ export const configMutants: readonly Mutant[] = [
     find: "const guard = [compare.modRevision(key, '=', kv?.modRevision ?? 0n)];",
     replace: "const guard = [compare.modRevision(key, '<', (kv?.modRevision ?? 0n) + 1_000_000n)];",
     test: 'config-3',
-    simulation: { workload: 'config', size: 'micro', seed: 30, rule: 'I3' },
+    simulation: { workload: 'config', size: 'micro', rule: 'I3' },
   },
   {
     name: 'config: writes to one key are not ordered',

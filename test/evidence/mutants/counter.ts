@@ -67,8 +67,8 @@ export const counterMutants: readonly Mutant[] = [
   {
     name: 'counter: a comparison fails because of a stale cached value',
     file: 'src/counter/stored-number.ts',
-    find: 'value = next(before);\n      if',
-    replace: 'if',
+    find: 'value = next(before); if (value === undefined) return',
+    replace: 'if (value === undefined) return',
     test: 'counter-1',
   },
   {

@@ -56,7 +56,7 @@ export const electionMutants: readonly Mutant[] = [
     find: 'isFirstOutOfTurn ? oldest : undefined, ',
     replace: '',
     test: 'first-out-of-turn',
-    simulation: { workload: 'succession', size: 'micro', seed: 26, rule: 'order' },
+    simulation: { workload: 'succession', size: 'micro', rule: 'order' },
   },
   {
     name: 'a candidate whose response was lost leads because it finds its ticket first',
@@ -78,21 +78,21 @@ export const electionMutants: readonly Mutant[] = [
     find: "[compare.modRevision(key, '=', seen.mine.modRevision)]",
     replace: 'ticket.guards()',
     test: 'transfer-fences-yield',
-    simulation: { workload: 'succession', size: 'micro', seed: 368, rule: 'transfer' },
+    simulation: { workload: 'succession', size: 'micro', rule: 'transfer' },
   },
   {
     name: 'a yield whose response was lost does not find its new ticket',
     file: 'src/election/yield-ticket.ts',
     find: 'Ticket.fromReads(reads, request, [nextKey]) ?? ',
     replace: '',
-    simulation: { workload: 'succession', size: 'micro', seed: 15, rule: 'I10' },
+    simulation: { workload: 'succession', size: 'micro', rule: 'I10' },
   },
   {
     name: 'a yield that failed leaves its ticket in the wait queue',
     file: 'src/election/yield-ticket.ts',
     find: 'session.runInBackground(session.revived.ignoreDuring([ticket.key, nextKey], removeBoth(ticket, nextKey)));',
     replace: '',
-    simulation: { workload: 'succession', size: 'micro', seed: 20, rule: 'liveness' },
+    simulation: { workload: 'succession', size: 'micro', rule: 'liveness' },
   },
   {
     name: 'no candidate yields to the transfer target',
@@ -141,7 +141,7 @@ export const electionMutants: readonly Mutant[] = [
     file: 'src/election/transfer.ts',
     find: ", compare.modRevision(key, '=', modRevision)]",
     replace: ']',
-    simulation: { workload: 'succession', size: 'micro', seed: 2, rule: 'transfer' },
+    simulation: { workload: 'succession', size: 'micro', rule: 'transfer' },
   },
   {
     name: 'a second transfer replaces the successor',
@@ -169,14 +169,14 @@ export const electionMutants: readonly Mutant[] = [
     file: 'src/election/election.ts',
     find: 'if (!last || hasChanged) yield (last = serializable({ leader, revision }));',
     replace: 'yield (last = serializable({ leader, revision }));',
-    simulation: { workload: 'election', size: 'micro', seed: 1, rule: 'I7' },
+    simulation: { workload: 'election', size: 'micro', rule: 'I7' },
   },
   {
     name: 'an observer does not report that there is no leader',
     file: 'src/election/election.ts',
     find: 'if (!last || hasChanged) yield (last = serializable({ leader, revision }));',
     replace: 'if (!last || (leader && hasChanged)) yield (last = serializable({ leader, revision }));',
-    simulation: { workload: 'election', size: 'micro', seed: 1, rule: 'I7' },
+    simulation: { workload: 'election', size: 'micro', rule: 'I7' },
   },
   {
     name: 'an election by path accepts a priority',
@@ -226,7 +226,7 @@ export const electionMutants: readonly Mutant[] = [
     find: 'if (this.#defersRelease && !this.ended.aborted) {',
     replace: 'if (false) {',
     test: 'resign-in-lead',
-    simulation: { workload: 'succession', size: 'micro', seed: 1, rule: 'overlap' },
+    simulation: { workload: 'succession', size: 'micro', rule: 'overlap' },
   },
   {
     name: 'a transfer releases the leadership while its callback is running',
@@ -276,7 +276,7 @@ export const electionMutants: readonly Mutant[] = [
     find: 'isNext: target === tickets[1]',
     replace: 'isNext: true',
     test: 'election-49',
-    simulation: { workload: 'election', size: 'full', seed: 11, rule: 'I7' },
+    simulation: { workload: 'election', size: 'full', rule: 'I7' },
   },
   {
     name: 'a transfer does not check that its target is a candidate',

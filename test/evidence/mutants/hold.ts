@@ -109,8 +109,8 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'a loop of failed tryAcquire calls starves timers',
     file: 'src/hold/acquirer.ts',
-    find: 'const turning = this.connection.runtime.untilLoopTurns?.(); // a local',
-    replace: 'const turning = undefined; // a local',
+    find: 'store.timeoutMs }); try { const turning = this.connection.runtime.untilLoopTurns?.();',
+    replace: 'store.timeoutMs }); try { const turning = undefined;',
     test: 'memory-3',
   },
   {
@@ -166,7 +166,7 @@ export const holdMutants: readonly Mutant[] = [
     find: 'if (hasGivenUp || !ticket) return ticket;',
     replace: 'if (hasGivenUp || !ticket) return undefined;',
     test: 'lock-30',
-    simulation: { workload: 'mutex', size: 'micro', seed: 4, rule: 'liveness' },
+    simulation: { workload: 'mutex', size: 'micro', rule: 'liveness' },
   },
   {
     name: 'a task that aborts gives up the position of its process',
@@ -174,7 +174,7 @@ export const holdMutants: readonly Mutant[] = [
     find: 'if (hasGivenUp || !ticket) return ticket;',
     replace: 'if (!ticket) return undefined;',
     test: 'lock-7',
-    simulation: { workload: 'mutex', size: 'micro', seed: 67, rule: 'I11' },
+    simulation: { workload: 'mutex', size: 'micro', rule: 'I11' },
   },
   {
     name: 'a deleted ticket is passed to the next local task',
@@ -210,7 +210,7 @@ export const holdMutants: readonly Mutant[] = [
     find: 'turn.hasSuccessor(ticket) ? requeueTicket(ticket)',
     replace: 'turn.hasSuccessor(ticket) ? (void requeueTicket(ticket), { existed: true, next: undefined })',
     test: 'lock-33',
-    simulation: { workload: 'mutex', size: 'micro', seed: 3, rule: 'liveness' },
+    simulation: { workload: 'mutex', size: 'micro', rule: 'liveness' },
   },
   {
     name: 'the new ticket from a requeue is forgotten',
@@ -218,7 +218,7 @@ export const holdMutants: readonly Mutant[] = [
     find: 'next = removal.next;',
     replace: '',
     test: 'lock-34',
-    simulation: { workload: 'mutex', size: 'micro', seed: 3, rule: 'liveness' },
+    simulation: { workload: 'mutex', size: 'micro', rule: 'liveness' },
   },
   {
     name: 'a handover that finds no ticket is reported as a release',
@@ -262,7 +262,7 @@ export const holdMutants: readonly Mutant[] = [
     find: 'if (this.#session?.isAlive()) return this.#session;\n    if (this.#session && this.isForOneSession)',
     replace: 'if (this.#session) return this.#session;\n    if (this.#session && this.isForOneSession)',
     test: 'lock-49',
-    simulation: { workload: 'mutex', size: 'full', seed: 1, rule: 'liveness' },
+    simulation: { workload: 'mutex', size: 'full', rule: 'liveness' },
   },
   {
     name: 'a dedicated session is reopened after it is lost',
@@ -274,8 +274,8 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'concurrent first calls each open a session',
     file: 'src/hold/client-context.ts',
-    find: '// Calls made while another attempt was in flight share the session from that attempt.\n      if (this.#session?.isAlive()) return this.#session;',
-    replace: '',
+    find: 'if (this.#session?.isAlive()) return this.#session; this.closing',
+    replace: 'this.closing',
     test: 'lock-46',
   },
   {
@@ -349,7 +349,7 @@ export const holdMutants: readonly Mutant[] = [
       find: "compare.modRevision(receipt.key, '=', receipt.modRevision), ",
       replace: '',
     },
-    simulation: { workload: 'queue', size: 'micro', seed: 87, rule: 'I5' },
+    simulation: { workload: 'queue', size: 'micro', rule: 'I5' },
   },
   {
     name: 'exactly once: the receipt of another request is accepted',
@@ -357,7 +357,7 @@ export const holdMutants: readonly Mutant[] = [
     find: 'if (kv === undefined || toText(kv.value) !== value) return undefined;',
     replace: 'if (kv === undefined) return undefined;',
     test: 'lock-119',
-    simulation: { workload: 'queue', size: 'micro', seed: 93, rule: 'I5' },
+    simulation: { workload: 'queue', size: 'micro', rule: 'I5' },
   },
   {
     name: 'exactly once: a request is reported as not applied if its session is lost',
@@ -365,7 +365,7 @@ export const holdMutants: readonly Mutant[] = [
     find: 'return readFinalValue(session, key, signal);',
     replace: 'return undefined;',
     test: 'hold-3',
-    simulation: { workload: 'queue', size: 'full', seed: 3, rule: 'I5' },
+    simulation: { workload: 'queue', size: 'full', rule: 'I5' },
   },
   {
     name: 'releasing the first of two holds releases their shared ticket',
@@ -422,7 +422,7 @@ export const holdMutants: readonly Mutant[] = [
     find: 'if: [epoch, ...this.guard()], then: ops',
     replace: 'if: [epoch], then: ops',
     test: 'lock-18',
-    simulation: { workload: 'mutex', size: 'micro', seed: 155, rule: 'I3' },
+    simulation: { workload: 'mutex', size: 'micro', rule: 'I3' },
   },
   {
     name: 'an in-flight commit outlives its hold while another hold shares the ticket',
@@ -478,7 +478,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'a release error masks the error of the callback',
     file: 'src/hold/hold.ts',
-    find: "await this.#endCallback()[Symbol.asyncDispose](); // Report the callback's error, not a release error.",
+    find: 'await this.#endCallback()[Symbol.asyncDispose]();',
     replace: 'await this.#endCallback().release();',
     test: 'lock-52',
   },
@@ -529,7 +529,7 @@ export const holdMutants: readonly Mutant[] = [
     file: 'src/hold/hold.ts',
     find: 'this.#stopped.abort(this.#loss);',
     replace: '',
-    simulation: { workload: 'mutex', size: 'full', seed: 14, rule: 'S4' },
+    simulation: { workload: 'mutex', size: 'full', rule: 'S4' },
   },
   {
     name: 'a lost hold keeps its turn in the local queue',
@@ -551,7 +551,7 @@ export const holdMutants: readonly Mutant[] = [
     find: 'left !== undefined && this.canHandOver(turn, left);',
     replace: 'false;',
     test: 'lock-7',
-    simulation: { workload: 'mutex', size: 'micro', seed: 3, rule: 'I11' },
+    simulation: { workload: 'mutex', size: 'micro', rule: 'I11' },
   },
   {
     name: 'a ticket with no local successor is not removed',
@@ -748,7 +748,7 @@ export const holdMutants: readonly Mutant[] = [
     find: 'if (error === reason) return true;',
     replace: '',
     test: 'lead-rethrown-reason',
-    simulation: { workload: 'lead-callbacks', size: 'micro', seed: 2, rule: 'I10' },
+    simulation: { workload: 'lead-callbacks', size: 'micro', rule: 'I10' },
   },
   {
     name: 'lead attributes every error after a loss to that loss',

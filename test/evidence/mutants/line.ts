@@ -50,7 +50,7 @@ export const lineMutants: readonly Mutant[] = [
     replace:
       'if (this.#revision < revision) this.#replica.apply(revision, []);\n          this.#applyBuffered();',
     test: 'lock-11',
-    simulation: { workload: 'rw-lock', size: 'micro', seed: 28, rule: 'liveness' },
+    simulation: { workload: 'rw-lock', size: 'micro', rule: 'liveness' },
   },
   {
     name: 'events are applied to a view that has a gap',
@@ -114,7 +114,7 @@ export const lineMutants: readonly Mutant[] = [
     find: "this.#runtime.probe('line.compacted');\n    this.#watch = this.#open();",
     replace: '',
     test: 'lock-102',
-    simulation: { workload: 'rw-lock', size: 'micro', seed: 28, rule: 'liveness' },
+    simulation: { workload: 'rw-lock', size: 'micro', rule: 'liveness' },
   },
   {
     name: 'gate: a gate shares the view of a wait queue with the same prefix',
@@ -157,7 +157,7 @@ export const lineMutants: readonly Mutant[] = [
     find: 'if (isAdmittedImmediately(ticket)) return ticket;',
     replace: 'return ticket;',
     test: 'lock-124',
-    simulation: { workload: 'semaphore', size: 'micro', seed: 11, rule: 'I1' },
+    simulation: { workload: 'semaphore', size: 'micro', rule: 'I1' },
   },
   {
     name: 'a waiter is admitted as soon as its predecessor leaves',
@@ -165,7 +165,7 @@ export const lineMutants: readonly Mutant[] = [
     find: ': ahead.revision;\n',
     replace: ": ahead.revision;\n      return 'admitted';\n",
     test: 'lock-77',
-    simulation: { workload: 'mutex', size: 'micro', seed: 2, rule: 'I1' },
+    simulation: { workload: 'mutex', size: 'micro', rule: 'I1' },
   },
   {
     name: 'a multi-lock is granted even though one of its tickets was deleted',
@@ -180,7 +180,7 @@ export const lineMutants: readonly Mutant[] = [
     find: "if (revision > this.#seenAt) runtime.probe('line.filled');\n    this.events(revision);",
     replace: '',
     test: 'lock-78',
-    simulation: { workload: 'mutex', size: 'micro', seed: 9, rule: 'I9' },
+    simulation: { workload: 'mutex', size: 'micro', rule: 'I9' },
   },
   {
     name: 'a waiter does not restart the watch on its predecessor after a compaction',
@@ -188,7 +188,7 @@ export const lineMutants: readonly Mutant[] = [
     find: "this.#store.runtime.probe('line.compacted');\n    this.#watch = this.#open();",
     replace: '',
     test: 'lock-27',
-    simulation: { workload: 'mutex', size: 'micro', seed: 2, rule: 'I9' },
+    simulation: { workload: 'mutex', size: 'micro', rule: 'I9' },
   },
   {
     name: 'a waiter is admitted by the deletion of the predecessor that its take read',
@@ -285,8 +285,8 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'an idle watch keeps a revision of a replaced cluster',
     file: 'src/line/deletion-watch.ts',
-    find: 'this.changedAt = 0n; //',
-    replace: '//',
+    find: 'this.changedAt = 0n;',
+    replace: '',
     test: 'idle-watch-replaced',
   },
   {
@@ -316,7 +316,7 @@ export const lineMutants: readonly Mutant[] = [
     find: "compare.createRevision({ key, end: mine }, '=', 0n),",
     replace: '',
     test: 'lock-116',
-    simulation: { workload: 'rw-lock', size: 'micro', seed: 6, rule: 'I1' },
+    simulation: { workload: 'rw-lock', size: 'micro', rule: 'I1' },
   },
   {
     name: 'an upgrade ignores tickets whose keys sort after its own',
@@ -324,7 +324,7 @@ export const lineMutants: readonly Mutant[] = [
     find: "compare.createRevision({ key: next, end }, '=', 0n),",
     replace: '',
     test: 'lock-116',
-    simulation: { workload: 'rw-lock', size: 'micro', seed: 2, rule: 'I1' },
+    simulation: { workload: 'rw-lock', size: 'micro', rule: 'I1' },
   },
   {
     name: 'a wait queue is ordered by key instead of by age',
@@ -332,7 +332,7 @@ export const lineMutants: readonly Mutant[] = [
     find: 'tickets: tickets.sort(compareTickets), settings',
     replace: 'tickets, settings',
     test: 'lock-10',
-    simulation: { workload: 'rw-lock', size: 'micro', seed: 2, rule: 'I10' },
+    simulation: { workload: 'rw-lock', size: 'micro', rule: 'I10' },
   },
   {
     name: 'a take overwrites a crash marker',
@@ -368,7 +368,7 @@ export const lineMutants: readonly Mutant[] = [
     find: 'await sleep(this.#runtime, this.#remainingMs(marker), { signal });',
     replace: '',
     test: 'lock-60',
-    simulation: { workload: 'mutex', size: 'micro', seed: 69, rule: 'delay' },
+    simulation: { workload: 'mutex', size: 'micro', rule: 'delay' },
   },
   {
     name: 'tryAcquire ends a lock delay that has not elapsed',
@@ -432,7 +432,7 @@ export const lineMutants: readonly Mutant[] = [
     find: 'existed: existed || attempts.isRepeated || next',
     replace: 'existed: existed || next',
     test: 'lock-31',
-    simulation: { workload: 'mutex', size: 'full', seed: 1, rule: 'I10' },
+    simulation: { workload: 'mutex', size: 'full', rule: 'I10' },
   },
   {
     name: 'a release that finds no ticket is always reported as successful',
@@ -469,14 +469,14 @@ export const lineMutants: readonly Mutant[] = [
     replace:
       'if: [], then: [remove({ key: Buffer.from(line.prefix), end: Buffer.from(`${line.prefix}~`) })], else: []',
     test: 'lock-32',
-    simulation: { workload: 'mutex', size: 'micro', seed: 2, rule: 'I10' },
+    simulation: { workload: 'mutex', size: 'micro', rule: 'I10' },
   },
   {
     name: 'a multi-lock releases only its first lock',
     file: 'src/line/remove-ticket.ts',
     find: 'const [only, ...others] = removals;',
     replace: 'const [only, ...others] = removals.slice(0, 1);',
-    simulation: { workload: 'multi-lock', size: 'micro', seed: 1, rule: 'liveness' },
+    simulation: { workload: 'multi-lock', size: 'micro', rule: 'liveness' },
   },
   {
     name: 'release request: a release leaves the request behind',
@@ -488,8 +488,8 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'release request: a hold whose ticket was deleted leaves the request behind',
     file: 'src/line/remove-ticket.ts',
-    find: '// The ticket was already gone, but messages about it may remain.\n  if (!response.succeeded)',
-    replace: 'if (Number.isNaN(timeoutMs))',
+    find: 'if (!response.succeeded) await',
+    replace: 'if (Number.isNaN(timeoutMs)) await',
     test: 'hold-19',
   },
   {
@@ -519,7 +519,7 @@ export const lineMutants: readonly Mutant[] = [
     find: 'isReader(mine) ? older.every(isReader)',
     replace: 'isReader(mine) ? older.slice(0, 1).every(isReader)',
     test: 'lock-114',
-    simulation: { workload: 'rw-lock', size: 'micro', seed: 6, rule: 'I1' },
+    simulation: { workload: 'rw-lock', size: 'micro', rule: 'I1' },
   },
   {
     name: 'a writer is admitted while one reader holds the lock',
@@ -541,7 +541,7 @@ export const lineMutants: readonly Mutant[] = [
     find: '(total += weightOf(ticket)) <= limit',
     replace: '(total += 1) <= limit',
     test: 'lock-126',
-    simulation: { workload: 'semaphore', size: 'micro', seed: 1, rule: 'I1' },
+    simulation: { workload: 'semaphore', size: 'micro', rule: 'I1' },
   },
   {
     name: 'a semaphore grants one permit too few',
@@ -575,7 +575,7 @@ export const lineMutants: readonly Mutant[] = [
       find: 'const settled = await (isSpaceExceeded(error) ? settleOverQuota(request, keys, error) : find());',
       replace: 'const settled = undefined;',
     },
-    simulation: { workload: 'mutex', size: 'micro', seed: 76, rule: 'liveness' },
+    simulation: { workload: 'mutex', size: 'micro', rule: 'liveness' },
   },
   {
     name: 'tryAcquire does not check the limit if no permit is free',
@@ -597,7 +597,7 @@ export const lineMutants: readonly Mutant[] = [
     find: 'const settled = await (isSpaceExceeded(error) ? settleOverQuota(request, keys, error) : find());',
     replace: 'const settled = undefined;',
     test: 'lock-28',
-    simulation: { workload: 'mutex', size: 'micro', seed: 128, rule: 'available' },
+    simulation: { workload: 'mutex', size: 'micro', rule: 'available' },
   },
   {
     name: 'an upgrade that exceeds the quota deletes the ticket that the reader relies on',
@@ -640,7 +640,7 @@ export const lineMutants: readonly Mutant[] = [
     find: "if: [compare.modRevision(key, '=', this.#modRevision)]",
     replace: 'if: []',
     test: 'election-37',
-    simulation: { workload: 'election', size: 'micro', seed: 88, rule: 'liveness' },
+    simulation: { workload: 'election', size: 'micro', rule: 'liveness' },
   },
   {
     name: 'a ticket rewrite compares only the create revision',
@@ -655,7 +655,7 @@ export const lineMutants: readonly Mutant[] = [
     find: 'put(key, value, { lease: session.leaseId })',
     replace: 'put(key, value)',
     test: 'lock-103',
-    simulation: { workload: 'election', size: 'micro', seed: 24, rule: 'liveness' },
+    simulation: { workload: 'election', size: 'micro', rule: 'liveness' },
   },
   {
     name: 'any value in the ticket is treated as proof that the rewrite was applied',
@@ -705,7 +705,7 @@ export const lineMutants: readonly Mutant[] = [
     find: 'while (!ticket.session.isValid()) await ticket.session.untilValid(wait.ended);',
     replace: '',
     test: 'lock-43',
-    simulation: { workload: 'mutex', size: 'full', seed: 13, rule: 'S2' },
+    simulation: { workload: 'mutex', size: 'full', rule: 'S2' },
   },
   {
     name: 'a candidate is elected while its session is in doubt',
@@ -720,7 +720,7 @@ export const lineMutants: readonly Mutant[] = [
     find: "if (!mine) return 'gone';",
     replace: "if (!mine) return 'admitted';",
     test: 'lock-25',
-    simulation: { workload: 'rw-lock', size: 'micro', seed: 629, rule: 'I4' },
+    simulation: { workload: 'rw-lock', size: 'micro', rule: 'I4' },
   },
   {
     name: 'a yielding candidate reports the loss of its session as a deleted ticket',
@@ -755,6 +755,6 @@ export const lineMutants: readonly Mutant[] = [
     file: 'src/line/rules.ts',
     find: 'return fits(older, mine, limit);',
     replace: 'return fits(older, mine, limit + 1);',
-    simulation: { workload: 'resized-semaphore', size: 'micro', seed: 2, rule: 'I1' },
+    simulation: { workload: 'resized-semaphore', size: 'micro', rule: 'I1' },
   },
 ];

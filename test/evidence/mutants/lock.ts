@@ -53,8 +53,8 @@ export const lockMutants: readonly Mutant[] = [
   {
     name: 'an upgrade succeeds after its hold was released',
     file: 'src/lock/rw-lock.ts',
-    find: 'this.assertActive(); // if this hold was released or lost in the meantime, `Grant.leave` releases the new ticket',
-    replace: '',
+    find: 'this.assertActive(); this.#isUpgrading = false; if',
+    replace: 'this.#isUpgrading = false; if',
     test: 'lock-110',
   },
   {
@@ -77,7 +77,7 @@ export const lockMutants: readonly Mutant[] = [
     find: 'then: [remove(key), ticket.removeRequest()],',
     replace: 'then: [ticket.removeRequest()],',
     test: 'lock-115',
-    simulation: { workload: 'rw-lock', size: 'micro', seed: 3, rule: 'I1' },
+    simulation: { workload: 'rw-lock', size: 'micro', rule: 'I1' },
   },
   {
     name: 'a downgrade removes write access from another hold',
@@ -134,7 +134,7 @@ export const lockMutants: readonly Mutant[] = [
     find: 'await commitExactlyOnceAcrossSessions(\n      this.#connection,\n      { if: [limitKey], then: settings },\n      signal,\n    );',
     replace:
       'await this.#connection.store.txn({ then: settings }).catch(() => this.#connection.store.txn({ then: settings })).then(() => ({ isDone: true }));',
-    simulation: { workload: 'resized-semaphore', size: 'micro', seed: 31, rule: 'I3' },
+    simulation: { workload: 'resized-semaphore', size: 'micro', rule: 'I3' },
   },
   {
     name: 'a downgrade returns while the session is in doubt',

@@ -49,7 +49,7 @@ export const membershipMutants: readonly Mutant[] = [
     find: 'return member.key;',
     replace: 'return member.id;',
     test: 'membership-19',
-    simulation: { workload: 'group', size: 'micro', seed: 1, rule: 'I7' },
+    simulation: { workload: 'group', size: 'micro', rule: 'I7' },
   },
   {
     name: 'group: several members hold the same id',
@@ -57,7 +57,7 @@ export const membershipMutants: readonly Mutant[] = [
     find: 'rule: noOlderTicket,',
     replace: 'rule: () => true,',
     test: 'membership-16',
-    simulation: { workload: 'group', size: 'micro', seed: 1, rule: 'I3' },
+    simulation: { workload: 'group', size: 'micro', rule: 'I3' },
   },
   {
     name: 'group: an earlier update that finishes validation later overwrites a newer one',
@@ -130,7 +130,7 @@ export const membershipMutants: readonly Mutant[] = [
     find: 'else this.#value.discard(update, error);',
     replace: 'this.#value.discard(update, error);',
     test: 'update-after-deletion',
-    simulation: { workload: 'group', size: 'micro', seed: 22, rule: 'I10' },
+    simulation: { workload: 'group', size: 'micro', rule: 'I10' },
   },
   {
     name: 'shards: a plan from a newer version is accepted',
@@ -181,7 +181,7 @@ export const membershipMutants: readonly Mutant[] = [
     find: 'assign(shards, isFirst ? last : before, members)',
     replace: 'assign(shards, [], members)',
     test: 'membership-21',
-    simulation: { workload: 'shards', size: 'micro', seed: 1, rule: 'plan' },
+    simulation: { workload: 'shards', size: 'micro', rule: 'plan' },
   },
   {
     name: 'shards: a stale plan overwrites a newer one',
@@ -287,7 +287,7 @@ export const membershipMutants: readonly Mutant[] = [
     find: 'this.#value = value;',
     replace: 'this.#value = value; if (value.latest) value.confirm(value.latest);',
     test: 'membership-1',
-    simulation: { workload: 'group', size: 'micro', seed: 43, rule: 'I3' },
+    simulation: { workload: 'group', size: 'micro', rule: 'I3' },
   },
   {
     name: 'group: an update is written although the new ticket already carries it',
@@ -324,7 +324,7 @@ export const membershipMutants: readonly Mutant[] = [
     replace:
       "work: (hold) => Promise.race([work(shard, hold), new Promise((stop) => hold.signal.addEventListener('abort', stop))])",
     test: 'membership-22',
-    simulation: { workload: 'shards', size: 'micro', seed: 1, rule: 'I1' },
+    simulation: { workload: 'shards', size: 'micro', rule: 'I1' },
   },
   {
     name: 'shards: a run does not leave the membership that it created',

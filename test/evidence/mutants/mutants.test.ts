@@ -3,12 +3,13 @@ import typescript from 'typescript';
 import { describe, expect, it } from 'vitest';
 import { rules } from '../history/rules.js';
 import { workloadNamed } from '../simulation/workloads.js';
-import { applyEdit, type Edit, editsOf } from './mutant.js';
-import { mutants, testedMutants } from './mutants.js';
+import { applyEdits, type Edit } from './edit.js';
+import { editsOf, isTested } from './mutant.js';
+import { mutants } from './mutants.js';
 import { testFilesById } from './test-ids.js';
 
 describe('a mutant', () => {
-  it('has a unique name, and a test or a seed that kills it', () => {
+  it('has a unique name, and a test or a simulation that kills it', () => {
     expect(new Set(mutants.map(({ name }) => name)).size).toBe(mutants.length);
     for (const { name, test, simulation } of mutants) {
       expect(test ?? simulation, name).toBeDefined();
@@ -19,21 +20,14 @@ describe('a mutant', () => {
   });
 
   it('names a test that exists and needs no etcd, and every test id is used', () => {
-    const used = new Set(testedMutants.map(({ test }) => test));
+    const used = new Set(mutants.filter(isTested).map(({ test }) => test));
     expect([...testFilesById('.').keys()].sort()).toEqual([...used].sort());
   });
 
-  it('has a pattern that occurs once, and a replacement that uses only names in scope', () => {
-    const brokenFiles = new Map<string, string>();
-    for (const mutant of mutants) {
-      const texts = new Map<string, string>();
-      for (const edit of editsOf(mutant)) {
-        const text = applyEdit(texts.get(edit.file) ?? readFileSync(edit.file, 'utf8'), edit);
-        texts.set(edit.file, text);
-        if (bringsNames(edit)) brokenFiles.set(`${mutant.name}.ts`, text);
-      }
-    }
-    expect(unknownNames(brokenFiles)).toEqual([]);
+  it('has a pattern that occurs once, and a replacement that parses and uses only names in scope', () => {
+    expect(
+      mutants.flatMap((mutant) => problemsOf(editsOf(mutant)).map((problem) => `${mutant.name}: ${problem}`)),
+    ).toEqual([]);
   });
 });
 
@@ -46,24 +40,39 @@ function bringsNames({ find, replace }: Edit): boolean {
   return (replace.match(name) ?? []).some((each) => !known.has(each));
 }
 
-/**
- * Returns the names that a file neither declares nor imports. Such a name would fail a test regardless of its
- * assertions.
- */
-function unknownNames(files: ReadonlyMap<string, string>): string[] {
+/** Returns stale patterns, syntax errors and undeclared names. The last two would fail a test regardless of its assertions. */
+function problemsOf(edits: readonly Edit[]): string[] {
+  try {
+    return [...applyEdits(edits, (file) => readFileSync(file, 'utf8'))].flatMap(([file, text]) => {
+      const program = programOf(text);
+      if (program.getSyntacticDiagnostics().length > 0)
+        return [`${file} does not parse after the replacement`];
+      return edits.some(bringsNames) ? unknownNames(program).map((name) => `${name} is not in scope`) : [];
+    });
+  } catch (error) {
+    return [String(error)];
+  }
+}
+
+function programOf(text: string): typescript.Program {
   const target = typescript.ScriptTarget.ESNext;
   const options = { target, noLib: true, noResolve: true, types: [] };
-  const getSourceFile = (name: string): typescript.SourceFile | undefined => {
-    const text = files.get(name);
-    return text === undefined ? undefined : typescript.createSourceFile(name, text, target);
+  const parsing = { languageVersion: target, jsDocParsingMode: typescript.JSDocParsingMode.ParseNone };
+  const file = typescript.createSourceFile('mutant.ts', text, parsing);
+  const host = {
+    ...typescript.createCompilerHost(options),
+    getSourceFile: () => file,
+    fileExists: () => false,
+    directoryExists: () => false,
   };
-  const host = { ...typescript.createCompilerHost(options), getSourceFile };
+  return typescript.createProgram([file.fileName], options, host);
+}
+
+function unknownNames(program: typescript.Program): string[] {
   const cannotFindName = [2304, 2552, 2662, 2663, 18004];
-  return typescript
-    .createProgram([...files.keys()], options, host)
+  return program
     .getSemanticDiagnostics()
     .filter(({ code }) => cannotFindName.includes(code))
-    .map(({ file, start = 0, length = 0 }) => [file?.fileName, file?.text.slice(start, start + length) ?? ''])
-    .filter(([, name = '']) => /^[a-z]/.test(name) && !(name in globalThis))
-    .map(([mutant, name]) => `${mutant} uses ${name}`);
+    .map(({ file, start = 0, length = 0 }) => file?.text.slice(start, start + length) ?? '')
+    .filter((name) => /^[a-z]/.test(name) && !(name in globalThis));
 }

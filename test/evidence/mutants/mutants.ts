@@ -9,7 +9,7 @@ import { lineMutants } from './line.js';
 import { lockMutants } from './lock.js';
 import { membershipMutants } from './membership.js';
 import { memoryMutants } from './memory.js';
-import type { Mutant, SimulatedMutant, TestedMutant } from './mutant.js';
+import type { Mutant } from './mutant.js';
 import { nestjsMutants } from './nestjs.js';
 import { nodeCronMutants } from './node-cron.js';
 import { outboxMutants } from './outbox.js';
@@ -43,11 +43,3 @@ export const mutants: readonly Mutant[] = [
   ...outboxMutants,
   ...shutdownMutants,
 ];
-
-export const simulatedMutants: readonly SimulatedMutant[] = mutants.flatMap(({ simulation, ...mutant }) =>
-  simulation ? [{ ...mutant, simulation }] : [],
-);
-
-export const testedMutants: readonly TestedMutant[] = mutants.flatMap(({ test, ...mutant }) =>
-  test === undefined ? [] : [{ ...mutant, test }],
-);

@@ -54,7 +54,7 @@ export const sessionMutants: readonly Mutant[] = [
     find: 'if: [epoch, ...commit.if],',
     replace: 'if: [...commit.if],',
     test: 'lock-28',
-    simulation: { workload: 'mutex', size: 'micro', seed: 128, rule: 'available' },
+    simulation: { workload: 'mutex', size: 'micro', rule: 'available' },
   },
   {
     name: 'the epoch is not updated from a response',
@@ -73,8 +73,8 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'a transaction that fails on a replaced cluster is treated as a failed comparison',
     file: 'src/session/commit-and-settle.ts',
-    find: 'session.assertAlive(); // if the cluster',
-    replace: '// if the cluster',
+    find: 'session.assertAlive(); const result',
+    replace: 'const result',
     also: {
       file: 'src/hold/exactly-once.ts',
       find: 'isUnchanged(receipt, kvsOf(responses.slice(0, 1))[0])',
@@ -95,7 +95,7 @@ export const sessionMutants: readonly Mutant[] = [
     find: 'this.marginMs = Math.max(this.ttlMs / 5, 500);',
     replace: 'this.marginMs = 0;',
     test: 'lock-38',
-    simulation: { workload: 'mutex', size: 'full', seed: 7, rule: 'S3' },
+    simulation: { workload: 'mutex', size: 'full', rule: 'S3' },
   },
   {
     name: 'an older renewal moves the deadline back',
@@ -110,7 +110,7 @@ export const sessionMutants: readonly Mutant[] = [
     find: 'return this.#runtime.wallNow() - sentAtWall - (this.#runtime.now() - sentAt) > this.marginMs / 2;',
     replace: 'return sentAtWall < sentAt;',
     test: 'lock-41',
-    simulation: { workload: 'mutex', size: 'full', seed: 5, rule: 'S3' },
+    simulation: { workload: 'mutex', size: 'full', rule: 'S3' },
   },
   {
     name: 'an undetected machine suspend can use up the whole margin',
@@ -144,7 +144,7 @@ export const sessionMutants: readonly Mutant[] = [
       replace: '',
     },
     test: 'lock-29',
-    simulation: { workload: 'mutex', size: 'micro', seed: 128, rule: 'available' },
+    simulation: { workload: 'mutex', size: 'micro', rule: 'available' },
   },
   {
     name: 'exactly once: the final read is one revision too late',
@@ -254,7 +254,7 @@ export const sessionMutants: readonly Mutant[] = [
       find: 'if (!session.isAlive()) this.#lose(',
       replace: 'if (session.signal.aborted) this.#lose(',
     },
-    simulation: { workload: 'mutex', size: 'micro', seed: 1037, rule: 'S1' },
+    simulation: { workload: 'mutex', size: 'full', rule: 'S1' },
   },
   {
     name: 'isHeld does not check the clock',

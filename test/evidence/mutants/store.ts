@@ -179,8 +179,8 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'an aborted call is resent',
     file: 'src/store/request/caller.ts',
-    find: 'signal.throwIfAborted(); // the call may',
-    replace: '// the call may',
+    find: 'signal.throwIfAborted();',
+    replace: '',
     test: 'store-12',
   },
   {
@@ -210,7 +210,7 @@ export const storeMutants: readonly Mutant[] = [
     find: "(outcome === 'unknown' && !isUnsafeToRepeat)",
     replace: "outcome === 'unknown'",
     test: 'store-11',
-    simulation: { workload: 'mutex', size: 'micro', seed: 64, rule: 'I10' },
+    simulation: { workload: 'mutex', size: 'micro', rule: 'I10' },
   },
   {
     name: 'a failed endpoint is retried immediately',
@@ -232,7 +232,7 @@ export const storeMutants: readonly Mutant[] = [
     find: 'if (raftTerm >= before.raftTerm) return true;',
     replace: 'if (raftTerm >= 0n) return true;',
     test: 'store-27',
-    simulation: { workload: 'mutex', size: 'full', seed: 8, rule: 'S1' },
+    simulation: { workload: 'mutex', size: 'full', rule: 'S1' },
   },
   {
     name: 'the first renewal is timed from the grant response instead of the request',
@@ -344,7 +344,7 @@ export const storeMutants: readonly Mutant[] = [
     replace:
       'lease.listener.renewed({ sentAt: this.#runtime.now(), sentAtWall: this.#runtime.wallNow(), ttlSeconds });',
     test: 'lock-39',
-    simulation: { workload: 'mutex', size: 'micro', seed: 274, rule: 'S3' },
+    simulation: { workload: 'mutex', size: 'micro', rule: 'S3' },
   },
   {
     name: 'a retried lease grant uses a different id',
@@ -380,7 +380,7 @@ export const storeMutants: readonly Mutant[] = [
     find: " && !isConclaveError(error, 'COMPACTED'))\n        throw error;",
     replace: ') throw error;',
     test: 'election-28',
-    simulation: { workload: 'election', size: 'micro', seed: 3, rule: 'I7' },
+    simulation: { workload: 'election', size: 'micro', rule: 'I7' },
   },
   {
     name: 'a stale response to a read is accepted',
@@ -490,8 +490,8 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'an expired auth token is classified as a final rejection',
     file: 'src/store/request/outcome.ts',
-    find: "revision of auth store is old/, outcome: 'not-done' }",
-    replace: "revision of auth store is old/, outcome: 'refused' }",
+    find: "/invalid auth token|revision of auth store is old/, outcome: 'not-done' }",
+    replace: "/invalid auth token|revision of auth store is old/, outcome: 'refused' }",
     test: 'store-43',
   },
   {
@@ -500,7 +500,7 @@ export const storeMutants: readonly Mutant[] = [
     find: "return error.neverSent ? 'not-done' : 'unknown';",
     replace: "return 'not-done';",
     test: 'store-44',
-    simulation: { workload: 'mutex', size: 'micro', seed: 27, rule: 'I3' },
+    simulation: { workload: 'mutex', size: 'micro', rule: 'I3' },
   },
   {
     name: 'a request that was never sent is classified as an unknown outcome',
@@ -666,7 +666,7 @@ export const storeMutants: readonly Mutant[] = [
     file: 'src/store/watch/watch.ts',
     find: '...this.spec, startRevision: this.#next };',
     replace: '...this.spec };',
-    simulation: { workload: 'mutex', size: 'micro', seed: 19, rule: 'I9' },
+    simulation: { workload: 'mutex', size: 'micro', rule: 'I9' },
   },
   {
     name: 'the creation response advances a watch that has a start revision',

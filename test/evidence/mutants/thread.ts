@@ -8,7 +8,7 @@ export const threadMutants: readonly Mutant[] = [
     find: 'this.options.thread?.catchUp();\n    if (this.signal.aborted) return false;',
     replace: 'if (this.signal.aborted) return false;',
     test: 'session-4',
-    simulation: { workload: 'threaded-mutex', size: 'micro', seed: 25, rule: 'T1' },
+    simulation: { workload: 'threaded-mutex', size: 'micro', rule: 'T1' },
   },
   {
     name: 'thread: a renewal is timed from when the main thread receives it',
@@ -17,7 +17,7 @@ export const threadMutants: readonly Mutant[] = [
     replace:
       'if (raftTerm === this.#raftTerm) this.#trust({ ...renewal, sentAt: this.#runtime.now(), sentAtWall: this.#runtime.wallNow() });',
     test: 'session-10',
-    simulation: { workload: 'threaded-mutex', size: 'micro', seed: 27, rule: 'S1' },
+    simulation: { workload: 'threaded-mutex', size: 'micro', rule: 'S1' },
   },
   {
     name: 'thread: a renewal confirmed after the deadline is accepted',
@@ -116,7 +116,7 @@ export const threadMutants: readonly Mutant[] = [
     find: "() => this.#endAll({ kind: 'stalled' })",
     replace: '() => {}',
     test: 'session-9',
-    simulation: { workload: 'threaded-mutex', size: 'micro', seed: 1, rule: 'T2' },
+    simulation: { workload: 'threaded-mutex', size: 'micro', rule: 'T2' },
   },
   {
     name: 'thread: the thread does not report a revoked lease',
@@ -159,7 +159,7 @@ export const threadMutants: readonly Mutant[] = [
     find: "this.#send({ kind: 'heartbeat' });",
     replace: '',
     test: 'session-5',
-    simulation: { workload: 'threaded-mutex', size: 'micro', seed: 31, rule: 'T1' },
+    simulation: { workload: 'threaded-mutex', size: 'micro', rule: 'T1' },
   },
   {
     name: 'thread: a stall is measured from the last heartbeat',
@@ -181,7 +181,7 @@ export const threadMutants: readonly Mutant[] = [
     find: 'this.#highWater.merge({ revision: 0n, raftTerm: event.raftTerm });',
     replace: '',
     test: 'session-6',
-    simulation: { workload: 'threaded-mutex', size: 'micro', seed: 187, rule: 'T1' },
+    simulation: { workload: 'threaded-mutex', size: 'micro', rule: 'T1' },
   },
   {
     name: 'thread: a stall counts toward request timeouts',

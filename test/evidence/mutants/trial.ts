@@ -6,7 +6,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { transformSync } from 'esbuild';
 import { createVitest } from 'vitest/node';
-import { applyEdit, type Edit } from './mutant.js';
+import { applyEdit, type Edit } from './edit.js';
 import { titlePattern } from './test-ids.js';
 
 export interface Trial {

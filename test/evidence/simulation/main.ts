@@ -8,8 +8,6 @@
  * - `--workload`, `--size` and `--seed` replay one seed. `--workload`, `--seconds` and `--first-seed` explore more seeds.
  * - `--version eed2243` runs `--workload` (by default `mixed-queue`) on a release, from `--first-seed` to `--last-seed`,
  *   and lists each kind of violation. With `--version current` as well, old and new clients run together.
- * - `--hunt TEXT` searches up to `--last-seed` for the first seed that kills each mutant with TEXT in its name, and `--write`
- *   stores it. A recorded seed that still kills is kept. Run `--hunt '' --write` after changing faults or workloads.
  *
  * Prints one line per part, and failures in full. `--verbose` and `--long` print every check.
  */
@@ -17,11 +15,9 @@ import { constants, setPriority } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { inspect } from 'node:util';
 import { argumentsOf, numberOf, oneOf, orUsage } from '../../project/arguments.js';
-import { simulatedMutants } from '../mutants/mutants.js';
 import { Batch } from './batch.js';
 import { type Check, check, output, summaryOf, writeReport } from './check.js';
 import { cleanCommit, recordRun } from './evidence.js';
-import { hunt } from './hunt.js';
 import { partsOf, type Part, shortPartsOf } from './parts.js';
 import { survey } from './survey.js';
 import { workloadNamed, workloads } from './workloads.js';
@@ -40,7 +36,6 @@ const { values } = argumentsOf({
     long: { type: 'boolean', default: false },
     verbose: { type: 'boolean', default: false },
     version: { type: 'string', multiple: true },
-    hunt: { type: 'string' },
     'last-seed': { type: 'string' },
     write: { type: 'boolean', default: false },
   },
@@ -69,8 +64,7 @@ orUsage(() => {
 });
 const asksForSeeds = [values.workload, seconds, firstSeed].some((option) => option !== undefined);
 
-if (values.hunt !== undefined) await huntFor(values.hunt);
-else if (values.version) await surveyVersions(values.version);
+if (values.version) await surveyVersions(values.version);
 else if (seed !== undefined) await playOne(seed);
 else await playAll(values.only ?? partsAskedFor());
 
@@ -111,21 +105,6 @@ async function surveyVersions(versions: readonly string[]): Promise<void> {
     console.log(`seed ${finding.seed} (${finding.seeds} in all): ${finding.rule}: ${finding.what}`);
   console.log(`seeds ${first} to ${last}: ${findings.length} kinds of violations`);
   if (findings.length > 0) process.exitCode = 1;
-}
-
-async function huntFor(part: string): Promise<void> {
-  const named = simulatedMutants.filter(({ name }) => name.includes(part));
-  orUsage(() => {
-    const names = simulatedMutants.map(({ name }) => `  ${name}`).join('\n');
-    if (named.length === 0)
-      throw new RangeError(`no mutant has ${JSON.stringify(part)} in its name; there are\n${names}`);
-  });
-  const hidden = await hunt({
-    mutants: named,
-    lastSeed: lastSeed ?? 20_000,
-    root: values.write ? root : undefined,
-  });
-  if (hidden > 0) process.exitCode = 1;
 }
 
 async function playAll(only: readonly string[] | undefined): Promise<void> {

@@ -1,14 +1,12 @@
 import { availableParallelism } from 'node:os';
 import type { Probe } from '../../../src/base/probes.js';
 import { playEndurances } from '../connections/play.js';
-import { simulatedMutants } from '../mutants/mutants.js';
 import type { Workload } from '../workload/workload.js';
 import { checkLeaks } from './check-leaks.js';
 import type { Check } from './check.js';
 import { playScenarios } from './clusters.js';
 import { playCorpus } from './corpus.js';
 import { playTwice } from './determinism.js';
-import { killMutants } from './kill.js';
 import { playLasting } from './lasting.js';
 import { playMonth } from './month.js';
 import { playPlacements } from './placements.js';
@@ -104,7 +102,6 @@ export function partsOf({
     lasting: () => each(withShortRounds, (workload) => playLasting(workload, isLong ? 1 : 5)),
     month: () => playMonth(isLong ? 30 : 5),
     leaks: () => checkLeaks(workloads),
-    mutants: () => killMutants(simulatedMutants),
     scenarios: () => playScenarios(isLong, scenarios),
     connections: () => playEndurances(isLong, connection),
     seeds: () =>

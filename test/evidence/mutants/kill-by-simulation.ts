@@ -1,0 +1,48 @@
+import { availableParallelism } from 'node:os';
+import { Mutex } from 'async-mutex';
+import { drawFor } from '../simulation/plan.js';
+import { run } from '../simulation/run.js';
+import { workloadNamed } from '../simulation/workloads.js';
+import { editsOf, type SimulatedMutant } from './mutant.js';
+import { search } from './search.js';
+import type { Verdict } from './verdict.js';
+
+/** The number of seeds to search. A search stops at the first kill, so only a survivor costs that many. */
+const maxSeeds = { micro: 20_000, full: 1_000 };
+/** Control runs share this process, so they must not overlap. */
+const control = new Mutex();
+
+/** Searches, for each mutant, for a seed that violates its rule and passes with the unmodified library. */
+export async function killBySimulation(
+  mutants: readonly SimulatedMutant[],
+  firstSeed: number,
+  onVerdict: (mutant: SimulatedMutant, verdict: Verdict) => void,
+): Promise<void> {
+  const pending = [...mutants];
+  const work = async (): Promise<void> => {
+    for (let mutant = pending.shift(); mutant; mutant = pending.shift()) {
+      const verdict = await simulate(mutant, firstSeed).catch((error: unknown) => ({
+        isKilled: false,
+        reason: String(error),
+      }));
+      onVerdict(mutant, verdict);
+    }
+  };
+  await Promise.all(Array.from({ length: availableParallelism() }, work));
+}
+
+async function simulate(mutant: SimulatedMutant, firstSeed: number): Promise<Verdict> {
+  const { simulation } = mutant;
+  const lastSeed = firstSeed + maxSeeds[simulation.size] - 1;
+  const { seed, what } = await search(editsOf(mutant), { ...simulation, firstSeed, lastSeed });
+  if (seed === undefined) return { isKilled: false, reason: what };
+  const workload = workloadNamed(simulation.workload);
+  const plan = drawFor(workload, simulation.size, seed);
+  const [violation] = (await control.runExclusive(() => run(plan, workload, { trace: false }))).violations;
+  return violation
+    ? {
+        isKilled: false,
+        reason: `seed ${seed} fails without the mutant: ${violation.rule}: ${violation.what}`,
+      }
+    : { isKilled: true, reason: `seed ${seed}: ${simulation.rule}: ${what}` };
+}

@@ -1,0 +1,27 @@
+import { expect, it } from 'vitest';
+import { select } from './selection.js';
+
+const mutants = [
+  { name: 'no guard', file: 'src/lock/mutex.ts', test: 'lock-1' },
+  { name: 'no clock', file: 'src/queue/worker/claim.ts', test: 'lock-12' },
+  { name: 'no limit', file: 'src/queue/worker-options.ts' },
+].map((mutant) => ({ ...mutant, find: 'a', replace: 'b' }));
+
+it.each([
+  [[], ['no guard', 'no clock', 'no limit']],
+  [['lock'], ['no guard']],
+  [['./src/lock/'], ['no guard']],
+  [['src/queue/worker'], ['no clock']],
+  [['queue/worker-options.ts'], ['no limit']],
+  [['lock-1'], ['no guard']],
+  [
+    ['clock', 'queue'],
+    ['no clock', 'no limit'],
+  ],
+])('the filters %j select %j', (filters, names) => {
+  expect(select(mutants, filters).map(({ name }) => name)).toEqual(names);
+});
+
+it('a filter that matches nothing is an error, even if another filter matches', () => {
+  expect(() => select(mutants, ['lock', 'src/lok'])).toThrow('src/lok');
+});
