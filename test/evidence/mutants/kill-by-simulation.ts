@@ -7,8 +7,11 @@ import { editsOf, type SimulatedMutant } from './mutant.js';
 import { search } from './search.js';
 import type { Verdict } from './verdict.js';
 
-/** The number of seeds to search. A search stops at the first kill, so only a survivor costs that many. */
-const maxSeeds = { micro: 20_000, full: 1_000 };
+/**
+ * Over ten times the seeds that the rarer mutants need on average (about 400 and 40), so that a change of scheduling
+ * is unlikely to hide one. A search stops at the first kill, so only a survivor costs that many.
+ */
+const defaultMaxSeeds = { micro: 5_000, full: 500 };
 /** Control runs share this process, so they must not overlap. */
 const control = new Mutex();
 
@@ -33,7 +36,7 @@ export async function killBySimulation(
 
 async function simulate(mutant: SimulatedMutant, firstSeed: number): Promise<Verdict> {
   const { simulation } = mutant;
-  const lastSeed = firstSeed + maxSeeds[simulation.size] - 1;
+  const lastSeed = firstSeed + (simulation.maxSeeds ?? defaultMaxSeeds[simulation.size]) - 1;
   const { seed, what } = await search(editsOf(mutant), { ...simulation, firstSeed, lastSeed });
   if (seed === undefined) return { isKilled: false, reason: what };
   const workload = workloadNamed(simulation.workload);

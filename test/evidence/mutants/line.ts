@@ -720,7 +720,7 @@ export const lineMutants: readonly Mutant[] = [
     find: "if (!mine) return 'gone';",
     replace: "if (!mine) return 'admitted';",
     test: 'lock-25',
-    simulation: { workload: 'rw-lock', size: 'micro', rule: 'I4' },
+    simulation: { workload: 'rw-lock', size: 'micro', rule: 'I4', maxSeeds: 20_000 },
   },
   {
     name: 'a yielding candidate reports the loss of its session as a deleted ticket',

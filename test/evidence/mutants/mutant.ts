@@ -16,6 +16,8 @@ export interface Simulation {
   readonly size: 'micro' | 'full';
   /** The invariant that must be violated. A violation of any other invariant indicates a different bug. */
   readonly rule: string;
+  /** Widens the search for a mutant that few seeds kill. Allow ten times the seeds that it needs on average. */
+  readonly maxSeeds?: number;
 }
 
 export type TestedMutant = Mutant & Required<Pick<Mutant, 'test'>>;

@@ -27,7 +27,7 @@ const execArgv = [
 const compiled = new URL('../../../', import.meta.url);
 const checkout = new URL('../', compiled);
 /** Only guards against a mutant that loops without advancing virtual time. */
-const timeoutMs = 900_000;
+const timeoutMs = 1_800_000;
 
 /** Runs seeds in a process with the edited library. Rejects if an edit does not apply, or the process crashes or hangs. */
 export function search(edits: readonly Edit[], task: Search): Promise<SearchResult> {

@@ -344,7 +344,7 @@ export const storeMutants: readonly Mutant[] = [
     replace:
       'lease.listener.renewed({ sentAt: this.#runtime.now(), sentAtWall: this.#runtime.wallNow(), ttlSeconds });',
     test: 'lock-39',
-    simulation: { workload: 'mutex', size: 'micro', rule: 'S3' },
+    simulation: { workload: 'mutex', size: 'micro', rule: 'S3', maxSeeds: 40_000 },
   },
   {
     name: 'a retried lease grant uses a different id',
