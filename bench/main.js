@@ -1,12 +1,12 @@
 // `npm run bench` compares Conclave's locks with other libraries, `npm run bench -- production` does so on a
 // cluster with TLS and a role, `npm run bench -- coordination` compares its elections and barriers, and
 // `npm run bench -- queue` its job queues. `npm run bench -- transport` measures the cost of a request,
-// `npm run bench -- failover` the delay when an etcd member fails, and `npm run bench -- dashboard` the cost of
-// the dashboard.
+// `npm run bench -- failover` the delay when an etcd member fails, `npm run bench -- dashboard` the cost of
+// the dashboard, and `npm run bench -- startup` the time to load the package.
 import { existsSync } from 'node:fs';
 import { main as compare } from './comparison/main.js';
 
-const names = ['production', 'coordination', 'queue', 'failover', 'dashboard', 'transport'];
+const names = ['production', 'coordination', 'queue', 'failover', 'dashboard', 'startup', 'transport'];
 const args = process.argv.slice(2);
 const [name = ''] = args;
 if (name === '' || name.startsWith('--')) {
@@ -21,6 +21,8 @@ if (name === '' || name.startsWith('--')) {
   await (await import('./failover/failover.js')).main(args.slice(1));
 } else if (name === 'dashboard') {
   await (await import('./dashboard/dashboard.js')).main(args.slice(1));
+} else if (name === 'startup') {
+  (await import('./startup.js')).main(args.slice(1));
 } else if (name === 'transport') {
   // Keep etcd's data in memory where possible, so that disk speed does not affect the results.
   if (existsSync('/dev/shm')) process.env.TMPDIR = '/dev/shm';

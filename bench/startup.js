@@ -1,0 +1,44 @@
+// `npm run bench -- startup`: how long the package takes to load, compared with the latest release.
+import { execFileSync } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { parseArgs } from 'node:util';
+import { unpackRelease } from '../scripts/unpack-release.js';
+import { inShort, median } from './comparison/median.js';
+import { writePage } from './comparison/page.js';
+import { machine, table } from './comparison/report.js';
+
+const root = fileURLToPath(new URL('..', import.meta.url));
+const release = '5411ad2';
+const evaluate = (code) => ['--input-type=module', '--eval', code];
+const programs = {
+  "`import 'conclave'`": evaluate("import 'conclave'"),
+  '`conclave --version`': ['dist/cli/main.js', '--version'],
+};
+
+export function main(args) {
+  const flag = { type: 'boolean' };
+  const { values } = parseArgs({ args, options: { tiny: flag, full: flag, write: flag } });
+  if (values.write && (!values.full || values.tiny)) throw new Error('--write needs --full');
+  const rounds = values.tiny ? 1 : values.full ? 41 : 11;
+  const released = unpackRelease(root, release);
+  const rows = Object.entries(programs).map(([title, program]) => {
+    const measureRound = () => [timeMs(root, evaluate('')), timeMs(root, program), timeMs(released, program)];
+    measureRound(); // fills the page cache
+    const samples = Array.from({ length: rounds }, measureRound);
+    const [node, current, old] = [0, 1, 2].map((i) => median(samples.map((round) => round[i])).value);
+    const times = [current, old].map((ms) => `${inShort(ms - node)} ms`);
+    return [title, ...times, ((current - node) / (old - node)).toFixed(2)];
+  });
+  const parts = {
+    'startup machine': machine([]),
+    'startup times': table([['Program', 'Conclave', `Release ${release}`, 'Ratio'], ...rows]),
+  };
+  console.log(Object.values(parts).join('\n\n'));
+  if (values.write) writePage(parts);
+}
+
+function timeMs(cwd, args) {
+  const started = performance.now();
+  execFileSync(process.execPath, args, { cwd });
+  return performance.now() - started;
+}
