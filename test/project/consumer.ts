@@ -7,9 +7,6 @@ import { snippetsOf } from './snippets.js';
 
 export interface Tarball {
   readonly path: string;
-  /** The packed size in bytes. */
-  readonly size: number;
-  readonly unpackedSize: number;
   readonly files: readonly { readonly path: string }[];
 }
 

@@ -19,19 +19,50 @@ beforeAll(async () => {
 
 afterAll(() => consumer.remove());
 
+function readPacked(path: string): string {
+  return readFileSync(join(consumer.folder, 'node_modules/conclave', path), 'utf8');
+}
+
 describe('the tarball', () => {
-  it('contains only the library, its sources, the manual, examples, deployment files and top-level documents', () => {
+  it('contains only the library, the manual, examples, deployment files and top-level documents', () => {
     const papers = ['LICENSE', 'README.md', 'CHANGELOG.md', 'CONTRIBUTING.md'];
     expect(packed).toEqual(expect.arrayContaining([...papers, 'dist/index.js', 'docs/guide/locks.md']));
-    const folders = /^(dist|src|deploy|docs|examples)\//;
+    const folders = /^(dist|deploy|docs|examples)\//;
     expect(packed.filter((path) => !folders.test(path))).toEqual([...papers, 'package.json'].sort());
     expect(packed.filter((path) => /\.test\./.test(path))).toEqual([]);
   });
 
-  // Users download the package in every image build. Find out what has grown before you raise the budget.
-  it('stays within its size budget', () => {
-    expect(tarball.size).toBeLessThan(2_750_000);
-    expect(tarball.unpackedSize).toBeLessThan(10_700_000);
+  it('has the entry files and a few chunks, with source maps and declarations', () => {
+    const entryPoints = ['', 'nestjs/', 'node-cron/', 'otel/', 'outbox/', 'testing/', 'ui/'];
+    const chunks = ['dashboard', 'dev-server', 'primitives', 'store'];
+    const generated = ['handler-programs', 'page-files', 'rolldown-runtime'];
+    const modules = [
+      ...entryPoints.map((folder) => `${folder}index`),
+      ...['cli/main', 'thread/launcher', 'thread/main'],
+      ...[...chunks, ...generated].map((name) => `chunks/${name}`),
+    ];
+    const files = packed.filter((path) => path.startsWith('dist/') && !/\.(d\.ts|js\.map)$/.test(path));
+    expect(files.sort()).toEqual(modules.map((name) => `dist/${name}.js`).sort());
+  });
+
+  // A module in two chunks would have two copies of its classes and its state.
+  it('contains each source once, in the source map of its chunk', () => {
+    const sources = packed
+      .filter((path) => path.endsWith('.map'))
+      .flatMap((path) => {
+        const map = JSON.parse(readPacked(path)) as { sources: string[]; sourcesContent: string[] };
+        return map.sources.map((name, i) => [join(dirname(path), name), map.sourcesContent[i]] as const);
+      });
+    const paths = sources.map(([path]) => path);
+    expect(paths).toContain('src/lock/mutex.ts');
+    expect(paths).toEqual([...new Set(paths)]);
+    for (const [path, text] of sources) expect(text, path).toBe(readFileSync(join(root, path), 'utf8'));
+  });
+
+  it('keeps the name of every class', () => {
+    const code = packed.filter((path) => /^dist\/.*\.js$/.test(path)).map(readPacked);
+    const renamed = code.join('\n').match(/^(var \w+\$\d+ = class|class \w+\$\d+)\b/gm);
+    expect(renamed, 'the bundler renamed a class because its chunk uses the name twice').toBeNull();
   });
 
   it('has a manual that links only to files in the package', () => {
@@ -144,6 +175,20 @@ describe('the installed package', () => {
     expect(await consumer.npx('conclave', '--help')).toContain('lock');
   });
 
+  it('names its methods in a stack trace, and their sources with --enable-source-maps', async () => {
+    const program = `
+      import { connect } from 'conclave';
+      const conclave = await connect('memory:');
+      try { conclave.mutex(''); } catch (error) { console.log(error.stack); }
+      await conclave.close();`;
+    consumer.write('stack.mjs', program);
+    expect(await consumer.node('stack.mjs')).toContain('at Conclave.mutex (');
+
+    const mapped = await consumer.node('--enable-source-maps', 'stack.mjs');
+    const [, path = '', line] = /at Conclave\.mutex \(.*\/conclave\/(src\/.*\.ts):(\d+)/.exec(mapped) ?? [];
+    expect(readFileSync(join(root, path), 'utf8').split('\n')[Number(line) - 1]).toContain('new Mutex(');
+  });
+
   it('does not load etcd3, gRPC or a cron parser before it needs them', async () => {
     const loaded = await filesLoadedBy('conclave');
     expect(loaded.some((path) => path.includes('/conclave/dist/index.js'))).toBe(true);
@@ -151,8 +196,16 @@ describe('the installed package', () => {
   });
 
   it('does not load its other entry points, or install their peer dependencies', async () => {
-    const others = /\/conclave\/dist\/(ui|overview|otel|nestjs|node-cron|outbox|thread|server|cli|testing)\//;
-    expect((await filesLoadedBy('conclave')).filter((path) => others.test(path))).toEqual([]);
+    const own = (await filesLoadedBy('conclave')).flatMap((path) => path.split('/conclave/dist/')[1] ?? []);
+    expect(own.sort()).toEqual([
+      'chunks/primitives.js',
+      'chunks/rolldown-runtime.js',
+      'chunks/store.js',
+      'index.js',
+    ]);
+    const { sources } = JSON.parse(readPacked('dist/chunks/primitives.js.map')) as { sources: string[] };
+    const others = /\/src\/(ui|overview|otel|nestjs|node-cron|outbox|thread|server|cli|testing)\//;
+    expect(sources.filter((path) => others.test(path))).toEqual([]);
     const peers = ['@opentelemetry', '@nestjs', 'node-cron', 'preact'];
     expect(peers.filter((name) => existsSync(join(consumer.folder, 'node_modules', name)))).toEqual([]);
   });

@@ -85,6 +85,8 @@ describe.runIf(isSupported)('the packed package', () => {
       const output = await run(executable, args, { cwd, env, timeoutMs: 100_000 });
 
       context.expect(JSON.parse(output)).toEqual({
+        sharesClasses: true,
+        names: ['Mutex', 'AlreadyHeldError'],
         killed: 'dead',
         ranInChild: true,
         isHeld: true,

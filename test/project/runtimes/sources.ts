@@ -16,12 +16,23 @@ export const main = (handlerFile: string): string => `
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
-import { connect } from 'conclave';
+import { AlreadyHeldError, Conclave, connect } from 'conclave';
+import { World } from 'conclave/testing';
 
 const etcd = { endpoints: process.env.ETCD!, namespace: process.env.NAMESPACE!, dialTimeoutMs: 60_000 };
 const handler = pathToFileURL('${handlerFile}');
 const block = (ms: number): unknown => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 const isRunning = (pid: unknown): boolean => !/\\) [ZX] /.test(readFileSync('/proc/' + pid + '/stat', 'utf8'));
+
+/** Uses a client from another entry point, which must share its classes and state with the main one. */
+async function acrossEntryPoints(): Promise<object> {
+  const client = await (await World.open()).client();
+  const mutex = client.mutex('m');
+  const error = await mutex.run(() => mutex.acquire().catch((error) => error));
+  await client.close();
+  const sharesClasses = client instanceof Conclave && error instanceof AlreadyHeldError;
+  return { sharesClasses, names: [mutex.constructor.name, error.name] };
+}
 
 async function main(): Promise<void> {
   const conclave = await connect({ ...etcd, sessionTtlMs: 60_000 });
@@ -54,7 +65,7 @@ async function main(): Promise<void> {
   await threaded.close();
 
   const ranInChild = done.state === 'completed' && done.result === process.pid;
-  console.log(JSON.stringify({ killed: killed.state, ranInChild, ...blocked }));
+  console.log(JSON.stringify({ killed: killed.state, ranInChild, ...blocked, ...(await acrossEntryPoints()) }));
   await conclave.close();
 }
 
