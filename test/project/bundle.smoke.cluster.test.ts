@@ -2,7 +2,7 @@ import { build, type Format } from 'esbuild';
 import { cpSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { Cluster } from '../support/rig/cluster.js';
+import { type Server, startServer } from '../support/rig/server.js';
 import { Consumer } from './consumer.js';
 import { root } from './program.js';
 
@@ -20,15 +20,15 @@ const program = `
 
 /** A folder that contains only the bundle, so any file that the bundle reads at run time is missing. */
 const consumer = new Consumer();
-let cluster: Cluster;
+let server: Server;
 
 beforeAll(async () => {
-  cluster = await Cluster.start();
+  server = await startServer();
 });
 
 afterAll(async () => {
   consumer.remove();
-  await cluster.dispose();
+  await server.dispose();
 });
 
 it.each<[Format, string]>([
@@ -46,7 +46,7 @@ it.each<[Format, string]>([
       outfile: join(consumer.folder, name),
       logLevel: 'silent',
     });
-    const printed = await consumer.node(name, cluster.endpoints[0]!);
+    const printed = await consumer.node(name, server.endpoints[0]!);
     expect(printed).toMatch(/^bigint\nUNSUPPORTED .*--external:etcd3/);
   },
 );
@@ -66,7 +66,7 @@ it('a process survives an administrative call when the installed etcd3 throws wh
     symlinkSync(join(root, 'node_modules', name), installed(name));
   writeFileSync(join(traced, 'main.mjs'), program);
 
-  const printed = await consumer.node('traced/main.mjs', cluster.endpoints[0]!);
+  const printed = await consumer.node('traced/main.mjs', server.endpoints[0]!);
 
   expect(printed).toMatch(/^bigint\nUNSUPPORTED .*no rpc\.proto/);
 });

@@ -1,12 +1,14 @@
 import { propagation } from '@opentelemetry/api';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { type Delivery, prefix, type Queue, toText } from '../../../src/index.js';
-import { runCoordinator } from '../../../src/node-cron/index.js';
-import { instrument } from '../../../src/otel/index.js';
-import { type OutboxRow, relayOutbox } from '../../../src/outbox/index.js';
+import type { OutboxRow } from '../../../src/outbox/index.js';
 import { outcome } from '../../lock/observe.js';
-import { type Release, releasesSince } from './released.js';
+import { current, type Release, releasesSince } from './released.js';
 import { OldStore, storedBy } from './stored.js';
+
+const { runCoordinator } = current.load('conclave/node-cron');
+const { instrument } = current.load('conclave/otel');
+const { relayOutbox } = current.load('conclave/outbox');
 
 it.each(releasesSince())('the fixture of %s has every kind of key that its keys.md lists', (_, release) => {
   const [page = ''] = release.page('keys.md').split('## Parts of keys');
