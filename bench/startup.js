@@ -19,7 +19,7 @@ export function main(args) {
   const flag = { type: 'boolean' };
   const { values } = parseArgs({ args, options: { tiny: flag, full: flag, write: flag } });
   if (values.write && (!values.full || values.tiny)) throw new Error('--write needs --full');
-  const rounds = values.tiny ? 1 : values.full ? 41 : 11;
+  const rounds = values.tiny ? 1 : values.full ? 11 : 5;
   const released = unpackRelease(root, release);
   const rows = Object.entries(programs).map(([title, program]) => {
     const measureRound = () => [timeMs(root, evaluate('')), timeMs(root, program), timeMs(released, program)];
