@@ -7,11 +7,38 @@ const seconds = 1_000;
 /** The default would leave one of two cores idle. */
 const maxWorkers = Math.max(2, availableParallelism() - 1);
 
+const clusterTests = (...names: string[]): string[] => names.map((name) => `test/${name}.cluster.test.ts`);
+
 /** These kill or pause etcd members, or need a whole core. */
-const serial = [
-  'test/**/*{outage,faults,failures,takeover,loss,upgrade,endpoints,long-watch}.cluster.test.ts',
-  'test/**/{rig,demo,git-install}.cluster.test.ts',
-];
+const serial = clusterTests(
+  '**/*{outage,faults,failures,takeover,loss,endpoints,long-watch}',
+  '**/{rig,demo}',
+);
+
+/** The cluster tests that only `npm run verify` runs, by part. `.ci/run` runs all others. */
+const verify = {
+  'etcd-versions': clusterTests('store/{newer,configured}-etcd', 'project/operations/upgrade'),
+  runtimes: clusterTests('project/runtimes/*', 'project/{bundlers,tsx,hot-reload,git-install}'),
+  interop: clusterTests('*/go', 'server/{clients,languages}'),
+  dashboard: clusterTests('ui/page/*'),
+  deploy: clusterTests('deploy/*'),
+  bench: clusterTests('project/bench/*'),
+  'chaos-rig': clusterTests('evidence/chaos/**/*'),
+};
+const verifyOnly = Object.values(verify).flat();
+
+/** These call `selectVersions`: `.ci/run` runs them on the installed etcd, and `npm run verify` on the newer ones. */
+const multiVersion = clusterTests(
+  'memory/alarm-and-expiry',
+  'memory/differential',
+  'project/operations/restore',
+  'store/failover',
+  'store/group-commit-user',
+  'store/long-watch',
+  'store/other-store',
+  'store/surface/surface',
+);
+
 const smoke = 'test/**/*.smoke.cluster.test.ts';
 const cluster = 'test/**/*.cluster.test.ts';
 const realtime = 'test/**/*.realtime.test.ts';
@@ -54,6 +81,10 @@ function project(name: string, groupOrder: number, options: Options): TestProjec
   };
 }
 
+function clusterProject(name: string, groupOrder: number, options: Options): TestProjectInlineConfiguration {
+  return project(name, groupOrder, { testTimeout: 120 * seconds, maxWorkers: 2, ...options });
+}
+
 /** A file's name decides its project: test/README.md has the table. */
 const config: ViteUserConfig = {
   test: {
@@ -69,14 +100,25 @@ const config: ViteUserConfig = {
       { ...project('isolated', 1, { include: [isolated], setupFiles: forbidRealTime }), plugins: [] },
       project('realtime', 1, { include: [realtime] }),
       project('smoke', 2, { include: [smoke], maxWorkers: 2 }),
-      project('etcd', 3, {
+      // These tests mostly wait, so four workers fit on two cores.
+      clusterProject('etcd', 3, {
         include: [cluster],
-        exclude: [smoke, ...serial],
-        testTimeout: 120 * seconds,
-        maxWorkers: 2,
+        exclude: [smoke, ...serial, ...verifyOnly],
+        maxWorkers: 4,
       }),
-      project('serial', 4, { include: serial, testTimeout: 120 * seconds, fileParallelism: false }),
-      project('site', 5, { include: [site] }),
+      clusterProject('serial', 4, { include: serial, exclude: verifyOnly, maxWorkers: 1 }),
+      clusterProject('etcd-versions', 4, {
+        include: [...verify['etcd-versions'], ...multiVersion],
+        env: { TEST_ETCD_VERSIONS: 'newer' },
+        maxWorkers: 1,
+      }),
+      clusterProject('chaos-rig', 4, { include: verify['chaos-rig'], maxWorkers: 1 }),
+      clusterProject('runtimes', 5, { include: verify.runtimes }),
+      clusterProject('interop', 5, { include: verify.interop }),
+      clusterProject('dashboard', 5, { include: verify.dashboard }),
+      clusterProject('deploy', 5, { include: verify.deploy }),
+      clusterProject('bench', 5, { include: verify.bench }),
+      project('site', 6, { include: [site] }),
     ],
   },
 };

@@ -1,4 +1,4 @@
-// Reads vitest's JSON reports to count results and collect skip reasons. Used by test.js and summary.js.
+// Reads vitest's JSON reports to count results and collect skip reasons.
 import { readFileSync } from 'node:fs';
 
 /** @typedef {{ passed: number, failed: number, skipped: number }} Tally */
@@ -71,12 +71,12 @@ export function skips(report) {
 }
 
 /**
- * Returns whether CI accepts this skip. A CI machine may lack root or Go; any other skip would go unnoticed.
+ * Returns whether CI accepts this skip. A CI machine may lack root; any other skip would go unnoticed.
  *
  * @param {Skip} skip
  */
 export function isExcused(skip) {
-  return /\bneeds (root|Go)\b/.test(skip.reason ?? '');
+  return /\bneeds root\b/.test(skip.reason ?? '');
 }
 
 /** Formats the summary line that ends every run. @param {Tally} sum */

@@ -1,4 +1,4 @@
-// node scripts/test.js SUITE [vitest arguments]: runs a suite. Its last line is `N passed, N failed`.
+// node scripts/test.js SUITE|PROJECT [vitest arguments]: runs tests. Its last line is `N passed, N failed`.
 //
 // Outside CI, the suite `test` runs its smoke tests on the dev server if etcd is missing. `--without-etcd` forces that.
 import { spawn } from 'node:child_process';
@@ -20,8 +20,7 @@ const suites = {
   fast: { projects: withoutEtcd, limitMinutes: 10 },
   unit: { projects: withoutEtcd, limitMinutes: 10 },
   test: { projects: [...withoutEtcd, 'smoke'], limitMinutes: 12 },
-  cluster: { projects: ['etcd', 'serial'], limitMinutes: 50 },
-  site: { projects: ['site'], limitMinutes: 10 },
+  cluster: { projects: ['etcd', 'serial'], limitMinutes: 30 },
 };
 
 /** @typedef {{ exitedWell: boolean, hung: boolean }} Ending */
@@ -78,14 +77,14 @@ function reportDevServer(report) {
 }
 
 const [name = '', ...rest] = process.argv.slice(2);
-const suite = suites[name];
-if (suite === undefined) {
-  console.error(`usage: node scripts/test.js ${Object.keys(suites).join('|')} [vitest arguments]`);
+const suite = suites[name] ?? { projects: [name], limitMinutes: 30 };
+if (name === '') {
+  console.error(`usage: node scripts/test.js ${Object.keys(suites).join('|')}|PROJECT [vitest arguments]`);
   process.exit(64);
 }
 
 process.chdir(fileURLToPath(new URL('..', import.meta.url)));
-const hidesEtcd = name === 'test' && rest.includes('--without-etcd');
+const hidesEtcd = suite.projects.includes('smoke') && rest.includes('--without-etcd');
 const reportPath = `test-results/${hidesEtcd ? 'without-etcd' : name}.json`;
 mkdirSync('test-results', { recursive: true });
 rmSync(reportPath, { force: true });
@@ -120,9 +119,7 @@ const report = readReport(reportPath);
 let sum = tally(report);
 const unexcused = reportSkips(skips(report));
 if (unexcused > 0) {
-  console.log(
-    `${unexcused} tests were skipped for another reason than "needs root" or "needs Go": not in CI`,
-  );
+  console.log(`failed: ${unexcused} tests were skipped, and CI accepts no reason except "needs root"`);
   sum = add(sum, { passed: 0, failed: unexcused, skipped: -unexcused });
 }
 if (usesDevServer) reportDevServer(report);

@@ -9,17 +9,44 @@ permissions:
   contents: read
 
 jobs:
-  all:
+  ci:
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 40
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
           node-version: 20.19 # the oldest supported version
-      - uses: mamba-org/setup-micromamba@v2 # installs the other Node versions for test/project/runtimes
-      # Runs as root, because it installs etcd and partitions networks.
+      # Runs as root, because it installs etcd and PostgreSQL.
       - run: sudo env "PATH=$PATH" .ci/run
+
+  verify:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        part:
+          - without-etcd
+          - site
+          - dashboard
+          - etcd-versions
+          - interop
+          - runtimes
+          - deploy
+          - bench
+          - chaos-rig
+          - simulation
+          - mutants
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20.19
+      - uses: mamba-org/setup-micromamba@v2 # installs the other Node versions
+        if: matrix.part == 'runtimes'
+      # Runs as root, because parts install programs and partition networks.
+      - run: sudo env "PATH=$PATH" CI=true sh -c 'npm ci && npm run verify -- ${{ matrix.part }}'
 
   unit:
     runs-on: ubuntu-latest

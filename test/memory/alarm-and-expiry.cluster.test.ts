@@ -7,7 +7,7 @@ import { get, prefix, put, remove, txn } from '../../src/store/model/operations.
 import type { Calls, Method, Transport, WatchMessage } from '../../src/store/transport.js';
 import { TransportError } from '../../src/store/transport.js';
 import { Cluster } from '../support/rig/cluster.js';
-import { etcdVersions, lacks, skipWithout } from '../support/rig/etcd-version.js';
+import { etcdVersions, lacks, selectVersions, skipWithout } from '../support/rig/etcd-version.js';
 import { ManualRuntime } from '../support/fixtures/manual-runtime.js';
 import { guardMs, patience } from '../support/rig/patience.js';
 import { differencesOf } from './known-differences.js';
@@ -17,7 +17,7 @@ import { Inbox, textOf } from './support.js';
 // Covers two cases that the randomized comparison cannot: an alarm would block its writes, and lease expiry
 // would make it wait for the server's clock.
 
-describe.each(etcdVersions)('etcd (%s)', (version) => {
+describe.each(selectVersions(etcdVersions))('etcd (%s)', (version) => {
   const runtime = new ManualRuntime();
   const engine = new Engine({ runtime });
   const memory = new MemoryTransport(engine);

@@ -4,7 +4,7 @@ import { EtcdTransport } from '../../src/etcd/transport.js';
 import { Engine } from '../../src/memory/engine.js';
 import { MemoryTransport } from '../../src/memory/transport.js';
 import { Cluster } from '../support/rig/cluster.js';
-import { etcdVersions, skipWithout } from '../support/rig/etcd-version.js';
+import { etcdVersions, selectVersions, skipWithout } from '../support/rig/etcd-version.js';
 import { compareTransports } from './differential.js';
 import { ManualRuntime } from '../support/fixtures/manual-runtime.js';
 
@@ -26,7 +26,7 @@ const refusals = [
   'etcdserver: too large lease TTL',
 ];
 
-describe.each(etcdVersions)('etcd (%s)', (version) => {
+describe.each(selectVersions(etcdVersions))('etcd (%s)', (version) => {
   const operations = Number(wanted ?? (version === 'installed' ? 20_000 : 5_000));
   beforeEach(skipWithout(version));
 

@@ -1,10 +1,12 @@
 import { expect, it } from 'vitest';
 import { memberProbe } from '../../src/store/request/proof.js';
 import { Secured } from '../project/security/fixture.js';
+import { selectVersions, skipWithout } from '../support/rig/etcd-version.js';
 
-it.each(['installed', '3.6'] as const)(
+it.for(selectVersions(['installed', '3.6']))(
   'etcd (%s) reports its Raft term in the member probe of a user whose role covers only a prefix',
-  async (version) => {
+  async (version, context) => {
+    skipWithout(version)(context);
     await using etcd = await Secured.start({ version });
     await etcd.user('app', { readwrite: ['app/'] });
     const { store } = await etcd.as('app');

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 
 import { AuthError, type Conclave } from '../../src/index.js';
 import { Secured } from '../project/security/fixture.js';
+import { selectVersions, skipWithout } from '../support/rig/etcd-version.js';
 
 /** Acquires 20 locks concurrently and returns the number of distinct revisions of their tickets. */
 async function revisionsOf(conclave: Conclave): Promise<number> {
@@ -12,28 +13,32 @@ async function revisionsOf(conclave: Conclave): Promise<number> {
 }
 
 describe('with a login, concurrent lock acquisitions', () => {
-  it('share commits on an etcd that checks permissions in nested transactions, and none bypasses the check', async () => {
-    await using etcd = await Secured.start({ version: '3.6' });
-    await etcd.user('whole', { readwrite: ['whole/'] });
-    const whole = await etcd.as('whole');
-    // Each acquisition has its own commit until the client knows the etcd version.
-    await expect.poll(() => revisionsOf(whole)).toBeLessThan(10);
+  it.for(selectVersions(['3.6']))(
+    'share commits on an etcd that checks permissions in nested transactions, and none bypasses the check',
+    async (version, context) => {
+      skipWithout(version)(context);
+      await using etcd = await Secured.start({ version });
+      await etcd.user('whole', { readwrite: ['whole/'] });
+      const whole = await etcd.as('whole');
+      // Each acquisition has its own commit until the client knows the etcd version.
+      await expect.poll(() => revisionsOf(whole)).toBeLessThan(10);
 
-    await etcd.user('part', { readwrite: ['part/session/', 'part/lock/mine/'] });
-    const part = await etcd.as('part');
-    await part.mutex('mine').run(async () => {});
-    const taken = ['mine', 'a', 'b', 'c', 'mine'].map((name) => part.mutex(name).run(async () => {}));
-    const results = await Promise.allSettled(taken);
-    expect(results.map(({ status }) => status)).toEqual([
-      'fulfilled',
-      'rejected',
-      'rejected',
-      'rejected',
-      'fulfilled',
-    ]);
-    for (const result of results)
-      if (result.status === 'rejected') expect(result.reason).toBeInstanceOf(AuthError);
-  });
+      await etcd.user('part', { readwrite: ['part/session/', 'part/lock/mine/'] });
+      const part = await etcd.as('part');
+      await part.mutex('mine').run(async () => {});
+      const taken = ['mine', 'a', 'b', 'c', 'mine'].map((name) => part.mutex(name).run(async () => {}));
+      const results = await Promise.allSettled(taken);
+      expect(results.map(({ status }) => status)).toEqual([
+        'fulfilled',
+        'rejected',
+        'rejected',
+        'rejected',
+        'fulfilled',
+      ]);
+      for (const result of results)
+        if (result.status === 'rejected') expect(result.reason).toBeInstanceOf(AuthError);
+    },
+  );
 
   it('use separate commits on an older etcd', async () => {
     await using etcd = await Secured.start();

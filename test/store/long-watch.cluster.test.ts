@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, it, vi } from 'vitest';
 
 import { connect, type Conclave, isConclaveError } from '../../src/index.js';
 import { Cluster } from '../support/rig/cluster.js';
-import { type EtcdVersion, nameOf, skipWithout } from '../support/rig/etcd-version.js';
+import { type EtcdVersion, nameOf, selectVersions, skipWithout } from '../support/rig/etcd-version.js';
 import { figure } from '../support/rig/figure.js';
 import { Reader, Writers } from './long-history.js';
 
@@ -199,7 +199,7 @@ function stateAt(seen: ReadonlyMap<bigint, string>, last: bigint): Map<string, s
  */
 const courses = { installed: apart, '3.6': together } satisfies Partial<Record<EtcdVersion, unknown>>;
 
-describe.each(['installed', '3.6'] as const)(
+describe.each(selectVersions(['installed', '3.6']))(
   'a watch over a long history',
   (version) => {
     beforeEach(skipWithout(version));

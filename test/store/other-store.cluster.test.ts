@@ -4,14 +4,14 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { connect, isConclaveError, prefix } from '../../src/index.js';
 import { raftNoOpTxn } from '../../src/store/request/proof.js';
 import { Cluster } from '../support/rig/cluster.js';
-import { versionsForLongSuites, nameOf, skipWithout } from '../support/rig/etcd-version.js';
+import { versionsForLongSuites, nameOf, selectVersions, skipWithout } from '../support/rig/etcd-version.js';
 import { guardMs, patience } from '../support/rig/patience.js';
 import { nextRenewal } from './next-renewal.js';
 
 /** The tests wait for a renewal, which happens after a third of this TTL. */
 const sessionTtlMs = 9_000;
 
-describe.each(versionsForLongSuites.map((version) => ({ version, name: nameOf(version) })))(
+describe.each(selectVersions(versionsForLongSuites).map((version) => ({ version, name: nameOf(version) })))(
   '$name',
   ({ version }) => {
     let cluster: Cluster | undefined;

@@ -11,6 +11,7 @@
  *
  * Prints one line per part, and failures in full. `--verbose` and `--long` print every check.
  */
+import { spawnSync } from 'node:child_process';
 import { constants, setPriority } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { inspect } from 'node:util';
@@ -140,11 +141,17 @@ async function playAll(only: readonly string[] | undefined): Promise<void> {
   };
   // The parts on real clusters mostly wait, so the others run beside them at low priority.
   const [aside, inTurn] = divide(chosenParts, ([name]) => ['scenarios', 'connections'].includes(name));
+  if (aside.length > 0) requireEtcd();
   const playing = Promise.all(aside.map(playPart));
   if (aside.length > 0) setPriority(constants.priority.PRIORITY_LOW);
   for (const part of inTurn) await playPart(part);
   await playing;
   report(checks);
+}
+
+function requireEtcd(): void {
+  const { status } = spawnSync(process.execPath, [`${root}scripts/ensure-etcd.js`], { stdio: 'inherit' });
+  if (status !== 0) process.exit(1);
 }
 
 async function play(name: string, run: Part): Promise<readonly Check[]> {

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { pathOf } from '../../../scripts/etcd-versions.js';
 import { type Conclave, connect, type Hold } from '../../../src/index.js';
 import { Cluster } from '../../support/rig/cluster.js';
-import { lacks, programOf } from '../../support/rig/etcd-version.js';
+import { programOf, selectVersions, skipWithout } from '../../support/rig/etcd-version.js';
 import { Member } from '../../support/rig/member.js';
 import { freePorts } from '../../support/rig/ports.js';
 
@@ -70,16 +70,18 @@ it('after a restore, a released lock is held again until its lease ends, and tok
 
 // guarantees.md: etcd-restore
 // upgrades.md: upgrades
-it('after a restore with --bump-revision, new tokens exceed all earlier ones', async (context) => {
-  const reason = lacks('3.5');
-  if (reason !== undefined) context.skip(reason);
-  const flags = ['--bump-revision=180000000000000', '--mark-compacted'];
-  await restored({ version: '3.5', flags }, async (conclave) => {
-    await conclave.store.lease.revoke(lease);
-    const next = await conclave.mutex('m').acquire({ timeoutMs: 30_000 });
-    expect(next.fencingToken).toBeGreaterThan(latestToken);
-    await next.release();
-    await conclave.queue('q').enqueue('x');
-    await (await conclave.queue('q').receive()).ack();
-  });
-});
+it.for(selectVersions(['3.5']))(
+  'after a restore with --bump-revision, new tokens exceed all earlier ones',
+  async (version, context) => {
+    skipWithout(version)(context);
+    const flags = ['--bump-revision=180000000000000', '--mark-compacted'];
+    await restored({ version, flags }, async (conclave) => {
+      await conclave.store.lease.revoke(lease);
+      const next = await conclave.mutex('m').acquire({ timeoutMs: 30_000 });
+      expect(next.fencingToken).toBeGreaterThan(latestToken);
+      await next.release();
+      await conclave.queue('q').enqueue('x');
+      await (await conclave.queue('q').receive()).ack();
+    });
+  },
+);

@@ -9,6 +9,15 @@ export const etcdVersions: readonly EtcdVersion[] = ['installed', '3.5', '3.6', 
 /** The versions for suites that take more than ten seconds per version. */
 export const versionsForLongSuites: readonly EtcdVersion[] = ['installed', '3.5', '3.6'];
 
+/**
+ * Keeps the versions that this run tests: the newer ones in `npm run verify`, and otherwise the installed one. List a
+ * file that calls this under `multiVersion` in vitest.config.ts, so that both run it.
+ */
+export function selectVersions<V extends EtcdVersion>(versions: readonly V[]): V[] {
+  const testsNewer = process.env['TEST_ETCD_VERSIONS'] === 'newer';
+  return versions.filter((version) => (version !== 'installed') === testsNewer);
+}
+
 /** A name for `describe`. */
 export function nameOf(version: EtcdVersion): string {
   return version === 'installed' ? 'the installed etcd' : `etcd ${releases[version]}`;

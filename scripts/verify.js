@@ -1,0 +1,95 @@
+// Runs the checks that `.ci/run` leaves out. A failing part does not stop the others. The last line is
+// `N passed, N failed`.
+import { spawnSync } from 'node:child_process';
+import { rmSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { add, lastLine, objection, readReport, tally } from './report.js';
+
+const etcd = 'node scripts/ensure-etcd.js';
+const newerEtcd = 'node scripts/build-etcd.js';
+const chaosTools = 'node scripts/ensure-chaos-tools.js';
+const chromium = 'node scripts/ensure-chromium.js';
+
+/**
+ * A part installs what it needs, so that it can run alone.
+ *
+ * @typedef {object} Part
+ * @property {string[]} setup
+ * @property {string} [command] by default, runs the project of vitest.config.ts that has the part's name
+ * @property {string} [report] the file that the command writes to `test-results`, by default named after the part
+ */
+
+/** @type {Map<string, Part>} */
+const parts = new Map([
+  ['without-etcd', { setup: [], command: 'node scripts/test.js smoke --without-etcd' }],
+  ['site', { setup: [chromium, 'npm run docs'] }],
+  ['dashboard', { setup: [etcd, chromium] }],
+  ['etcd-versions', { setup: [etcd, newerEtcd] }],
+  ['interop', { setup: [etcd, newerEtcd] }],
+  ['runtimes', { setup: [etcd] }],
+  ['deploy', { setup: [etcd, newerEtcd, chaosTools] }],
+  ['bench', { setup: [etcd, newerEtcd, 'node scripts/ensure-postgres.js'] }],
+  ['chaos-rig', { setup: [etcd, chaosTools] }],
+  ['simulation', { setup: [newerEtcd, chaosTools], command: 'npm run simulate --', report: 'simulate' }],
+  ['mutants', { setup: [], command: 'npm run test:mutants --' }],
+]);
+
+const usage = `Usage:
+  npm run verify                     runs all parts
+  npm run verify -- PART...          runs some parts
+  npm run verify -- PART FILTER...   runs some checks of one part, as in "mutants src/lock"
+
+Parts: ${[...parts.keys()].join(', ')}`;
+
+/**
+ * @param {string} command
+ * @param {string[]} filters
+ */
+function succeeds(command, filters = []) {
+  const [program = '', ...args] = [...command.split(' '), ...filters];
+  console.log(`\n== ${program} ${args.join(' ')}`);
+  const { status, error } = spawnSync(program, args, { stdio: ['ignore', 'inherit', 'inherit'] });
+  if (error) console.error(error.message);
+  return status === 0;
+}
+
+/**
+ * @param {string} name
+ * @param {Part} part
+ * @param {string[]} filters
+ */
+function runPart(name, { setup, command = `node scripts/test.js ${name}`, report = name }, filters) {
+  const started = Date.now();
+  const reportPath = `test-results/${report}.json`;
+  rmSync(reportPath, { force: true });
+  const exitedWell = setup.every((step) => succeeds(step)) && succeeds(command, filters);
+  const counted = tally(readReport(reportPath));
+  const sum = objection(counted, exitedWell) === undefined ? counted : { ...counted, failed: 1 };
+  return { name, sum, seconds: Math.round((Date.now() - started) / 1_000) };
+}
+
+const args = process.argv.slice(2);
+if (args.includes('--help')) {
+  console.log(usage);
+  process.exit(0);
+}
+const firstFilter = args.findIndex((arg) => !parts.has(arg));
+if (firstFilter !== -1 && firstFilter !== 1) {
+  console.error(
+    `"${args[firstFilter]}" is not a part, and a filter must follow exactly one part.\n\n${usage}`,
+  );
+  process.exit(64);
+}
+const filters = firstFilter === -1 ? [] : args.splice(firstFilter);
+
+process.chdir(fileURLToPath(new URL('..', import.meta.url)));
+process.env['SITE_URL'] = 'http://localhost/conclave'; // GitHub Pages serves the site below a path, too
+const results = [...parts]
+  .filter(([name]) => args.length === 0 || args.includes(name))
+  .map(([name, part]) => runPart(name, part, filters));
+
+console.log();
+for (const { name, sum, seconds } of results) console.log(`${name}: ${lastLine(sum)} (${seconds} s)`);
+const total = results.map(({ sum }) => sum).reduce(add);
+console.log(lastLine(total));
+process.exitCode = total.failed > 0 ? 1 : 0;
