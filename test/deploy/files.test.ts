@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import { parseAllDocuments } from 'yaml';
 
 import { releases } from '../../scripts/etcd-versions.js';
 import { evaluateVersion } from '../../src/cli/commands/doctor/versions.js';
@@ -32,4 +33,9 @@ it('every member serves HTTP on a separate port', () => {
   expect(template.spec.containers[0]?.command.join(' ')).toContain('--listen-client-http-urls=');
   for (const { environment } of Object.values(services))
     expect(environment).toHaveProperty('ETCD_LISTEN_CLIENT_HTTP_URLS');
+});
+
+it("the Prometheus Operator keeps the namespace label of Conclave's metrics", () => {
+  const [monitor] = parseAllDocuments(readFileSync(join(folder, 'monitoring/operator.yaml'), 'utf8'));
+  expect(monitor?.toJS()).toMatchObject({ spec: { endpoints: [{ honorLabels: true }] } });
 });
