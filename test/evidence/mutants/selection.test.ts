@@ -25,3 +25,8 @@ it.each([
 it('a filter that matches nothing is an error, even if another filter matches', () => {
   expect(() => select(mutants, ['lock', 'src/lok'])).toThrow('src/lok');
 });
+
+it('a folder without mutants is an error, even if a name contains it', () => {
+  const renamed = mutants.map((mutant) => ({ ...mutant, name: 'no client' }));
+  expect(() => select(renamed, ['cli'])).toThrow('"cli"');
+});

@@ -1,4 +1,6 @@
-import { posix } from 'node:path';
+import { existsSync } from 'node:fs';
+import { join, posix } from 'node:path';
+import { root } from '../../project/program.js';
 import { editsOf, type Mutant } from './mutant.js';
 
 /**
@@ -14,10 +16,11 @@ export function select(mutants: readonly Mutant[], filters: readonly string[]): 
 
 function matching(mutants: readonly Mutant[], filter: string): Mutant[] {
   const path = posix.join(filter, '/').replace(/^(?:src\/)?/, 'src/');
+  const isFolder = existsSync(join(root, path));
   const found = [
     mutants.filter((mutant) => editsOf(mutant).some(({ file }) => `${file}/`.startsWith(path))),
     mutants.filter(({ test }) => test === filter),
-    mutants.filter(({ name }) => name.includes(filter)),
+    mutants.filter(({ name }) => !isFolder && name.includes(filter)),
   ].find(({ length }) => length > 0);
   if (found) return found;
   throw new RangeError(
