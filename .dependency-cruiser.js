@@ -58,6 +58,12 @@ export default {
       to: { pathNot: [src(layer, ...allowed), 'node_modules/'], dependencyTypesNot: ['core'] },
     })),
     {
+      name: 'no-packages-in-base',
+      comment: 'Every entry point loads base. Import the package in a higher layer.',
+      from: { path: src('base') },
+      to: { path: 'node_modules/' },
+    },
+    {
       name: 'unknown-layer',
       comment: 'Add the new layer to .dependency-cruiser.js.',
       from: { pathNot: src(...Object.keys(layers)) },
