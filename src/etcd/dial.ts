@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
-import { connect, isIP, type Socket } from 'node:net';
-import { checkServerIdentity, connect as connectTls, type ConnectionOptions as NodeTls } from 'node:tls';
+import { createConnection, isIP, type Socket } from 'node:net';
+import nodeTls, { checkServerIdentity, type ConnectionOptions as NodeTls } from 'node:tls';
 
 import { addressOf, usesTls, withoutRootDot } from './address.js';
 import type { ConnectionOptions } from './grpc-options.js';
@@ -22,11 +22,11 @@ export interface DialOptions {
 export function dial(endpoint: string, { tls, connection, signal, proxied, ip }: DialOptions): Socket {
   const named = addressOf(endpoint);
   const address = { ...named, host: ip ?? named.host };
-  if (!usesTls(endpoint)) return proxied ?? connect({ ...address, signal });
+  if (!usesTls(endpoint)) return proxied ?? createConnection({ ...address, signal });
   const { ca, cert, key } = tls;
   const serverName = connection.serverName ?? tls.serverName;
   const to: NodeTls = address;
-  return connectTls({
+  return nodeTls.connect({
     ...to,
     ...expecting(serverName ?? named.host),
     ...(proxied && { socket: proxied }),

@@ -1,4 +1,4 @@
-import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants } from 'node:http2';
+import http2, { type ClientHttp2Session, type ClientHttp2Stream, constants } from 'node:http2';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 
@@ -74,7 +74,7 @@ export function openHttp2(socket: Socket, options: Http2Options): Promise<Http2C
   return new Promise((resolve, reject) => {
     // The URL is a placeholder that only supplies defaults, and each request overrides them. The real
     // authority is configurable and may not be valid in a URL.
-    const session = connect('http://localhost', {
+    const session = http2.connect('http://localhost', {
       createConnection: () => socket,
       settings: { enablePush: false, initialWindowSize: windowBytes },
       // With the default memory limit, Node refuses new streams while large responses are arriving.

@@ -1,5 +1,5 @@
 import { txn } from '../../store/model/operations.js';
-import { atomically, type Move, packed, packedLength } from '../model/batch.js';
+import { combineMoves, type Move, packed, packedLength } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import type { Position } from '../model/floors.js';
 import { knownStateReads } from '../model/locate.js';
@@ -21,7 +21,7 @@ export function isPlain({ body }: PreparedJob): boolean {
 
 /** Creates all the jobs, or none if an id is taken. The jobs must be plain. */
 export function allOrNothing(enqueues: readonly Move[], guards: readonly Move[]): Move {
-  const { if: compares, then } = atomically([...guards, ...enqueues]);
+  const { if: compares, then } = combineMoves([...guards, ...enqueues]);
   const length = Math.max(minPackedLength, Math.min(packedLength, preferredDepth - compares.length));
   return { if: compares, then: packed(then, length) };
 }

@@ -12,7 +12,7 @@ import type { GetResult, OpResult } from '../../store/model/results.js';
 import type { Reading } from '../../store/read/read-batcher.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { backoffMs, conflictBackoff } from '../../store/request/retry.js';
-import { atomically, jobsPerTransaction, type Move, noMove } from '../model/batch.js';
+import { combineMoves, jobsPerTransaction, type Move, noMove } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { assumedFloors, floorReads, type Floors, floorsIn, lanesOf } from '../model/floors.js';
 import { type KnownJobState, knownStateIn, knownStateReads } from '../model/locate.js';
@@ -183,7 +183,7 @@ export class JobCreator {
       const enqueue = enqueueMove(this.#context, job, to);
       return isFlat ? enqueue : unlessTaken(this.#context, job.id, enqueue);
     });
-    return isFlat ? allOrNothing(enqueues, guards) : atomically([...enqueues, ...guards]);
+    return isFlat ? allOrNothing(enqueues, guards) : combineMoves([...enqueues, ...guards]);
   }
 
   /** Rejects the requests for which the queue has no room, and returns the others. */

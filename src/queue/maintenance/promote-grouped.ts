@@ -4,7 +4,7 @@ import { get, prefix, txn } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { transition } from '../model/transition.js';
 import { runningAt } from '../model/location.js';
-import { atomically, type Move } from '../model/batch.js';
+import { combineMoves, type Move } from '../model/batch.js';
 import { Search, type WaitingJob } from '../model/search.js';
 import type { QueueContext } from '../model/context.js';
 
@@ -122,7 +122,7 @@ async function tryToPromote(
     });
   const moves = promoted.map(promote);
   // Atomically, or a job could overtake an earlier job whose slot was filled concurrently.
-  const { succeeded } = await session.store.commit(txn(atomically(moves)), {
+  const { succeeded } = await session.store.commit(txn(combineMoves(moves)), {
     timeoutMs: session.requestTimeoutMs,
   });
   void search.moveFloors();

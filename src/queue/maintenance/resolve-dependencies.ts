@@ -3,7 +3,7 @@ import { toText } from '../../base/bytes.js';
 import { compare, get, prefix, put, remove } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { scan } from '../../store/read/scan.js';
-import { atomically, type Move } from '../model/batch.js';
+import { combineMoves, type Move } from '../model/batch.js';
 import { idIn } from '../model/lane.js';
 import { isFinished } from '../model/prerequisites.js';
 import type { HeldRecord } from '../model/records.js';
@@ -145,7 +145,7 @@ function release(
       });
     const compared = guarded.slice(0, connection.store.txnLimit.scale(maxGuarded));
     const areFinished = { if: compared.flatMap((other) => isFinished(layout, other)), then: [] };
-    return atomically([areFinished, transition(layout, { cause: 'unblock', from: location, to })]);
+    return combineMoves([areFinished, transition(layout, { cause: 'unblock', from: location, to })]);
   };
   const bytes = guarded.length > maxGuardedInBatch ? Infinity : bytesOf(nextRun && record, guarded, guarded);
   return { id, bytes, routing: nextRun?.body ?? location.routing, build };
@@ -168,7 +168,7 @@ async function failDependents(
         if (!from.body) return discard(layout, from);
         const to = { kind: 'dead', reason: 'failed', at: connection.runtime.wallNow() } as const;
         const wasNotRetried = { if: cause === undefined ? [] : isFinished(layout, cause), then: [] };
-        return atomically([wasNotRetried, transition(layout, { cause: 'failDependent', from, to, error })]);
+        return combineMoves([wasNotRetried, transition(layout, { cause: 'failDependent', from, to, error })]);
       };
       return { id: from.id, bytes: bytesOf(from.record, from.body, error), build };
     });

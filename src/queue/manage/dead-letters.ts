@@ -16,7 +16,7 @@ import type { KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { hasTooManyOps } from '../../store/request/rejections.js';
 import { scan } from '../../store/read/scan.js';
-import { atomically, splitForTransactions } from '../model/batch.js';
+import { combineMoves, splitForTransactions } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { lanesOf, readFloors } from '../model/floors.js';
 import { type JobId, toJobId } from '../model/job-id.js';
@@ -214,7 +214,7 @@ export class DeadLetters {
   #drop(jobs: readonly DeadLocation[], signal: AbortSignal): Promise<boolean> {
     const { connection, layout } = this.#context;
     const moves = jobs.map((from) => transition(layout, { cause: 'dropDead', from, to: { kind: 'absent' } }));
-    return removeAllExactlyOnce(connection, atomically(moves), signal);
+    return removeAllExactlyOnce(connection, combineMoves(moves), signal);
   }
 
   /** Retries the jobs atomically. @returns false if one of them or a floor has changed since it was read */
@@ -233,7 +233,7 @@ export class DeadLetters {
     }
     const { isDone } = await commitExactlyOnceAcrossSessions(
       connection,
-      atomically([floors, ...moves]),
+      combineMoves([floors, ...moves]),
       signal,
     );
     if (isDone) for (const { group } of bodies) if (group !== undefined) this.#onGroup(group);

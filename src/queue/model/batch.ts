@@ -13,7 +13,7 @@ export interface Move {
 export const noMove: Move = { if: [], then: [] };
 
 /** Combines moves so that either all of them apply or none does. */
-export function atomically(moves: readonly Move[]): Move {
+export function combineMoves(moves: readonly Move[]): Move {
   // `flatMap` is ten times slower, and this runs for every job.
   const compares: Compare[] = [];
   const ops: Op[] = [];

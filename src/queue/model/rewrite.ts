@@ -1,6 +1,6 @@
 import { ConflictError } from '../../base/errors.js';
 import { commitExactlyOnceAcrossSessions } from '../../hold/exactly-once.js';
-import { atomically } from './batch.js';
+import { combineMoves } from './batch.js';
 import type { QueueContext } from './context.js';
 import { lanesOf, type Position, readFloors } from './floors.js';
 import type { AtRevision } from './locate.js';
@@ -46,7 +46,11 @@ export async function rewriteWaiting(
       ? [await readFloors(connection.store, lanesOf(layout, [routing]), { signal })]
       : [];
   const move = transition(layout, { ...rewrite, from, to: targetAt(floors[0]?.at(0) ?? { revision }) });
-  const { isDone } = await commitExactlyOnceAcrossSessions(connection, atomically([move, ...floors]), signal);
+  const { isDone } = await commitExactlyOnceAcrossSessions(
+    connection,
+    combineMoves([move, ...floors]),
+    signal,
+  );
   return isDone
     ? [...new Set([from.routing.group, routing.group])].flatMap((group) => group ?? [])
     : undefined;

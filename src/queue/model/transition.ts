@@ -1,6 +1,6 @@
 import { compare, put, remove } from '../../store/model/operations.js';
 import { type StoredFailure, withFailure } from './attempts.js';
-import { atomically, type Move, noMove } from './batch.js';
+import { combineMoves, type Move, noMove } from './batch.js';
 import { enter } from './enter.js';
 import type { QueueLayout } from './keys.js';
 import { guard, leave } from './leave.js';
@@ -60,13 +60,13 @@ export function transition(layout: QueueLayout, request: Transition): Move {
       ...(body && body !== before ? [put(layout.job(from.id), encode(body))] : []),
       ...(cancelledAt === undefined ? [] : [put(layout.cancelOf(from.id), encode({ at: cancelledAt }))]),
     ];
-    return atomically([source, nextRunMove(layout, rule, request), { if: [], then: writes }]);
+    return combineMoves([source, nextRunMove(layout, rule, request), { if: [], then: writes }]);
   }
   const record = nextRecord(rule, isUnfinished(from) ? from.record : freshRecord, request);
   const entry = enter(layout, { from, body, isBodyChanged: body !== before, record }, to);
   for (const state of entry.states) checkEdge(cause, from.state, state);
   const exit = { if: [], then: leave(layout, from, rule, { isNamed, nextKey: entry.key }) };
-  return atomically([source, nextRunMove(layout, rule, request), exit, entry]);
+  return combineMoves([source, nextRunMove(layout, rule, request), exit, entry]);
 }
 
 function checkEdge(cause: Cause, from: State, to: State | undefined): void {

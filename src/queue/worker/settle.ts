@@ -10,7 +10,7 @@ import { get, txn } from '../../store/model/operations.js';
 import { type KeyValue, kvsOf } from '../../store/model/results.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { fastBackoff, isUnavailableOrUnknown, retry, tryAgain } from '../../store/request/retry.js';
-import { atomically, type Move } from '../model/batch.js';
+import { combineMoves, type Move } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { deletionOf, readHistory } from '../model/history.js';
 import { floorIn } from '../model/lane.js';
@@ -285,7 +285,7 @@ class Settlement {
     const from = locationOf(this.#context, this.#job, failsIfCancelled);
     const own = transition(this.#context.layout, this.#transition(from, inputs));
     const move = { if: own.if, then: [this.#job.ticket.removeRequest(), ...own.then] };
-    return inputs.next ? atomically([move, inputs.next]) : move;
+    return inputs.next ? combineMoves([move, inputs.next]) : move;
   }
 
   #transition(from: RunningLocation, { lease, revision }: Inputs): Transition {

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { rm } from 'node:fs/promises';
-import { connect, createServer, type Server } from 'node:net';
+import { createConnection, createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { UnavailableError } from '../../base/errors.js';
@@ -52,7 +52,7 @@ function listen(address: string): Promise<Server> {
 
 function isListening(address: string): Promise<boolean> {
   return new Promise((resolve) => {
-    const socket = connect(address, () => resolve(true));
+    const socket = createConnection(address, () => resolve(true));
     socket.on('error', () => resolve(false));
     socket.on('close', () => resolve(false));
     socket.unref();

@@ -20,7 +20,7 @@ import { shutdownMutants } from './shutdown.js';
 import { storeMutants } from './store.js';
 import { threadMutants } from './thread.js';
 
-/** Each file is named after the folder of `src` that its mutants change, except `shutdown.ts`, which spans several. */
+/** Each file is named after the folder of `src` or the feature that its mutants change. */
 export const mutants: readonly Mutant[] = [
   ...memoryMutants,
   ...storeMutants,

@@ -328,7 +328,7 @@ export const queueMutants: readonly Mutant[] = [
     name: 'queue: a flat enqueue overwrites the job that has its id',
     file: 'src/queue/enqueue/enqueue-op.ts',
     find: 'return { if: compares, then: packed(',
-    replace: 'return { if: atomically(guards).if, then: packed(',
+    replace: 'return { if: combineMoves(guards).if, then: packed(',
     test: 'enqueue-flat-taken',
   },
   {
@@ -1482,7 +1482,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a job overtakes an earlier job of its group whose slot was taken',
     file: 'src/queue/maintenance/promote-grouped.ts',
-    find: 'txn(atomically(moves))',
+    find: 'txn(combineMoves(moves))',
     replace: 'txn({ then: moves.map((move) => txn(move)) })',
     test: 'queue-group-order',
   },
