@@ -15,6 +15,7 @@ const entries = [...publicEntries, 'cli/main', 'thread/main', 'thread/launcher']
 
 /** Each chunk has the matching modules and their imports, except the modules of an earlier chunk. */
 const chunks = {
+  errors: /^(base\/errors|queue\/worker\/fail-job)\.js$/, // lets a user's bundler include only these
   store: /^(etcd\/transport|session\/keeper|base\/clock-offset)\.js$/, // all that the keep-alive thread loads
   primitives: /^connect\.js$/,
   'dev-server': /^server\//,

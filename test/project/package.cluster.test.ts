@@ -19,6 +19,10 @@ beforeAll(async () => {
 
 afterAll(() => consumer.remove());
 
+const nameClash =
+  'The bundler renames a declaration whose name is used twice. Rename the internal one. ' +
+  'If the other is an import, import its whole module, because the bundler drops aliases';
+
 function readPacked(path: string): string {
   return readFileSync(join(consumer.folder, 'node_modules/conclave', path), 'utf8');
 }
@@ -34,7 +38,7 @@ describe('the tarball', () => {
 
   it('has the entry files and a few chunks, with source maps and declarations', () => {
     const entryPoints = ['', 'nestjs/', 'node-cron/', 'otel/', 'outbox/', 'testing/', 'ui/'];
-    const chunks = ['dashboard', 'dev-server', 'primitives', 'store'];
+    const chunks = ['dashboard', 'dev-server', 'errors', 'primitives', 'store'];
     const generated = ['handler-programs', 'page-files', 'rolldown-runtime'];
     const modules = [
       ...entryPoints.map((folder) => `${folder}index`),
@@ -62,7 +66,17 @@ describe('the tarball', () => {
   it('keeps the name of every class', () => {
     const code = packed.filter((path) => /^dist\/.*\.js$/.test(path)).map(readPacked);
     const renamed = code.join('\n').match(/^(var \w+\$\d+ = class|class \w+\$\d+)\b/gm);
-    expect(renamed, 'the bundler renamed a class because its chunk uses the name twice').toBeNull();
+    expect(renamed, nameClash).toBeNull();
+  });
+
+  it('keeps the name of every public function', async () => {
+    const program = `
+      for (const entry of ['', '/testing', '/ui', '/outbox'])
+        for (const value of Object.values(await import('conclave' + entry))) console.log(value.name);`;
+    consumer.write('names.mjs', program);
+    const names = await consumer.node('names.mjs');
+    expect(names.match(/.*\$.*/g), nameClash).toBeNull();
+    expect(names).toContain('\nconnect\n');
   });
 
   it('has a manual that links only to files in the package', () => {
@@ -198,12 +212,15 @@ describe('the installed package', () => {
   it('does not load its other entry points, or install their peer dependencies', async () => {
     const own = (await filesLoadedBy('conclave')).flatMap((path) => path.split('/conclave/dist/')[1] ?? []);
     expect(own.sort()).toEqual([
+      'chunks/errors.js',
       'chunks/primitives.js',
       'chunks/rolldown-runtime.js',
       'chunks/store.js',
       'index.js',
     ]);
-    const { sources } = JSON.parse(readPacked('dist/chunks/primitives.js.map')) as { sources: string[] };
+    const sources = ['errors', 'primitives', 'store'].flatMap(
+      (name) => (JSON.parse(readPacked(`dist/chunks/${name}.js.map`)) as { sources: string[] }).sources,
+    );
     const others = /\/src\/(ui|overview|otel|nestjs|node-cron|outbox|thread|server|cli|testing)\//;
     expect(sources.filter((path) => others.test(path))).toEqual([]);
     const peers = ['@opentelemetry', '@nestjs', 'node-cron', 'preact'];
@@ -223,6 +240,14 @@ describe('the installed package', () => {
     await build({ ...files, bundle: true, platform: 'node', logLevel: 'error' });
     for (const file of ['page.mjs', 'page.cjs'])
       expect(await consumer.node(file)).toContain('<title>Conclave');
+  });
+
+  it('adds only its errors to the bundle of a handler that imports nothing else', async () => {
+    consumer.write('handler.mjs', "export { FailJob, HoldLostError, isConclaveError } from 'conclave';");
+    const files = { absWorkingDir: consumer.folder, entryPoints: ['handler.mjs'], outfile: 'handler.cjs' };
+    const { metafile } = await build({ ...files, bundle: true, platform: 'node', metafile: true });
+    const inputs = Object.keys(metafile.outputs['handler.cjs']!.inputs);
+    expect(inputs.flatMap((path) => path.split('/dist/chunks/')[1] ?? [])).toEqual(['errors.js']);
   });
 
   it('is checked by a load tracker that sees both ES modules and CommonJS', async () => {
