@@ -5,7 +5,8 @@ import { readFileSync } from 'node:fs';
 /** @typedef {{ fullName: string, status: string, meta?: { skipReason?: string } }} TestResult */
 /** @typedef {{ name: string, status: string, assertionResults: TestResult[] }} FileResult */
 /** @typedef {{ testResults: FileResult[] }} Report */
-/** @typedef {{ name: string, reason: string | undefined }} Skip */
+
+export const isCi = !['', '0', 'false'].includes(process.env['CI']?.toLowerCase() ?? '');
 
 /** A run that wrote no report counts as one failure. */
 export const failedRun = Object.freeze({ passed: 0, failed: 1, skipped: 0 });
@@ -37,7 +38,7 @@ export function tally(report) {
 /** @param {FileResult} file @returns {Tally} */
 function tallyFile(file) {
   const of = (/** @type {string} */ status) =>
-    file.assertionResults.filter((t) => t.status === status).length;
+    file.assertionResults.filter((t) => outcome(t) === status).length;
   const passed = of('passed');
   const failed = of('failed');
   const skipped = file.assertionResults.length - passed - failed;
@@ -62,21 +63,31 @@ export function objection(sum, exitedWell) {
   return undefined;
 }
 
-/** @param {Report | undefined} report @returns {Skip[]} */
-export function skips(report) {
-  return (report?.testResults ?? [])
-    .flatMap((file) => file.assertionResults)
-    .filter((test) => test.status !== 'passed' && test.status !== 'failed')
-    .map((test) => ({ name: test.fullName, reason: test.meta?.skipReason }));
+/** @param {TestResult} test */
+function isSkipped({ status }) {
+  return status !== 'passed' && status !== 'failed';
 }
 
 /**
- * Returns whether CI accepts this skip. A CI machine may lack root; any other skip would go unnoticed.
+ * In CI, a skip would go unnoticed, so it counts as a failure. A CI machine may lack only root.
  *
- * @param {Skip} skip
+ * @param {TestResult} test
  */
-export function isExcused(skip) {
-  return /\bneeds root\b/.test(skip.reason ?? '');
+function outcome(test) {
+  if (!isSkipped(test)) return test.status;
+  return isCi && !/\bneeds root\b/.test(test.meta?.skipReason ?? '') ? 'failed' : 'skipped';
+}
+
+/** Prints the skipped tests, grouped by reason. @param {Report | undefined} report */
+export function printSkips(report) {
+  const skipped = (report?.testResults ?? []).flatMap((file) => file.assertionResults).filter(isSkipped);
+  for (const reason of new Set(skipped.map(({ meta }) => meta?.skipReason))) {
+    const names = skipped.filter(({ meta }) => meta?.skipReason === reason).map(({ fullName }) => fullName);
+    const more = names.length > 5 ? [`and ${names.length - 5} more`] : [];
+    console.log([`skipped, ${reason ?? 'no reason given'}:`, ...names.slice(0, 5), ...more].join('\n    '));
+  }
+  if (skipped.some((test) => outcome(test) === 'failed'))
+    console.log('failed: CI accepts no reason for a skip except "needs root"');
 }
 
 /** Formats the summary line that ends every run. @param {Tally} sum */

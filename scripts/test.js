@@ -7,9 +7,8 @@ import { delimiter, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { changedFiles, testFoldersOf } from './changed-tests.js';
 import { ensureEtcd } from './installed-etcd.js';
-import { add, failedRun, isExcused, lastLine, objection, readReport, skips, tally } from './report.js';
+import { add, failedRun, isCi, lastLine, objection, printSkips, readReport, tally } from './report.js';
 
-const isCi = !['', '0', 'false'].includes(process.env['CI']?.toLowerCase() ?? '');
 const withoutEtcd = ['unit', 'isolated', 'realtime'];
 
 /**
@@ -47,24 +46,6 @@ function runVitest(args, limitMinutes) {
       resolve({ exitedWell: code === 0, hung });
     });
   });
-}
-
-/**
- * Prints every reason once, and returns the number of skips that make a CI run fail.
- * @param {import('./report.js').Skip[]} all
- */
-function reportSkips(all) {
-  const groups = new Map();
-  for (const skip of all) {
-    const reason = skip.reason ?? 'no reason given';
-    groups.set(reason, [...(groups.get(reason) ?? []), skip.name]);
-  }
-  for (const [reason, names] of groups) {
-    const shown = names.slice(0, 5).join('\n    ');
-    const more = names.length > 5 ? `\n    and ${names.length - 5} more` : '';
-    console.log(`skipped, ${reason}:\n    ${shown}${more}`);
-  }
-  return isCi ? all.filter((skip) => !isExcused(skip)).length : 0;
 }
 
 /** @param {import('./report.js').Report | undefined} report */
@@ -117,11 +98,7 @@ const ending = await runVitest(
 
 const report = readReport(reportPath);
 let sum = tally(report);
-const unexcused = reportSkips(skips(report));
-if (unexcused > 0) {
-  console.log(`failed: ${unexcused} tests were skipped, and CI accepts no reason except "needs root"`);
-  sum = add(sum, { passed: 0, failed: unexcused, skipped: -unexcused });
-}
+printSkips(report);
 if (usesDevServer) reportDevServer(report);
 if (missingEtcd !== undefined) console.log(missingEtcd);
 const why = ending.hung

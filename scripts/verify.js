@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { add, lastLine, objection, readReport, tally } from './report.js';
+import { add, lastLine, objection, printSkips, readReport, tally } from './report.js';
 
 const etcd = 'node scripts/ensure-etcd.js';
 const newerEtcd = 'node scripts/build-etcd.js';
@@ -63,9 +63,10 @@ function runPart(name, { setup, command = `node scripts/test.js ${name}`, report
   const reportPath = `test-results/${report}.json`;
   rmSync(reportPath, { force: true });
   const exitedWell = setup.every((step) => succeeds(step)) && succeeds(command, filters);
-  const counted = tally(readReport(reportPath));
+  const tests = readReport(reportPath);
+  const counted = tally(tests);
   const sum = objection(counted, exitedWell) === undefined ? counted : { ...counted, failed: 1 };
-  return { name, sum, seconds: Math.round((Date.now() - started) / 1_000) };
+  return { name, tests, sum, seconds: Math.round((Date.now() - started) / 1_000) };
 }
 
 const args = process.argv.slice(2);
@@ -89,6 +90,7 @@ const results = [...parts]
   .map(([name, part]) => runPart(name, part, filters));
 
 console.log();
+for (const { tests } of results) printSkips(tests);
 for (const { name, sum, seconds } of results) console.log(`${name}: ${lastLine(sum)} (${seconds} s)`);
 const total = results.map(({ sum }) => sum).reduce(add);
 console.log(lastLine(total));

@@ -20,7 +20,7 @@ function report(name: string, ...files: object[]): string {
 }
 
 function summary(...args: string[]): Promise<string> {
-  return run(process.execPath, [join(root, 'scripts/summary.js'), ...args], { cwd: folder });
+  return run(process.execPath, [join(root, 'scripts/summary.js'), ...args], { cwd: folder, env: { CI: '' } });
 }
 
 const good = report('good.json', file('passed', 'passed', 'passed'), file('passed', 'passed'));
@@ -35,6 +35,17 @@ describe('the summary line of several runs', () => {
 
   it('mentions skipped tests only if there are any', async () => {
     expect(await summary(good, skipping)).toBe('4 passed, 0 failed, 2 skipped\n');
+  });
+
+  it('counts a skipped test as failed in CI, unless it needs root', async () => {
+    const assertionResults = ['needs root', 'needs Go', undefined].map((skipReason) => ({
+      status: 'skipped',
+      meta: { skipReason },
+    }));
+    const args = ['scripts/summary.js', good, report('reasons.json', { assertionResults })];
+    await expect(run(process.execPath, args, { cwd: root, env: { CI: 'true' } })).rejects.toThrow(
+      '3 passed, 2 failed, 1 skipped',
+    );
   });
 
   it('comes with a failing exit status if a test failed', async () => {

@@ -10,21 +10,22 @@ afterAll(() => rmSync(clone, { recursive: true, force: true }));
 for (const path of ['package.json', 'scripts'])
   cpSync(join(root, path), join(clone, path), { recursive: true });
 
-/** Stands in for `node` and `npm`. It reports one passed test, and then fails if its arguments contain $FAIL. */
+/** Stands in for `node` and `npm`. It reports a passed test and $MORE, then fails if its arguments contain $FAIL. */
 const fakeProgram = `#!/bin/sh
 case "$*" in
   *--without-etcd*) report=without-etcd ;;
   'scripts/test.js '* | 'run simulate'* | 'run test:mutants'*) report=\${2#test:} ;;
   *) report=setup ;;
 esac
-echo '{"testResults":[{"assertionResults":[{"status":"passed"}]}]}' > test-results/$report.json
+echo '{"testResults":[{"assertionResults":[{"status":"passed"}'"$MORE"']}]}' > test-results/$report.json
 case "$*" in *"$FAIL"*) exit 1 ;; esac
 `;
 mkdirSync(join(clone, 'test-results'));
 for (const name of ['node', 'npm']) writeFileSync(join(clone, name), fakeProgram, { mode: 0o755 });
 
-function verify(args: string[], FAIL = 'nothing'): Promise<string> {
-  return run(process.execPath, ['scripts/verify.js', ...args], { cwd: clone, env: { PATH: clone, FAIL } });
+function verify(args: string[], variables = {}): Promise<string> {
+  const env = { PATH: clone, FAIL: 'nothing', MORE: '', ...variables };
+  return run(process.execPath, ['scripts/verify.js', ...args], { cwd: clone, env });
 }
 
 const partsIn = (output: string): string[] => output.match(/^\S+(?=: \d+ passed)/gm) ?? [];
@@ -44,12 +45,21 @@ describe('npm run verify', () => {
   });
 
   it('fails if a part fails outside its tests, and still runs the others', async () => {
-    await expect(verify(['site', 'mutants'], 'test.js site')).rejects.toThrow(/\n2 passed, 1 failed\n$/);
+    await expect(verify(['site', 'mutants'], { FAIL: 'test.js site' })).rejects.toThrow(
+      /\n2 passed, 1 failed\n$/,
+    );
+  });
+
+  it('fails in CI if the simulation skips a check, and prints the reason', async () => {
+    const skip = JSON.stringify({ fullName: 'idle', status: 'skipped', meta: { skipReason: 'needs Go' } });
+    await expect(verify(['simulation'], { CI: 'true', MORE: `,${skip}` })).rejects.toThrow(
+      /needs Go:\s+idle.*\n1 passed, 1 failed\n$/s,
+    );
   });
 
   it('ignores the report of an earlier run if the setup fails', async () => {
     await verify(['site']);
-    await expect(verify(['site'], 'run docs')).rejects.toThrow(/\n0 passed, 1 failed\n$/);
+    await expect(verify(['site'], { FAIL: 'run docs' })).rejects.toThrow(/\n0 passed, 1 failed\n$/);
   });
 
   it.each([['mutant'], ['site', 'mutants', 'src/lock']])(
