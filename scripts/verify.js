@@ -75,13 +75,13 @@ if (args.includes('--help')) {
   process.exit(0);
 }
 const firstFilter = args.findIndex((arg) => !parts.has(arg));
-if (firstFilter !== -1 && firstFilter !== 1) {
+const filters = firstFilter === -1 ? [] : args.splice(firstFilter);
+if (filters.length > 0 && (args.length !== 1 || filters.some((arg) => parts.has(arg)))) {
   console.error(
-    `"${args[firstFilter]}" is not a part, and a filter must follow exactly one part.\n\n${usage}`,
+    `"${filters[0]}" is not a part. To use it as a filter, name exactly one part, before it.\n\n${usage}`,
   );
   process.exit(64);
 }
-const filters = firstFilter === -1 ? [] : args.splice(firstFilter);
 
 process.chdir(fileURLToPath(new URL('..', import.meta.url)));
 process.env['SITE_URL'] = 'http://localhost/conclave'; // GitHub Pages serves the site below a path, too

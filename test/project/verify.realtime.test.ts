@@ -62,7 +62,7 @@ describe('npm run verify', () => {
     await expect(verify(['site'], { FAIL: 'run docs' })).rejects.toThrow(/\n0 passed, 1 failed\n$/);
   });
 
-  it.each([['mutant'], ['site', 'mutants', 'src/lock']])(
+  it.each([['mutant'], ['site', 'mutants', 'src/lock'], ['runtimes', 'tsx', 'bench']])(
     'rejects %s and lists the parts',
     async (...args) => {
       await expect(verify(args)).rejects.toThrow(/exit status 64\n[^=]*chaos-rig/);

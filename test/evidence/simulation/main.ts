@@ -3,7 +3,7 @@
  * them at full length, in one to two hours.
  *
  * - `--short` runs only the corpus and a fixed number of seeds of every workload. It needs no etcd.
- * - `--only PART` runs some parts; `--scenario 18` and `--connection idle` select within a part.
+ * - `--only PART` runs some parts; `--long --scenario 18` and `--connection idle` select within a part.
  * - `--write`, which `--long` implies, records each part that ran in full in docs/internals/evidence.md.
  * - `--workload`, `--size` and `--seed` replay one seed. `--workload`, `--seconds` and `--first-seed` explore more seeds.
  * - `--version eed2243` runs `--workload` (by default `mixed-queue`) on a release, from `--first-seed` to `--last-seed`,
@@ -62,6 +62,8 @@ orUsage(() => {
   const other = (['long', 'seconds', 'write'] as const).find((option) => values[option]);
   if (values.short && other)
     throw new RangeError(`--short cannot be combined with --${other}; omit one of them`);
+  if (scenarios && !values.long)
+    throw new RangeError('--scenario selects a scenario of the long run; add --long');
 });
 const asksForSeeds = [values.workload, seconds, firstSeed].some((option) => option !== undefined);
 
