@@ -11,7 +11,7 @@ const worker = fileURLToPath(new URL('clusters-worker.js', import.meta.url));
  * Runs the scenarios on real clusters. Uses a separate process, so that the simulation does not block their
  * connections.
  *
- * @param isLong whether to run all scenarios in full. Otherwise only the scenarios that run for every change
+ * @param isLong whether to run all scenarios in full. Otherwise only the scenarios that run in `verify`
  *   are included, with a tenth of their repetitions
  * @param only the numbers of the scenarios to run @default all
  */

@@ -5,7 +5,7 @@ import { scenarios } from './list.js';
 import { type Scenario, Stand } from './scenario.js';
 
 export interface ScenariosOptions {
-  /** P selects the scenarios that run for every change. L selects those that run only in the long run. */
+  /** P selects the scenarios that run in `verify`. L selects those that run only in the long run. */
   readonly tier: Scenario['tier'];
   readonly size: keyof Scenario['repetitions'];
   /** The numbers of the scenarios to run. @default all scenarios of the tier */

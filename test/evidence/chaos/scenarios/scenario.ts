@@ -6,7 +6,7 @@ export interface Scenario {
   /** The number that identifies the scenario in reports and on the command line. */
   readonly number: number;
   readonly title: string;
-  /** P runs for every change, with a tenth of the repetitions. L runs only in the long run. */
+  /** P runs in `verify`, with a tenth of the repetitions. L runs only in the long run. */
   readonly tier: 'P' | 'L';
   /** The capabilities that the machine must provide. */
   readonly needs: readonly Tool[];
