@@ -61,5 +61,5 @@ export function lineOf(namespace: string, kind: LineKind, place: Place, spec: Pa
 
 export function lineAt(kind: LineKind, spec: LineSpec): Line {
   const { tickets, reusesNames } = lineKinds[kind];
-  return new Line({ ticketPrefix: spec.prefix + tickets, reusesNames, ...spec });
+  return new Line({ ticketPrefix: spec.prefix + tickets, reusesNames, isReleasableByKey: true, ...spec });
 }
