@@ -1,12 +1,22 @@
 // `npm run bench` compares Conclave's locks with other libraries, `npm run bench -- production` does so on a
 // cluster with TLS and a role, `npm run bench -- coordination` compares its elections and barriers, and
 // `npm run bench -- queue` its job queues. `npm run bench -- transport` measures the cost of a request,
+// `npm run bench -- fleet` how queues, permits, tokens and counters scale with the number of processes,
 // `npm run bench -- failover` the delay when an etcd member fails, `npm run bench -- dashboard` the cost of
 // the dashboard, and `npm run bench -- startup` the time to load the package.
 import { existsSync } from 'node:fs';
 import { main as compare } from './comparison/main.js';
 
-const names = ['production', 'coordination', 'queue', 'failover', 'dashboard', 'startup', 'transport'];
+const names = [
+  'production',
+  'coordination',
+  'queue',
+  'fleet',
+  'failover',
+  'dashboard',
+  'startup',
+  'transport',
+];
 const args = process.argv.slice(2);
 const [name = ''] = args;
 if (name === '' || name.startsWith('--')) {
@@ -17,6 +27,8 @@ if (name === '' || name.startsWith('--')) {
   await compare(args.slice(1), (await import('./coordination/coordination.js')).coordination);
 } else if (name === 'queue') {
   await compare(args.slice(1), (await import('./queue/queues.js')).queues);
+} else if (name === 'fleet') {
+  await (await import('./fleet/main.js')).main(args.slice(1));
 } else if (name === 'failover') {
   await (await import('./failover/failover.js')).main(args.slice(1));
 } else if (name === 'dashboard') {

@@ -118,6 +118,24 @@ export class Server {
     return this.#metric(/^etcd_network_client_grpc_sent_bytes_total (\S+)$/gm);
   }
 
+  /**
+   * Returns the size of all requests received from clients.
+   *
+   * @returns {Promise<number | undefined>} undefined if the server is not etcd
+   */
+  async receivedBytes() {
+    return this.#metric(/^etcd_network_client_grpc_received_bytes_total (\S+)$/gm);
+  }
+
+  /**
+   * Returns the number of watch events sent to clients.
+   *
+   * @returns {Promise<number | undefined>} undefined if the server is not etcd
+   */
+  async events() {
+    return this.#metric(/^etcd_debugging_mvcc_events_total (\S+)$/gm);
+  }
+
   /** Sums all samples that match the pattern. */
   async #metric(pattern) {
     if (!this.address.startsWith('http')) return undefined;

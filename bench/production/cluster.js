@@ -79,6 +79,14 @@ export class Cluster {
     return sum(await Promise.all(this.#members.map((member) => member.requests())));
   }
 
+  async receivedBytes() {
+    return sum(await Promise.all(this.#members.map((member) => member.receivedBytes())));
+  }
+
+  async events() {
+    return sum(await Promise.all(this.#members.map((member) => member.events())));
+  }
+
   async stop() {
     await Promise.all(this.#members.map((member) => member.stop()));
     rmSync(this.folder, { recursive: true, force: true });

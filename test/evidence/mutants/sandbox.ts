@@ -4,7 +4,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Trial, TrialResult } from './trial.js';
 
-const copied = ['src', 'dist', 'test', 'scripts', 'package.json', 'tsconfig.json', 'vitest.config.ts'];
+const copied = [
+  'src',
+  'dist',
+  'test',
+  'bench',
+  'scripts',
+  'package.json',
+  'tsconfig.json',
+  'vitest.config.ts',
+];
 
 interface Copy {
   readonly folder: string;

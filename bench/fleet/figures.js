@@ -1,0 +1,75 @@
+// Computes the figures of a fleet from its history. table.js explains them. NaN means "not applicable".
+import { planOf, roundTripMsOf } from './shape.js';
+
+/** @param {import('./shape.js').Shape} shape @param {import('./fleet.js').History} history */
+export function figuresOf(shape, history) {
+  const { from, to } = history;
+  const { perSecond, isBacklog } = planOf(shape);
+  const starts = history.starts.filter(({ at }) => at >= from && at < to);
+  const waits = isBacklog ? [] : starts.map(({ at, job }) => at - job.dueAt).sort((a, b) => a - b);
+  return {
+    started: starts.length,
+    idealPerSecond: shape.burst ? NaN : perSecond,
+    perSecond: shape.burst ? NaN : (1_000 * starts.length) / (to - from),
+    percentOfIdeal: 100 * fractionOfIdeal(shape, history, starts.length),
+    p50Ms: waits[Math.floor(0.5 * waits.length)] ?? NaN,
+    p99Ms: waits[Math.floor(0.99 * waits.length)] ?? NaN,
+    ...fairnessOf(shape, starts),
+    faults: faultsOf(shape, history),
+  };
+}
+
+/** Divides the increase of each counter by the number of started jobs. */
+export function costsPerJob(before, after, started) {
+  return Object.fromEntries(Object.keys(after).map((name) => [name, (after[name] - before[name]) / started]));
+}
+
+/** Compares with the arrivals and durations that were actually drawn, which removes their sampling noise. */
+function fractionOfIdeal(shape, { jobs, starts, from, to }, started) {
+  const { slots, limit, perSecond } = planOf(shape);
+  if (shape.burst) return started / shape.burst;
+  if (shape.load) return started / jobs.filter(({ dueAt }) => dueAt >= from && dueAt < to).length;
+  if (shape.rate) return (1_000 * started) / (to - from) / perSecond;
+  const busyMs = sum(starts.map(({ at, ms }) => Math.max(0, Math.min(to, at + ms) - Math.max(from, at))));
+  return busyMs / ((limit ?? slots) * (to - from));
+}
+
+function fairnessOf(shape, starts) {
+  const nearestFirst = Array.from({ length: shape.workers }, (_, index) => index)
+    .sort((a, b) => roundTripMsOf(shape, a) - roundTripMsOf(shape, b))
+    .map((index) => starts.filter(({ worker }) => worker === index).length);
+  const fifth = Math.ceil(shape.workers / 5);
+  const percentOf = (counts) => (100 * sum(counts) * shape.workers) / (fifth * starts.length);
+  return {
+    nearPercent: percentOf(nearestFirst.slice(0, fifth)),
+    farPercent: percentOf(nearestFirst.slice(-fifth)),
+    unused: nearestFirst.filter((count) => count === 0).length,
+  };
+}
+
+function faultsOf(shape, { starts, errors }) {
+  if (shape.crashed) return errors; // The jobs of a crashed worker start again, and out of order.
+  const repeats = starts.length - new Set(starts.map(({ job }) => job)).size;
+  return errors + repeats + (shape.groups || shape.delayMs ? 0 : overtakesIn(starts));
+}
+
+/** Counts the jobs that were claimed before a job whose enqueue had resolved before theirs started. */
+function overtakesIn(starts) {
+  const latestFirst = starts
+    .filter(({ job, token }) => token && job.precedes)
+    .sort((a, b) => Number(b.token - a.token) || b.job.value - a.job.value);
+  /** By lane, the first job that had to wait for one of the later claims. */
+  const firstBlocked = new Map();
+  let count = 0;
+  for (const { job } of latestFirst) {
+    const lane = `${job.queue} ${job.options.priority}`;
+    const first = firstBlocked.get(lane) ?? Infinity;
+    if (first <= job.value) count++;
+    firstBlocked.set(lane, Math.min(first, job.precedes));
+  }
+  return count;
+}
+
+function sum(numbers) {
+  return numbers.reduce((total, number) => total + number, 0);
+}

@@ -1,0 +1,219 @@
+// Runs the workers and producers of one shape, in virtual or real time, and records what they do.
+import { isConclaveError } from 'conclave';
+import { Random } from 'conclave/testing';
+import { planOf, roundTripMsOf } from './shape.js';
+
+/**
+ * The clock and the server that a fleet runs on.
+ *
+ * @typedef {object} Environment
+ * @property {(index: number, roundTripMs: number) => Promise<object>} connect opens the client of a process
+ * @property {() => number} now
+ * @property {(client: object, ms: number) => Promise<void>} sleep waits inside a process
+ * @property {(ms: number) => Promise<void>} advance lets the fleet run for this time
+ * @property {(promise: Promise<unknown>) => Promise<unknown>} run lets the fleet run until the promise settles
+ * @property {(client: object) => void} [crash]
+ */
+
+/**
+ * @typedef {object} Job
+ * @property {number} value the job's index in the history
+ * @property {number} queue
+ * @property {{ group?: string, priority?: number, delayMs?: number }} options
+ * @property {number} dueAt
+ * @property {number} [precedes] the value of the first job that FIFO order puts behind this job
+ */
+
+/**
+ * @typedef {object} History
+ * @property {Job[]} jobs
+ * @property {{ worker: number, job: Job, token?: bigint, at: number, ms: number }[]} starts including those of
+ *   the warm-up. For a primitive other than a queue, the job has only `dueAt`
+ * @property {number} errors
+ * @property {number} from the start of the measurement
+ * @property {number} to
+ */
+
+/** The workers start evenly over this time. */
+const rampUpMs = 200;
+
+/** Each returns a function that uses the primitive once, and calls `work` when it may proceed. */
+const primitives = {
+  semaphore(client, { limit }) {
+    const semaphore = client.semaphore('shared', { limit });
+    return (work) => semaphore.run(work);
+  },
+  limiter(client, { rate }) {
+    const limiter = client.rateLimiter('shared', rate);
+    return (work) => limiter.take().then(work);
+  },
+  counter(client) {
+    const counter = client.counter('shared');
+    return (work) => counter.add(1).then(work);
+  },
+};
+
+/** A fleet runs until the caller stops its virtual clock or its process. */
+export class Fleet {
+  #environment;
+  #shape;
+  #plan;
+  #random;
+  #workers = [];
+  #producers = [];
+  #jobs = [];
+  #starts = [];
+  #errors = [];
+  #onError = (error) => void this.#errors.push(error);
+
+  /** @param {Environment} environment @param {import('./shape.js').Shape} shape */
+  constructor(environment, shape) {
+    this.#environment = environment;
+    this.#shape = shape;
+    this.#plan = planOf(shape);
+    const [arrivals, durations, options] = times(3, (index) => new Random(shape.seed).split(index));
+    this.#random = { arrivals, durations, options };
+  }
+
+  async warmUp() {
+    this.#workers = await this.#connect(this.#shape.workers);
+    await (this.#shape.kind === 'queue' ? this.#warmUpQueues() : this.#warmUpPrimitive());
+  }
+
+  /**
+   * @returns {Promise<History>}
+   * @throws the first error that was not a `ConclaveError`
+   */
+  async measure() {
+    const { burst, crashed, workers } = this.#shape;
+    if (burst) this.#enqueueAll(0, burst).catch(this.#onError);
+    for (const client of this.#workers.slice(0, crashed * workers)) this.#environment.crash(client);
+    const from = this.#environment.now();
+    await this.#environment.advance(this.#plan.measureMs);
+    const to = this.#environment.now();
+    for (const error of this.#errors) if (!isConclaveError(error)) throw error;
+    return { jobs: this.#jobs, starts: this.#starts, errors: this.#errors.length, from, to };
+  }
+
+  #connect(count) {
+    return Promise.all(
+      times(count, (index) => this.#environment.connect(index, roundTripMsOf(this.#shape, index))),
+    );
+  }
+
+  async #warmUpQueues() {
+    const { load, producers, concurrency, warmUpMs } = this.#shape;
+    const { isBacklog, rate } = this.#plan;
+    this.#producers = await this.#connect(load ? producers : 1);
+    if (isBacklog) await this.#fillBacklog();
+    const options = { concurrency, onError: this.#onError, ...(rate && { rate }) };
+    await this.#startWorkers((client, worker) => {
+      const handler = ({ value, fencingToken }) => this.#handle(worker, this.#jobs[value], fencingToken);
+      for (const queue of this.#queuesOf(client)) queue.work(handler, options).catch(this.#onError);
+    });
+    if (load) {
+      await this.#environment.advance(Math.min(warmUpMs, 3_000)); // The workers become idle.
+      for (const client of this.#producers) this.#produce(client).catch(this.#onError);
+    }
+    await this.#environment.advance(warmUpMs);
+  }
+
+  async #warmUpPrimitive() {
+    const { kind, concurrency, warmUpMs } = this.#shape;
+    await this.#startWorkers((client, worker) => {
+      const use = primitives[kind](client, this.#plan);
+      for (let slot = 0; slot < concurrency; slot++) void this.#keepUsing(use, worker);
+    });
+    await this.#environment.advance(warmUpMs);
+  }
+
+  async #startWorkers(start) {
+    for (const [worker, client] of this.#workers.entries()) {
+      start(client, worker);
+      await this.#environment.advance(rampUpMs / this.#workers.length);
+    }
+  }
+
+  async #keepUsing(use, worker) {
+    while (true) {
+      const call = { dueAt: this.#environment.now() };
+      try {
+        await use(() => this.#handle(worker, call));
+      } catch (error) {
+        this.#onError(error);
+        await this.#environment.sleep(this.#workers[worker], 1); // Time must pass even if every call fails.
+      }
+    }
+  }
+
+  #handle(worker, job, token) {
+    const ms = exponential(this.#random.durations, this.#shape.handlerMs);
+    this.#starts.push({ worker, job, token, at: this.#environment.now(), ms });
+    return this.#environment.sleep(this.#workers[worker], ms);
+  }
+
+  /** Enqueues more jobs than an ideal fleet could start. */
+  async #fillBacklog() {
+    const { queues, warmUpMs } = this.#shape;
+    const { slots, perSecond, measureMs } = this.#plan;
+    const count = slots + (1.2 * perSecond * (warmUpMs + measureMs + 1_000)) / 1_000;
+    for (let queue = 0; queue < queues; queue++)
+      await this.#environment.run(this.#enqueueAll(queue, Math.ceil(count / queues)));
+  }
+
+  #enqueueAll(queue, count) {
+    const jobs = times(count, () => this.#newJob(queue));
+    for (const job of jobs) job.precedes = job.value + 1;
+    const entries = jobs.map(({ value, options }) => ({ value, ...options }));
+    return this.#queueOf(this.#producers[0], queue).enqueueAll(entries);
+  }
+
+  /** Enqueues single jobs on a schedule that does not slow down with the queue. */
+  async #produce(client) {
+    const queues = this.#queuesOf(client);
+    const meanGapMs = (1_000 * this.#shape.producers) / this.#plan.perSecond;
+    let at = this.#environment.now();
+    while (true) {
+      at += exponential(this.#random.arrivals, meanGapMs);
+      const waitMs = at - this.#environment.now();
+      if (waitMs > 0) await this.#environment.sleep(client, waitMs);
+      const job = this.#newJob(this.#pick(queues.length));
+      const onEnqueued = () => (job.precedes = this.#jobs.length);
+      queues[job.queue].enqueue(job.value, job.options).then(onEnqueued, this.#onError);
+    }
+  }
+
+  #newJob(queue) {
+    const { groups, priorities, delayMs } = this.#shape;
+    const options = {
+      ...(groups && { group: `g${this.#pick(groups * this.#plan.slots)}` }),
+      ...(priorities > 1 && { priority: this.#pick(priorities) }),
+      ...(delayMs && { delayMs: 1 + this.#pick(delayMs) }),
+    };
+    const dueAt = this.#environment.now() + (options.delayMs ?? 0);
+    const job = { value: this.#jobs.length, queue, options, dueAt };
+    this.#jobs.push(job);
+    return job;
+  }
+
+  #queuesOf(client) {
+    return times(this.#shape.queues, (index) => this.#queueOf(client, index));
+  }
+
+  #queueOf(client, index) {
+    const { limit } = this.#plan;
+    return client.queue(`q${index}`, limit ? { maxRunning: limit } : {});
+  }
+
+  #pick(count) {
+    return Math.floor(this.#random.options.next() * count);
+  }
+}
+
+function times(length, create) {
+  return Array.from({ length }, (_, index) => create(index));
+}
+
+function exponential(random, mean) {
+  return -mean * Math.log(1 - random.next());
+}

@@ -1,0 +1,65 @@
+// `npm run bench -- fleet`: many processes at different distances from etcd share a queue, a semaphore, a rate
+// limiter or a counter. A fault of the current Conclave fails the run.
+import { Missing } from '../comparison/cache.js';
+import { median } from '../comparison/median.js';
+import { parseArguments, usage } from './arguments.js';
+import { measureReal } from './real.js';
+import { Table } from './table.js';
+import { measureVirtual } from './virtual.js';
+
+/** @param {string[]} args */
+export async function main(args) {
+  if (args.includes('--help')) return console.log(usage);
+  let options;
+  try {
+    options = parseArguments(args);
+  } catch (error) {
+    console.error(`${error.message}\nSee npm run bench -- fleet --help`);
+    process.exitCode = 64;
+    return;
+  }
+  const { shapes, peers } = options;
+  const labelOf = (name, peer) => (peers.length > 1 ? `${name} ${peer}` : name);
+  const table = new Table([...shapes.keys()].flatMap((name) => peers.map((peer) => labelOf(name, peer))));
+  let available = peers;
+  for (const [name, shape] of shapes) {
+    const results = await compare(shape, available, options);
+    for (const [peer, figures] of results) table.printRow(labelOf(name, peer), figures);
+    if (peers.includes('conclave') && results.get('conclave')?.faults !== 0) process.exitCode = 1;
+    available = [...results.keys()];
+  }
+}
+
+/**
+ * Measures one shape. The peers alternate, so that background load affects them equally.
+ *
+ * @returns {Promise<Map<string, object>>} the figures of each peer that can run on this machine
+ */
+async function compare(shape, peers, { rounds, isReal, isProduction }) {
+  const measure = isReal ? measureReal : measureVirtual;
+  const measured = new Map(peers.map((peer) => [peer, []]));
+  for (let round = 0; round < rounds; round++) {
+    const order = [...measured.keys()];
+    for (const peer of round % 2 === 0 ? order : order.toReversed()) {
+      try {
+        measured
+          .get(peer)
+          .push(await measure({ ...shape, seed: shape.seed + round }, peer, { isProduction }));
+      } catch (error) {
+        if (!(error instanceof Missing)) throw error;
+        console.log(`${peer} skipped: ${error.message}`);
+        measured.delete(peer);
+      }
+    }
+  }
+  return new Map([...measured].map(([peer, all]) => [peer, summarize(all)]));
+}
+
+/** Returns the median of each figure, but the total of the faults, which a median could hide. */
+function summarize(rounds) {
+  const medianOf = (name) => median(rounds.map((figures) => figures[name])).value;
+  return {
+    ...Object.fromEntries(Object.keys(rounds[0]).map((name) => [name, medianOf(name)])),
+    faults: rounds.reduce((total, { faults }) => total + faults, 0),
+  };
+}

@@ -1,0 +1,60 @@
+// Measures a fleet on a new server. All clients run in one new process, and reach the server through delaying
+// proxies in this process.
+import { fileURLToPath } from 'node:url';
+import { install } from '../comparison/cache.js';
+import { servers } from '../comparison/servers.js';
+import { Side } from '../comparison/side.js';
+import { Cluster } from '../production/cluster.js';
+import { DelayingProxies } from './delaying-proxies.js';
+import { costsPerJob } from './figures.js';
+import { roundTripMsOf } from './shape.js';
+
+/** The clients inherit Node's options, such as `--cpu-prof`. */
+const command = [
+  process.execPath,
+  ...process.execArgv,
+  fileURLToPath(new URL('clients.js', import.meta.url)),
+];
+
+/**
+ * @param {import('./shape.js').Shape} shape
+ * @param {string} peer `bullmq`, or a peer of `measureVirtual`
+ * @param {{ isProduction: boolean }} options
+ * @throws Missing if the peer or its server is not available
+ */
+export async function measureReal(shape, peer, options) {
+  const server = await startServer(peer, options);
+  const proxies = new DelayingProxies();
+  const clients = new Side(command, server);
+  try {
+    const addresses = await Promise.all(
+      Array.from({ length: Math.max(shape.workers, shape.producers) }, (_, index) =>
+        proxies.open(server.address, Math.round(roundTripMsOf(shape, index))),
+      ),
+    );
+    await clients.ask(0, { warmUp: { shape, peer, addresses, login: server.login ?? {} } });
+    const before = await costsOf(server);
+    const figures = await clients.ask(0, { measure: shape });
+    return { ...figures, ...costsPerJob(before, await costsOf(server), figures.started) };
+  } finally {
+    await clients.close();
+    proxies.close();
+    await server.stop();
+  }
+}
+
+function startServer(peer, { isProduction }) {
+  if (peer !== 'bullmq') return isProduction ? Cluster.start() : servers.etcd();
+  install('bullmq');
+  return servers.Redis({ isOnDisk: isProduction });
+}
+
+async function costsOf(server) {
+  const serverCpuMs = server.cpuMs();
+  const [requests, events, bytes] = await Promise.all([
+    server.requests(),
+    server.events(),
+    server.receivedBytes(),
+  ]);
+  return { requests, events, kB: bytes / 1_000, serverCpuMs };
+}

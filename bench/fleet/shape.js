@@ -1,0 +1,86 @@
+// A shape describes one fleet and its load.
+
+/** @typedef {typeof defaults} Shape */
+export const defaults = {
+  kind: 'queue', // Or semaphore, limiter or counter.
+  workers: 50, // The number of processes.
+  concurrency: 1, // Per process and queue.
+  handlerMs: 200, // The mean of an exponential distribution.
+  nearMs: 1, // The round trips of the processes are spread evenly from nearMs to farMs.
+  farMs: 10,
+  etcdMs: 0, // The simulated etcd serves requests sequentially, and needs this long for each and for every 7 kB.
+  load: 0, // Random arrivals, as a fraction of the capacity. 0 is a backlog that never runs out.
+  burst: 0, // Replaces the backlog with this many jobs, which arrive together at idle workers.
+  producers: 10,
+  queues: 1,
+  groups: 0, // Per slot.
+  priorities: 1,
+  delayMs: 0, // Each job is delayed by up to this time.
+  rate: 0, // A rate limit, as a fraction of the capacity.
+  maxRunning: 0, // A limit on running jobs or permits, as a fraction of the slots.
+  crashed: 0, // The fraction of the workers that crash when the measurement starts.
+  jobs: 600, // The measurement lasts as long as an ideal fleet needs for this many jobs,
+  minMs: 1_000, // but at least this long.
+  warmUpMs: 1_000,
+  seed: 1,
+};
+
+const kinds = ['queue', 'semaphore', 'limiter', 'counter'];
+const counts = ['workers', 'concurrency', 'producers', 'queues', 'priorities'];
+const integers = [...counts, 'burst', 'seed'];
+const positive = [...counts, 'handlerMs', 'minMs'];
+
+/**
+ * Completes the parameters with their defaults.
+ *
+ * @param {Partial<Shape>} parameters
+ * @returns {Shape}
+ * @throws RangeError for an unknown or invalid parameter
+ */
+export function shapeOf(parameters) {
+  for (const [name, value] of Object.entries(parameters)) checkParameter(name, value);
+  const shape = { ...defaults, ...parameters };
+  const { kind, nearMs, farMs, load, burst, crashed } = shape;
+  const { limit, rate } = planOf(shape);
+  check(nearMs <= farMs, `nearMs must be at most farMs (${farMs}), got ${nearMs}`);
+  check(crashed < 1, `crashed must be a fraction below 1, got ${crashed}`);
+  check(!(load && burst), `use either load or burst, got load=${load} and burst=${burst}`);
+  check(kind === 'queue' || !(load || burst), `load and burst require kind=queue, got kind=${kind}`);
+  if (shape.maxRunning || kind === 'semaphore')
+    check(limit > 0, `maxRunning=${shape.maxRunning} leaves ${shape.workers} workers no permit; raise it`);
+  if (shape.rate || kind === 'limiter')
+    check(rate?.max > 0, `rate=${shape.rate} leaves ${shape.workers} workers no token; raise it`);
+  return shape;
+}
+
+/** Derives the limits, the ideal rate and the duration of the measurement. @param {Shape} shape */
+export function planOf(shape) {
+  const slots = shape.workers * shape.concurrency * shape.queues;
+  const limit = shape.maxRunning ? Math.round(slots * shape.maxRunning) : undefined;
+  const capacity = ((limit ?? slots) * 1_000) / shape.handlerMs;
+  const rate = shape.rate ? { max: Math.round(capacity * shape.rate), perMs: 1_000 } : undefined;
+  const perSecond = (rate?.max ?? capacity) * (shape.load || 1);
+  const measureMs = shape.burst ? 3_000 : Math.max(shape.minMs, 1_000 * Math.ceil(shape.jobs / perSecond));
+  const isBacklog = shape.kind === 'queue' && !shape.load && !shape.burst;
+  return { slots, limit, rate, perSecond, measureMs, isBacklog };
+}
+
+/** The golden ratio spreads the round trips evenly, and independently of the order in which processes start. */
+export function roundTripMsOf({ nearMs, farMs }, index) {
+  return nearMs + (farMs - nearMs) * ((0.5 + index * 0.618034) % 1);
+}
+
+function checkParameter(name, value) {
+  const names = Object.keys(defaults);
+  check(names.includes(name), `unknown parameter "${name}"; expected one of: ${names.join(', ')}`);
+  const mustBe = (what, isMet) => check(isMet, `${name} must be ${what}, got ${JSON.stringify(value)}`);
+  if (name === 'kind') return mustBe(`one of ${kinds.join(', ')}`, kinds.includes(value));
+  mustBe('a number', Number.isFinite(value));
+  if (integers.includes(name)) mustBe('an integer', Number.isSafeInteger(value));
+  if (positive.includes(name)) mustBe('greater than 0', value > 0);
+  mustBe('at least 0', value >= 0);
+}
+
+function check(isMet, message) {
+  if (!isMet) throw new RangeError(message);
+}

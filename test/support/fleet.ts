@@ -1,0 +1,61 @@
+import { createRequire } from 'node:module';
+
+/** A fleet and its load. bench/fleet/shape.js has the meaning and the default of each parameter. */
+export interface FleetParameters {
+  readonly kind?: 'queue' | 'semaphore' | 'limiter' | 'counter';
+  readonly workers?: number;
+  readonly concurrency?: number;
+  readonly handlerMs?: number;
+  readonly nearMs?: number;
+  readonly farMs?: number;
+  readonly etcdMs?: number;
+  readonly load?: number;
+  readonly burst?: number;
+  readonly producers?: number;
+  readonly queues?: number;
+  readonly groups?: number;
+  readonly priorities?: number;
+  readonly delayMs?: number;
+  readonly rate?: number;
+  readonly maxRunning?: number;
+  readonly crashed?: number;
+  readonly jobs?: number;
+  readonly minMs?: number;
+  readonly warmUpMs?: number;
+  readonly seed?: number;
+}
+
+/** bench/fleet/table.js explains the figures. Costs are per job, and a figure that does not apply is NaN. */
+export interface FleetFigures {
+  readonly started: number;
+  readonly idealPerSecond: number;
+  readonly perSecond: number;
+  readonly percentOfIdeal: number;
+  readonly p50Ms: number;
+  readonly p99Ms: number;
+  readonly nearPercent: number;
+  readonly farPercent: number;
+  readonly unused: number;
+  readonly requests: number;
+  readonly events: number;
+  readonly watches: number;
+  readonly kB: number;
+  readonly walked: number;
+  readonly faults: number;
+}
+
+// Node's loader resolves the benchmark's imports to `dist`, which is where a mutant is applied.
+const load = createRequire(new URL('../../bench/fleet/', import.meta.url));
+const { shapeOf } = load('./shape.js') as { shapeOf: (parameters: FleetParameters) => object };
+const { measureVirtual } = load('./virtual.js') as {
+  measureVirtual: (shape: object, peer: string) => Promise<FleetFigures>;
+};
+
+/**
+ * Runs a shape of `npm run bench -- fleet` in virtual time. The same arguments always return the same figures.
+ *
+ * @param peer a release such as `5411ad2`, or a half-upgraded fleet such as `conclave+5411ad2`
+ */
+export function runFleet(parameters: FleetParameters, peer = 'conclave'): Promise<FleetFigures> {
+  return measureVirtual(shapeOf(parameters), peer);
+}
