@@ -125,6 +125,14 @@ export function idsKey(namespace: string, name: string): string {
 }
 
 /**
+ * Returns the key prefix of the updates that wait for a contended counter or ID generator. It is next to the
+ * receipts, because a role may be restricted to the number's own key.
+ */
+export function proposalPrefix(namespace: string, numberKey: string): string {
+  return `${namespace}/did${numberKey.slice(namespace.length)}/`;
+}
+
+/**
  * Returns the key prefix of a node-cron task's recent runs.
  *
  * @throws TypeError, RangeError for an invalid name

@@ -3,17 +3,9 @@ import type { Wait } from '../base/wait.js';
 import { whenAborted } from '../base/when-aborted.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
-import { isInRange } from './number-value.js';
+import { type Change, type Result, resultsOf, updateOf } from './change.js';
 import type { StoredNumber } from './stored-number.js';
 
-/** One call that changes a counter. */
-export type Change =
-  | { readonly kind: 'add'; readonly amount: bigint }
-  | { readonly kind: 'set'; readonly value: bigint }
-  | { readonly kind: 'compareAndSet'; readonly expected: bigint; readonly value: bigint };
-
-/** The value after a change, or undefined if the change was skipped. */
-type Result = bigint | undefined;
 type Calls = readonly Batched<Change, Result>[];
 
 /** Applies the changes of one counter in call order, with one transaction for all that are pending. */
@@ -46,24 +38,18 @@ export class CounterWriter {
     const calls = batch.filter(({ signal }) => !signal?.aborted);
     if (calls.length === 0) return;
     const { stored } = this;
-    const kind = calls[0]?.input.kind;
-    let results: readonly Result[] = [];
-    const next = (before: bigint): Result => {
-      let value = before;
-      results = calls.map(({ input }) => {
-        const result = resultOf(input, value);
-        value = result ?? value;
-        return result;
-      });
-      return results.findLast((result) => result !== undefined);
-    };
+    const changes = calls.map(({ input }) => input);
+    const kind = changes[0]?.kind;
     let forget = (): void => {};
     try {
-      await withStoreTimeout<unknown>(this.#connection, `${stored.title}: ${kind}`, (wait) => {
+      const before = await withStoreTimeout(this.#connection, `${stored.title}: ${kind}`, async (wait) => {
         forget = abortOnceAllAbort(wait, calls);
-        const value = kind === 'set' ? next(0n) : undefined; // does not depend on the stored value
-        return value === undefined ? stored.replace(next, wait) : stored.overwrite(value, wait);
+        const fromZero = kind === 'set' && updateOf(changes, 0n); // does not depend on the stored value
+        if (!fromZero) return stored.update((value) => updateOf(changes, value), wait);
+        await stored.overwrite(fromZero.amount, wait);
+        return 0n;
       });
+      const results = resultsOf(changes, before);
       calls.forEach(({ resolve }, i) => resolve(results[i]));
     } catch (error) {
       for (const { reject, signal } of calls) reject(error === allAborted ? signal?.reason : error);
@@ -88,15 +74,4 @@ function abortOnceAllAbort(wait: Wait, calls: Calls): () => void {
   };
   const listeners = calls.flatMap(({ signal }) => (signal ? whenAborted(signal, onAbort) : []));
   return () => listeners.forEach((forget) => forget());
-}
-
-function resultOf(change: Change, value: bigint): Result {
-  switch (change.kind) {
-    case 'add':
-      return isInRange(value + change.amount) ? value + change.amount : undefined;
-    case 'set':
-      return change.value;
-    case 'compareAndSet':
-      return value === change.expected ? change.value : undefined;
-  }
 }

@@ -5,7 +5,8 @@ import { serializable } from '../base/serializable.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { observe } from '../hold/observe.js';
 import { keepRecent, type PerConnection, perConnection } from '../hold/per-connection.js';
-import { type Change, CounterWriter } from './counter-writer.js';
+import type { Change } from './change.js';
+import { CounterWriter } from './counter-writer.js';
 import { readNumber, toInt64 } from './number-value.js';
 import { StoredNumber } from './stored-number.js';
 
@@ -32,7 +33,7 @@ export const counterWriters: PerConnection<CounterWriter> = perConnection(keepRe
  *   awaited.
  *
  * Concurrent changes within one Conclave share a transaction, even if they use different `Counter` objects.
- * Each still gets its own result.
+ * Under contention, so do the changes of different processes. Each still gets its own result.
  */
 export class Counter {
   readonly #connection: ClientContext;
@@ -49,7 +50,7 @@ export class Counter {
 
   /**
    * Adds to the counter. Takes one round trip, plus one if another process changed the counter since this
-   * process last did.
+   * process last did, and about four if many processes change it concurrently.
    *
    * @param amount the amount to add, which may be negative @default 1
    * @returns the value after the addition

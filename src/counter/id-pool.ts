@@ -3,6 +3,7 @@ import type { ClientContext } from '../hold/client-context.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import { maxInt64 } from './number-value.js';
 import type { StoredNumber } from './stored-number.js';
+import type { Plan } from './update.js';
 
 /** A range of reserved IDs, from `next` (inclusive) to `end` (exclusive). */
 interface Block {
@@ -70,17 +71,20 @@ export class IdPool {
     await Promise.resolve(); // let other calls from this tick join the batch
     const requested = this.#waiting.reduce((sum, { count }) => sum + count, 0);
     const size = BigInt(Math.max(requested - this.#left(), this.#block));
-    let first = 0n;
-    const reserveFrom = (value: bigint): bigint | undefined => {
-      first = value < this.#floor ? this.#floor : value;
-      return first + size <= maxInt64 ? first + size : undefined;
+    const [min, max] = [this.#floor, maxInt64 - size];
+    const plan: Plan = (value) => {
+      if (min > max || value > max) return undefined;
+      return value < min
+        ? { amount: min - value + size, min: value, max: value }
+        : { amount: size, min, max };
     };
     const { title } = this.#stored;
     try {
-      const isReserved = await withStoreTimeout(this.#connection, `${title}: reserve`, (wait) =>
-        this.#stored.replace(reserveFrom, wait),
+      const before = await withStoreTimeout(this.#connection, `${title}: reserve`, (wait) =>
+        this.#stored.update(plan, wait),
       );
-      if (!isReserved) throw new ConflictError(`${title}: the 64-bit ID range is exhausted`);
+      const first = before < min ? min : before;
+      if (first > max) throw new ConflictError(`${title}: the 64-bit ID range is exhausted`);
       this.#floor = first + size;
       this.#blocks.push({ next: first, end: first + size });
     } catch (error) {

@@ -7,22 +7,26 @@ import type { KeyValue } from '../store/model/results.js';
  * value.
  */
 export const maxInt64: bigint = 2n ** 63n - 1n;
-const minInt64 = -(2n ** 63n);
+export const minInt64: bigint = -(2n ** 63n);
 
 export function isInRange(value: bigint): boolean {
   return minInt64 <= value && value <= maxInt64;
 }
 
-/**
- * Parses a stored number, which must be a plain decimal string. A missing key counts as 0.
- *
- * @throws ConflictError for any other value, which the message quotes
- */
-export function readNumber(kv: KeyValue | undefined, title: string): bigint {
+/** Parses a stored number, which must be a plain decimal string. A missing key counts as 0. */
+export function parseNumber(kv: KeyValue | undefined): bigint | undefined {
   if (!kv) return 0n;
   const text = toText(kv.value);
   const value = /^(0|-?[1-9]\d{0,18})$/.test(text) ? BigInt(text) : undefined;
-  if (value !== undefined && isInRange(value)) return value;
+  return value !== undefined && isInRange(value) ? value : undefined;
+}
+
+/** Parses a stored number like `parseNumber`. @throws ConflictError for any other value, which it quotes */
+export function readNumber(kv: KeyValue | undefined, title: string): bigint {
+  if (!kv) return 0n;
+  const value = parseNumber(kv);
+  if (value !== undefined) return value;
+  const text = toText(kv.value);
   throw new ConflictError(
     `${title}: the stored value ${JSON.stringify(text.slice(0, 40))} is not a decimal 64-bit integer; it was written by a newer version of Conclave or by another client`,
   );

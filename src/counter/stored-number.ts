@@ -1,14 +1,22 @@
+import { isConclaveError } from '../base/errors.js';
+import { proposalPrefix } from '../base/keys.js';
 import { serializable } from '../base/serializable.js';
+import { raceSignal, type Wait } from '../base/wait.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { commitExactlyOnceAcrossSessions } from '../hold/exactly-once.js';
-import { compare, get, put } from '../store/model/operations.js';
-import { kvsOf } from '../store/model/results.js';
-import type { KeyValue } from '../store/model/results.js';
-import { type BackoffPolicy, retry, tryAgain } from '../store/request/retry.js';
-import type { Wait } from '../base/wait.js';
-import { readNumber } from './number-value.js';
+import { withRoom } from '../session/lease-pool.js';
+import type { Session } from '../session/session.js';
+import { compare, get, prefix, put } from '../store/model/operations.js';
+import { type KeyValue, kvsOf } from '../store/model/results.js';
+import { retry, tryAgain } from '../store/request/retry.js';
+import type { NumberKeys } from './combine.js';
+import { parseNumber, readNumber } from './number-value.js';
+import { type Outcome, Proposal, updateBackoff } from './proposal.js';
+import type { Plan, Update } from './update.js';
 
-const updateBackoff: BackoffPolicy = { minMs: 4, maxMs: 200, jitter: 'full' };
+/** Proposals reuse a few key names, because etcd walks deleted keys too. Fewer names collide more often. */
+const minSlots = 8;
+const slotsPerProposal = 4;
 
 /** The value according to the most recent response. */
 interface CachedValue {
@@ -19,25 +27,34 @@ interface CachedValue {
 
 const absent: CachedValue = { value: 0n, modRevision: 0n };
 
-/** Computes the new value from the old value. Returns undefined to leave it unchanged. */
-type Next = (value: bigint) => bigint | undefined;
+/** @returns the value to which the update was applied, or undefined if it was not applied */
+type Write = (update: Update, seen: CachedValue) => Promise<bigint | undefined>;
 
 /**
  * A number stored under one key, which many processes may update concurrently. Each update is applied exactly
- * once, even if its response is lost. Its transaction succeeds only if the key's revision is unchanged, and
- * writes a receipt (a key that proves that the transaction was applied).
+ * once, even if its response is lost. An update is a compare-and-swap with a receipt (a key that proves that
+ * the transaction was applied). Under contention it is a `Proposal`, because the processes nearest to etcd
+ * would win every compare-and-swap.
  */
-export class StoredNumber {
+export class StoredNumber implements NumberKeys {
+  readonly namespace: string;
   readonly key: string;
+  readonly proposalPrefix: string;
   readonly title: string;
   readonly #connection: ClientContext;
   #cached = absent;
   /** The `store.generation` in which `#cached` was read. */
   #generation = 0;
+  /** The number of proposals according to the most recent response. */
+  #proposals = 0;
+  /** A proposal whose outcome is unknown, and which another process may still apply. */
+  #abandoned: Proposal | undefined;
 
   constructor(connection: ClientContext, key: string, title: string) {
     this.#connection = connection;
+    this.namespace = connection.namespace;
     this.key = key;
+    this.proposalPrefix = proposalPrefix(connection.namespace, key);
     this.title = title;
   }
 
@@ -49,28 +66,34 @@ export class StoredNumber {
   }
 
   /**
-   * Replaces the value with the result of `next`. Takes one round trip if the value has not changed since
-   * this process last saw it, plus one for each concurrent change.
+   * Applies the update that `plan` returns. Takes one round trip if the value has not changed since this
+   * process last saw it.
    *
-   * @param next may be called several times; if it throws, nothing is written
-   * @returns true if the value was replaced
+   * @param plan may be called several times
+   * @returns the value to which the update was applied, or for which `plan` returned none
    */
-  async replace(next: Next, wait: Wait): Promise<boolean> {
-    let conflicts = 0;
+  async update(plan: Plan, wait: Wait): Promise<bigint> {
     const { signal } = wait;
-    const attempt = async (): Promise<boolean> => {
-      // The first try uses the cached value, which may simply be old. Its failure does not indicate
-      // contention, so the second try follows without a backoff.
-      const isReplaced = (await this.#try(next, signal)) ?? (await this.#try(next, signal));
-      if (isReplaced !== undefined) return isReplaced;
-      wait.waitReason = `; conflicts with concurrent updates: ${++conflicts}`;
-      throw tryAgain;
+    if (this.#abandoned) await this.#withdrawAbandoned(signal);
+    const swap: Write = (update, seen) => this.#swap(update, seen, signal);
+    const propose: Write = (update) => this.#connection.track(this.#propose(update, signal));
+    let conflicts = 0;
+    const attempt = async (): Promise<bigint> => {
+      for (;;) {
+        // The first conflict does not indicate contention, because the cached value may simply be old.
+        const isContended = conflicts >= 2 || this.#proposals > 0;
+        const before = await this.#try(plan, isContended ? propose : swap, signal);
+        if (before !== undefined) return before;
+        if (++conflicts > 1) wait.waitReason = `; conflicts with concurrent updates: ${conflicts}`;
+        if (isContended) throw tryAgain;
+      }
     };
     return retry(this.#connection.runtime, attempt, { signal, backoff: updateBackoff });
   }
 
   /** Writes a value unconditionally. */
   async overwrite(value: bigint, wait: Wait): Promise<void> {
+    if (this.#abandoned) await this.#withdrawAbandoned(wait.signal);
     const result = await commitExactlyOnceAcrossSessions(
       this.#connection,
       { if: [], then: [put(this.key, String(value))] },
@@ -79,38 +102,89 @@ export class StoredNumber {
     this.#cached = { value, modRevision: result.revision };
   }
 
-  /** @returns undefined if another client changed the value first, in which case `#cached` is up to date */
-  async #try(next: Next, signal: AbortSignal): Promise<boolean | undefined> {
+  /** @returns undefined after a conflict, in which case `#cached` is up to date */
+  async #try(plan: Plan, write: Write, signal: AbortSignal): Promise<bigint | undefined> {
     const { store } = this.#connection;
     if (this.#generation !== store.generation) this.#cached = absent;
     this.#generation = store.generation;
-    let { value: before, modRevision } = this.#cached;
-    let value = next(before);
-    if (value === undefined) {
+    let seen = this.#cached;
+    let update = plan(seen.value);
+    if (!update) {
       // The cached value may be stale.
       const { kvs } = await store.get(this.key, { signal });
-      ({ value: before, modRevision } = this.#remember(kvs[0]));
-      value = next(before);
-      if (value === undefined) return false;
+      seen = this.#remember(kvs[0]);
+      update = plan(seen.value);
     }
+    return update ? write(update, seen) : seen.value;
+  }
+
+  async #swap({ amount }: Update, seen: CachedValue, signal: AbortSignal): Promise<bigint | undefined> {
+    const { modRevision } = seen;
+    const value = seen.value + amount;
+    // The winner counts too, or a process that never loses would never notice the proposals.
+    const count = get(prefix(this.proposalPrefix), { countOnly: true });
     const result = await commitExactlyOnceAcrossSessions(
       this.#connection,
       {
         if: [compare.modRevision(this.key, '=', modRevision)],
-        then: [put(this.key, String(value))],
-        else: [get(this.key)],
+        then: [count, put(this.key, String(value))],
+        else: [count, get(this.key)],
       },
       signal,
     );
+    const [counted] = result.responses ?? [];
+    if (counted?.kind === 'get') this.#proposals = counted.count;
     if (result.isDone) {
       this.#cached = { value, modRevision: result.revision };
-    } else {
-      // Discard the cached value even if its revision is higher than the one in the response, because etcd
-      // may have been restored from a snapshot.
-      if (this.#cached.modRevision === modRevision) this.#cached = absent;
-      this.#remember(kvsOf(result.responses)[0]);
+      return seen.value;
     }
-    return result.isDone ? true : undefined;
+    // Discard the cached value even if its revision is higher than the one in the response, because etcd may
+    // have been restored from a snapshot.
+    if (this.#cached.modRevision === modRevision) this.#cached = absent;
+    this.#remember(kvsOf(result.responses)[0]);
+    return undefined;
+  }
+
+  async #propose(update: Update, signal: AbortSignal): Promise<bigint | undefined> {
+    const session = await raceSignal(this.#connection.session(), signal);
+    try {
+      const { before, failure } = await withRoom(session, { keys: 3, signal }, (owner) =>
+        this.#proposeIn(owner, update, signal),
+      );
+      if (before === undefined && failure) throw failure.error;
+      return before;
+    } catch (error) {
+      if (isConclaveError(error, 'SESSION_LOST')) return undefined;
+      throw error;
+    }
+  }
+
+  #proposeIn(session: Session, update: Update, signal: AbortSignal): Promise<Outcome> {
+    const slot = Math.floor(
+      this.#connection.runtime.random() * (minSlots + slotsPerProposal * this.#proposals),
+    );
+    const onRead = (stored: KeyValue | undefined, proposals: number): void => {
+      const value = parseNumber(stored);
+      this.#cached = stored && value !== undefined ? { value, modRevision: stored.modRevision } : absent;
+      this.#proposals = proposals;
+    };
+    return session.receipts.with(async (receipt) => {
+      const proposal = new Proposal(session, { keys: this, update, receipt, slot, onRead });
+      try {
+        return { ...(await proposal.run(signal)), isDone: true }; // the receipt is written in either outcome
+      } catch (error) {
+        if (isConclaveError(error, 'OUTCOME_UNKNOWN')) this.#abandoned = proposal;
+        throw error;
+      }
+    });
+  }
+
+  /** Keeps the call order: the abandoned proposal must not be applied after the next write. */
+  async #withdrawAbandoned(signal: AbortSignal): Promise<void> {
+    await this.#abandoned?.withdraw(signal).catch((error: unknown) => {
+      if (!isConclaveError(error, 'COMPACTED')) throw error; // only the outcome is lost
+    });
+    this.#abandoned = undefined;
   }
 
   #remember(kv: KeyValue | undefined): CachedValue {

@@ -89,6 +89,26 @@ describe('docs/operations/security.md', () => {
       await expect(useWith({ below: less }, uses[what]!), `with ${less.join()}`).rejects.toThrow(AuthError);
   });
 
+  it('lets users with different roles contend for a counter, with access to no other counter', async () => {
+    const clients: Conclave[] = [];
+    for (const user of ['adder1', 'adder2', 'adder3', 'adder4']) {
+      await etcd.user(user, {
+        readwrite: ['sum/session/', 'sum/did/', 'sum/counter/c', `sum/lock/${user}/`],
+      });
+      const client = await etcd.as(user, { namespace: 'sum' });
+      await client.mutex(user).acquire(); // a key on the lease that the other users cannot write
+      clients.push(client);
+    }
+    const sums = new Set<bigint>();
+    await Promise.all(
+      clients.map(async (client) => {
+        for (let i = 0; i < 10; i++) sums.add(await client.counter('c').add());
+        await client.close();
+      }),
+    );
+    expect(sums).toEqual(new Set(Array.from({ length: 40 }, (_, i) => BigInt(i + 1))));
+  });
+
   const pathNeeds = documentedNeeds('path-permission-table');
 
   it('lists the prefixes of every feature that accepts a path', () => {

@@ -1,0 +1,225 @@
+import { toText } from '../base/bytes.js';
+import { isConclaveError, OutcomeUnknownError } from '../base/errors.js';
+import { raceSignal, withGrace } from '../base/wait.js';
+import { commitExactlyOnce } from '../hold/exactly-once.js';
+import { readFinalValue } from '../session/read-final-value.js';
+import type { Receipt } from '../session/receipts.js';
+import type { Session } from '../session/session.js';
+import { compare, get, type GetOp, prefix, put, remove, txn } from '../store/model/operations.js';
+import type { GetResult, KeyValue, OpResult } from '../store/model/results.js';
+import { isSpaceExceeded } from '../store/request/outcome.js';
+import {
+  type BackoffPolicy,
+  fastBackoff,
+  isUnavailableOrUnknown,
+  retry,
+  tryAgain,
+} from '../store/request/retry.js';
+import { combine, type NumberKeys } from './combine.js';
+import { decodeResult, encodeProposal } from './proposal-value.js';
+import type { Update } from './update.js';
+
+export const updateBackoff: BackoffPolicy = { minMs: 4, maxMs: 200, jitter: 'full' };
+/** The most proposals that one transaction applies. Each needs two of etcd's 128 operations. */
+const maxCombined = 48;
+
+export interface ProposalOptions {
+  readonly keys: NumberKeys;
+  readonly update: Update;
+  readonly receipt: Receipt;
+  /** The last segment of the proposal's key. If that key exists, the proposal ends without being applied. */
+  readonly slot: number;
+  /** Called with the stored number and the count of proposals, whenever a response contains them. */
+  readonly onRead: (stored: KeyValue | undefined, proposals: number) => void;
+}
+
+/** The final state of a proposal. */
+export interface Outcome {
+  /** The value to which the update was applied, or undefined if it was not applied and never will be. */
+  readonly before: bigint | undefined;
+  /** The mod revision of the receipt. */
+  readonly revision: bigint;
+  /** The error because of which the proposal was withdrawn. */
+  readonly failure?: { readonly error: unknown };
+}
+
+/** The keys that concern a proposal, at one revision. */
+interface Snapshot {
+  readonly stored: KeyValue | undefined;
+  readonly oldest: readonly KeyValue[];
+  readonly isPending: boolean;
+  readonly receipt: KeyValue | undefined;
+}
+
+/**
+ * An update of a contended number, stored in etcd so that the process that wins the next compare-and-swap
+ * applies it. A proposal is applied only by the transaction that deletes its key, so its receipt is final
+ * once that key is gone. See docs/internals/protocols.md.
+ */
+export class Proposal {
+  readonly #session: Session;
+  readonly #options: ProposalOptions;
+  readonly #key: string;
+  readonly #value: string;
+  #withdrawal: Promise<KeyValue | undefined> | undefined;
+
+  constructor(session: Session, options: ProposalOptions) {
+    const { keys, update, receipt, slot } = options;
+    this.#session = session;
+    this.#options = options;
+    this.#key = `${keys.proposalPrefix}${slot}`;
+    this.#value = encodeProposal({ ...update, receipt: receipt.key, id: receipt.value });
+  }
+
+  /**
+   * Stores the proposal, and applies the oldest proposals until it is gone. Withdraws it after an error.
+   *
+   * @throws the same errors as `commitExactlyOnce`. After OutcomeUnknownError, the withdrawal continues in
+   *   the background.
+   */
+  async run(signal: AbortSignal): Promise<Outcome> {
+    const posted = await this.#post(signal);
+    try {
+      return this.#outcomeOf(await this.#combineWhilePending(posted, signal));
+    } catch (error) {
+      const { options, signal: lost, requestTimeoutMs: graceMs } = this.#session;
+      try {
+        const receipt = await withGrace(options.runtime, { signal, graceMs }, (grace) =>
+          this.withdraw(grace),
+        );
+        return { ...this.#outcomeOf(receipt), failure: { error: lost.aborted ? lost.reason : error } };
+      } catch (cause) {
+        const reason = cause instanceof Error ? cause.message : String(cause);
+        throw new OutcomeUnknownError(
+          `${this.#options.keys.title}: could not determine whether the change was applied: ${reason}`,
+          { cause },
+        );
+      }
+    }
+  }
+
+  /**
+   * Ensures that the proposal can no longer be applied, and returns its final receipt.
+   *
+   * @throws the same errors as `readFinalValue`
+   */
+  async withdraw(signal: AbortSignal): Promise<KeyValue | undefined> {
+    try {
+      return await raceSignal((this.#withdrawal ??= this.#remove()), signal);
+    } catch (error) {
+      if (!this.#session.signal.aborted) throw error;
+    }
+    return readFinalValue(this.#session, this.#options.receipt.key, signal);
+  }
+
+  /** @returns undefined if the response was lost */
+  async #post(signal: AbortSignal): Promise<Snapshot | undefined> {
+    const { receipt } = this.#options;
+    const { leaseId: lease, epoch } = this.#session;
+    // The comparison is nested, so that a duplicate request is a no-op even if the slot has become free.
+    const create = txn({
+      if: [compare.createRevision(this.#key, '=', 0n)],
+      then: [put(this.#key, this.#value, { lease })],
+    });
+    const then = [put(receipt.key, receipt.value, { lease }), create, ...this.#reads()];
+    try {
+      const { responses } = await commitExactlyOnce(this.#session, { if: [], then }, signal);
+      return responses && this.#snapshotOf(responses);
+    } catch (error) {
+      if (!isConclaveError(error, 'OUTCOME_UNKNOWN')) throw error;
+      // Over quota, etcd rejects a fence. None is needed, because etcd did respond.
+      const fenced = isSpaceExceeded(error) ? Promise.resolve() : epoch.fenceThenRead([]);
+      this.#withdrawal = fenced.then(() => this.#remove());
+      this.#withdrawal.catch(() => {});
+      throw error;
+    }
+  }
+
+  /** @returns the final receipt */
+  #combineWhilePending(posted: Snapshot | undefined, signal: AbortSignal): Promise<KeyValue | undefined> {
+    const { store, options } = this.#session;
+    const fresh = [posted];
+    const attempt = async (): Promise<KeyValue | undefined> => {
+      const seen = fresh.pop() ?? (await this.#read(signal));
+      const { isPending, receipt } = seen.isPending
+        ? await store.txnLimit.adapt(() => this.#combine(seen, signal))
+        : seen;
+      if (isPending) throw tryAgain;
+      return receipt;
+    };
+    return retry(options.runtime, attempt, {
+      signal,
+      backoff: updateBackoff,
+      shouldRetry: (error) => isUnavailableOrUnknown(error) && !isSpaceExceeded(error),
+    });
+  }
+
+  async #read(signal: AbortSignal): Promise<Snapshot> {
+    const { responses } = await this.#session.store.txn({ then: this.#reads() }, { signal });
+    return this.#snapshotOf(responses);
+  }
+
+  async #combine({ stored, oldest }: Snapshot, signal: AbortSignal): Promise<Snapshot> {
+    const { store, requestTimeoutMs: timeoutMs } = this.#session;
+    this.#session.assertAlive(); // if the cluster was replaced, the revisions mean nothing
+    const parts = combine(this.#options.keys, stored, oldest.slice(0, store.txnLimit.scale(maxCombined)));
+    const reads = this.#reads();
+    const { responses } = await store.commitAlone(
+      { if: parts.if, then: [...parts.then, ...reads], else: reads },
+      { signal, timeoutMs },
+    );
+    return this.#snapshotOf(responses);
+  }
+
+  /** Deletes the proposal and reads its receipt. Retries until the session ends. */
+  async #remove(): Promise<KeyValue | undefined> {
+    const { store, options, epoch, signal, requestTimeoutMs: timeoutMs } = this.#session;
+    const read = get(this.#options.receipt.key);
+    const removal = {
+      if: [compare.value(this.#key, '=', this.#value)],
+      then: [read, remove(this.#key)],
+      else: [read],
+    } as const;
+    const { responses } = await retry(
+      options.runtime,
+      () => store.commitAlone(removal, { signal, timeoutMs }),
+      {
+        signal,
+        backoff: fastBackoff,
+        isBackground: true,
+        shouldRetry: (error) => !isConclaveError(error, 'CLOSED'),
+      },
+    );
+    const [receipt] = responses[0].kvs;
+    if (!receipt) await epoch.fenceThenRead([]); // throws if the receipt was deleted with the lease
+    return receipt;
+  }
+
+  #reads(): GetOp[] {
+    const { keys, receipt } = this.#options;
+    const oldest = get(prefix(keys.proposalPrefix), { sort: ['create', 'ascend'], limit: maxCombined });
+    return [get(keys.key), oldest, get(this.#key), get(receipt.key)];
+  }
+
+  /** @param responses end with the results of `#reads` */
+  #snapshotOf(responses: readonly OpResult[]): Snapshot {
+    const [stored, oldest, slot, receipt] = responses.slice(-4) as [
+      GetResult,
+      GetResult,
+      GetResult,
+      GetResult,
+    ];
+    this.#options.onRead(stored.kvs[0], oldest.count);
+    const isPending = slot.kvs.some(({ value }) => toText(value) === this.#value);
+    return { stored: stored.kvs[0], oldest: oldest.kvs, isPending, receipt: receipt.kvs[0] };
+  }
+
+  /** @throws if the final receipt proves neither outcome */
+  #outcomeOf(receipt: KeyValue | undefined): Outcome {
+    const { key, value: id } = this.#options.receipt;
+    const before = receipt && decodeResult(receipt, id);
+    if (!receipt || (before === undefined && toText(receipt.value) !== id))
+      throw new Error(`its receipt ${key} was deleted or overwritten`);
+    return { before, revision: receipt.modRevision };
+  }
+}
