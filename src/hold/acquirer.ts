@@ -198,7 +198,8 @@ export class Acquirer {
 
   #request(session: Session, spec: TicketSpec): TicketRequest {
     const { lines, title, views = this.connection.views } = this.#options;
-    return { lines, title, session, spec, views, lock: this.#lock };
+    const home = lines.length > 1 ? session.names.homeAmong(lines.map(({ prefix }) => prefix)) : undefined;
+    return { lines, home, title, session, spec, views, lock: this.#lock };
   }
 
   async #enter(session: Session, spec: TicketSpec, wait: Wait, turn: LocalTurn): Promise<Ticket> {

@@ -47,7 +47,7 @@ export async function leaveLine(ticket: Ticket): Promise<void> {
  */
 export async function requeueTicket(ticket: Ticket): Promise<TicketRemoval> {
   const { messages } = ticket.session;
-  const name = ticket.session.nextTicketName(ticket.title, namePoolOf(ticket.request.lines));
+  const name = ticket.session.nextTicketName(ticket.title, namePoolOf(ticket.request));
   const nextKeys = ticket.entries.map(({ line }) => line.keyOf(name));
   let removed: TicketRemoval | undefined;
   try {

@@ -66,7 +66,7 @@ export function takeTicketIf(request: TicketRequest, options: ConditionalTake): 
 
 async function takeWithRetries(request: TicketRequest, options: ConditionalTake): Promise<Ticket | NotTaken> {
   const { session, lines } = request;
-  const line = namePoolOf(lines);
+  const line = namePoolOf(request);
   const name = session.nextTicketName(request.title, line);
   const keys = lines.map((line) => line.keyOf(name));
   let taken: Ticket | NotTaken | undefined;

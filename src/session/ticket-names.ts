@@ -13,10 +13,13 @@ export const maxLines = 10_000;
 export class TicketNames {
   readonly #leaseId: bigint;
   /**
-   * The reusable names of each wait queue. A name is never reused in a different wait queue, because release
-   * messages identify a ticket by its name only.
+   * The reusable names of each wait queue. Every ticket with such a name joins that wait queue, so one key
+   * shows whose release messages are stored under the name.
    */
   readonly #free = new Map<string, string[]>();
+  /** For each wait queue, the number of the last call of `homeAmong` that included it. */
+  readonly #lastCalls = new Map<string, number>();
+  #calls = 0;
   #counter = 0;
 
   constructor(leaseId: bigint) {
@@ -34,23 +37,39 @@ export class TicketNames {
   }
 
   /**
+   * Selects the wait queue whose names a ticket in several wait queues reuses. It is the most recently used
+   * one, so a busy lock sees the same names even if it is combined with a different lock each time.
+   */
+  homeAmong(lines: readonly string[]): string {
+    const lastCall = (line: string): number => this.#lastCalls.get(line) ?? 0;
+    const home = lines.reduce((best, line) => (lastCall(line) > lastCall(best) ? line : best));
+    this.#calls++;
+    for (const line of lines) setNewest(this.#lastCalls, line, this.#calls);
+    return home;
+  }
+
+  /**
    * Makes a name reusable. Call it only when the ticket is deleted and no request of this session that refers
    * to it can be in flight.
    */
   recycle(line: string, name: string): void {
     const free = this.#free.get(line) ?? [];
     free.push(name);
-    this.#free.delete(line);
-    this.#free.set(line, free);
-    if (this.#free.size <= maxLines) return;
-    const [oldest] = this.#free.keys();
-    if (oldest !== undefined) this.#free.delete(oldest);
+    setNewest(this.#free, line, free);
   }
 
   /** Ensures that no name that has been recycled so far is used again. */
   forgetReusable(): void {
     this.#free.clear();
   }
+}
+
+function setNewest<T>(byLine: Map<string, T>, line: string, value: T): void {
+  byLine.delete(line);
+  byLine.set(line, value);
+  if (byLine.size <= maxLines) return;
+  const [oldest = ''] = byLine.keys();
+  byLine.delete(oldest);
 }
 
 /** Checks whether a session with this lease could have allocated the name. A yield appends `.1`, `.2`, etc. */

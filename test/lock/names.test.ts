@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { ticketNameIn } from '../../src/base/keys.js';
-import type { Conclave, Hold } from '../../src/index.js';
-import { World } from '../../src/testing/index.js';
+import { type Conclave, type Hold, prefix, toText } from '../../src/index.js';
+import { type RequestTo, World } from '../../src/testing/index.js';
 import { isRemoval, opened } from './lines.js';
 
 const kinds = [
@@ -51,7 +51,7 @@ describe('ticket names', () => {
     expect(new Set(keys).size).toBe(2);
   });
 
-  it('are never shared between locks, because a release request identifies a ticket by name alone', async () => {
+  it('are never shared between unrelated locks, because a release request identifies a ticket by name alone', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const names = new Set<string>();
@@ -73,7 +73,7 @@ describe('ticket names', () => {
     expect(next.key).not.toBe(first.key);
   });
 
-  it('are not reused once an operator may have read them in order to request a release', async () => {
+  it('are not reused once an operator may have read them in order to force a release #names-seen', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const first = await client.mutex('m').acquire();
@@ -84,6 +84,24 @@ describe('ticket names', () => {
 });
 
 describe('a ticket with a reused name', () => {
+  it('keeps its release request if the release of another multi-lock is repeated #names-home', async () => {
+    await using world = await World.open();
+    const [client, asker] = [await opened(world), await opened(world)];
+    await keyOf(client.multiLock(['a', 'busy']).acquire());
+    const first = await client.multiLock(['b', 'busy']).acquire();
+    const sent: RequestTo<'txn'>[] = [];
+    world.delayReply(client, { method: 'txn', where: (request) => sent.push(request) > 0, ms: 1 });
+    await world.run(first.release());
+    await using next = await client.multiLock(['c', 'busy']).acquire();
+    await asker.requestRelease('mutex', 'c');
+
+    await world.store.commitAlone(sent[0]!);
+
+    const { kvs } = await world.store.get(prefix('conclave/session/'));
+    expect(kvs.map(({ key }) => ticketNameIn(toText(key)))).toContain(ticketNameIn(first.key));
+    expect(next.isHeld()).toBe(true);
+  });
+
   it('ignores a late release request for the previous ticket #lock-76', async () => {
     await using world = await World.open();
     const [client, asker] = [await opened(world), await opened(world)];

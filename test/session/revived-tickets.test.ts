@@ -96,6 +96,16 @@ function waiting(wait: (signal: AbortSignal) => Promise<unknown>): Promise<Async
 }
 
 describe('after a restore that the session survives', () => {
+  it('a multi-lock is removed even if one of its mutexes is acquired again #revived-retired', async () => {
+    const both = await client.multiLock(['a', 'b']).acquire();
+    await undo(() => both.release());
+
+    const one = await soon(client.mutex('a').acquire());
+    await pass(sweepMs);
+
+    expect(tickets()).toEqual([one.key]);
+  });
+
   // guarantees.md: etcd-restore
   it.each<[string, () => Promise<AsyncDisposable>]>([
     ['mutex', () => client.mutex('m').acquire()],

@@ -13,21 +13,23 @@ export function withOwnNames<Evidence extends Told>(evidence: Evidence): Evidenc
   const firsts = new Map<string, number>();
   const standing = new Map<string, number>();
   const nameOf = (key: string, createRevision: number | undefined): string =>
-    createRevision === undefined || createRevision === firsts.get(key) ? key : `${key}#${createRevision}`;
+    createRevision === undefined || createRevision === firsts.get(scopedName(key))
+      ? key
+      : `${key}#${createRevision}`;
   const changes = evidence.changes.map((change): Change => {
     const { type, key, value, createRevision } = change;
     // The value of a lock delay marker is the key of a ticket.
     if (!isTicket(key))
       return isTicket(value) ? { ...change, value: nameOf(value, standing.get(value)) } : change;
     if (type === 'put') {
-      if (!firsts.has(key)) firsts.set(key, createRevision);
+      if (!firsts.has(scopedName(key))) firsts.set(scopedName(key), createRevision);
       standing.set(key, createRevision);
     }
     return { ...change, key: nameOf(key, standing.get(key)) };
   });
   const rename = (facts: Facts): Facts => {
     const { key, token } = facts;
-    if (typeof key !== 'string' || typeof token !== 'number' || !firsts.has(key)) return facts;
+    if (typeof key !== 'string' || typeof token !== 'number' || !standing.has(key)) return facts;
     return { ...facts, key: nameOf(key, token) };
   };
   const entries = evidence.entries.map((entry): Entry => {
@@ -41,6 +43,11 @@ export function withOwnNames<Evidence extends Told>(evidence: Evidence): Evidenc
     }
   });
   return { ...evidence, entries, changes };
+}
+
+/** Mutexes share their names, so that all keys of a multi-lock get the same suffix. */
+function scopedName(key: string): string {
+  return key.replace(/\/lock\/[^/]+\//, '/lock/');
 }
 
 function isTicket(key: string): boolean {

@@ -2,6 +2,13 @@ import type { Mutant } from './mutant.js';
 
 export const sessionMutants: readonly Mutant[] = [
   {
+    name: 'revived tickets: the name of a revived multi-lock stays in use',
+    file: 'src/line/ticket.ts',
+    find: '|| !this.#gotResponse',
+    replace: '',
+    test: 'revived-retired',
+  },
+  {
     name: 'the denied reads of one caller block the fence of all others',
     file: 'src/session/epoch.ts',
     find: 'await this.#bump(reads, isUnavailableOrUnknown);',
