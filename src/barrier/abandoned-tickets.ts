@@ -8,7 +8,7 @@ import { kvsOf } from '../store/model/results.js';
 import type { Store } from '../store/store.js';
 import type { BarrierKeys } from './barrier-keys.js';
 import { evict, sendBeforeArrival } from './eviction.js';
-import { type PartyId, unmarkIfAny } from './party-id.js';
+import type { PartyId } from './party-id.js';
 
 /** A call that is responsible for a party's ticket. */
 export interface PartyCall {
@@ -28,6 +28,8 @@ const instances = new WeakMap<Store, AbandonedTickets>();
 export class AbandonedTickets {
   /** By barrier, the calls that have rejected or are giving up, each with a promise that it has settled. */
   readonly #calls = new Map<string, Map<PartyCall, Promise<void>>>();
+  /** The calls that have requested a ticket, by its key. */
+  readonly #requesters = new Map<string, PartyCall>();
   readonly #removals = new ConcurrencyLimit(1);
   readonly #knownSessions = new WeakSet<Session>();
 
@@ -53,8 +55,21 @@ export class AbandonedTickets {
     return result;
   }
 
+  /**
+   * Records the ticket that a call is about to request. If its name is reused, the previous ticket is gone,
+   * and must be forgotten so that the new ticket is not removed in its place.
+   */
+  assign(call: PartyCall, session: Session, key: string): void {
+    if (call.ticket) this.#requesters.delete(call.ticket.key);
+    const previous = this.#requesters.get(key);
+    if (previous) this.forget(previous);
+    this.#requesters.set(key, call);
+    call.ticket = { session, key };
+  }
+
   /** Records that the call's ticket cannot affect a later arrival. Idempotent. */
   forget(call: PartyCall): void {
+    if (call.ticket) this.#requesters.delete(call.ticket.key);
     call.ticket = undefined;
     const calls = this.#calls.get(call.keys.prefix);
     calls?.delete(call);
@@ -94,9 +109,10 @@ export class AbandonedTickets {
       );
     const { responses } = await commit([fence(owner), get(prefix(keys.arrivals), { keysOnly: true })]);
     for (const { key: bytes, createRevision } of kvsOf(responses)) {
-      const key = toText(bytes);
-      const call = owned.get(key);
-      if (call) await commit([evict(keys, { key, createRevision }, 'delete'), ...unmarkIfAny(call.id, key)]);
+      const ticket = { key: toText(bytes), createRevision };
+      const call = owned.get(ticket.key);
+      if (!call?.ticket) continue; // the name may have been reused while the listing was in flight
+      await commit([evict(keys, ticket, 'delete'), ...(call.id ? [call.id.unmarkEvicted(ticket)] : [])]);
     }
     for (const call of owned.values()) this.forget(call);
   }

@@ -177,8 +177,10 @@ export class Arrival {
       ticketPrefix: keys.arrivals,
       decision: new ArrivalDecision(rules),
       id,
+      // At a double barrier, a ticket counts as inside if an outcome lists its name.
+      reusesNames: !rules.isExclusive,
       opsToEnter: (ticket) => {
-        call.ticket = { session: owner, key: toText(ticket.key) };
+        this.abandoned.assign(call, owner, toText(ticket.key));
         return [ticket, createWithdrawalKey(keys), ...(id ? [id.mark(ticket)] : [])];
       },
       opsToLeave: (ticketKey, lineItself) => [

@@ -15,7 +15,7 @@ import { type PartyId, unmarkIfAny } from './party-id.js';
 import { TicketRemover } from './ticket-remover.js';
 import { unneededKeys } from './unneeded-keys.js';
 
-export interface BarrierLineSpec<Result> extends Pick<LineSpec, 'opsToEnter'> {
+export interface BarrierLineSpec<Result> extends Pick<LineSpec, 'opsToEnter' | 'reusesNames'> {
   /** The key prefix of the tickets in this wait queue. */
   readonly ticketPrefix: string;
   readonly decision: Decision<Result>;
@@ -59,6 +59,7 @@ export class BarrierLine<Result> {
       ticketPrefix: spec.ticketPrefix,
       ...(spec.opsToEnter && { opsToEnter: spec.opsToEnter }),
       title: keys.title,
+      reusesNames: spec.reusesNames ?? false,
       opsToLeave: (ticketKey) => [...unmarkIfAny(spec.id, ticketKey), ...this.#opsToLeave(ticketKey)],
     });
   }

@@ -4,10 +4,11 @@ import type { Wait } from '../base/wait.js';
 import { takeTicketIf } from '../line/take.js';
 import { Ticket, type TicketRequest } from '../line/ticket.js';
 import type { Session } from '../session/session.js';
-import { compare, type Op, prefix, put, type PutOp, remove } from '../store/model/operations.js';
+import { compare, type Op, prefix, put, type PutOp, remove, txn } from '../store/model/operations.js';
 import type { Store } from '../store/store.js';
 import type { BarrierKeys } from './barrier-keys.js';
 import { evict, sendBeforeArrival } from './eviction.js';
+import type { TicketId } from './ticket-list.js';
 
 /** The tickets that have passed a cyclic barrier and are being removed, by the prefix of their id. */
 const passedTickets = new WeakMap<Store, Map<string, Ticket>>();
@@ -35,6 +36,12 @@ export class PartyId {
   /** Returns the operation that deletes the marker of a ticket. */
   unmark(ticketKey: string): Op {
     return remove(this.#markers + ticketNameIn(ticketKey));
+  }
+
+  /** Like `unmark`, but has no effect on a later ticket with the same name. */
+  unmarkEvicted({ key, createRevision }: TicketId): Op {
+    const isSame = compare.createRevision(this.#markers + ticketNameIn(key), '=', createRevision);
+    return txn({ if: [isSame], then: [this.unmark(key)] });
   }
 
   /** Like `takeTicket`, but first withdraws a waiting ticket that has this id. */
@@ -73,8 +80,8 @@ export class PartyId {
   async #evictEarlier({ store, requestTimeoutMs: timeoutMs }: Session, { signal }: Wait): Promise<void> {
     const { kvs } = await store.get(prefix(this.#markers), { timeoutMs, signal });
     for (const { key: marker, createRevision } of kvs) {
-      const key = this.#keys.arrivals + ticketNameIn(toText(marker));
-      const then = [evict(this.#keys, { key, createRevision }, 'keep'), remove(marker)];
+      const ticket = { key: this.#keys.arrivals + ticketNameIn(toText(marker)), createRevision };
+      const then = [evict(this.#keys, ticket, 'keep'), this.unmarkEvicted(ticket)];
       await store.commitAlone({ then }, { timeoutMs, signal });
     }
   }

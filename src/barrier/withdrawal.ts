@@ -52,7 +52,7 @@ export async function withdraw(
       return session.isAlive() && isUnavailableOrUnknown(error);
     },
   });
-  if (result === undefined) session.messages.end(ticket.key);
+  if (result === undefined) ticket.markRemoved(false);
   return result;
 }
 

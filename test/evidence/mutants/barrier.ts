@@ -2,6 +2,27 @@ import type { Mutant } from './mutant.js';
 
 export const barrierMutants: readonly Mutant[] = [
   {
+    name: 'barrier arrival: a late eviction deletes the marker of the next ticket with the name',
+    file: 'src/barrier/party-id.ts',
+    find: 'if: [isSame]',
+    replace: 'if: []',
+    test: 'barrier-reuse-marker',
+  },
+  {
+    name: 'barrier arrival: a rejected call keeps its record after its name is reused',
+    file: 'src/barrier/abandoned-tickets.ts',
+    find: 'if (previous) this.forget(previous);',
+    replace: '',
+    test: 'barrier-reuse-abandoned',
+  },
+  {
+    name: 'barrier arrival: a ticket is evicted although its name was reused during the listing',
+    file: 'src/barrier/abandoned-tickets.ts',
+    find: '!call?.ticket',
+    replace: '!call',
+    test: 'barrier-reuse-listing',
+  },
+  {
     name: 'barrier: a crashed party is not detected',
     file: 'src/barrier/arrival-decision.ts',
     find: '...this.#deathsIn(change, barrier)',
@@ -659,8 +680,8 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'barrier arrival: the wrong lease is fenced',
     file: 'src/barrier/arrival.ts',
-    find: 'session: owner, key',
-    replace: 'session, key',
+    find: 'assign(call, owner,',
+    replace: 'assign(call, session,',
     test: 'barrier-retry-extension',
   },
   {

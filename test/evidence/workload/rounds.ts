@@ -77,8 +77,10 @@ class RoundsInStore {
   readonly leaves = new Map<number, Outcome>();
   /** The creations and deletions of the tickets of leaving parties, in order, by round. */
   readonly departures = new Map<number, (Change & { readonly ticket: string })[]>();
-  /** The ticket lifetimes, by ticket name. */
+  /** The ticket lifetimes, by ticket name. A name that is reused gets its create revision as a suffix. */
   readonly stays = new Map<string, Stay>();
+  /** The keys of `stays` for each stored name, oldest first. */
+  readonly #uses = new Map<string, readonly string[]>();
   readonly #options: RoundsOptions;
   readonly #passed = new Set<string>();
   #latest = 0;
@@ -96,13 +98,25 @@ class RoundsInStore {
     for (const change of all) {
       const [folder, name = '', part, ticket = ''] = change.path;
       const hasLeft = left !== undefined || (this.#isLeftDeleted && !expiries.has(change.revision));
-      if (folder === 'in' && change.type === 'put' && change.version === 1) this.stays.set(name, change);
-      if (folder === 'in' && change.type === 'delete') this.#leave(name, change.revision, hasLeft);
+      if (folder === 'in' && change.type === 'put' && change.version === 1) this.#arrive(name, change);
+      if (folder === 'in' && change.type === 'delete')
+        this.#leave(this.#lastUse(name), change.revision, hasLeft);
       if (folder === 'leave' && part === 'in') this.#depart(parseInt(name, 16), { ...change, ticket });
       if (change.type === 'delete') continue;
       if (folder === 'out') this.#decide(parseInt(name, 16), change);
       if (folder === 'leave' && part === 'out') this.#decideLeave(parseInt(name, 16), change);
     }
+  }
+
+  #arrive(name: string, stay: Stay): void {
+    const earlier = this.#uses.get(name) ?? [];
+    const ticket = earlier.length === 0 ? name : `${name}#${stay.createRevision}`;
+    this.#uses.set(name, [...earlier, ticket]);
+    this.stays.set(ticket, stay);
+  }
+
+  #lastUse(name: string, matches: (stay: Stay) => boolean = () => true): string {
+    return this.#uses.get(name)?.findLast((ticket) => matches(this.stays.get(ticket)!)) ?? name;
   }
 
   #leave(ticket: string, revision: number, hasLeft: boolean): void {
@@ -120,14 +134,21 @@ class RoundsInStore {
   }
 
   #decide(round: number, change: Change): void {
-    const outcome = read(change);
+    const stored = read(change);
+    const isCovered = ({ createRevision }: Stay): boolean => createRevision <= round;
+    const parties = stored.parties.map((each) => ({
+      ...each,
+      ticket: this.#lastUse(each.ticket, isCovered),
+    }));
+    const outcome = { ...stored, parties };
+    const dead = this.#lastUse(outcome.by?.ticket ?? '', ({ end }) => end?.how === 'died');
     const { revision } = change;
     if (change.version > 1) this.#complain(`outcome ${round} was written anew at revision ${revision}`);
     if (round <= this.#latest) this.#complain(`outcome ${round} was written after ${this.#latest}`);
     this.#latest = Math.max(this.#latest, round);
     this.outcomes.set(round, outcome);
     if (outcome.kind === 'tripped') this.#trip(round, outcome);
-    else if (this.stays.get(outcome.by?.ticket ?? '')?.end?.how !== 'died')
+    else if (this.stays.get(dead)?.end?.how !== 'died')
       this.#complain(`round ${round} is broken by ${outcome.by?.ticket}, which has not died`);
   }
 
