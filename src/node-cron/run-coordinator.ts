@@ -2,6 +2,9 @@ import { Conclave } from '../conclave.js';
 import { ActiveRuns } from './active-runs.js';
 import { type CronRun, RunLog } from './run-log.js';
 
+/** Limits the memory of an application that generates task names. A forgotten log costs one longer read. */
+const maxLogs = 10_000;
+
 /** A node-cron `RunCoordinator` that also records which process claimed each occurrence. */
 export interface CronCoordinator {
   /**
@@ -46,10 +49,13 @@ export function runCoordinator(conclave: Conclave): CronCoordinator {
     throw new TypeError('runCoordinator requires a Conclave. Pass the result of `await connect(...)`.');
   const connection = Conclave.connectionOf(conclave);
   const active = new ActiveRuns(connection);
+  const logs = new Map<string, RunLog>();
   return {
     async shouldRun(key) {
       const { task, instant } = parseKey(key);
-      const log = new RunLog(connection, task);
+      const log = logs.get(task) ?? new RunLog(connection, task);
+      if (logs.size > maxLogs) logs.clear();
+      logs.set(task, log);
       if (connection.stopping.aborted && !connection.closing.aborted) return false;
       return active.start(key, () => log.claim(instant));
     },

@@ -1,4 +1,4 @@
-import { toText } from '../base/bytes.js';
+import { toBytes, toText } from '../base/bytes.js';
 import { ConflictError } from '../base/errors.js';
 import { cronPrefix } from '../base/keys.js';
 import type { ClientContext } from '../hold/client-context.js';
@@ -38,6 +38,8 @@ export class RunLog {
   readonly #connection: ClientContext;
   readonly #prefix: string;
   readonly #title: string;
+  /** The oldest key of the log, if it was full at the last read. etcd would also visit the evicted keys. */
+  #oldest: string | undefined;
 
   /** Performs no I/O. @throws TypeError or RangeError for an invalid name */
   constructor(connection: ClientContext, task: string) {
@@ -55,12 +57,16 @@ export class RunLog {
   claim(instant: string): Promise<boolean> {
     const connection = this.#connection;
     const { store, runtime, options } = connection;
-    const log = prefix(this.#prefix);
     const key = this.#prefix + instant;
     return withStoreTimeout(connection, `${this.#title}: claim of ${instant}`, async ({ signal }) => {
       for (;;) {
+        const from = this.#oldest;
+        const log = { ...prefix(this.#prefix), key: toBytes(from ?? this.#prefix) };
         const { kvs, header } = await store.get(log, { keysOnly: true, signal });
         const keys = kvs.map((kv) => toText(kv.key));
+        this.#oldest = keys.length >= maxRuns ? keys[0] : undefined;
+        // Only a full log proves that there are no older entries. It may have been deleted or restored.
+        if (from !== undefined && keys.length < maxRuns) continue;
         if (keys.includes(key)) return false;
         const dropped = [...keys, key].sort().slice(0, -maxRuns);
         if (dropped.includes(key)) throw this.#tooOld(instant);

@@ -154,3 +154,11 @@ it('names a run that outlasts the drain, and does not delay close()', async () =
   await world.run(b.client.shutdown({ drainTimeoutMs: 1_000 }), { limitMs: 1_100 });
   expect(warnings).toEqual([expect.stringContaining(key(1))]);
 });
+
+it('sees older claims after an operator has deleted a full log #node-cron-partial', async () => {
+  await using world = await World.open();
+  const [a, b] = [await replica(world, 'a'), await replica(world, 'b')];
+  for (let second = 1_000; second < 1_105; second++) await a.shouldRun(key(second));
+  await world.store.remove(prefix('conclave/cron/'));
+  expect([await b.shouldRun(key(0)), await a.shouldRun(key(0))]).toEqual([true, false]);
+});

@@ -2,6 +2,13 @@ import type { Mutant } from './mutant.js';
 
 export const nodeCronMutants: readonly Mutant[] = [
   {
+    name: 'node-cron: part of the log is taken for all of it',
+    file: 'src/node-cron/run-log.ts',
+    find: 'if (from !== undefined && keys.length < maxRuns) continue;',
+    replace: '',
+    test: 'node-cron-partial',
+  },
+  {
     name: 'node-cron: a replica that is shutting down claims an occurrence',
     file: 'src/node-cron/run-coordinator.ts',
     find: 'if (connection.stopping.aborted && !connection.closing.aborted) return false;',
