@@ -442,3 +442,24 @@ it.each<[string, (queue: Queue, size: number) => Promise<unknown>]>([
   expect(many.sent).toBeLessThan(12 * few.sent);
   expect(many.walked).toBeLessThan(15 * few.walked);
 });
+
+it('checks whether a queue is empty only after a minute without use', async () => {
+  await using world = await World.open();
+  const client = await world.client();
+  const queue = client.queue('q');
+  const check = world.delayReply(client, {
+    method: 'txn',
+    where: ({ then: [op] }) => op?.kind === 'get' && toText(op.range.key) === `${base}job/`,
+    ms: 1,
+  });
+  for (let i = 0; i < 5; i++) {
+    await queue.enqueue(i);
+    await (await queue.receive()).ack();
+    await world.advance(50_000);
+  }
+  expect(check.hasFired).toBe(false);
+
+  await world.advance(11_000);
+
+  expect([check.hasFired, await count(world, 'keepers/')]).toEqual([true, 0]);
+});

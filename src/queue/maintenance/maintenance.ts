@@ -32,6 +32,8 @@ const maxUnusedMs = 600_000;
 interface Candidacy {
   /** The number of calls that currently need maintenance. */
   uses: number;
+  /** When the last such call ended. */
+  usedAt: number;
   readonly stop: AbortController;
 }
 
@@ -65,7 +67,11 @@ export class Maintenance {
     const { connection, layout } = this.#context;
     const candidacies = candidaciesOf.get(connection) ?? new Map<string, Candidacy>();
     candidaciesOf.set(connection, candidacies);
-    const candidacy = candidacies.get(layout.prefix) ?? { uses: 0, stop: new AbortController() };
+    const candidacy = candidacies.get(layout.prefix) ?? {
+      uses: 0,
+      usedAt: -Infinity,
+      stop: new AbortController(),
+    };
     if (!candidacies.has(layout.prefix)) {
       candidacies.set(layout.prefix, candidacy);
       void this.#campaign(candidacy.stop.signal);
@@ -74,6 +80,7 @@ export class Maintenance {
     candidacy.uses++;
     return () => {
       candidacy.uses--;
+      candidacy.usedAt = connection.runtime.now();
     };
   }
 
@@ -86,8 +93,14 @@ export class Maintenance {
       const reads = prefixes.map((start) => get(prefix(start), { limit: 1, keysOnly: true }));
       return (await readTogether(store, reads)).results.every(({ kvs }) => kvs.length === 0);
     };
+    const pause = (ms: number): Promise<void> =>
+      sleep(runtime, ms, { signal: closing, background: true }).catch(() => {});
+    const remainingMs = (): number =>
+      closing.aborted ? 0 : Math.floor(candidacy.usedAt + unusedMs - runtime.now());
     for (let delayMs = unusedMs; !closing.aborted; delayMs = Math.min(2 * delayMs, maxUnusedMs)) {
-      await sleep(runtime, delayMs, { signal: closing, background: true }).catch(() => {});
+      await pause(delayMs);
+      // A busy worker is usually between two calls, and the check makes etcd visit every recent job.
+      while (candidacy.uses === 0 && remainingMs() > 0) await pause(remainingMs());
       if (candidacy.uses > 0) delayMs = unusedMs / 2;
       else if ((await isEmpty().catch(() => false)) && candidacy.uses === 0) break;
     }
