@@ -1,8 +1,13 @@
 import type { Signal } from '../base/cancellation.js';
-import { type LineState, positionOf } from './line.js';
-import { isAdmitted } from './rules.js';
+import { Registry } from '../base/registry.js';
+import type { Session } from '../session/session.js';
+import { SessionWaiters, type WaitListener } from './session-waiters.js';
 import type { OnBlocked, Ticket } from './ticket.js';
 import { untilFirst } from './until-first.js';
+import { evaluate } from './verdict.js';
+
+/** The waiters of each session, by their rule and wait queue. */
+const registries = new WeakMap<Session, Registry<SessionWaiters>>();
 
 /**
  * Checks whether the rule admits a ticket, based on what the transaction that created it read.
@@ -26,45 +31,32 @@ export function isAdmittedImmediately(ticket: Ticket): boolean {
  *   client removed the ticket or it can never be admitted; AuthError
  */
 export function untilAdmitted(ticket: Ticket, signal: Signal, onBlocked: OnBlocked): Promise<'admitted'> {
-  const until = ticket.request.spec.watches === 'predecessor' ? untilFirst : untilLineAdmits;
-  return until(ticket, signal, onBlocked);
+  if (ticket.request.spec.watches === 'predecessor') return untilFirst(ticket, signal, onBlocked);
+  return untilLineAdmits(ticket, signal, { onBlocked });
 }
 
-async function untilLineAdmits(ticket: Ticket, signal: Signal, onBlocked: OnBlocked): Promise<'admitted'> {
+/** Like `untilAdmitted`, for a ticket whose rule depends on more than its predecessor. */
+export async function untilLineAdmits(
+  ticket: Ticket,
+  signal: Signal,
+  listener: WaitListener,
+): Promise<'admitted'> {
   const { request, session, entries } = ticket;
   const [entry, ...others] = entries;
   if (!entry || others.length > 0)
     throw new TypeError('a ticket in several wait queues must watch its predecessors');
-  let verdict = evaluate(ticket, entry.taken, onBlocked);
+  let verdict = evaluate(ticket, entry.taken, listener.onBlocked);
   if (verdict === 'blocked') {
     session.options.runtime.probe('ticket.waiting');
-    const predicate = (state: LineState): boolean =>
-      (verdict = evaluate(ticket, state, onBlocked)) !== 'blocked';
-    await request.views.view(entry.line).until(entry.taken, predicate, signal);
+    const registry = registries.get(session) ?? new Registry<SessionWaiters>();
+    registries.set(session, registry);
+    verdict = await registry.use(
+      `${request.spec.rule.id ?? ''} ${entry.line.prefix}`,
+      () => new SessionWaiters(request, entry.line),
+      (waiters) => waiters.verdictOn(ticket, signal, listener),
+    );
   }
   if (verdict === 'gone') return ticket.explainGone(signal);
   if (typeof verdict === 'object') throw verdict.error;
   return 'admitted';
-}
-
-type Verdict = 'blocked' | 'admitted' | 'gone' | { readonly error: unknown };
-
-function evaluate(ticket: Ticket, state: LineState | undefined, onBlocked: OnBlocked): Verdict {
-  const { createRevision, key, request } = ticket;
-  // A state that predates this ticket says nothing about it.
-  if (!state || state.revision < createRevision) return 'blocked';
-  const { rule } = request.spec;
-  const position = positionOf(state.tickets, key, createRevision);
-  const mine = state.tickets[position];
-  if (!mine) return 'gone';
-  const older = state.tickets.slice(0, position);
-  try {
-    if (isAdmitted(rule, older, mine, state.settings)) return 'admitted';
-  } catch (error) {
-    return { error };
-  }
-  const [oldest] = older;
-  const [line] = request.lines;
-  if (oldest && line) onBlocked({ oldest, others: older.length - 1 }, line);
-  return 'blocked';
 }

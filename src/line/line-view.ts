@@ -106,6 +106,11 @@ export class LineView implements Resyncable {
     }
   }
 
+  /** Closes the view if it has no waiter, instead of letting it linger. */
+  closeIfIdle(): void {
+    if (this.#waiters.size === 0) this.#close();
+  }
+
   #notify(waiter: Waiter): void {
     const { state } = this.#replica;
     if (waiter.seen === state || state.revision === unread.revision) return;

@@ -14,7 +14,18 @@ import { readContent } from './ticket-value.js';
  * @throws ConflictError if the ticket can never be admitted. The ticket is then removed, because it would
  *   block the wait queue forever.
  */
-export type Rule = (older: readonly KeyValue[], mine: KeyValue) => boolean;
+export interface Rule {
+  (older: readonly KeyValue[], mine: KeyValue): boolean;
+  /**
+   * Identifies the rule and its parameters in stored tickets, which lets distant waiters stand by (see `Front`).
+   * A rule with an id must admit a ticket only if it admits all older ones.
+   */
+  readonly id?: string;
+}
+
+function withId(id: string, rule: Rule): Required<Rule> & Rule {
+  return Object.assign(rule, { id });
+}
 
 /**
  * A rule that also depends on settings stored with the tickets, such as a limit.
@@ -25,7 +36,7 @@ export type Rule = (older: readonly KeyValue[], mine: KeyValue) => boolean;
  * cannot choose a single process to perform an action, because two processes could both read "not done yet"
  * before either writes.
  */
-export interface RuleBySettings {
+export interface RuleBySettings extends Pick<Rule, 'id'> {
   /** The rule's author asserts that an admitted ticket stays valid no matter how the settings change. */
   readonly grantsOutliveChanges: true;
   /** @param settings the non-ticket keys of the wait queue */
@@ -49,8 +60,9 @@ export const noOlderTicket: Rule = (older) => older.length === 0;
  * The rule of a read/write lock, which admits either many readers or one writer. A waiting writer blocks the
  * readers behind it, so it cannot starve.
  */
-export const readersShare: Rule = (older, mine) =>
-  isReader(mine) ? older.every(isReader) : older.length === 0;
+export const readersShare: Rule = withId('read-write', (older, mine) =>
+  isReader(mine) ? older.every(isReader) : older.length === 0,
+);
 
 /** Any ticket that is not explicitly a reader counts as a writer. */
 function isReader(ticket: KeyValue): boolean {
@@ -62,6 +74,7 @@ function isReader(ticket: KeyValue): boolean {
  * limit, which gives FIFO order. Holders keep their permits when the limit is lowered.
  */
 export const withinLimit: RuleBySettings = {
+  id: 'limit',
   grantsOutliveChanges: true,
   given: (settings) => {
     const limit = limitIn(settings);
@@ -88,7 +101,7 @@ const rulesByLimit = new Map<number, Rule>();
  * @returns the same rule object for the same limit
  */
 export function amongTheFirst(limit: number): Rule {
-  const rule = rulesByLimit.get(limit) ?? ((older) => older.length < limit);
+  const rule = rulesByLimit.get(limit) ?? withId(`first ${limit}`, (older) => older.length < limit);
   rulesByLimit.set(limit, rule);
   return rule;
 }
@@ -102,7 +115,7 @@ const rulesByTotal = new Map<number, Rule>();
  * @returns the same rule object for the same limit
  */
 export function withinTotal(limit: number): Rule {
-  const rule = rulesByTotal.get(limit) ?? ((older, mine) => fits(older, mine, limit));
+  const rule = rulesByTotal.get(limit) ?? withId(`total ${limit}`, (older, mine) => fits(older, mine, limit));
   rulesByTotal.set(limit, rule);
   return rule;
 }
@@ -206,7 +219,7 @@ function partition(
 }
 
 /** Like `isAdmitted`, but returns false for a ticket that can never be admitted. */
-function isAdmittedNow(...line: Parameters<typeof isAdmitted>): boolean {
+export function isAdmittedNow(...line: Parameters<typeof isAdmitted>): boolean {
   try {
     return isAdmitted(...line);
   } catch (error) {

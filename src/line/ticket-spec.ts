@@ -24,10 +24,11 @@ export interface TicketSpec {
 }
 
 export function ticketSpec(rule: Rule | RuleBySettings, intent: TicketFields = {}): TicketSpec {
+  const fields = { ...intent, rule: rule.id };
   return {
     rule,
     intent: JSON.stringify(intent),
-    ticketValue: ({ options: { holder, runtime } }) => encodeTicket(holder, runtime.wallNow(), intent),
+    ticketValue: ({ options: { holder, runtime } }) => encodeTicket(holder, runtime.wallNow(), fields),
   };
 }
 

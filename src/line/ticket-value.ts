@@ -43,6 +43,8 @@ export interface TicketFields {
   readonly mode?: 'read' | 'write';
   /** For a semaphore, the number of permits. */
   readonly weight?: number;
+  /** The id of the rule by which the owner waits. The owner then wakes the waiters behind it (see `Front`). */
+  readonly rule?: string | undefined;
   /** For a rate limiter, the time after this write at which any client may remove the ticket. */
   readonly keepMs?: number;
   /** For a rate limiter, the rate that the ticket's owner enforces. It is informational. */
@@ -159,7 +161,7 @@ function parse(bytes: Uint8Array): Content | undefined {
   try {
     const content: unknown = JSON.parse(toText(bytes));
     if (typeof content !== 'object' || content === null) return undefined;
-    const { v, holder, since, heldSince, mode, weight, keepMs, progress, parties, entered } =
+    const { v, holder, since, heldSince, mode, weight, rule, keepMs, progress, parties, entered } =
       content as Fields;
     if (typeof v !== 'number') return undefined;
     return {
@@ -169,6 +171,7 @@ function parse(bytes: Uint8Array): Content | undefined {
       ...(isTime(heldSince) && { heldSince }),
       ...((mode === 'read' || mode === 'write') && { mode }),
       ...(typeof weight === 'number' && weight >= 1 && { weight }),
+      ...(typeof rule === 'string' && { rule }),
       ...(typeof keepMs === 'number' && keepMs >= 0 && { keepMs }),
       ...electionFields(content),
       ...(progress !== undefined && { progress }),

@@ -27,8 +27,9 @@ export const tokenSources: PerConnection<TokenSource> = perConnection(keepRecent
  * - A process reserves a block of up to a fifth of the tokens with one key, so it does not write to etcd for
  *   every token.
  *
- * The full rate of `max` may not be reachable. A process can keep reserved tokens that it does not need for
- * up to a fifth of `perMs`. If it crashes, its tokens become available about half a window late.
+ * Callers that keep waiting typically get 95 to 98% of the rate. A process can keep reserved tokens that it
+ * does not need for up to a fifth of `perMs`. If it crashes, its tokens become available about half a window
+ * late.
  *
  * The rate is not stored in etcd, so configure the same rate in every client. While the rates differ, each
  * client enforces its own.

@@ -103,6 +103,16 @@ it('every rule has a name, and none is written inline', () => {
 });
 
 describe.each(rules)('%s', (_name, rule, model, settings = limits) => {
+  it('admits tickets in order', () => {
+    fc.assert(
+      fc.property(scenes(settings), ({ older, mine, settings: set }) => {
+        fc.pre(verdict(rule, older, mine, set) === true);
+        for (const [i, each] of older.entries())
+          expect(verdict(rule, older.slice(0, i), each, set)).toBe(true);
+      }),
+    );
+  });
+
   it('keeps admitting a ticket when any older tickets leave', () => {
     fc.assert(
       fc.property(

@@ -2,6 +2,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { type Conclave, toText } from '../../src/index.js';
 import { Line, type LineState, unread } from '../../src/line/line.js';
 import { LineView, LineViews } from '../../src/line/line-view.js';
+import { SessionWaiters } from '../../src/line/session-waiters.js';
 import { prefix, put, remove } from '../../src/store/model/operations.js';
 import { kvsOf, type OpResult } from '../../src/store/model/results.js';
 import { World } from '../../src/testing/index.js';
@@ -14,7 +15,7 @@ function times<T>(count: number, start: () => T): T[] {
   return Array.from({ length: count }, start);
 }
 
-/** Counts the keys that etcd returns, and the states that views report to their waiters. */
+/** Counts the keys that etcd returns, and the states that are reported to waiters. */
 async function costOf(count: number, crowd: Crowd): Promise<{ keys: number; states: number }> {
   await using world = await World.open({ trace: false });
   const client = await opened(world);
@@ -35,7 +36,18 @@ async function costOf(count: number, crowd: Crowd): Promise<{ keys: number; stat
   ) {
     return until.call(this, base, (state) => ++cost.states > 0 && predicate(state), signal);
   });
+  const verdictOn = Reflect.get(SessionWaiters.prototype, 'verdictOn');
+  const ticketSpy = vi.spyOn(SessionWaiters.prototype, 'verdictOn').mockImplementation(function (
+    this: SessionWaiters,
+    ticket,
+    signal,
+    listener,
+  ) {
+    cost.states++; // the state that decides
+    return verdictOn.call(this, ticket, signal, { ...listener, onState: () => cost.states++ });
+  });
   await world.run(crowd(client, count, world));
+  ticketSpy.mockRestore();
   spy.mockRestore();
   return cost;
 }

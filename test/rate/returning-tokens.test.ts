@@ -71,7 +71,7 @@ describe('the unused tokens of a block', () => {
       await fast.take();
       const fault = strike(world, client, {
         method: 'txn',
-        where: (request) => request.if.some(({ target }) => target === 'version'),
+        where: (request) => request.if.some(({ target }) => target === 'lease'),
       });
       await world.run(fast.take());
       await world.run(fast.take({ tokens: 2 })); // returns the spare token of the second block

@@ -31,6 +31,11 @@ export class OverdueTickets {
     this.#store = store;
   }
 
+  /** The number of kept tickets that are known, overdue or not. */
+  get size(): number {
+    return this.#deadlines.size;
+  }
+
   /**
    * Starts the clock for each new ticket, and forgets the tickets that are gone.
    *

@@ -2,7 +2,6 @@ import type { Timer } from '../../base/runtime.js';
 import { whenAborted } from '../../base/when-aborted.js';
 import type { ClientContext } from '../client-context.js';
 import type { KeptTicket, Usage } from './kept-ticket.js';
-import { parts } from './rate.js';
 import { Stopwatch } from './stopwatch.js';
 
 /** A token that is set aside. It expires after at least a fifth of the window, normally a second more. */
@@ -17,6 +16,8 @@ export interface Reservation {
 
 export interface BlockOptions {
   readonly perMs: number;
+  /** How long the block issues tokens. At most a fifth of the window. */
+  readonly useMs: number;
   /** Called when the block stops issuing tokens, with the expected demand for the next block. */
   readonly onEnded: (demand: number) => void;
 }
@@ -53,7 +54,7 @@ export class TokenBlock {
     this.#options = options;
     this.#age = new Stopwatch(connection.runtime);
     this.#validMs = ticket.remainingMs() - options.perMs;
-    this.#useMs = Math.min(options.perMs / parts, this.#validMs);
+    this.#useMs = Math.min(options.useMs, this.#validMs);
     this.#after(this.#useMs, () => this.#end(this.#issued));
     this.#forgetClosing = whenAborted(connection.closing, () => this.#close());
   }

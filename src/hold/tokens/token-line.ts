@@ -1,9 +1,10 @@
 import { Cancellation, type Signal } from '../../base/cancellation.js';
 import { raceSignal } from '../../base/wait.js';
-import { isAdmittedImmediately, untilAdmitted } from '../../line/admission.js';
+import { isAdmittedImmediately, untilLineAdmits } from '../../line/admission.js';
 import { Line, type LineState, unread } from '../../line/line.js';
 import { leaveLine } from '../../line/remove-ticket.js';
 import { totalWeight, withinTotal } from '../../line/rules.js';
+import type { WaitListener } from '../../line/session-waiters.js';
 import { type TakeOptions, takeTicket, takeTicketIf } from '../../line/take.js';
 import { Ticket, type TicketRequest } from '../../line/ticket.js';
 import { ticketSpec } from '../../line/ticket-spec.js';
@@ -62,6 +63,16 @@ export class TokenLine {
     return this.#known.free;
   }
 
+  /** True if a ticket of this process had to wait within the last window. */
+  get isSaturated(): boolean {
+    return this.#connection.runtime.now() < this.#saturatedUntil;
+  }
+
+  /** The number of granted blocks when this process last saw the wait queue. */
+  get blockCount(): number {
+    return this.#overdue.size;
+  }
+
   /** Updates `free`, after removing any overdue tickets. */
   async refresh(): Promise<void> {
     do this.#observe(await this.#connection.views.readCurrent(this.#line));
@@ -78,8 +89,7 @@ export class TokenLine {
     const ticket = await this.#withRequest(weight, options, (request) => takeTicket(request, options));
     const room = this.#roomFor(ticket);
     // Under sustained demand, tokens return piece by piece, and taking each piece would fragment the blocks.
-    const isSaturated = this.#connection.runtime.now() < this.#saturatedUntil;
-    if (room < weight && room >= Math.max(minWeight, isSaturated ? weight / 2 : 0)) {
+    if (room < weight && room >= Math.max(minWeight, this.isSaturated ? weight / 2 : 0)) {
       await leaveLine(ticket);
       return this.take({ weight: room, minWeight }, signal, onQueued);
     }
@@ -155,23 +165,18 @@ export class TokenLine {
   /** Waits for admission, and in the meantime removes the tickets that become overdue. */
   async #untilAdmitted(ticket: Ticket, signal: Signal): Promise<void> {
     if (isAdmittedImmediately(ticket)) return;
-    const admitted = new Cancellation();
     let removing: Cancellation | undefined;
-    const onState = (state: LineState): false => {
-      if (!this.#observe(state) && removing) return false;
+    const onState: WaitListener['onState'] = (state, mode) => {
+      if (!this.#observe(state) && removing && mode === 'watching') return;
       removing?.abort(undefined);
-      removing = new Cancellation();
-      void this.#overdue.keepRemoving(removing);
-      return false;
+      // On standby, this process would not see that a ticket has already been removed.
+      removing = mode === 'watching' ? new Cancellation() : undefined;
+      if (removing) void this.#overdue.keepRemoving(removing);
     };
-    const view = this.#connection.views.view(this.#line);
-    // `untilAdmitted` shares the view, and reports its errors.
-    view.until(ticket.entries[0]?.taken ?? unread, onState, admitted).catch(() => {});
     try {
-      await untilAdmitted(ticket, signal, () => {});
+      await untilLineAdmits(ticket, signal, { onBlocked: () => {}, onState });
     } finally {
       this.#saturatedUntil = this.#connection.runtime.now() + this.#perMs;
-      admitted.abort(undefined);
       removing?.abort(undefined);
     }
   }

@@ -225,12 +225,15 @@ export class TokenSupply {
   #startBlock(ticket: KeptTicket): TokenBlock {
     void this.#block?.giveUp();
     const { perMs } = this.#rate;
+    const { isSaturated, blockCount } = this.#line;
+    const useMs = isSaturated ? saturatedUseMs(perMs, blockCount) : perMs / parts;
+    const estimateMs = isSaturated ? useMs : Math.max(minEstimateMs, useMs);
     const onEnded = (demand: number): void => {
       this.#block = undefined;
       this.#expected = demand;
-      this.#expectedUntil = this.#connection.runtime.now() + Math.max(minEstimateMs, perMs / parts);
+      this.#expectedUntil = this.#connection.runtime.now() + estimateMs;
     };
-    this.#block = new TokenBlock(this.#connection, ticket, { perMs, onEnded });
+    this.#block = new TokenBlock(this.#connection, ticket, { perMs, useMs, onEnded });
     return this.#block;
   }
 
@@ -241,6 +244,16 @@ export class TokenSupply {
   #expectedDemand(): number {
     return this.#connection.runtime.now() <= this.#expectedUntil ? this.#expected : 0;
   }
+}
+
+/**
+ * Returns how long a block issues tokens while the limit is saturated. All its tokens return one window after
+ * the last was used, so this time is lost from the rate. It is 2% of the window, but long enough for a few
+ * requests. Short blocks are small, so it grows with the number of blocks to keep the wait queue short.
+ */
+function saturatedUseMs(perMs: number, blockCount: number): number {
+  const fraction = Math.max(0.02, blockCount / 4_000);
+  return Math.min(perMs / parts, Math.max(20, perMs * fraction));
 }
 
 const notWanted = new Error('this block of tokens is no longer needed');

@@ -7,12 +7,14 @@ import { Acquirer } from '../../hold/acquirer.js';
 import { Hold } from '../../hold/hold.js';
 import { Line } from '../../line/line.js';
 import { amongTheFirst } from '../../line/rules.js';
+import { type TicketSpec, ticketSpec } from '../../line/ticket-spec.js';
+import { encodeTicket } from '../../line/ticket-value.js';
 import { isTransient } from '../../hold/is-transient.js';
 import { type JobsLeft, permitLost, permitSpare } from './consumer.js';
 import { backoffMs, defaultBackoff } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
 import { noteRetry, type ReceiveCall } from './receive-call.js';
-import { workerTicketSpec } from './worker-ticket.js';
+import { WorkerStats } from './worker-stats.js';
 
 /**
  * Limits the number of running jobs across all processes: each call needs a permit before it claims a job.
@@ -24,6 +26,7 @@ export class Permits {
   readonly #maxRunning: number;
   readonly #context: QueueContext;
   readonly #acquirer: Acquirer;
+  readonly #spec: TicketSpec;
   /** The number of calls without a job that hold a permit or are waiting for one in etcd. */
   #ahead = 0;
   #maxAhead = 1;
@@ -38,6 +41,15 @@ export class Permits {
     const line = new Line({ prefix, ticketPrefix: `${prefix}t/`, title, reusesNames: true });
     this.#maxRunning = maxRunning;
     this.#context = context;
+    const rule = amongTheFirst(maxRunning);
+    this.#spec = {
+      ...ticketSpec(rule),
+      ticketValue: ({ options: { holder, runtime } }) =>
+        encodeTicket(holder, runtime.wallNow(), {
+          rule: rule.id,
+          worker: WorkerStats.of(context).profile(maxRunning),
+        }),
+    };
     this.#acquirer = new Acquirer(connection, { lines: [line], title, queuesLocally: 'until granted' });
   }
 
@@ -117,14 +129,12 @@ export class Permits {
       wait.waitReason = ''; // the error has passed
     }
     const { signal } = wait;
-    const spec = workerTicketSpec(this.#context, amongTheFirst(this.#maxRunning), this.#maxRunning);
-    return this.#acquirer.acquire(spec, { signal }, (grant) => new Hold(grant));
+    return this.#acquirer.acquire(this.#spec, { signal }, (grant) => new Hold(grant));
   }
 
   async #tryAcquire(wait: Wait): Promise<Hold> {
-    const spec = workerTicketSpec(this.#context, amongTheFirst(this.#maxRunning), this.#maxRunning);
     const { signal } = wait;
-    const permit = await this.#acquirer.tryAcquire(spec, { signal }, (grant) => new Hold(grant));
+    const permit = await this.#acquirer.tryAcquire(this.#spec, { signal }, (grant) => new Hold(grant));
     if (permit) return permit;
     wait.waitReason = `; ${this.#maxRunning} jobs are already running`;
     throw wait.timeout();

@@ -22,4 +22,18 @@ export const rateMutants: readonly Mutant[] = [
     replace: '',
     test: 'rate-refusals',
   },
+  {
+    name: 'rate: a saturated limiter keeps long blocks',
+    file: 'src/hold/tokens/token-supply.ts',
+    find: 'isSaturated ? saturatedUseMs(perMs, blockCount) : perMs / parts',
+    replace: 'perMs / parts',
+    test: 'rate-saturated',
+  },
+  {
+    name: 'rate: a marked ticket cannot be kept',
+    file: 'src/hold/tokens/kept-ticket.ts',
+    find: "compare.lease(ticket.key, '=', ticket.session.leaseId)",
+    replace: "compare.version(ticket.key, '=', 1n)",
+    test: 'rate-saturated',
+  },
 ];

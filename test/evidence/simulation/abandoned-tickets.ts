@@ -15,13 +15,15 @@ export function abandonedTickets({ engine }: World, namespace: string): string[]
 }
 
 /**
- * Returns the keys that a client tried to remove as revived tickets, which is the only request that compares a
+ * Returns the keys that a client tried to remove as revived tickets, which is the only removal that compares a
  * lease. The simulation restores no snapshot, so the client had forgotten each of them.
  */
 export function sweptTickets(world: World, peer: Peer): string[] {
   return world
     .calls(peer)
-    .flatMap((call) => (call.method === 'txn' ? call.request.if : []))
+    .flatMap((call) =>
+      call.method === 'txn' && call.request.then[0]?.kind === 'remove' ? call.request.if : [],
+    )
     .filter(({ target }) => target === 'lease')
     .map(({ range }) => toText(range.key));
 }
