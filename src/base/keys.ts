@@ -125,11 +125,11 @@ export function idsKey(namespace: string, name: string): string {
 }
 
 /**
- * Returns the key prefix of the updates that wait for a contended counter or ID generator. It is next to the
- * receipts, because a role may be restricted to the number's own key.
+ * Returns the key prefix of the updates that wait for a contended counter or ID generator. It is under the
+ * number's key, because a role that can write a proposal can change the number.
  */
-export function proposalPrefix(namespace: string, numberKey: string): string {
-  return `${namespace}/did${numberKey.slice(namespace.length)}/`;
+export function proposalPrefix(numberKey: string): string {
+  return `${numberKey}/proposal/`;
 }
 
 /**

@@ -1,6 +1,6 @@
 import { compare, type Compare, type Op, put, remove, txn } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
-import { readNumber } from './number-value.js';
+import { isInRange, readNumber } from './number-value.js';
 import { decodeProposal, encodeResult } from './proposal-value.js';
 
 /** The keys of a stored number, and its description in messages. */
@@ -24,14 +24,16 @@ export function combine(
   proposals: readonly KeyValue[],
 ): { readonly if: Compare[]; readonly then: Op[] } {
   let value = readNumber(stored, title);
-  const results: Op[] = [];
+  const results = new Map<string, Op>();
   for (const kv of proposals) {
     const proposal = decodeProposal(kv, namespace);
     if (!proposal || value < proposal.min || value > proposal.max) continue;
     const { receipt, id, amount } = proposal;
+    // A restore can revive a proposal whose receipt is in use again, and etcd rejects two puts of one key.
+    if (results.has(receipt) || !isInRange(value + amount)) continue;
     // Without the comparison, one deleted receipt would make etcd reject the whole transaction.
     const write = put(receipt, encodeResult(id, value), { ignoreLease: true });
-    results.push(txn({ if: [compare.value(receipt, '=', id)], then: [write] }));
+    results.set(receipt, txn({ if: [compare.value(receipt, '=', id)], then: [write] }));
     value += amount;
   }
   return {
@@ -40,8 +42,8 @@ export function combine(
       ...proposals.map((kv) => compare.modRevision(kv.key, '=', kv.modRevision)),
     ],
     then: [
-      ...(results.length > 0 ? [put(key, String(value))] : []),
-      ...results,
+      ...(results.size > 0 ? [put(key, String(value))] : []),
+      ...results.values(),
       ...proposals.map((kv) => remove(kv.key)),
     ],
   };

@@ -20,7 +20,10 @@ export function decodeProposal({ value, lease }: KeyValue, namespace: string): P
   try {
     const { v, receipt, id, amount, min, max } = JSON.parse(toText(value)) as Record<string, unknown>;
     if (v !== 1 || typeof receipt !== 'string' || typeof id !== 'string') return undefined;
-    if (!receipt.startsWith(receiptPrefix(namespace, lease))) return undefined;
+    const start = receiptPrefix(namespace, lease);
+    if (!receipt.startsWith(start)) return undefined;
+    // An oversized field would make etcd reject the transaction that all proposals share.
+    if (![id, receipt.slice(start.length)].every((text) => /^\d{1,16}$/.test(text))) return undefined;
     return {
       receipt,
       id,

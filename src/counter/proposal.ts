@@ -1,7 +1,7 @@
 import { toText } from '../base/bytes.js';
 import { isConclaveError, OutcomeUnknownError } from '../base/errors.js';
 import { raceSignal, withGrace } from '../base/wait.js';
-import { commitExactlyOnce } from '../hold/exactly-once.js';
+import { commitExactlyOnce, type ExactlyOnceResult } from '../hold/exactly-once.js';
 import { readFinalValue } from '../session/read-final-value.js';
 import type { Receipt } from '../session/receipts.js';
 import type { Session } from '../session/session.js';
@@ -13,7 +13,9 @@ import {
   fastBackoff,
   isUnavailableOrUnknown,
   retry,
+  type RetryOptions,
   tryAgain,
+  whileUnavailable,
 } from '../store/request/retry.js';
 import { combine, type NumberKeys } from './combine.js';
 import { decodeResult, encodeProposal } from './proposal-value.js';
@@ -39,7 +41,7 @@ export interface Outcome {
   readonly before: bigint | undefined;
   /** The mod revision of the receipt. */
   readonly revision: bigint;
-  /** The error because of which the proposal was withdrawn. */
+  /** The error because of which the proposal was withdrawn, unless its session was lost. */
   readonly failure?: { readonly error: unknown };
 }
 
@@ -61,7 +63,8 @@ export class Proposal {
   readonly #options: ProposalOptions;
   readonly #key: string;
   readonly #value: string;
-  #withdrawal: Promise<KeyValue | undefined> | undefined;
+  /** Whether the request that stores the proposal may still be applied. */
+  #mayArrive = false;
 
   constructor(session: Session, options: ProposalOptions) {
     const { keys, update, receipt, slot } = options;
@@ -74,20 +77,25 @@ export class Proposal {
   /**
    * Stores the proposal, and applies the oldest proposals until it is gone. Withdraws it after an error.
    *
-   * @throws the same errors as `commitExactlyOnce`. After OutcomeUnknownError, the withdrawal continues in
-   *   the background.
+   * @throws the same errors as `commitExactlyOnce`. After OutcomeUnknownError, the proposal may still be
+   *   applied until it is withdrawn.
    */
   async run(signal: AbortSignal): Promise<Outcome> {
-    const posted = await this.#post(signal);
+    const { revision, responses } = await this.#post(signal);
     try {
-      return this.#outcomeOf(await this.#combineWhilePending(posted, signal));
+      return this.#outcomeOf(
+        await this.#combineWhilePending(responses && this.#snapshotOf(responses), signal),
+      );
     } catch (error) {
       const { options, signal: lost, requestTimeoutMs: graceMs } = this.#session;
       try {
-        const receipt = await withGrace(options.runtime, { signal, graceMs }, (grace) =>
-          this.withdraw(grace),
-        );
-        return { ...this.#outcomeOf(receipt), failure: { error: lost.aborted ? lost.reason : error } };
+        return await withGrace(options.runtime, { signal, graceMs }, async (grace) => {
+          const { receipt, revision: goneAt } = await this.#remove({ signal: grace, shouldRetry: isOpen });
+          const outcome = this.#outcomeOf(
+            receipt ?? (await this.#findDeletedReceipt(revision, goneAt, grace)),
+          );
+          return receipt && !lost.aborted ? { ...outcome, failure: { error } } : outcome;
+        });
       } catch (cause) {
         const reason = cause instanceof Error ? cause.message : String(cause);
         throw new OutcomeUnknownError(
@@ -98,39 +106,32 @@ export class Proposal {
     }
   }
 
-  /**
-   * Ensures that the proposal can no longer be applied, and returns its final receipt.
-   *
-   * @throws the same errors as `readFinalValue`
-   */
-  async withdraw(signal: AbortSignal): Promise<KeyValue | undefined> {
-    try {
-      return await raceSignal((this.#withdrawal ??= this.#remove()), signal);
-    } catch (error) {
-      if (!this.#session.signal.aborted) throw error;
-    }
-    return readFinalValue(this.#session, this.#options.receipt.key, signal);
+  /** Ensures that the proposal can no longer be applied. Retries while etcd is unreachable. */
+  async withdraw(signal: AbortSignal): Promise<void> {
+    await this.#remove({ signal, shouldRetry: isTransient });
   }
 
-  /** @returns undefined if the response was lost */
-  async #post(signal: AbortSignal): Promise<Snapshot | undefined> {
-    const { receipt } = this.#options;
-    const { leaseId: lease, epoch } = this.#session;
+  /** Keeps trying to withdraw the proposal until the session ends. */
+  withdrawInBackground(): void {
+    this.#remove({ signal: this.#session.signal, shouldRetry: isOpen, isBackground: true }).catch(() => {});
+  }
+
+  async #post(signal: AbortSignal): Promise<ExactlyOnceResult> {
+    const { keys, receipt } = this.#options;
+    const { leaseId: lease } = this.#session;
     // The comparison is nested, so that a duplicate request is a no-op even if the slot has become free.
     const create = txn({
       if: [compare.createRevision(this.#key, '=', 0n)],
       then: [put(this.#key, this.#value, { lease })],
     });
-    const then = [put(receipt.key, receipt.value, { lease }), create, ...this.#reads()];
+    // Deletes nothing. Old etcd releases do not check the permission for a nested put.
+    const authorize = remove(keys.proposalPrefix);
+    const then = [put(receipt.key, receipt.value, { lease }), authorize, create, ...this.#reads()];
     try {
-      const { responses } = await commitExactlyOnce(this.#session, { if: [], then }, signal);
-      return responses && this.#snapshotOf(responses);
+      return await commitExactlyOnce(this.#session, { if: [], then }, signal);
     } catch (error) {
-      if (!isConclaveError(error, 'OUTCOME_UNKNOWN')) throw error;
       // Over quota, etcd rejects a fence. None is needed, because etcd did respond.
-      const fenced = isSpaceExceeded(error) ? Promise.resolve() : epoch.fenceThenRead([]);
-      this.#withdrawal = fenced.then(() => this.#remove());
-      this.#withdrawal.catch(() => {});
+      if (isConclaveError(error, 'OUTCOME_UNKNOWN') && !isSpaceExceeded(error)) this.#mayArrive = true;
       throw error;
     }
   }
@@ -147,11 +148,7 @@ export class Proposal {
       if (isPending) throw tryAgain;
       return receipt;
     };
-    return retry(options.runtime, attempt, {
-      signal,
-      backoff: updateBackoff,
-      shouldRetry: (error) => isUnavailableOrUnknown(error) && !isSpaceExceeded(error),
-    });
+    return retry(options.runtime, attempt, { signal, backoff: updateBackoff, shouldRetry: isTransient });
   }
 
   async #read(signal: AbortSignal): Promise<Snapshot> {
@@ -171,28 +168,67 @@ export class Proposal {
     return this.#snapshotOf(responses);
   }
 
-  /** Deletes the proposal and reads its receipt. Retries until the session ends. */
-  async #remove(): Promise<KeyValue | undefined> {
-    const { store, options, epoch, signal, requestTimeoutMs: timeoutMs } = this.#session;
+  /**
+   * Deletes the proposal and reads its receipt. The end of the session is no substitute, because the lease
+   * and the proposal outlive a session key that was deleted.
+   */
+  async #remove(
+    retries: RetryOptions & { readonly signal: AbortSignal },
+  ): Promise<{ readonly receipt: KeyValue | undefined; readonly revision: bigint }> {
+    const { store, options, requestTimeoutMs: timeoutMs } = this.#session;
+    const { signal } = retries;
+    if (this.#mayArrive) await this.#fence(signal);
     const read = get(this.#options.receipt.key);
     const removal = {
       if: [compare.value(this.#key, '=', this.#value)],
       then: [read, remove(this.#key)],
       else: [read],
     } as const;
-    const { responses } = await retry(
+    const { header, responses } = await retry(
       options.runtime,
       () => store.commitAlone(removal, { signal, timeoutMs }),
-      {
-        signal,
-        backoff: fastBackoff,
-        isBackground: true,
-        shouldRetry: (error) => !isConclaveError(error, 'CLOSED'),
-      },
+      { ...retries, backoff: fastBackoff },
     );
-    const [receipt] = responses[0].kvs;
-    if (!receipt) await epoch.fenceThenRead([]); // throws if the receipt was deleted with the lease
-    return receipt;
+    return { receipt: responses[0].kvs[0], revision: header.revision };
+  }
+
+  /** Waits until the epoch has advanced, or the session has ended in etcd. */
+  async #fence(signal: AbortSignal): Promise<void> {
+    const session = this.#session;
+    try {
+      await raceSignal(session.epoch.fenceThenRead([]), signal);
+    } catch {
+      signal.throwIfAborted();
+      await readFinalValue(session, session.key, signal).catch(ignoreCompacted);
+    }
+    this.#mayArrive = false;
+  }
+
+  /**
+   * Finds the revision that deleted the proposal by binary search, and returns the receipt at that revision.
+   * If the lease took both keys with it, returns the receipt just before.
+   */
+  async #findDeletedReceipt(
+    postedAt: bigint,
+    goneAt: bigint,
+    signal: AbortSignal,
+  ): Promise<KeyValue | undefined> {
+    const { store, options } = this.#session;
+    const read = (key: string, revision: bigint): Promise<GetResult> =>
+      retry(options.runtime, () => store.get(key, { revision, signal }), whileUnavailable(signal));
+    let [low, high] = [postedAt, goneAt];
+    while (high - low > 1n) {
+      const middle = (low + high) / 2n;
+      const slot = await read(this.#key, middle).catch(ignoreCompacted);
+      if (!slot || this.#isIn(slot)) low = middle;
+      else high = middle;
+    }
+    const { key } = this.#options.receipt;
+    return (await read(key, high)).kvs[0] ?? (await read(key, low)).kvs[0];
+  }
+
+  #isIn(slot: GetResult): boolean {
+    return slot.kvs.some(({ value }) => toText(value) === this.#value);
   }
 
   #reads(): GetOp[] {
@@ -210,8 +246,12 @@ export class Proposal {
       GetResult,
     ];
     this.#options.onRead(stored.kvs[0], oldest.count);
-    const isPending = slot.kvs.some(({ value }) => toText(value) === this.#value);
-    return { stored: stored.kvs[0], oldest: oldest.kvs, isPending, receipt: receipt.kvs[0] };
+    return {
+      stored: stored.kvs[0],
+      oldest: oldest.kvs,
+      isPending: this.#isIn(slot),
+      receipt: receipt.kvs[0],
+    };
   }
 
   /** @throws if the final receipt proves neither outcome */
@@ -222,4 +262,16 @@ export class Proposal {
       throw new Error(`its receipt ${key} was deleted or overwritten`);
     return { before, revision: receipt.modRevision };
   }
+}
+
+function isTransient(error: unknown): boolean {
+  return isUnavailableOrUnknown(error) && !isSpaceExceeded(error);
+}
+
+function isOpen(error: unknown): boolean {
+  return !isConclaveError(error, 'CLOSED');
+}
+
+function ignoreCompacted(error: unknown): undefined {
+  if (!isConclaveError(error, 'COMPACTED')) throw error;
 }

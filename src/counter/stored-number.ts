@@ -6,7 +6,7 @@ import type { ClientContext } from '../hold/client-context.js';
 import { commitExactlyOnceAcrossSessions } from '../hold/exactly-once.js';
 import { withRoom } from '../session/lease-pool.js';
 import type { Session } from '../session/session.js';
-import { compare, get, prefix, put } from '../store/model/operations.js';
+import { compare, get, type GetOp, prefix, put } from '../store/model/operations.js';
 import { type KeyValue, kvsOf } from '../store/model/results.js';
 import { retry, tryAgain } from '../store/request/retry.js';
 import type { NumberKeys } from './combine.js';
@@ -17,6 +17,8 @@ import type { Plan, Update } from './update.js';
 /** Proposals reuse a few key names, because etcd walks deleted keys too. Fewer names collide more often. */
 const minSlots = 8;
 const slotsPerProposal = 4;
+/** How long a process does without proposals after etcd denied access to them. */
+const deniedMs = 60_000;
 
 /** The value according to the most recent response. */
 interface CachedValue {
@@ -47,6 +49,7 @@ export class StoredNumber implements NumberKeys {
   #generation = 0;
   /** The number of proposals according to the most recent response. */
   #proposals = 0;
+  #deniedUntil = -Infinity;
   /** A proposal whose outcome is unknown, and which another process may still apply. */
   #abandoned: Proposal | undefined;
 
@@ -54,7 +57,7 @@ export class StoredNumber implements NumberKeys {
     this.#connection = connection;
     this.namespace = connection.namespace;
     this.key = key;
-    this.proposalPrefix = proposalPrefix(connection.namespace, key);
+    this.proposalPrefix = proposalPrefix(key);
     this.title = title;
   }
 
@@ -74,21 +77,24 @@ export class StoredNumber implements NumberKeys {
    */
   async update(plan: Plan, wait: Wait): Promise<bigint> {
     const { signal } = wait;
+    const { runtime } = this.#connection;
     if (this.#abandoned) await this.#withdrawAbandoned(signal);
-    const swap: Write = (update, seen) => this.#swap(update, seen, signal);
+    const swapAlone: Write = (update, seen) => this.#swap(update, seen, { count: [], signal });
+    if (runtime.now() < this.#deniedUntil) return this.#retry(plan, wait, [swapAlone, swapAlone]);
+    // The winner counts too, or a process that never loses would never notice the proposals.
+    const count = [get(prefix(this.proposalPrefix), { countOnly: true })];
+    const swap: Write = (update, seen) => this.#swap(update, seen, { count, signal });
     const propose: Write = (update) => this.#connection.track(this.#propose(update, signal));
-    let conflicts = 0;
-    const attempt = async (): Promise<bigint> => {
-      for (;;) {
-        // The first conflict does not indicate contention, because the cached value may simply be old.
-        const isContended = conflicts >= 2 || this.#proposals > 0;
-        const before = await this.#try(plan, isContended ? propose : swap, signal);
-        if (before !== undefined) return before;
-        if (++conflicts > 1) wait.waitReason = `; conflicts with concurrent updates: ${conflicts}`;
-        if (isContended) throw tryAgain;
-      }
-    };
-    return retry(this.#connection.runtime, attempt, { signal, backoff: updateBackoff });
+    try {
+      return await this.#retry(plan, wait, [swap, propose]);
+    } catch (error) {
+      if (!isConclaveError(error, 'AUTH')) throw error;
+    }
+    // A role may be restricted to the number's own key.
+    this.#proposals = 0;
+    const before = await this.#retry(plan, wait, [swapAlone, swapAlone]);
+    this.#deniedUntil = runtime.now() + deniedMs;
+    return before;
   }
 
   /** Writes a value unconditionally. */
@@ -100,6 +106,22 @@ export class StoredNumber implements NumberKeys {
       wait.signal,
     );
     this.#cached = { value, modRevision: result.revision };
+  }
+
+  #retry(plan: Plan, wait: Wait, [uncontended, contended]: readonly [Write, Write]): Promise<bigint> {
+    const { signal } = wait;
+    let conflicts = 0;
+    const attempt = async (): Promise<bigint> => {
+      for (;;) {
+        // The first conflict does not indicate contention, because the cached value may simply be old.
+        const isContended = conflicts >= 2 || this.#proposals > 0;
+        const before = await this.#try(plan, isContended ? contended : uncontended, signal);
+        if (before !== undefined) return before;
+        if (++conflicts > 1) wait.waitReason = `; conflicts with concurrent updates: ${conflicts}`;
+        if (isContended) throw tryAgain;
+      }
+    };
+    return retry(this.#connection.runtime, attempt, { signal, backoff: updateBackoff });
   }
 
   /** @returns undefined after a conflict, in which case `#cached` is up to date */
@@ -118,21 +140,23 @@ export class StoredNumber implements NumberKeys {
     return update ? write(update, seen) : seen.value;
   }
 
-  async #swap({ amount }: Update, seen: CachedValue, signal: AbortSignal): Promise<bigint | undefined> {
+  async #swap(
+    { amount }: Update,
+    seen: CachedValue,
+    { count, signal }: { readonly count: readonly GetOp[]; readonly signal: AbortSignal },
+  ): Promise<bigint | undefined> {
     const { modRevision } = seen;
     const value = seen.value + amount;
-    // The winner counts too, or a process that never loses would never notice the proposals.
-    const count = get(prefix(this.proposalPrefix), { countOnly: true });
     const result = await commitExactlyOnceAcrossSessions(
       this.#connection,
       {
         if: [compare.modRevision(this.key, '=', modRevision)],
-        then: [count, put(this.key, String(value))],
-        else: [count, get(this.key)],
+        then: [put(this.key, String(value)), ...count],
+        else: [get(this.key), ...count],
       },
       signal,
     );
-    const [counted] = result.responses ?? [];
+    const [, counted] = result.responses ?? [];
     if (counted?.kind === 'get') this.#proposals = counted.count;
     if (result.isDone) {
       this.#cached = { value, modRevision: result.revision };
@@ -173,7 +197,10 @@ export class StoredNumber implements NumberKeys {
       try {
         return { ...(await proposal.run(signal)), isDone: true }; // the receipt is written in either outcome
       } catch (error) {
-        if (isConclaveError(error, 'OUTCOME_UNKNOWN')) this.#abandoned = proposal;
+        if (isConclaveError(error, 'OUTCOME_UNKNOWN')) {
+          this.#abandoned = proposal;
+          proposal.withdrawInBackground();
+        }
         throw error;
       }
     });
@@ -181,9 +208,7 @@ export class StoredNumber implements NumberKeys {
 
   /** Keeps the call order: the abandoned proposal must not be applied after the next write. */
   async #withdrawAbandoned(signal: AbortSignal): Promise<void> {
-    await this.#abandoned?.withdraw(signal).catch((error: unknown) => {
-      if (!isConclaveError(error, 'COMPACTED')) throw error; // only the outcome is lost
-    });
+    await this.#abandoned?.withdraw(signal);
     this.#abandoned = undefined;
   }
 

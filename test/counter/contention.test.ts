@@ -8,16 +8,18 @@ import { outcome } from '../lock/observe.js';
 import { runFleet } from '../support/fleet.js';
 
 const key = 'conclave/counter/c';
-const proposals = 'conclave/did/counter/c/';
+const proposals = `${key}/proposal/`;
 
 const has = ({ then }: RequestTo<'txn'>, kind: string): boolean => then.some((op) => op.kind === kind);
+const isGuarded = (txn: RequestTo<'txn'>): boolean =>
+  txn.if.some(({ range }) => toText(range.key).includes('/session/'));
 const post = {
   method: 'txn',
-  where: (txn: RequestTo<'txn'>) => has(txn, 'txn') && !has(txn, 'remove'),
+  where: (txn: RequestTo<'txn'>) => has(txn, 'txn') && isGuarded(txn),
 } as const;
 const combination = {
   method: 'txn',
-  where: (txn: RequestTo<'txn'>) => has(txn, 'txn') && has(txn, 'remove'),
+  where: (txn: RequestTo<'txn'>) => has(txn, 'txn') && !isGuarded(txn),
 } as const;
 const withdrawal = {
   method: 'txn',
@@ -97,6 +99,23 @@ describe('a contended counter', () => {
     await world.run(Promise.all(clients.map((client) => client.close())));
   });
 
+  it('serves a role without access to the proposals, and notices a later grant #counter-denied', async () => {
+    await using world = await World.open();
+    const client = await contender(world);
+    const add = (): Promise<bigint> => world.run(client.counter('c').add());
+    world.deny(client, proposals);
+    await add();
+    const before = world.calls(client).length;
+    await add();
+    expect(world.calls(client).length - before).toBe(1);
+    world.allow(client);
+    await world.advance(61_000);
+    await world.store.put(`${proposals}x`, '');
+    await add();
+    await add();
+    expect([await stored(world), await pending(world)]).toEqual(['4', []]);
+  });
+
   it('needs one request again when the contention ends', async () => {
     await using world = await World.open();
     const client = await contender(world);
@@ -143,7 +162,7 @@ describe('a proposal', () => {
     expect(await world.run(adding)).toBe(15n);
   });
 
-  it.each([String(2n ** 63n - 5n), 'text'])('is not applied to %s #proposal-range', async (value) => {
+  it.each([String(2n ** 63n - 5n), 'text'])('is not applied to %s', async (value) => {
     await using world = await World.open();
     const { adding } = await proposing(world);
     await world.store.put(key, value);
@@ -151,12 +170,12 @@ describe('a proposal', () => {
     expect([await stored(world), await pending(world)]).toEqual([value, []]);
   });
 
-  it('is not applied to a value below its range #proposal-minimum', async () => {
+  it.each(['-1', '1'])('is not applied to %s, outside its range #proposal-range', async (value) => {
     await using world = await World.open();
     const client = await contender(world);
-    await world.store.put(key, '-1');
+    await world.store.put(key, value);
     expect(await world.run(client.counter('c').compareAndSet(0, 7))).toBe(false);
-    expect(await stored(world)).toBe('-1');
+    expect(await stored(world)).toBe(value);
   });
 
   it('is not applied by a late request after an abort #proposal-withdrawn', async () => {
@@ -193,6 +212,56 @@ describe('a proposal', () => {
     },
   );
 
+  it.each(['pending', 'applied', 'applied and expired'])(
+    'counts once if it outlives its session key and is then %s #proposal-outlives',
+    async (state) => {
+      await using world = await World.open();
+      const { client, adding, proposal } = await proposing(world);
+      await world.store.put(key, '0'); // makes the delayed request fail
+      world.pause(client);
+      await world.store.remove(prefix('conclave/session/'));
+      if (state !== 'pending') await addOne(world);
+      if (state === 'applied and expired') await world.store.lease.revoke(proposal.lease);
+      world.partition(client, { blocks: 'requests' });
+      world.resume(client);
+      await world.advance(50);
+      world.heal(client);
+      expect([await world.run(adding), await stored(world)]).toEqual([5n, state === 'pending' ? '5' : '6']);
+      await world.advance(60_000);
+    },
+  );
+
+  it.each([true, false])('reports every call over quota as such (stored first: %s)', async (isStored) => {
+    await using world = await World.open();
+    const first = isStored ? await proposing(world) : undefined;
+    const counter = (first?.client ?? (await contender(world))).counter('c');
+    world.engine.noSpace = true;
+    for (let i = 0; i < 4; i++) {
+      const error = await world.run((i === 0 && first?.adding) || outcome(counter.add()));
+      expect(error).toMatchObject({ code: 'OUTCOME_UNKNOWN', cause: { code: 'RESOURCE_EXHAUSTED' } });
+    }
+    world.engine.noSpace = false;
+    expect(await world.run(counter.add())).toBe(1n);
+  });
+
+  it('does not hide a revoked permission from the next call', async () => {
+    await using world = await World.open();
+    const { client, adding } = await proposing(world);
+    await world.store.put(key, '0');
+    world.deny(client, 'conclave/');
+    expect(await world.run(adding)).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+    expect(await world.run(outcome(client.counter('c').add()))).toMatchObject({ code: 'AUTH' });
+    world.allow(client);
+    expect(await world.run(client.counter('c').add())).toBe(1n);
+  });
+
+  it('blocks no process if another proposal has the same receipt #proposal-twice', async () => {
+    await using world = await World.open();
+    const { adding, proposal } = await proposing(world);
+    await world.store.put(`${proposals}x`, proposal.value, { lease: proposal.lease });
+    expect([await addOne(world), await world.run(adding)]).toEqual([6n, 5n]);
+  });
+
   it.each([true, false])('reports its outcome at close (applied first: %s)', async (isApplied) => {
     await using world = await World.open();
     const { client, adding } = await proposing(world);
@@ -211,16 +280,19 @@ describe('a proposal', () => {
     expect(await world.run(adding)).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
   });
 
-  it.each([{ v: 2 }, { receipt: 'elsewhere' }, { amount: 'x' }])(
-    'is discarded if it has %j #proposal-format',
-    async (fields) => {
-      await using world = await World.open();
-      const { adding, proposal } = await proposing(world);
-      const value = JSON.stringify({ ...(JSON.parse(toText(proposal.value)) as object), ...fields });
-      await world.store.put(proposal.key, value, { ignoreLease: true });
-      expect([await addOne(world), await world.run(adding)]).toEqual([1n, 6n]);
-    },
-  );
+  it.each([
+    { v: 2 },
+    { receipt: 'conclave/did/0000000000000000/1' },
+    { amount: 'x' },
+    { amount: String(2n ** 63n) },
+    { id: '1'.repeat(17) },
+  ])('is discarded if it has %j #proposal-format', async (fields) => {
+    await using world = await World.open();
+    const { adding, proposal } = await proposing(world);
+    const value = JSON.stringify({ ...(JSON.parse(toText(proposal.value)) as object), ...fields });
+    await world.store.put(proposal.key, value, { ignoreLease: true });
+    expect([await addOne(world), await world.run(adding)]).toEqual([1n, 6n]);
+  });
 
   // guarantees.md: counter-order
   it.each(['set', 'add'] as const)(
@@ -237,6 +309,24 @@ describe('a proposal', () => {
       expect(await addOne(world)).toBe(21n);
     },
   );
+
+  it('that arrives after its call failed does not follow the next write #proposal-late', async () => {
+    await using world = await World.open();
+    const client = await contender(world);
+    const arrivesAt = world.now() + 30_000;
+    world.delayRequest(client, { ...post, ms: 30_000, isSilent: true });
+    const adding = outcome(client.counter('c').add(5));
+    await world.settle();
+    world.partition(client, { refuses: true });
+    expect(await world.run(adding)).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+    await world.advance(arrivesAt - world.now() - 2_000);
+    world.heal(client);
+    const isFence = (txn: RequestTo<'txn'>): boolean => isGuarded(txn) && txn.if.length === 1;
+    world.delayRequest(client, { method: 'txn', where: isFence, ms: 2_500, isSilent: true });
+    await world.run(client.counter('c').set(20));
+    await world.advance(30_000);
+    expect(await addOne(world)).toBe(21n);
+  });
 
   it('is withdrawn after an outage that hid whether it was stored #proposal-post', async () => {
     await using world = await World.open();

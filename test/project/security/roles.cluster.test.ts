@@ -91,14 +91,24 @@ describe('docs/operations/security.md', () => {
 
   it('lets users with different roles contend for a counter, with access to no other counter', async () => {
     const clients: Conclave[] = [];
-    for (const user of ['adder1', 'adder2', 'adder3', 'adder4']) {
+    const proposals = ['sum/counter/c/'];
+    for (const [user, readwrite, read] of [
+      ['proposer1', proposals, []],
+      ['proposer2', proposals, []],
+      ['reader', [], proposals],
+      ['adder', [], []],
+    ] as const) {
       await etcd.user(user, {
-        readwrite: ['sum/session/', 'sum/did/', 'sum/counter/c', `sum/lock/${user}/`],
+        readwrite: ['sum/session/', 'sum/did/', 'sum/counter/c', `sum/lock/${user}/`, ...readwrite],
+        read,
       });
       const client = await etcd.as(user, { namespace: 'sum' });
       await client.mutex(user).acquire(); // a key on the lease that the other users cannot write
       clients.push(client);
     }
+    // Makes the second change of the reader a proposal, which it could not withdraw.
+    await clients[0]!.store.put('sum/counter/c/proposal/x', '');
+    for (let i = 0; i < 2; i++) await clients[2]!.counter('c').add(0);
     const sums = new Set<bigint>();
     await Promise.all(
       clients.map(async (client) => {
