@@ -65,6 +65,8 @@ export interface TicketFields {
   readonly progress?: unknown;
   /** For a job, an idle worker or a `maxRunning` permit, the owner's `WorkerProfile`. */
   readonly worker?: unknown;
+  /** For an idle worker, true if it acts as a backup, which older releases do not. */
+  readonly backup?: boolean;
   /** For a barrier, the number of parties that must arrive. */
   readonly parties?: number;
   /** For a double barrier, the ticket with which the leaving party entered. */
@@ -161,7 +163,7 @@ function parse(bytes: Uint8Array): Content | undefined {
   try {
     const content: unknown = JSON.parse(toText(bytes));
     if (typeof content !== 'object' || content === null) return undefined;
-    const { v, holder, since, heldSince, mode, weight, rule, keepMs, progress, parties, entered } =
+    const { v, holder, since, heldSince, mode, weight, rule, keepMs, progress, parties, entered, backup } =
       content as Fields;
     if (typeof v !== 'number') return undefined;
     return {
@@ -176,6 +178,7 @@ function parse(bytes: Uint8Array): Content | undefined {
       ...electionFields(content),
       ...(progress !== undefined && { progress }),
       ...diagnosticFields(content),
+      ...(backup === true && { backup }),
       ...(typeof parties === 'number' && { parties }),
       ...(typeof entered === 'string' && { entered }),
     };

@@ -92,7 +92,7 @@ it('a throttled worker stops requesting tokens while the queue is paused', async
   expect(world.revision - before).toBeLessThan(10);
 });
 
-it('a worker whose watch lags requests only one token for a job that is gone #rate-stale-view', async () => {
+it('a worker whose watch lags requests only one token for a job that is gone', async () => {
   await using world = await World.open();
   const worker = await world.client();
   const queue = (await world.client()).queue('q');

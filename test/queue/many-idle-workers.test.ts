@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, ConflictError, type OpResult, prefix, toText } from '../../src/index.js';
-import { World } from '../../src/testing/index.js';
+import { Random, World } from '../../src/testing/index.js';
 import { outcome } from '../lock/observe.js';
+import { isStanding } from './requests.js';
 
 /** Counts the watch events and the keys that clients receive. */
 class Traffic {
@@ -113,7 +114,7 @@ async function costsOf(count: number): Promise<Record<'start' | 'idle' | 'job' |
 
 // capacity.md: many-workers
 it(
-  'the events and keys per start, resync, job and stop do not grow with the number of workers #idle-linear',
+  'the events and keys per start, resync, job and stop do not grow with the number of workers',
   { timeout: 60_000 },
   async () => {
     const [few, many] = [await costsOf(40), await costsOf(160)];
@@ -161,7 +162,7 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
   });
 
   it.each(['pause', 'partition'] as const)(
-    'a %s of the front and of every other worker delays jobs for about a second #idle-alert',
+    'a %s of the front and of every other worker delays jobs for about a second #idle-stall',
     async (fault) => {
       await using world = await World.open({ trace: false });
       const { workers, started, enqueue } = await crew(world, 60);
@@ -179,27 +180,83 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
     },
   );
 
-  it('workers return to standby after an alert', async () => {
+  it('only the first worker and the backups watch the jobs, also after a stall #idle-watchers', async () => {
     await using world = await World.open({ trace: false });
     const { workers, enqueue } = await crew(world, 40);
     const watchers = (): number =>
       workers.filter((each) => world.watches(each).some(({ range }) => toText(range.key).endsWith('/ready/')))
         .length;
-    expect(watchers()).toBe(16);
+    await world.advance(1_000);
+    expect(watchers()).toBe(6);
     for (const worker of workers.slice(0, 8)) world.pause(worker);
     await enqueue(1);
     await world.advance(600);
-    expect(watchers()).toBe(39);
 
     for (const worker of workers.slice(0, 8)) world.resume(worker);
-    await world.advance(15_000);
+    for (let i = 0; i < 6; i++) await enqueue(1).then(() => world.advance(1_000));
 
-    expect(watchers()).toBe(16);
+    expect(watchers()).toBe(6);
+  });
+
+  it.each([1, 3, 7])(
+    'five stalled workers anywhere delay %i jobs for at most a second #idle-five-stalled',
+    async (jobs) => {
+      const random = new Random(jobs);
+      const anywhere = upTo(6).map(() => upTo(5).map(() => Math.floor(12 * random.next())));
+      for (const stalled of [
+        [0, 8, 9, 10, 11],
+        [0, 1, 2, 3, 4],
+        [1, 2, 3, 4, 5],
+        [1, 3, 5, 7, 9],
+        ...anywhere,
+      ]) {
+        await using world = await World.open({ trace: false });
+        const { workers, started, enqueue } = await crew(world, 12);
+        for (const worker of workers) world.latency(worker, { requestMs: [0, 5], replyMs: [0, 5] });
+        await world.advance(1_000 * random.next());
+        for (const i of new Set(stalled)) world.pause(workers[i]!);
+
+        await enqueue(jobs);
+        await world.advance(1_000);
+
+        expect(started, `stalled: ${stalled.join()}`).toHaveLength(jobs);
+        for (const i of new Set(stalled)) world.crash(workers[i]!);
+      }
+    },
+  );
+
+  it('a worker notices that its predecessor left before the watch started #idle-gap', async () => {
+    await using world = await World.open({ trace: false });
+    const { enqueue } = await crew(world, 1);
+    const late = await world.client();
+    await late.mutex('warm-up').run(() => {});
+    world.delayReply(late, { method: 'txn', where: isStanding, ms: 20 });
+    const receiving = late.queue('q').receive();
+    await world.advance(10);
+
+    await enqueue(2);
+
+    await (await world.run(receiving, { limitMs: 20 })).ack();
+  });
+
+  it('the job of a woken worker that leaves goes to the next worker at once #idle-woken-leaves', async () => {
+    await using world = await World.open({ trace: false });
+    const { workers, started, enqueue } = await crew(world, 10);
+    world.lagWatches(workers[1]!, 10_000);
+    await enqueue(3);
+    await world.advance(10);
+    expect(started).toHaveLength(2);
+
+    await workers[1]!.close();
+    await world.advance(10);
+
+    expect(started).toHaveLength(3);
   });
 
   it('the workers that become last watch for a stalled front #idle-back', async () => {
     await using world = await World.open({ trace: false });
     const { workers, started, enqueue } = await crew(world, 40);
+    await world.advance(1_000);
     for (const worker of workers.slice(25)) await worker.close();
     for (const worker of workers.slice(0, 12)) world.pause(worker);
 
@@ -214,8 +271,8 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
     await using world = await World.open({ trace: false });
     const { workers, started, enqueue } = await crew(world, 30);
     const stalled = workers.filter((_, i) => i !== 15);
-    await enqueue(1); // a lane that the workers on standby do not know
-    await world.settle();
+    await enqueue(1); // a lane that the workers in the middle do not know
+    await world.advance(1_000);
     for (const worker of stalled) world.pause(worker);
 
     await enqueue(1);
@@ -228,8 +285,9 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
   it('a worker whose watch events are lost moves to the front at its next resync #idle-lost-events', async () => {
     await using world = await World.open({ trace: false });
     const { workers, enqueue } = await crew(world, 30);
+    await world.advance(1_000);
     world.lagWatches(workers[10]!, 3_600_000);
-    await enqueue(10);
+    for (let i = 0; i < 10; i++) await enqueue(1).then(() => world.settle());
 
     await world.advance(16_000);
 

@@ -349,6 +349,13 @@ describe('settling in the background', () => {
       delivery.retry({ delayMs: 0 }).then(forget, forget);
     };
     const worker = await startWorker(world, { onStart, queue: { attempts: 100 } });
+    // A settlement that shares a request with the next claim would end before the next job starts.
+    const { store } = worker.client;
+    const commit = store.commit.bind(store);
+    store.commit = async (request, options) => {
+      if (isSettlement(request)) await world.sleep(worker.client, 20);
+      return commit(request, options);
+    };
 
     await advanceUntil(world, () => worker.started.length >= 100);
 

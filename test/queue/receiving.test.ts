@@ -233,17 +233,19 @@ describe('a receive', () => {
     const [stuck, worker, producer, ...leaving] = await clients(world, 10);
     const stuckReceive = outcome(stuck!.queue('q').receive());
     await world.advance(100);
-    const receiving = worker!.queue('q').receive();
-    const left = leaving.map((client, i) => outcome(client.queue('q').receive({ timeoutMs: 200 + i * 150 })));
+    const receiving = [...leaving, worker!].map((client, i) =>
+      client.queue('q').receive({ timeoutMs: 200 + i * 150 }),
+    );
+    const first = Promise.any(receiving);
     await world.advance(100);
     world.pause(stuck!);
     await producer!.queue('q').enqueue('x');
 
-    const delivery = await world.run(receiving, { limitMs: 500 });
+    const delivery = await world.run(first, { limitMs: 500 });
 
     expect(delivery.value).toBe('x');
     await delivery.ack();
-    await world.run(Promise.all(left));
+    await world.run(Promise.allSettled(receiving));
     world.resume(stuck!);
     await producer!.queue('q').enqueue('y');
     await world.run(stuckReceive.then((got) => (got as Delivery).ack()));

@@ -63,8 +63,6 @@ export class QueueLayout {
   readonly waiting: string;
   /** No job is claimed while this key exists. */
   readonly paused: string;
-  /** A write of this key makes all idle workers watch the jobs for a while. */
-  readonly alert: string;
   /** The wait queue of the processes that can run maintenance. The first one runs it. */
   readonly maintenance: string;
   /** The maintenance wait queue of releases that cannot resolve dependencies. */
@@ -98,7 +96,6 @@ export class QueueLayout {
     this.workers = `${prefix}workers/`;
     this.waiting = `${prefix}workers/t/`;
     this.paused = `${prefix}workers/paused`;
-    this.alert = `${prefix}workers/alert`;
     this.maintenance = `${prefix}keepers/`;
     this.legacyMaintenance = `${prefix}upkeep/`;
     this.permits = `${prefix}permits/`;

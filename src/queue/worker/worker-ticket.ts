@@ -1,6 +1,6 @@
 import type { Rule } from '../../line/rules.js';
 import { type TicketSpec, ticketSpec } from '../../line/ticket-spec.js';
-import { encodeTicket } from '../../line/ticket-value.js';
+import { encodeTicket, type TicketFields } from '../../line/ticket-value.js';
 import type { QueueContext } from '../model/context.js';
 import { maxErrorLength, WorkerStats } from './worker-stats.js';
 
@@ -8,10 +8,18 @@ import { maxErrorLength, WorkerStats } from './worker-stats.js';
 export const maxProfileBytes: number = 340 + 6 * maxErrorLength;
 
 /** Returns the spec of a ticket that contains this client's `WorkerProfile` as of the time it is written. */
-export function workerTicketSpec(context: QueueContext, rule: Rule, maxRunning: number): TicketSpec {
+export function workerTicketSpec(
+  context: QueueContext,
+  rule: Rule,
+  maxRunning: number,
+  fields?: TicketFields,
+): TicketSpec {
   return {
     ...ticketSpec(rule),
     ticketValue: ({ options: { holder, runtime } }) =>
-      encodeTicket(holder, runtime.wallNow(), { worker: WorkerStats.of(context).profile(maxRunning) }),
+      encodeTicket(holder, runtime.wallNow(), {
+        ...fields,
+        worker: WorkerStats.of(context).profile(maxRunning),
+      }),
   };
 }

@@ -1,0 +1,130 @@
+import { isConclaveError } from '../../base/errors.js';
+import { noOlderTicket } from '../../line/rules.js';
+import { withRoom } from '../../session/lease-pool.js';
+import { compare } from '../../store/model/operations.js';
+import type { QueueContext } from '../model/context.js';
+import type { CheckedQueueOptions } from '../model/options.js';
+import { claim, type ClaimedJob, type ClaimRequest } from './claim.js';
+import { Delivery } from './delivery.js';
+import type { PendingReceive, PendingReceives } from './pending-receives.js';
+import type { Quarantine } from './quarantine.js';
+import { type ReadJob, readJob } from './read-job.js';
+import { workerTicketSpec } from './worker-ticket.js';
+
+export interface ClaimerContext extends QueueContext {
+  readonly options: CheckedQueueOptions;
+  readonly pending: PendingReceives;
+  readonly quarantine: Quarantine;
+  /** Called with each group that may have a free slot. */
+  readonly onGroup: (group: string | undefined) => void;
+  /** Called when a job has finished or `pending` has changed, with the call that was put back, if any. */
+  readonly onChange: (added?: PendingReceive) => void;
+}
+
+export type PlannedClaim = Omit<ClaimRequest, 'layout' | 'spec' | 'count' | 'options' | 'onOverQuota'>;
+
+/** Claims jobs for calls, and sees to it that each claimed job is delivered or returned to the queue. */
+export class Claimer {
+  /** The number of jobs that are claimed and not yet settled. */
+  running = 0;
+  /** Resolves when all jobs of the latest claim are delivered or returned to the queue. */
+  delivering: Promise<void> = Promise.resolve();
+  readonly #context: ClaimerContext;
+
+  constructor(context: ClaimerContext) {
+    this.#context = context;
+  }
+
+  /** Puts back the calls that get no job. */
+  async claimFor(receives: PendingReceive[], request: PlannedClaim): Promise<readonly ClaimedJob[]> {
+    const { pending, quarantine } = this.#context;
+    const untrack = quarantine.track(request.jobs.slice(0, 1));
+    try {
+      const claiming = this.#claim(receives, request);
+      this.delivering = claiming.then(
+        async (claimed) =>
+          void (await Promise.all(claimed.map((job) => this.#deliver(job, receives.shift())))),
+        () => {},
+      );
+      request.session.runInBackground(this.delivering); // `close` waits for it
+      const claimed = await claiming;
+      pending.setFailure(undefined, receives);
+      return claimed;
+    } finally {
+      untrack();
+      pending.putBack(receives);
+    }
+  }
+
+  #claim(receives: readonly PendingReceive[], request: PlannedClaim): Promise<readonly ClaimedJob[]> {
+    const { connection, layout, options, pending } = this.#context;
+    const spec = workerTicketSpec(this.#context, noOlderTicket, options.maxRunning);
+    const count = receives.length;
+    const conditions = [
+      compare.createRevision(layout.paused, '=', 0n),
+      ...request.if,
+      ...receives.flatMap(({ permit }) => permit?.guard() ?? []),
+    ];
+    const onOverQuota = (error: unknown): void => pending.setFailure(error, receives);
+    return withRoom(request.session, { keys: count, signal: request.session.signal }, (session) =>
+      claim(connection, { ...request, session, layout, spec, count, options, if: conditions, onOverQuota }),
+    );
+  }
+
+  /** Delivers the job to `receive`, or to the next pending call if that one was aborted. Never rejects. */
+  async #deliver(claimed: ClaimedJob, receive: PendingReceive | undefined): Promise<void> {
+    const { options, pending, quarantine, onGroup, onChange } = this.#context;
+    const { session } = claimed.ticket;
+    const untrack = quarantine.track([claimed]);
+    this.running++;
+    const onEnd = (putBack?: PendingReceive): void => {
+      this.running--;
+      untrack();
+      onChange(putBack);
+    };
+    let receiver = receive;
+    try {
+      const job = await readJob(this.#context, options.schema, claimed, {
+        ended: onGroup,
+        refused: (error) => receive?.worker?.onError(error),
+      });
+      if (job) {
+        // Nothing is granted while the session is in doubt.
+        if (!session.isValid()) await session.untilValid(session.signal);
+        if (receive?.wait.ended.aborted) {
+          [receiver] = pending.take(1);
+          onChange();
+        }
+        const delivery = this.#deliveryOf(job, receiver, onEnd);
+        if (receiver) receiver.resolve(delivery);
+        else await delivery[Symbol.asyncDispose]();
+        return;
+      }
+    } catch (error) {
+      if (isConclaveError(error, 'CONFLICT')) {
+        receiver?.reject(error);
+        receiver = undefined;
+      } else if (session.isAlive()) receiver?.worker?.onError(error);
+      // Otherwise the claim was lost with the session, and another worker gets the job.
+    }
+    if (receiver) pending.putBack([receiver]);
+    onEnd(receiver);
+  }
+
+  #deliveryOf({ job, value }: ReadJob, receiver: PendingReceive | undefined, onEnd: () => void): Delivery {
+    const { options, onGroup } = this.#context;
+    // The producer may have been configured with fewer slots.
+    if (options.groupConcurrency > 1) onGroup(job.body.group);
+    return Delivery.of(this.#context, job, value, {
+      waitedMs: receiver?.wait.waitedMs() ?? 0,
+      timeoutMs: job.body.timeoutMs ?? options.timeoutMs,
+      maxRunning: options.maxRunning,
+      permit: receiver?.permit,
+      onEnd: () => {
+        void receiver?.permit?.release().catch(() => {});
+        onGroup(job.body.group);
+        onEnd();
+      },
+    });
+  }
+}

@@ -1,0 +1,85 @@
+import { whenAborted } from '../../../base/when-aborted.js';
+import { Line } from '../../../line/line.js';
+import { leaveLine } from '../../../line/remove-ticket.js';
+import { noOlderTicket } from '../../../line/rules.js';
+import { takeTicket } from '../../../line/take.js';
+import type { TicketSpec } from '../../../line/ticket-spec.js';
+import type { Ticket } from '../../../line/ticket.js';
+import { withRoom } from '../../../session/lease-pool.js';
+import type { Session } from '../../../session/session.js';
+import { compare, remove } from '../../../store/model/operations.js';
+import type { Move } from '../../model/batch.js';
+import type { QueueContext } from '../../model/context.js';
+import type { Search } from '../../model/search.js';
+import { workerTicketSpec } from '../worker-ticket.js';
+import type { IdleContext, Position } from './position.js';
+import { TurnWait } from './turn.js';
+
+/** A process's ticket in the wait queue of idle workers. It only marks a position, and is never admitted. */
+export class IdleWorker {
+  readonly #context: IdleContext;
+  readonly #spec: TicketSpec;
+  #ticket: Ticket | undefined;
+
+  constructor(context: QueueContext, search: Search, maxRunning: number) {
+    const { workers, waiting, title } = context.layout;
+    const line = new Line({ prefix: workers, ticketPrefix: waiting, title, reusesNames: true });
+    this.#context = { ...context, search, line };
+    this.#spec = workerTicketSpec(context, noOlderTicket, maxRunning, { backup: true });
+  }
+
+  /** Joins the back of the wait queue, unless the process has a position. */
+  async join(session: Session, signal: AbortSignal): Promise<Ticket> {
+    if (this.#ticket?.session.signal.aborted) this.leave();
+    const { connection, line } = this.#context;
+    const title = `worker of ${line.title}`;
+    const request = { lines: [line], title, spec: this.#spec, views: connection.idleViews };
+    return (this.#ticket ??= await withRoom(session, { keys: 1, signal }, (owner) =>
+      takeTicket({ ...request, reads: 'predecessor', session: owner }, { signal }),
+    ));
+  }
+
+  /**
+   * Joins the wait queue, and resolves like `TurnWait.run`.
+   *
+   * @throws the signal's reason; SessionLostError; ConflictError if another client removed the ticket
+   */
+  async nextTurn(session: Session, signal: AbortSignal): Promise<Position> {
+    const before = this.#ticket;
+    const ticket = await this.join(session, signal);
+    signal.throwIfAborted();
+    const stop = new AbortController();
+    const wait = new TurnWait(this.#context, ticket, (error) => stop.abort(error));
+    const subscriptions = [signal, ticket.session.signal].map((each) =>
+      whenAborted(each, () => stop.abort(each.reason)),
+    );
+    try {
+      return await wait.run(
+        ticket === before ? undefined : ticket.entries[0]?.ahead?.predecessor,
+        stop.signal,
+      );
+    } finally {
+      for (const unsubscribe of subscriptions) unsubscribe();
+      wait.close();
+    }
+  }
+
+  /** Returns the move with which a claim leaves the wait queue. It spares a newer ticket of the same name. */
+  moveToLeave(): Move {
+    if (!this.#ticket) return { if: [], then: [] };
+    const { key, createRevision } = this.#ticket;
+    return { if: [compare.createRevision(key, '<', createRevision + 1n)], then: [remove(key)] };
+  }
+
+  /** Records that a claim has removed the ticket. */
+  markLeft(): void {
+    this.#ticket?.markRemoved(true);
+    this.#ticket = undefined;
+  }
+
+  /** Leaves the wait queue without a job, in the background. */
+  leave(): void {
+    this.#ticket?.session.runInBackground(leaveLine(this.#ticket));
+    this.#ticket = undefined;
+  }
+}

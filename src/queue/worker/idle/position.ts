@@ -1,0 +1,73 @@
+import { UnavailableError } from '../../../base/errors.js';
+import type { Line } from '../../../line/line.js';
+import type { Ticket } from '../../../line/ticket.js';
+import { get } from '../../../store/model/operations.js';
+import type { KeyValue } from '../../../store/model/results.js';
+import type { QueueContext } from '../../model/context.js';
+import type { Search, WaitingJob } from '../../model/search.js';
+import { maxSpares } from '../claim.js';
+
+/** The number of tickets that a worker reads on each side of its own, and of workers that claim at once. */
+export const maxNeighbors: number = maxSpares;
+/** The number of jobs that a worker reads. If there are more, they are not shared out. */
+export const maxSharedJobs = 256;
+
+export interface IdleContext extends QueueContext {
+  readonly search: Search;
+  readonly line: Line;
+}
+
+/** An idle worker's surroundings in the wait queue, and the first ready jobs, at one revision. */
+export interface Position {
+  readonly revision: bigint;
+  readonly pause: KeyValue | undefined;
+  /** Empty while the queue is paused. */
+  readonly jobs: readonly WaitingJob[];
+  /** The number of idle workers, including this one. */
+  readonly workers: number;
+  /** Whether the first job was already waiting when this worker joined. */
+  readonly joinedBacklog: boolean;
+  readonly isWoken: boolean;
+  /** The nearest sleeping worker ahead. Without one, this worker is first. */
+  readonly predecessor: KeyValue | undefined;
+  /** The workers nearby, including this one, that were woken after the first job arrived. */
+  readonly claiming: readonly KeyValue[];
+  /** The sleeping neighbors behind, nearest first. */
+  readonly successors: readonly KeyValue[];
+  /** The number of tickets ahead, or undefined if too many are behind to tell. */
+  readonly index: number | undefined;
+}
+
+/** A worker sleeps until its ticket is rewritten. */
+export function isAsleep(ticket: KeyValue): boolean {
+  return ticket.modRevision === ticket.createRevision;
+}
+
+/** @throws SessionLostError; ConflictError if another client removed the ticket */
+export async function readPosition(
+  { layout, line, search }: IdleContext,
+  ticket: Ticket,
+  signal: AbortSignal,
+): Promise<Position> {
+  const reads = [get(layout.paused), ...line.findsAround(ticket.createRevision, maxNeighbors)];
+  const { revision, jobs, others } = await search.first(maxSharedJobs, signal, reads);
+  // Some etcd versions serve stale reads (3.4.20 to 3.4.41).
+  if (revision < ticket.createRevision)
+    throw new UnavailableError(`stale read: etcd responded at the old revision ${revision}`);
+  const [[pause] = [], [self, ...ahead] = [], behind = []] = others.map(({ kvs }) => kvs);
+  if (self?.createRevision !== ticket.createRevision) return ticket.explainGone(signal);
+  const workers = others[1]?.count ?? 1;
+  const arrivedAt = jobs[0]?.modRevision ?? revision;
+  return {
+    revision,
+    pause,
+    jobs: pause ? [] : jobs,
+    workers,
+    joinedBacklog: arrivedAt < ticket.createRevision,
+    isWoken: !isAsleep(self),
+    predecessor: ahead.find(isAsleep),
+    claiming: [...ahead, self, ...behind].filter((each) => !isAsleep(each) && each.modRevision > arrivedAt),
+    successors: behind.filter(isAsleep),
+    index: behind.length < maxNeighbors ? workers - behind.length - 1 : undefined,
+  };
+}

@@ -1,0 +1,176 @@
+import { toText } from '../../../base/bytes.js';
+import type { Timer } from '../../../base/runtime.js';
+import { raceSignal } from '../../../base/wait.js';
+import { contentOf } from '../../../line/ticket-value.js';
+import type { Ticket } from '../../../line/ticket.js';
+import type { KeyValue } from '../../../store/model/results.js';
+import { type Change, PositionWatch } from './position-watch.js';
+import { type IdleContext, isAsleep, type Position, readPosition } from './position.js';
+import { wakeAll } from './wake-up.js';
+
+/** The number of workers at the back that check for stalls. They were alive most recently. */
+const backups = 5;
+/** How long the first job or the wait queue may stand still before the workers ahead count as stalled. */
+const minStallMs = 250;
+/** A slow etcd must not look like a stall, because waking all workers would slow it down further. */
+const stallRoundTrips = 8;
+const maxStallMs = 1_000;
+
+/** A timer after which the worker reads again, and the progress that it then compares with. */
+interface StallCheck {
+  readonly timer: Timer;
+  readonly earlier: { readonly firstJob: string; readonly index: number | undefined } | undefined;
+  isDue: boolean;
+}
+
+/**
+ * One wait of an idle worker for its turn. The first worker watches the jobs, every other one watches its
+ * predecessor, and the backups check that the jobs get claimed. No guarantee depends on whose turn it is,
+ * because every claim takes the first jobs.
+ */
+export class TurnWait {
+  readonly #context: IdleContext;
+  readonly #ticket: Ticket;
+  readonly #watch: PositionWatch;
+  readonly #changes: Change[] = [];
+  #check: StallCheck | undefined;
+  #stallMs = minStallMs;
+  #notify: () => void = () => {};
+
+  /** @param onFailure called if a watch fails, after a compaction for example */
+  constructor(context: IdleContext, ticket: Ticket, onFailure: (error: unknown) => void) {
+    this.#context = context;
+    this.#ticket = ticket;
+    const changed = (change: Change): void => {
+      this.#changes.push(change);
+      this.#notify();
+    };
+    this.#watch = new PositionWatch(context, ticket, { changed, ended: onFailure });
+  }
+
+  /**
+   * Resolves when it is this worker's turn. The position has no jobs if the worker was woken too late for one.
+   *
+   * @param predecessor the ticket ahead, if the worker has just joined
+   */
+  async run(predecessor: KeyValue | undefined, signal: AbortSignal): Promise<Position> {
+    let change: Change | undefined;
+    if (predecessor && isAsleep(predecessor)) {
+      // In a busy queue, the worker has left the back before it would start to watch the jobs as a backup.
+      this.#checkLater(undefined);
+      this.#watch.watchKeys(this.#ticket.createRevision, [predecessor]);
+      change = await this.#nextChange(this.#ticket.createRevision, signal);
+    }
+    for (;;) {
+      // A watch that starts before the read saves a second read.
+      if (change?.kind !== 'own ticket') this.#watch.watchJobs();
+      const earlier = this.#takeDueCheck();
+      const position = await this.#read(signal);
+      const { revision, jobs, predecessor, claiming } = position;
+      if (position.isWoken || (!predecessor && jobs.length > claiming.length)) return position;
+      if (earlier && isStalled(position, earlier)) {
+        wakeAll(this.#context, revision).catch(() => {}); // the next job shows the stall again
+        return { ...position, isWoken: true };
+      }
+      this.#watchFrom(position, change?.kind === 'unreported job');
+      change = await (predecessor ? this.#waitBehind(position, signal) : this.#waitInFront(position, signal));
+      // A single job needs no read. To share several, the worker has to know who else is idle by now.
+      const [event, ...more] = change?.kind === 'jobs' ? change.events : [];
+      if (event?.type === 'put' && jobs.length + more.length + this.#changes.length === 0)
+        return { ...position, jobs: [this.#context.search.decode(event.kv)] };
+    }
+  }
+
+  close(): void {
+    this.#cancelCheck();
+    this.#watch.close();
+  }
+
+  async #read(signal: AbortSignal): Promise<Position> {
+    const { runtime } = this.#context.connection;
+    this.#changes.length = 0;
+    const sentAt = runtime.now();
+    const position = await readPosition(this.#context, this.#ticket, signal);
+    this.#stallMs = Math.min(maxStallMs, Math.max(minStallMs, stallRoundTrips * (runtime.now() - sentAt)));
+    return position;
+  }
+
+  /** Starts the watches and the check that a position calls for. */
+  #watchFrom(position: Position, mustCheck: boolean): void {
+    const { revision, pause, jobs, index, predecessor, claiming, successors } = position;
+    // A worker in the middle may become a backup when this one leaves.
+    const backup = predecessor && successors.filter((each) => contentOf(each)?.backup)[backups - 1];
+    if (jobs[0] && (!backup || mustCheck)) this.#checkLater({ firstJob: jobs[0].key, index });
+    else if (!predecessor) this.#cancelCheck();
+    this.#watch.watchKeys(revision, [predecessor ?? claiming[0], backup ?? pause]);
+    if (backup || pause || (predecessor && this.#check)) this.#watch.unwatchJobs();
+    else this.#watch.watchJobs();
+  }
+
+  async #waitInFront({ revision }: Position, signal: AbortSignal): Promise<Change | undefined> {
+    for (;;) {
+      const change = await this.#nextChange(revision, signal);
+      const events = change?.kind === 'jobs' ? change.events : [];
+      if (events.length === 0 || events.some(({ type }) => type === 'put')) return change;
+    }
+  }
+
+  /**
+   * Waits behind another worker. A backup that sees each job claimed before the next one arrives needs no check.
+   * Otherwise, or once it has probably moved up, it stops watching the jobs until its check.
+   */
+  async #waitBehind({ revision, index }: Position, signal: AbortSignal): Promise<Change | undefined> {
+    for (let arrivals = 0; ;) {
+      const change = await this.#nextChange(revision, signal);
+      if (change?.kind !== 'jobs' || change.events.length === 0) return change;
+      for (const { type, kv } of change.events) {
+        if (type === 'put') {
+          if (this.#check || ++arrivals > backups) this.#watch.unwatchJobs();
+          this.#checkLater({ firstJob: toText(kv.key), index });
+        } else if (this.#watch.isWatchingJobs) this.#cancelCheck();
+      }
+    }
+  }
+
+  /** Returns the next change after `revision`, or undefined when a check is due. */
+  async #nextChange(revision: bigint, signal: AbortSignal): Promise<Change | undefined> {
+    while (!this.#check?.isDue) {
+      const change = this.#changes.shift();
+      if (!change) await raceSignal(new Promise<void>((resolve) => (this.#notify = resolve)), signal);
+      else if (change.revision > revision && (change.kind !== 'jobs' || this.#watch.isWatchingJobs))
+        return change;
+    }
+    return undefined;
+  }
+
+  /** Checks one job at a time, so the cost does not grow with the rate of jobs. */
+  #checkLater(earlier: StallCheck['earlier']): void {
+    if (this.#check?.earlier) return;
+    this.#cancelCheck();
+    const timer = this.#context.connection.runtime.setTimer(this.#stallMs, () => {
+      check.isDue = true;
+      this.#notify();
+    });
+    const check: StallCheck = { timer, earlier, isDue: false };
+    this.#check = check;
+  }
+
+  #cancelCheck(): void {
+    this.#check?.timer.cancel();
+    this.#check = undefined;
+  }
+
+  #takeDueCheck(): StallCheck['earlier'] {
+    const check = this.#check;
+    if (!check?.isDue) return undefined;
+    this.#check = undefined;
+    return check.earlier;
+  }
+}
+
+/** Busy workers keep the jobs moving past a stalled worker, so the wait queue has to move too. */
+function isStalled({ jobs: [job], index }: Position, earlier: NonNullable<StallCheck['earlier']>): boolean {
+  return (
+    job !== undefined && (job.key === earlier.firstJob || (index !== undefined && index === earlier.index))
+  );
+}
