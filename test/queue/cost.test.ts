@@ -254,6 +254,23 @@ describe('the cost of queue operations', () => {
     expect(Math.max(...walked)).toBeLessThanOrEqual(2 * 4 + 1); // plus the floor of their lane
   });
 
+  it('a search stops scanning a backlog that arrived in a lane that it does not need #search-drift', async () => {
+    await using world = await World.open({ trace: false });
+    const client = await ready(world);
+    const queue = client.queue('q');
+    const search = new Search(client.store, new QueueLayout('conclave', 'q').ready);
+    const first = (): Promise<unknown> => search.first(1, new AbortController().signal);
+    for (let i = 0; i < 500; i++) await world.store.put('other', 'x');
+    await first();
+    await queue.enqueue('urgent', { priority: 1 });
+    for (let i = 0; i < 300; i++)
+      await queue.enqueueAll(Array.from({ length: 10 }, (_, value) => ({ value })));
+
+    for (let i = 0; i < 3; i++) await first();
+
+    expect((await cost(world, client, first)).walked).toBeLessThan(1_100);
+  });
+
   it('the number of keys that etcd scans does not grow with the backlog', async () => {
     const walkedAt = async (backlog: number): Promise<{ enqueue: number; take: number }> => {
       await using world = await World.open();

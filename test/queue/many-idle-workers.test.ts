@@ -267,6 +267,39 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
     for (const worker of workers.slice(0, 12)) world.crash(worker);
   });
 
+  it.each([7, 9, 11])(
+    'the backup at position %i is replaced when it leaves #idle-replace-backup',
+    async (leaving) => {
+      await using world = await World.open({ trace: false });
+      const { workers, started, enqueue } = await crew(world, 12);
+      await world.advance(1_000);
+      await workers[leaving]!.close();
+      for (const i of [0, 7, 8, 9, 10, 11]) if (i !== leaving) world.crash(workers[i]!);
+
+      await enqueue(1);
+      await world.advance(510);
+
+      expect(started).toHaveLength(1);
+    },
+  );
+
+  it('dead workers delay the jobs of a burst only once #idle-stall-once', async () => {
+    await using world = await World.open({ trace: false });
+    const { workers, enqueue } = await crew(world, 20);
+    const healthy = await world.client();
+    let done = 0;
+    for (let i = 0; i < 2; i++) void outcome(healthy.queue('q').work(() => ++done, { concurrency: 2 }));
+    await world.advance(1_000);
+    for (const worker of workers) world.crash(worker);
+
+    await enqueue(20);
+    await world.advance(300);
+    expect(done).toBe(20);
+
+    const { kvs } = await world.store.get(prefix('conclave/queue/q/workers/t/'));
+    expect(kvs.filter(({ version }) => version === 3n)).toHaveLength(20);
+  });
+
   it('the only responsive worker finds a job at its next resync #idle-resync', async () => {
     await using world = await World.open({ trace: false });
     const { workers, started, enqueue } = await crew(world, 30);

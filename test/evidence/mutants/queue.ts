@@ -914,9 +914,30 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a worker in the middle watches no ticket behind it',
     file: 'src/queue/worker/idle/turn.ts',
-    find: 'backup ?? pause',
-    replace: 'pause',
+    find: 'isInMiddle ? behind : [pause]',
+    replace: '[pause]',
     test: 'idle-back',
+  },
+  {
+    name: 'queue: a backup that leaves is not replaced',
+    file: 'src/queue/worker/idle/turn.ts',
+    find: 'peers.slice(0, backups)',
+    replace: 'peers.slice(backups - 1, backups)',
+    test: 'idle-replace-backup',
+  },
+  {
+    name: 'queue: jobs are left for workers that are known to be stalled',
+    file: 'src/queue/worker/idle/wake-up.ts',
+    find: '[ticketVersions.woken, ticketVersions.stalled]',
+    replace: '[ticketVersions.woken]',
+    test: 'idle-stall-once',
+  },
+  {
+    name: 'queue: a search keeps scanning the backlog of a lower priority',
+    file: 'src/queue/model/search.ts',
+    find: 'this.#visited <= maxDriftKeys',
+    replace: 'true',
+    test: 'search-drift',
   },
   {
     name: 'queue: the first worker does not notice that a woken worker has left',
@@ -928,8 +949,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a worker in the middle ignores a job that its resync finds',
     file: 'src/queue/worker/idle/turn.ts',
-    find: '!backup || mustCheck',
-    replace: '!backup',
+    find: '!isInMiddle || mustCheck',
+    replace: '!isInMiddle',
     test: 'idle-resync',
   },
   {
@@ -956,7 +977,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a late wake-up rewrites a newer ticket',
     file: 'src/queue/worker/idle/wake-up.ts',
-    find: "compare.modRevision(key, '=', createRevision)",
+    find: "compare.createRevision(key, '=', createRevision)",
     replace: "compare.modRevision(key, '>', 0n)",
     test: 'idle-late-wake-up',
   },

@@ -23,7 +23,7 @@ export interface Position {
   readonly pause: KeyValue | undefined;
   /** Empty while the queue is paused. */
   readonly jobs: readonly WaitingJob[];
-  /** The number of idle workers, including this one. */
+  /** The number of idle workers that share the jobs, including this one. */
   readonly workers: number;
   /** Whether the first job was already waiting when this worker joined. */
   readonly joinedBacklog: boolean;
@@ -38,9 +38,11 @@ export interface Position {
   readonly index: number | undefined;
 }
 
-/** A worker sleeps until its ticket is rewritten. */
+/** The version of a ticket is its worker's state. Other workers advance it by rewriting the ticket. */
+export const ticketVersions = { asleep: 1n, woken: 2n, stalled: 3n } as const;
+
 export function isAsleep(ticket: KeyValue): boolean {
-  return ticket.modRevision === ticket.createRevision;
+  return ticket.version === ticketVersions.asleep;
 }
 
 /** @throws SessionLostError; ConflictError if another client removed the ticket */
@@ -56,18 +58,21 @@ export async function readPosition(
     throw new UnavailableError(`stale read: etcd responded at the old revision ${revision}`);
   const [[pause] = [], [self, ...ahead] = [], behind = []] = others.map(({ kvs }) => kvs);
   if (self?.createRevision !== ticket.createRevision) return ticket.explainGone(signal);
-  const workers = others[1]?.count ?? 1;
+  const tickets = others[1]?.count ?? 1;
+  const stalled = [...ahead, ...behind].filter(({ version }) => version >= ticketVersions.stalled);
   const arrivedAt = jobs[0]?.modRevision ?? revision;
   return {
     revision,
     pause,
     jobs: pause ? [] : jobs,
-    workers,
+    workers: tickets - stalled.length,
     joinedBacklog: arrivedAt < ticket.createRevision,
     isWoken: !isAsleep(self),
     predecessor: ahead.find(isAsleep),
-    claiming: [...ahead, self, ...behind].filter((each) => !isAsleep(each) && each.modRevision > arrivedAt),
+    claiming: [...ahead, self, ...behind].filter(
+      (each) => each.version === ticketVersions.woken && each.modRevision > arrivedAt,
+    ),
     successors: behind.filter(isAsleep),
-    index: behind.length < maxNeighbors ? workers - behind.length - 1 : undefined,
+    index: behind.length < maxNeighbors ? tickets - behind.length - 1 : undefined,
   };
 }

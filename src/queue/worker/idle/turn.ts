@@ -5,7 +5,7 @@ import { contentOf } from '../../../line/ticket-value.js';
 import type { Ticket } from '../../../line/ticket.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { type Change, PositionWatch } from './position-watch.js';
-import { type IdleContext, isAsleep, type Position, readPosition } from './position.js';
+import { type IdleContext, isAsleep, maxNeighbors, type Position, readPosition } from './position.js';
 import { wakeAll } from './wake-up.js';
 
 /** The number of workers at the back that check for stalls. They were alive most recently. */
@@ -70,7 +70,7 @@ export class TurnWait {
       if (position.isWoken || (!predecessor && jobs.length > claiming.length)) return position;
       if (earlier && isStalled(position, earlier)) {
         wakeAll(this.#context, revision).catch(() => {}); // the next job shows the stall again
-        return { ...position, isWoken: true };
+        return { ...position, workers: 1 };
       }
       this.#watchFrom(position, change?.kind === 'unreported job');
       change = await (predecessor ? this.#waitBehind(position, signal) : this.#waitInFront(position, signal));
@@ -98,12 +98,14 @@ export class TurnWait {
   /** Starts the watches and the check that a position calls for. */
   #watchFrom(position: Position, mustCheck: boolean): void {
     const { revision, pause, jobs, index, predecessor, claiming, successors } = position;
-    // A worker in the middle may become a backup when this one leaves.
-    const backup = predecessor && successors.filter((each) => contentOf(each)?.backup)[backups - 1];
-    if (jobs[0] && (!backup || mustCheck)) this.#checkLater({ firstJob: jobs[0].key, index });
+    const peers = predecessor ? successors.filter((each) => contentOf(each)?.backup) : [];
+    const isInMiddle = peers.length >= backups;
+    if (jobs[0] && (!isInMiddle || mustCheck)) this.#checkLater({ firstJob: jobs[0].key, index });
     else if (!predecessor) this.#cancelCheck();
-    this.#watch.watchKeys(revision, [predecessor ?? claiming[0], backup ?? pause]);
-    if (backup || pause || (predecessor && this.#check)) this.#watch.unwatchJobs();
+    // The worker may become a backup when one of these leaves. Far from the back, one departure cannot do that.
+    const behind = peers.length < maxNeighbors ? peers.slice(0, backups) : peers.slice(-1);
+    this.#watch.watchKeys(revision, [predecessor ?? claiming[0], ...(isInMiddle ? behind : [pause])]);
+    if (isInMiddle || pause || (predecessor && this.#check)) this.#watch.unwatchJobs();
     else this.#watch.watchJobs();
   }
 

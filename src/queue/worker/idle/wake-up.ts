@@ -2,9 +2,9 @@ import { chunks } from '../../../base/chunks.js';
 import { compare, type Compare, prefix, put, txn, type TxnOp } from '../../../store/model/operations.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import type { QueueContext } from '../../model/context.js';
-import { isAsleep, maxNeighbors, type Position } from './position.js';
+import { maxNeighbors, type Position, ticketVersions } from './position.js';
 
-const wakeUpsPerRequest = 100;
+const rewritesPerRequest = 100;
 
 /**
  * Wakes a successor of the first worker for each `count` jobs that its claim leaves. The last of these workers
@@ -18,25 +18,37 @@ export function wakeSuccessors({ connection }: QueueContext, position: Position,
   // jobs busy workers claim meanwhile, the fewer workers are woken.
   const then = successors.flatMap((ticket, i) => {
     const job = left.at(-1 - (i + 1) * count);
-    return job ? [wakeUp(ticket, compare.modRevision(job.key, '=', job.modRevision))] : [];
+    return job
+      ? [advance(ticket, ticketVersions.woken, compare.modRevision(job.key, '=', job.modRevision))]
+      : [];
   });
   if (then.length > 0) connection.store.commitAlone({ then }).catch(() => {});
 }
 
-/** Wakes the workers that were idle at `revision`. Those that respond leave, and the others are skipped. */
+/**
+ * Wakes the workers that were idle at `revision`, and marks them as stalled. Those that respond leave, and no
+ * job is left for the others.
+ */
 export async function wakeAll(
   { connection: { store }, layout }: QueueContext,
   revision: bigint,
 ): Promise<void> {
   const { kvs } = await store.get(prefix(layout.waiting), { keysOnly: true, maxCreateRevision: revision });
-  const wakeUps = kvs.filter(isAsleep).map((ticket) => wakeUp(ticket));
-  for (const then of chunks(wakeUps, wakeUpsPerRequest)) await store.commitAlone({ then });
+  // A transaction can write a key only once.
+  for (const version of [ticketVersions.woken, ticketVersions.stalled]) {
+    const rewrites = kvs.filter((each) => each.version < version).map((each) => advance(each, version));
+    for (const then of chunks(rewrites, rewritesPerRequest)) await store.commitAlone({ then });
+  }
 }
 
-/** Rewrites a ticket unchanged. A late request affects neither a woken ticket nor a newer one of that name. */
-function wakeUp({ key, createRevision }: KeyValue, ...conditions: readonly Compare[]): TxnOp {
+/** Rewrites a ticket unchanged, up to a version. A late request does not affect a newer ticket of that name. */
+function advance(
+  { key, createRevision }: KeyValue,
+  version: bigint,
+  ...conditions: readonly Compare[]
+): TxnOp {
   return txn({
-    if: [compare.modRevision(key, '=', createRevision), ...conditions],
+    if: [compare.createRevision(key, '=', createRevision), compare.version(key, '<', version), ...conditions],
     then: [put(key, '', { ignoreValue: true, ignoreLease: true })],
   });
 }
