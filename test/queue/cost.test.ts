@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { Conclave, EnqueueOptions } from '../../src/index.js';
 import { QueueLayout } from '../../src/queue/model/keys.js';
 import { Search } from '../../src/queue/model/search.js';
+import { depthOf } from '../../src/store/request/nesting.js';
 import { World } from '../../src/testing/index.js';
 import { isClaim } from './requests.js';
 
@@ -132,6 +133,29 @@ describe('the cost of queue operations', () => {
       expect(await timeToDo(1_000, processes, 50)).toBeLessThanOrEqual(setupMs + (1_000 / 50) * 2 * 2);
     },
   );
+
+  it("a claim with permits, spares and ten priorities stays within etcd's limit on operations", async () => {
+    await using world = await World.open({ trace: false });
+    const clients = await Promise.all(Array.from({ length: 5 }, () => world.client()));
+    const jobs = Array.from({ length: 900 }, (_, value) => ({ value, priority: value < 10 ? value : 0 }));
+    await clients[0]!.queue('q').enqueueAll(jobs);
+    const stop = new AbortController();
+    let left = jobs.length;
+    const handler = (): void => {
+      if (--left === 0) stop.abort();
+    };
+
+    const workers = clients.map((client, i) => {
+      world.latency(client, { requestMs: 1 + i / 2, replyMs: 1 + i / 2 });
+      return client.queue('q', { maxRunning: 200 }).work(handler, { concurrency: 40, signal: stop.signal });
+    });
+    await world.run(Promise.all(workers));
+
+    const requests = clients.flatMap((client) => world.calls(client));
+    const deepest = Math.max(...requests.map((call) => (call.method === 'txn' ? depthOf(call.request) : 0)));
+    expect(deepest).toBeGreaterThan(120);
+    expect(deepest).toBeLessThanOrEqual(128);
+  });
 
   it('concurrent receives share two round trips and one commit, and an ack takes one of each', async () => {
     await using world = await World.open();
