@@ -25,6 +25,12 @@ export class Contention {
     return sparesFor(this.spares + 1);
   }
 
+  /** Returns when others will probably have claimed all the jobs in a response that has just arrived. */
+  staleAt(sentAt: number): number {
+    const now = this.#runtime.now();
+    return now + ((now - sentAt) * maxSpares) / Math.max(this.spares, sparesFor(1));
+  }
+
   /** Records that a claim got a job after `skipped` that were gone. */
   won(skipped: number): void {
     this.#follow(skipped);
