@@ -7,15 +7,14 @@ import { Acquirer } from '../../hold/acquirer.js';
 import { Hold } from '../../hold/hold.js';
 import { Line } from '../../line/line.js';
 import { amongTheFirst } from '../../line/rules.js';
-import { type TicketSpec, ticketSpec } from '../../line/ticket-spec.js';
-import { encodeTicket } from '../../line/ticket-value.js';
+import type { TicketSpec } from '../../line/ticket-spec.js';
 import { isTransient } from '../../hold/is-transient.js';
 import type { JobsLeft } from './consumer.js';
 import { permitLost, permitSpare } from './pending-receives.js';
 import { backoffMs, defaultBackoff } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
 import { noteRetry, type ReceiveCall } from './receive-call.js';
-import { WorkerStats } from './worker-stats.js';
+import { workerTicketSpec } from './worker-ticket.js';
 
 /**
  * Limits the number of running jobs across all processes: each call needs a permit before it claims a job.
@@ -43,14 +42,7 @@ export class Permits {
     this.#maxRunning = maxRunning;
     this.#context = context;
     const rule = amongTheFirst(maxRunning);
-    this.#spec = {
-      ...ticketSpec(rule),
-      ticketValue: ({ options: { holder, runtime } }) =>
-        encodeTicket(holder, runtime.wallNow(), {
-          rule: rule.id,
-          worker: WorkerStats.of(context).profile(maxRunning),
-        }),
-    };
+    this.#spec = workerTicketSpec(context, rule, maxRunning, { rule: rule.id });
     this.#acquirer = new Acquirer(connection, { lines: [line], title, queuesLocally: 'until granted' });
   }
 
