@@ -82,7 +82,7 @@ it('20 processes that wait on 1,000 idle queues with 10,000 tenants send fewer t
   await world.settle();
 });
 
-it('a waiting worker stops polling once other workers have claimed the first job #queue-10', async () => {
+it('a waiting worker stops polling once other workers have claimed the first job', async () => {
   await using world = await World.open({ trace: false });
   const [first, second] = [await world.client(), await world.client()];
   const queues = Array.from({ length: 20 }, (_, i) => `q/${i}`);

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { type Conclave, type KeyValue, prefix } from '../../src/index.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
-import { isClaim, isStanding } from './requests.js';
+import { isClaim, isWakeUp } from './requests.js';
 
 type Txn = RequestTo<'txn'>;
 
@@ -52,10 +52,7 @@ it('a late wake-up does not affect a newer ticket of the same name #idle-late-wa
   world.resume(stalled);
   const before = await tickets(world);
 
-  world.engine.execute(
-    'txn',
-    latest(world, worker, (txn) => isStanding(txn) && txn.if.length === 0),
-  );
+  world.engine.execute('txn', latest(world, worker, isWakeUp));
 
   expect(before).toHaveLength(2);
   expect(await tickets(world)).toEqual(before);
@@ -115,9 +112,11 @@ it('a claim whose first candidates are gone takes the first spare that is left #
   await world.advance(50);
   const claim = latest(world, client, isClaim);
   for (let i = 0; i < 2; i++) await (await other.receive()).ack();
+  const { revision } = world;
 
   await world.advance(100);
 
+  expect(world.revision).toBe(revision + 1n); // no surplus job was claimed and returned
   expect(await other.inspect()).toMatchObject({ ready: 1, running: [{ id: 'job-0' }] });
   expect(latest(world, client, isClaim)).toBe(claim);
   await world.advance(2_000);

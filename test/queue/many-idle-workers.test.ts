@@ -300,6 +300,18 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
     expect(kvs.filter(({ version }) => version === 3n)).toHaveLength(20);
   });
 
+  it('a backup sends no request for a job that is claimed promptly #idle-no-check', async () => {
+    await using world = await World.open({ trace: false });
+    const { workers, enqueue } = await crew(world, 4);
+    await world.advance(1_000);
+    const before = world.calls(workers[3]!).length;
+
+    await enqueue(1);
+    await world.advance(1_000);
+
+    expect(world.calls(workers[3]!)).toHaveLength(before);
+  });
+
   it('the only responsive worker finds a job at its next resync #idle-resync', async () => {
     await using world = await World.open({ trace: false });
     const { workers, started, enqueue } = await crew(world, 30);
@@ -318,9 +330,10 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
   it('a worker whose watch events are lost moves to the front at its next resync #idle-lost-events', async () => {
     await using world = await World.open({ trace: false });
     const { workers, enqueue } = await crew(world, 30);
-    await world.advance(1_000);
+    await enqueue(1);
+    await world.advance(16_000); // the resync finds the new lane
     world.lagWatches(workers[10]!, 3_600_000);
-    for (let i = 0; i < 10; i++) await enqueue(1).then(() => world.settle());
+    for (let i = 0; i < 9; i++) await enqueue(1).then(() => world.settle());
 
     await world.advance(16_000);
 

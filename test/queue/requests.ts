@@ -43,6 +43,8 @@ export const isCancelled = (request: Txn): boolean =>
 export const isPause = (request: Txn): boolean => puts(request, '/workers/paused');
 /** Matches the request with which a worker joins the wait queue for jobs. */
 export const isStanding = (request: Txn): boolean => puts(request, '/workers/t/');
+export const isWakeUp = ({ then }: Txn): boolean =>
+  flat(then).some((op) => op.kind === 'put' && op.ignoreValue);
 export const isFloorMove = (request: Txn): boolean => puts(request, '/floor/') && !isEnqueue(request);
 /** Matches the request that records that a dependency of a job has finished. */
 export const isNote = (request: Txn): boolean => puts(request, '/ended/');

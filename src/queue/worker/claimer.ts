@@ -42,8 +42,9 @@ export class Claimer {
     try {
       const claiming = this.#claim(receives, request);
       this.delivering = claiming.then(
-        async (claimed) =>
-          void (await Promise.all(claimed.map((job) => this.#deliver(job, receives.shift())))),
+        async (claimed) => {
+          await Promise.all(claimed.map((job) => this.#deliver(job, receives.shift())));
+        },
         () => {},
       );
       request.session.runInBackground(this.delivering); // `close` waits for it

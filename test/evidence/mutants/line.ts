@@ -872,7 +872,7 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'standby: the permits of a queue do not record their rule',
     file: 'src/queue/worker/permits.ts',
-    find: 'rule: rule.id,',
+    find: 'rule: rule.id',
     replace: '',
     test: 'standby-permits',
   },

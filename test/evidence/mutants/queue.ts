@@ -1228,11 +1228,11 @@ export const queueMutants: readonly Mutant[] = [
     test: 'queue-21',
   },
   {
-    name: 'queue: a waiting worker re-reads the queue after other workers claim the first job',
+    name: 'queue: a backup checks a job that it saw being claimed',
     file: 'src/queue/worker/idle/turn.ts',
     find: 'else if (this.#watch.isWatchingJobs)',
     replace: 'else if (false)',
-    test: 'queue-10',
+    test: 'idle-no-check',
   },
   {
     name: 'queue: a lane that the watch has not reported is treated as empty',
