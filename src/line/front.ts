@@ -48,23 +48,33 @@ export class Front {
   }
 
   /**
-   * Returns the tickets to mark when the ticket at `position` stops waiting.
+   * Returns the tickets to mark when the ticket at `position` stops waiting. They include older tickets,
+   * whose sessions may still be on standby behind a stalled one.
    *
    * @param ticketsPerMs how fast the wait queue moves
    */
   toMarkFrom(position: number, ticketsPerMs = 0): readonly KeyValue[] {
     const lead = Math.floor(ticketsPerMs * wakeMs);
-    const unmarked = (sessions: number): readonly KeyValue[] =>
+    const unmarked = (from: number, sessions: number): readonly KeyValue[] =>
       this.#state.tickets
-        .slice(position, this.#positionBehind(sessions) + lead)
+        .slice(from, this.#positionBehind(sessions) + lead)
         .filter((ticket) => !isMarked(ticket) && this.#isPeer(ticket));
-    return unmarked(markedSessions.min).length > 0 ? unmarked(markedSessions.max) : [];
+    return unmarked(position, markedSessions.min).length > 0 ? unmarked(0, markedSessions.max) : [];
   }
 
   /** Returns the tickets to mark if admission has overtaken the marks, because the woken sessions stalled. */
   overdueMarks(): readonly KeyValue[] {
     const lastMarked = this.#state.tickets.findLastIndex(isMarked);
     return lastMarked >= 0 && lastMarked + 1 < this.#firstWaiter ? this.toMarkFrom(lastMarked) : [];
+  }
+
+  /** Counts the sessions behind the newest ticket of this lease that are certain to check for stalls. */
+  checkersAfter(leaseId: bigint): number {
+    const peers = this.#state.tickets
+      .slice(this.#standbyFrom)
+      .filter((ticket) => this.#isPeer(ticket))
+      .map(({ lease }) => lease);
+    return new Set(peers.slice(peers.lastIndexOf(leaseId) + 1)).size;
   }
 
   /** Returns the first position with this many sessions waiting ahead of it, or Infinity. */

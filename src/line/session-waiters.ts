@@ -1,4 +1,5 @@
 import { Cancellation, type Signal } from '../base/cancellation.js';
+import { sleep } from '../base/runtime.js';
 import { raceSignal } from '../base/wait.js';
 import type { KeyValue } from '../store/model/results.js';
 import { Front, minSessionsAhead } from './front.js';
@@ -7,6 +8,9 @@ import { markTickets, standBy } from './standby.js';
 import type { OnBlocked, Ticket, TicketRequest } from './ticket.js';
 import { contentOf } from './ticket-value.js';
 import { evaluate, type Verdict } from './verdict.js';
+
+/** How long stalled sessions can keep the sessions behind them on standby. */
+const stallCheckMs = 1_000;
 
 type WaitMode = 'watching' | 'standby';
 
@@ -44,6 +48,7 @@ export class SessionWaiters {
   #crowdedAt = 0n;
   /** The create revisions of the tickets that this session is marking. */
   readonly #marking = new Set<bigint>();
+  #stallChecks: Cancellation | undefined;
 
   constructor(request: TicketRequest, line: Line) {
     this.#request = request;
@@ -68,6 +73,10 @@ export class SessionWaiters {
     } finally {
       ticket.messages.onForced = undefined;
       if (this.#waiters.delete(waiter)) this.#update([], [waiter]);
+      if (this.#waiters.size === 0) {
+        this.#stallChecks?.abort(undefined);
+        this.#stallChecks = undefined;
+      }
     }
   }
 
@@ -96,6 +105,31 @@ export class SessionWaiters {
     if (front && watched.length > 0) this.#mark(front.overdueMarks());
     this.#report(watched.length > 0 ? 'standby' : 'watching');
     this.#subscribe(watched);
+    if (this.#crowdedAt > 0n && this.#waiters.size > 0 && !this.#stallChecks)
+      void this.#checkForStalls((this.#stallChecks = new Cancellation()));
+  }
+
+  /**
+   * Writes the marks that stalled sessions did not. On standby that takes a read, and one session can do it for
+   * all ahead of it. The last session therefore reads at every check, the one before at every second check, etc.
+   */
+  async #checkForStalls(signal: Signal): Promise<void> {
+    const { session, spec, views } = this.#request;
+    // These reads do not advance the state, which would end the standby several positions early.
+    let read = unread;
+    const front = (): Front =>
+      new Front(spec.rule, read.revision > this.#state.revision ? read : this.#state);
+    for (let skipped = 0; ;) {
+      await sleep(session.options.runtime, stallCheckMs, { signal, background: true }).catch(() => {});
+      if (signal.aborted) return;
+      if (this.#subscription?.watched.length) {
+        if (skipped++ < front().checkersAfter(session.leaseId)) continue;
+        skipped = 0;
+        read = await views.readCurrent(this.#line).catch(() => read);
+      }
+      const missing = front().toMarkFrom(0);
+      this.#mark(missing.filter(({ createRevision }) => createRevision <= this.#crowdedAt));
+    }
   }
 
   #report(mode: WaitMode): void {

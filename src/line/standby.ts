@@ -3,8 +3,6 @@ import { raceSignal } from '../base/wait.js';
 import type { Session } from '../session/session.js';
 import { compare, get, put, txn } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
-import { isSpaceExceeded } from '../store/request/outcome.js';
-import { fastBackoff, isUnavailableOrUnknown, retry } from '../store/request/retry.js';
 import type { Watch } from '../store/watch/watch.js';
 import type { Line, LineState } from './line.js';
 import type { TicketRequest } from './ticket.js';
@@ -65,10 +63,10 @@ const maxMarksPerRequest = 100;
 
 /**
  * Rewrites tickets unchanged, which wakes the sessions that stand by behind them. A duplicate request has no
- * effect. Never rejects: if etcd denies the write, those sessions wake when the tickets are deleted.
+ * effect. Makes one attempt and never rejects, because the check for stalls finds missing marks.
  */
 export async function markTickets(session: Session, tickets: readonly KeyValue[]): Promise<void> {
-  const { store, signal, options } = session;
+  const { store, signal } = session;
   const marks = tickets.map(({ key, modRevision }) =>
     txn({
       if: [compare.modRevision(key, '=', modRevision)],
@@ -77,14 +75,6 @@ export async function markTickets(session: Session, tickets: readonly KeyValue[]
   );
   while (marks.length > 0) {
     const request = txn({ then: marks.splice(0, maxMarksPerRequest) });
-    await retry(
-      options.runtime,
-      () => store.commitAlone(request, { timeoutMs: session.requestTimeoutMs, signal }),
-      {
-        signal,
-        backoff: fastBackoff,
-        shouldRetry: (error) => isUnavailableOrUnknown(error) && !isSpaceExceeded(error),
-      },
-    ).catch(() => {});
+    await store.commitAlone(request, { timeoutMs: session.requestTimeoutMs, signal }).catch(() => {});
   }
 }

@@ -105,7 +105,7 @@ export class Semaphore {
   /**
    * Waits for permits and acquires them. Takes one round trip if they are available. Otherwise it takes one
    * round trip and a watch, and no further request when other holders release. Behind 12 or more waiting
-   * processes, it takes two more reads instead of receiving an event for each of them.
+   * processes, it takes a few more reads instead of receiving an event for each of them.
    *
    * If the call throws, no permits are held. Any ticket (key in the semaphore's wait queue) that the call may
    * have created is removed in the background, no later than the end of the session.

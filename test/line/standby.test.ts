@@ -90,13 +90,55 @@ describe('in a long wait queue', () => {
     await using world = await World.open();
     const { waiters, release } = await crowd(world, 30);
     await release(1);
-    for (const { client } of waiters.slice(1, 12)) world.pause(client);
+    for (const { client } of [...waiters.slice(1, 12), ...waiters.slice(15)]) world.pause(client);
     await release(14);
 
     await join(world, 1);
 
     expect(admitted(waiters.slice(12))).toBe(3);
     world.mend();
+  });
+
+  it.each([16, 30])('%i waiters bypass stalled ones within a second #standby-bypass', async (count) => {
+    await using world = await World.open();
+    const { waiters, release } = await crowd(world, count);
+    await world.advance(2_000);
+    for (const { client } of waiters.slice(0, 12)) world.pause(client);
+    await release(16);
+
+    await world.advance(1_000);
+
+    expect(admitted(waiters.slice(12))).toBe(4);
+    world.mend();
+  });
+
+  it('the last waiter wakes those ahead when it is admitted first #standby-overtaken', async () => {
+    await using world = await World.open();
+    const { waiters, release } = await crowd(world, 16);
+    await world.advance(1_000);
+    waiters[14]!.stop.abort(); // wakes the last waiter
+    for (const { client } of waiters.slice(0, 12)) world.pause(client);
+    world.pause(waiters[15]!.client);
+    await release(15);
+
+    world.resume(waiters[15]!.client);
+    await world.advance(10);
+
+    expect(admitted(waiters.slice(12))).toBe(3);
+    world.mend();
+  });
+
+  it('only the last few waiters check for stalls often #standby-idle', async () => {
+    await using world = await World.open();
+    const { waiters } = await crowd(world, 40, 1);
+    const reads = (): number =>
+      waiters.flatMap(({ client }) => world.calls(client)).filter(({ method }) => method === 'get').length;
+    await world.advance(1_000);
+    const before = reads();
+
+    await world.advance(20_000);
+
+    expect((reads() - before) / 20).toBeLessThan(5);
   });
 });
 
@@ -150,7 +192,9 @@ describe('a waiter on standby', () => {
   it('is admitted at the resync if no event arrives #standby-resync', async () => {
     await using world = await World.open();
     const { waiters, release } = await crowd(world, 13);
-    for (const { client } of waiters.slice(0, 12)) world.pause(client);
+    const behind = await join(world, 30);
+    await world.advance(10_000);
+    for (const { client } of [...waiters.slice(0, 12), ...behind]) world.pause(client);
     await release(13);
 
     await world.advance(15_000);

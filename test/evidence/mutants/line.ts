@@ -800,6 +800,27 @@ export const lineMutants: readonly Mutant[] = [
     test: 'standby-stalled',
   },
   {
+    name: 'standby: stalls go unnoticed until the resync',
+    file: 'src/line/session-waiters.ts',
+    find: 'stallCheckMs = 1_000',
+    replace: 'stallCheckMs = 15_000',
+    test: 'standby-bypass',
+  },
+  {
+    name: 'standby: every waiter polls',
+    file: 'src/line/session-waiters.ts',
+    find: 'front().checkersAfter(session.leaseId)',
+    replace: '0',
+    test: 'standby-idle',
+  },
+  {
+    name: 'standby: overtaken waiters are not woken',
+    file: 'src/line/front.ts',
+    find: 'unmarked(0, markedSessions.max)',
+    replace: 'unmarked(position, markedSessions.max)',
+    test: 'standby-overtaken',
+  },
+  {
     name: 'standby: a holder is expected to wake a waiter',
     file: 'src/line/front.ts',
     find: 'mayHold ? undefined : predecessor',
@@ -853,13 +874,6 @@ export const lineMutants: readonly Mutant[] = [
     file: 'src/line/standby.ts',
     find: "[compare.modRevision(key, '=', modRevision)]",
     replace: '[]',
-    test: 'standby-mark',
-  },
-  {
-    name: 'standby: a lost mark is not retried',
-    file: 'src/line/standby.ts',
-    find: 'isUnavailableOrUnknown(error) &&',
-    replace: 'false &&',
     test: 'standby-mark',
   },
   {

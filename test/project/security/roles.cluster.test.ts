@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
-import { AuthError, type Conclave, put, txn } from '../../../src/index.js';
+import { AuthError, type Conclave, prefix, put, txn } from '../../../src/index.js';
+import { eventually } from '../../support/eventually.js';
 import { documentedNeeds } from './document.js';
 import { Secured } from './fixture.js';
 import { uses, usesOfPath } from './uses.js';
@@ -117,6 +118,37 @@ describe('docs/operations/security.md', () => {
       }),
     );
     expect(sums).toEqual(new Set(Array.from({ length: 40 }, (_, i) => BigInt(i + 1))));
+  });
+
+  it('lets users with different roles wake each other from standby', async () => {
+    const users = ['even', 'odd'];
+    for (const user of users)
+      await etcd.user(user, {
+        readwrite: ['session/', 'did/', 'semaphore/', `lock/${user}/`].map((part) => `crowd/${part}`),
+      });
+    const clients = await Promise.all(
+      Array.from({ length: 16 }, async (_, i) => {
+        const user = users[i % 2]!;
+        const client = await etcd.as(user, { namespace: 'crowd', sessionTtlMs: 60_000 });
+        await client.mutex(user).tryAcquire(); // a key on the lease that the other user cannot write
+        return client;
+      }),
+    );
+    const semaphore = clients[0]!.semaphore('s');
+    const tickets = async () => (await clients[0]!.store.get(prefix('crowd/semaphore/s/t/'))).kvs;
+    await semaphore.resize(1);
+    const holds = Promise.all(clients.map((client) => client.semaphore('s').acquire()));
+    await eventually(async () => expect(await tickets()).toHaveLength(16));
+    const leases = (await tickets()).map(({ lease }) => lease);
+
+    await semaphore.resize(16);
+
+    await holds;
+    // A holder also rewrites its ticket, but only after 10 s.
+    await eventually(async () => {
+      expect(await tickets()).toMatchObject(leases.map((lease) => ({ lease, version: 2n })));
+    }, 5_000);
+    await Promise.all(clients.map((client) => client.close()));
   });
 
   const pathNeeds = documentedNeeds('path-permission-table');
