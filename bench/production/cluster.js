@@ -97,13 +97,13 @@ export class Cluster {
   }
 
   async #startMembers() {
-    const free = await freePorts(3 * names.length);
+    const free = await freePorts(4 * names.length);
     const url = (port) => `https://127.0.0.1:${port}`;
-    const portsOf = (index) => free.slice(3 * index, 3 * index + 3);
+    const portsOf = (index) => free.slice(4 * index, 4 * index + 4);
     const peers = names.map((name, index) => `${name}=${url(portsOf(index)[1])}`);
     // A member listens before the cluster has a quorum, so the members can start sequentially.
     for (const [index, name] of names.entries()) {
-      const [clientPort, peerPort, metricsPort] = portsOf(index);
+      const [clientPort, peerPort, metricsPort, httpPort] = portsOf(index);
       const metricsAddress = `http://127.0.0.1:${metricsPort}`;
       const flags = (folder) => [
         `--name=${name}`,
@@ -111,7 +111,7 @@ export class Cluster {
         `--quota-backend-bytes=${2 ** 33}`, // The history is never compacted.
         `--listen-client-urls=${url(clientPort)}`,
         `--advertise-client-urls=${url(clientPort)}`,
-        '--listen-client-http-urls=https://127.0.0.1:0', // Otherwise gRPC runs on Go's slower HTTP server.
+        `--listen-client-http-urls=${url(httpPort)}`, // Otherwise gRPC runs on Go's slower HTTP server.
         `--listen-metrics-urls=${metricsAddress}`,
         `--listen-peer-urls=${url(peerPort)}`,
         `--initial-advertise-peer-urls=${url(peerPort)}`,
