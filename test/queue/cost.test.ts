@@ -161,9 +161,8 @@ describe('the cost of queue operations', () => {
     await using world = await World.open();
     const client = await ready(world);
     const queue = client.queue('q');
-    await queue.enqueue('x');
+    await queue.enqueueAll(Array.from({ length: 17 }, (_, value) => ({ value })));
     await (await queue.receive()).ack();
-    await queue.enqueueAll(Array.from({ length: 16 }, (_, value) => ({ value })));
 
     let deliveries: Awaited<ReturnType<typeof queue.receive>>[] = [];
     const many = await cost(world, client, async () => {
