@@ -7,7 +7,7 @@ import { maxSpares } from './claim.js';
 const maxPauseMs = 250;
 
 /** Adapts the claims of a process to the jobs that others claim first. No guarantee depends on it. */
-export class Contention {
+export class ClaimContention {
   /** How many jobs a claim should name beyond those it wants. */
   spares = 0;
   /** Whether a claim has lost even the maximum of spares since the latest success. */

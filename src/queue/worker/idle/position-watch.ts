@@ -62,11 +62,12 @@ export class PositionWatch implements Resyncable {
     return this.#jobs !== undefined;
   }
 
-  watchJobs(): void {
+  /** Keeps an existing watch as it is. Claims only save a backup its check, and double the events. */
+  watchJobs({ withClaims }: { readonly withClaims: boolean }): void {
     const { changed, ended } = this.#listener;
     this.#jobs ??= this.#context.connection.store.listen(
       prefix(this.#context.layout.ready.prefix),
-      {},
+      { exclude: withClaims ? [] : ['delete'] },
       {
         created: (revision) => changed({ kind: 'jobs', revision, events: [] }),
         events: (revision, events) => changed({ kind: 'jobs', revision, events }),

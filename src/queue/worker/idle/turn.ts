@@ -63,7 +63,7 @@ export class TurnWait {
     }
     for (;;) {
       // A watch that starts before the read saves a second read.
-      if (change?.kind !== 'own ticket') this.#watch.watchJobs();
+      if (change?.kind !== 'own ticket') this.#watch.watchJobs({ withClaims: this.#check?.isDue ?? false });
       const earlier = this.#takeDueCheck();
       const position = await this.#read(signal);
       const { revision, jobs, predecessor, claiming } = position;
@@ -106,7 +106,7 @@ export class TurnWait {
     const behind = peers.length < maxNeighbors ? peers.slice(0, backups) : peers.slice(-1);
     this.#watch.watchKeys(revision, [predecessor ?? claiming[0], ...(isInMiddle ? behind : [pause])]);
     if (isInMiddle || pause || (predecessor && this.#check)) this.#watch.unwatchJobs();
-    else this.#watch.watchJobs();
+    else this.#watch.watchJobs({ withClaims: predecessor !== undefined });
   }
 
   async #waitInFront({ revision }: Position, signal: AbortSignal): Promise<Change | undefined> {
