@@ -30,7 +30,7 @@ it('a burst is spread over near and far workers', async () => {
 });
 
 it('dead idle workers do not hold up the others while busy ones keep claiming #fleet-crash', async () => {
-  const figures = await runFleet({ workers: 100, load: 0.5, crashed: 0.1, jobs: 500, warmUpMs: 500 });
+  const figures = await runFleet({ load: 0.3, crashed: 0.3, jobs: 300 });
 
   expect(figures.percentOfIdeal).toBeGreaterThanOrEqual(97);
   expect(figures.p99Ms).toBeLessThanOrEqual(500);

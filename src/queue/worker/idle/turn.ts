@@ -19,7 +19,8 @@ const maxStallMs = 1_000;
 /** A timer after which the worker reads again, and the progress that it then compares with. */
 interface StallCheck {
   readonly timer: Timer;
-  readonly earlier: { readonly firstJob: string; readonly index: number | undefined } | undefined;
+  readonly earlier:
+    { readonly revision: bigint; readonly firstJob: string; readonly index: number | undefined } | undefined;
   isDue: boolean;
 }
 
@@ -100,7 +101,7 @@ export class TurnWait {
     const { revision, pause, jobs, index, predecessor, claiming, successors } = position;
     const peers = predecessor ? successors.filter((each) => contentOf(each)?.backup) : [];
     const isInMiddle = peers.length >= backups;
-    if (jobs[0] && (!isInMiddle || mustCheck)) this.#checkLater({ firstJob: jobs[0].key, index });
+    if (jobs[0] && (!isInMiddle || mustCheck)) this.#checkLater({ revision, firstJob: jobs[0].key, index });
     else if (!predecessor) this.#cancelCheck();
     // The worker may become a backup when one of these leaves. Far from the back, one departure cannot do that.
     const behind = peers.length < maxNeighbors ? peers.slice(0, backups) : peers.slice(-1);
@@ -128,7 +129,7 @@ export class TurnWait {
       for (const { type, kv } of change.events) {
         if (type === 'put') {
           if (this.#check || ++arrivals > backups) this.#watch.unwatchJobs();
-          this.#checkLater({ firstJob: toText(kv.key), index });
+          this.#checkLater({ revision: change.revision, firstJob: toText(kv.key), index });
         } else if (this.#watch.isWatchingJobs) this.#cancelCheck();
       }
     }
@@ -170,9 +171,15 @@ export class TurnWait {
   }
 }
 
-/** Busy workers keep the jobs moving past a stalled worker, so the wait queue has to move too. */
-function isStalled({ jobs: [job], index }: Position, earlier: NonNullable<StallCheck['earlier']>): boolean {
-  return (
-    job !== undefined && (job.key === earlier.firstJob || (index !== undefined && index === earlier.index))
-  );
+/**
+ * Busy workers keep the jobs moving past a stalled worker, so the wait queue has to move too. They may also just
+ * be winning every job, so the first one must have waited for a quarter of the revisions since the check began.
+ */
+function isStalled(
+  { revision, jobs: [job], index }: Position,
+  earlier: NonNullable<StallCheck['earlier']>,
+): boolean {
+  if (!job) return false;
+  const isLate = 4n * (revision - job.modRevision) >= revision - earlier.revision;
+  return job.key === earlier.firstJob || (isLate && index !== undefined && index === earlier.index);
 }
