@@ -356,8 +356,8 @@ export class Queue<T = unknown> {
 
   /**
    * Like `work`, but passes up to `maxBatchSize` jobs to each call of the handler, in queue order. A batch
-   * starts when it is full, or `maxWaitMs` after its first job was claimed. `concurrency` counts batches,
-   * while `rate` and `maxRunning` count jobs.
+   * starts when it is full, or when it has the waiting jobs that the limits allow and `maxWaitMs` has passed
+   * since its first job. `concurrency` counts batches, while `rate` and `maxRunning` count jobs.
    *
    * The handler can settle each delivery itself. If it returns, the remaining jobs are acknowledged without a
    * result. If it throws, their attempts fail, or they are dead-lettered if the error is a `FailJob`.
@@ -372,7 +372,8 @@ export class Queue<T = unknown> {
    */
   workBatches(handler: BatchHandler<OutputOf<T>>, options: BatchWorkOptions = {}): Promise<void> {
     const receive: Receive<OutputOf<T>> = (wait, slot) => this.#receive(wait, slot);
-    return handledOnClose(this.#connection, workBatches(this.#context, receive, handler, options));
+    const working = workBatches(this.#context, receive, handler, options, this.#options.maxRunning);
+    return handledOnClose(this.#connection, working);
   }
 
   /**

@@ -89,7 +89,7 @@ describe('a batch', () => {
     expect(await rig.states('ae')).toBe('completed completed');
   });
 
-  it('has the jobs of one claim by default', async () => {
+  it('has the waiting jobs by default', async () => {
     await using rig = await Rig.open();
     await rig.enqueue('abcdefgh');
     rig.work({});
@@ -163,6 +163,81 @@ describe('a batch', () => {
     }
     expect(rig.batches.map(({ length }) => length)).toEqual([4, 4, 1, 1, 1, 1]);
     expect(await rig.states('abpc')).toBe('completed completed dead completed');
+  });
+});
+
+describe('a batch without maxWaitMs', () => {
+  /** Starts a worker at a round trip of 10 ms, and returns the sizes of its batches. */
+  function sizesOf(rig: Rig, options: BatchWorkOptions, handlerMs = 500): readonly number[] {
+    const sizes: number[] = [];
+    rig.world.latency(rig.client, { requestMs: 5, replyMs: 5 });
+    rig.work(options, (jobs) => {
+      sizes.push(jobs.length);
+      return rig.sleep(handlerMs);
+    });
+    return sizes;
+  }
+
+  it.each([
+    { limit: 'maxBatchSize', work: { maxBatchSize: 70 }, sizes: [70, 70] },
+    { limit: 'rate', work: { maxBatchSize: 30, rate: { max: 100, perMs: 1_000 } }, sizes: [30, 30] },
+    { limit: 'maxRunning', queue: { maxRunning: 20 }, sizes: [20, 20] },
+    {
+      limit: 'two handlers',
+      queue: { maxRunning: 12 },
+      work: { maxBatchSize: 8, concurrency: 2 },
+      sizes: [8, 4, 8, 4],
+    },
+    { limit: 'groups', groups: 6, sizes: [6, 6] },
+  ])('holds as much of a backlog as is possible with $limit #batch-backlog', async (shape) => {
+    const { queue, work = {}, groups, sizes } = shape;
+    await using rig = await Rig.open(queue);
+    const length = sizes.reduce((sum, size) => sum + size, 10);
+    await rig.queue.enqueueAll(
+      Array.from({ length }, (_, value) => ({ value, ...(groups && { group: `g${value % groups}` }) })),
+    );
+    const seen = sizesOf(rig, work);
+    await rig.world.advance(1_050);
+    expect(seen).toEqual(sizes);
+  });
+
+  it('waits for validations, but only once for one that is slow #batch-validating', async () => {
+    const delays: Record<string, number> = { b: 200, x: 300, s: 5_000 };
+    const schema = z.string().refine((id) => rig.sleep(delays[id] ?? 0).then(() => id !== 'x'));
+    await using rig: Rig = await Rig.open({ schema });
+    rig.work({});
+    for (const [ids, ms] of [
+      ['abx', 350],
+      ['cs', 1_050],
+      ['d', 50],
+    ] as const) {
+      await rig.enqueue(ids);
+      await rig.world.advance(ms);
+      expect(rig.batches.at(-1)).toBe(ids.replace(/[xs]/, ''));
+    }
+    await rig.world.advance(5_000);
+  });
+
+  it('starts a single job after one claim, and then claims no other #batch-single', async () => {
+    await using rig = await Rig.open();
+    const sizes = sizesOf(rig, {});
+    await rig.world.advance(1_000);
+    await rig.enqueue('a');
+    await rig.world.advance(16);
+    expect(sizes).toEqual([1]);
+    await rig.enqueue('b');
+    await rig.world.advance(80);
+    expect(await rig.states('b')).toBe('ready');
+  });
+
+  it('does not wait for a stream of new jobs #batch-stream', async () => {
+    await using rig = await Rig.open();
+    const sizes = sizesOf(rig, {}, 0);
+    for (let value = 0; value < 40; value++) {
+      await rig.queue.enqueue(value);
+      await rig.world.advance(5);
+    }
+    expect(sizes.length).toBeGreaterThan(2);
   });
 });
 

@@ -9,6 +9,7 @@ import { Delivery } from './delivery.js';
 import type { PendingReceive, PendingReceives } from './pending-receives.js';
 import type { Quarantine } from './quarantine.js';
 import { type ReadJob, readJob } from './read-job.js';
+import type { ClaimReport } from './receive-call.js';
 import { workerTicketSpec } from './worker-ticket.js';
 
 export interface ClaimerContext extends QueueContext {
@@ -21,7 +22,8 @@ export interface ClaimerContext extends QueueContext {
   readonly onChange: (added?: PendingReceive) => void;
 }
 
-export type PlannedClaim = Omit<ClaimRequest, 'layout' | 'spec' | 'count' | 'options' | 'onOverQuota'>;
+export type PlannedClaim = Omit<ClaimRequest, 'layout' | 'spec' | 'count' | 'options' | 'onOverQuota'> &
+  Pick<ClaimReport, 'mayLeaveJobs'>;
 
 /** Claims jobs for calls, and sees to it that each claimed job is delivered or returned to the queue. */
 export class Claimer {
@@ -57,7 +59,7 @@ export class Claimer {
     }
   }
 
-  #claim(receives: readonly PendingReceive[], request: PlannedClaim): Promise<readonly ClaimedJob[]> {
+  async #claim(receives: readonly PendingReceive[], request: PlannedClaim): Promise<readonly ClaimedJob[]> {
     const { connection, layout, options, pending } = this.#context;
     const spec = workerTicketSpec(this.#context, noOlderTicket, options.maxRunning);
     const count = receives.length;
@@ -67,9 +69,19 @@ export class Claimer {
       ...receives.flatMap(({ permit }) => permit?.guard() ?? []),
     ];
     const onOverQuota = (error: unknown): void => pending.setFailure(error, receives);
-    return withRoom(request.session, { keys: count, signal: request.session.signal }, (session) =>
-      claim(connection, { ...request, session, layout, spec, count, options, if: conditions, onOverQuota }),
+    const sentAt = connection.runtime.now();
+    const claimed = await withRoom(
+      request.session,
+      { keys: count, signal: request.session.signal },
+      (session) =>
+        claim(connection, { ...request, session, layout, spec, count, options, if: conditions, onOverQuota }),
     );
+    const report = { roundTripMs: connection.runtime.now() - sentAt, mayLeaveJobs: request.mayLeaveJobs };
+    claimed.forEach(({ ticket, readyRevision }, i) => {
+      const slot = receives[i]?.wait.ended.aborted ? undefined : receives[i]?.worker;
+      slot?.listener?.claimed(slot, { ...report, revision: ticket.createRevision, readyRevision });
+    });
+    return claimed;
   }
 
   /** Delivers the job to `receive`, or to the next pending call if that one was aborted. Never rejects. */
@@ -108,6 +120,7 @@ export class Claimer {
       } else if (session.isAlive()) receiver?.worker?.onError(error);
       // Otherwise the claim was lost with the session, and another worker gets the job.
     }
+    receive?.worker?.listener?.dropped(receive.worker);
     if (receiver) pending.putBack([receiver]);
     onEnd(receiver);
   }

@@ -18,6 +18,26 @@ export interface WorkerSlot {
   readonly keepsProcessAlive?: boolean;
   /** Called with errors after which the call keeps waiting. */
   readonly onError: (error: unknown) => void;
+  readonly listener?: ClaimListener;
+}
+
+/** Follows the progress of calls that have no job yet. */
+export interface ClaimListener {
+  /** Called when a job is claimed for the call, before it is read and validated. */
+  claimed(slot: WorkerSlot, claim: ClaimReport): void;
+  /** Called if that job is not delivered. */
+  dropped(slot: WorkerSlot): void;
+  /** Called when no job is left that this process could claim. */
+  idle(): void;
+}
+
+export interface ClaimReport {
+  readonly revision: bigint;
+  /** The revision at which the job became ready. */
+  readonly readyRevision: bigint;
+  readonly roundTripMs: number;
+  /** False if the claim is known to have taken all ready jobs. */
+  readonly mayLeaveJobs: boolean;
 }
 
 /**

@@ -7,6 +7,7 @@ import { StartToken } from '../at-rate.js';
 import type { Delivery } from '../delivery.js';
 import type { Supervisor } from '../supervisor.js';
 import type { Receive } from '../work.js';
+import { ExpectedJobs } from './expected-jobs.js';
 import { PauseWatch } from './pause-watch.js';
 
 /** The maximum number of pending receives. It fills one claim and lets that claim read ahead for the next. */
@@ -20,6 +21,7 @@ interface Job<T> {
 
 /** Claims jobs and keeps them until their batch starts. Their attempts and timeouts have not started yet. */
 export class BatchBuffer<T> {
+  readonly expected: ExpectedJobs;
   readonly #context: QueueContext;
   readonly #receive: Receive<T>;
   readonly #supervisor: Supervisor;
@@ -43,6 +45,7 @@ export class BatchBuffer<T> {
     this.#receive = receive;
     this.#supervisor = supervisor;
     this.#onChange = onChange;
+    this.expected = new ExpectedJobs(context.connection.runtime, onChange);
     this.#pauses = new PauseWatch(context, () => this.#releasePaused());
     // The consumer is shared, so it runs in the async context of whichever call started it.
     this.#onError = AsyncResource.bind((error: unknown) => supervisor.reportWhileWaiting(error));
@@ -69,6 +72,7 @@ export class BatchBuffer<T> {
   take(count: number): Delivery<T>[] {
     const now = this.#context.connection.runtime.wallNow();
     const batch: Delivery<T>[] = [];
+    this.expected.batchStarted();
     for (const job of this.#jobs.splice(0, count)) {
       const { delivery, token } = job;
       // An expired job is dead-lettered by its next claim.
@@ -125,13 +129,15 @@ export class BatchBuffer<T> {
     const supervisor = this.#supervisor;
     const { signal } = this.#unneeded;
     const token = supervisor.tokens && new StartToken(connection, supervisor.tokens);
+    const slot = { token, onError: this.#onError, keepsProcessAlive: true, listener: this.expected };
     try {
-      const slot = { token, onError: this.#onError, keepsProcessAlive: true };
       const delivery = await this.#receive({ signal }, slot);
+      this.expected.arrived(slot, delivery);
       this.#failures = 0;
       supervisor.claimed();
       return { delivery, token };
     } catch (error) {
+      this.expected.dropped(slot);
       token?.refund();
       if (signal.aborted || supervisor.stop.signal.aborted) return undefined;
       // One error can reject all pending receives, and counts only once.

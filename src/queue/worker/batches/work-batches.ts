@@ -12,8 +12,8 @@ export interface BatchWorkOptions extends Pick<WorkOptions, 'rate' | 'signal' | 
   /** The maximum number of jobs in a batch. @default 50 */
   readonly maxBatchSize?: number;
   /**
-   * How long a batch waits for more jobs after its first, in milliseconds, up to 30,000. With 0, it starts
-   * with the jobs of one claim. With `rate`, it waits at most a tenth of `rate.perMs`.
+   * How long a batch waits for new jobs after its first, in milliseconds, up to 30,000. With 0, it starts
+   * as soon as it has the jobs that were already waiting. With `rate`, it is at most a tenth of `rate.perMs`.
    *
    * @default 0
    */
@@ -41,9 +41,12 @@ const knownOptions: readonly (keyof BatchWorkOptions)[] = [
 /** Well below the minute for which the quarantine keeps other jobs away from a claimed suspect. */
 const longestWaitMs = 30_000;
 
+/** The longest that a batch waits for the jobs of a backlog, unless `maxWaitMs` is longer. */
+const maxFillMs = 1_000;
+
 /**
- * How long a worker keeps its surplus jobs and receives while all its handlers are busy. Without this delay,
- * every batch that starts before it is full would send the jobs of the claim in flight back to the queue.
+ * A worker whose latest handler was faster than this keeps its receives for this long while it is busy, because
+ * it is about to need them again.
  */
 const lingerMs = 100;
 
@@ -53,6 +56,7 @@ export async function workBatches<T>(
   receive: Receive<T>,
   handler: BatchHandler<T>,
   options: BatchWorkOptions,
+  maxRunning: number,
 ): Promise<void> {
   const title = `${context.layout.title}: workBatches`;
   checkOptions(options, knownOptions, title);
@@ -65,7 +69,14 @@ export async function workBatches<T>(
   const supervisor = new Supervisor(context, options, title);
   // A reserved token blocks other starts without counting as one, and it would expire during a longer wait.
   const waitMs = Math.min(maxWaitMs, rate ? rate.perMs / 10 : Infinity);
-  const settings = { handler, maxBatchSize, waitMs, concurrency };
+  const fullSize = Math.min(maxBatchSize, maxRunning, rate?.max ?? Infinity);
+  const settings = {
+    handler,
+    maxBatchSize: fullSize,
+    waitMs,
+    concurrency,
+    hasPermits: maxRunning < Infinity,
+  };
   return supervisor.run(concurrency * maxBatchSize, () => [
     new BatchWorker(context, receive, supervisor, settings).run(),
   ]);
@@ -76,6 +87,7 @@ interface Settings<T> {
   readonly maxBatchSize: number;
   readonly waitMs: number;
   readonly concurrency: number;
+  readonly hasPermits: boolean;
 }
 
 /** Decides when to claim jobs and when to start a batch. */
@@ -89,6 +101,8 @@ class BatchWorker<T> {
   /** The number of handlers that may start. */
   #free: number;
   #startedAt = -Infinity;
+  /** How long the latest handler took. */
+  #handlerMs = Infinity;
   #wake = (): void => {};
   #isWakeScheduled = false;
 
@@ -118,17 +132,22 @@ class BatchWorker<T> {
 
   /** Does what is due. @returns the time until more is due, unless a job arrives or a handler finishes */
   #advance(): number {
-    const { maxBatchSize, waitMs } = this.#settings;
+    const { maxBatchSize, waitMs, hasPermits } = this.#settings;
     const buffer = this.#buffer;
     const now = this.#context.connection.runtime.now();
     if (this.#free === 0) {
-      if (now < this.#startedAt + lingerMs) return this.#startedAt + lingerMs - now;
+      if (this.#handlerMs < lingerMs && now < this.#startedAt + lingerMs)
+        return this.#startedAt + lingerMs - now;
       void buffer.clear();
       return Infinity;
     }
-    if (buffer.size < maxBatchSize && now < buffer.oldestAt + waitMs) {
+    const { oldestAt, expected } = buffer;
+    // A batch that holds permits longer to fill than to run would lower the throughput of all workers.
+    const fillMs = Math.min(maxFillMs, hasPermits ? this.#handlerMs : Infinity);
+    const dueAt = Math.max(oldestAt + waitMs, Math.min(oldestAt + fillMs, expected.until));
+    if (buffer.size < maxBatchSize && now < dueAt) {
       buffer.fillTo(this.#free * maxBatchSize);
-      return buffer.oldestAt + waitMs - now;
+      return dueAt - now;
     }
     const deliveries = buffer.take(maxBatchSize);
     if (deliveries.length > 0) this.#start(deliveries);
@@ -138,10 +157,12 @@ class BatchWorker<T> {
   #start(deliveries: readonly Delivery<T>[]): void {
     const { connection } = this.#context;
     this.#free--;
-    this.#startedAt = connection.runtime.now();
+    const startedAt = (this.#startedAt = connection.runtime.now());
     // The next claim is requested in the turn that settles this batch, so that one request does both.
     const onHandled = (): void => {
       this.#free++;
+      this.#handlerMs = connection.runtime.now() - startedAt;
+      this.#buffer.expected.batchHandled(deliveries);
       this.#wake();
     };
     const { handler } = this.#settings;

@@ -1,0 +1,71 @@
+import type { Runtime } from '../../../base/runtime.js';
+import type { Delivery } from '../delivery.js';
+import type { ClaimListener, ClaimReport, WorkerSlot } from '../receive-call.js';
+
+/**
+ * How long to wait for the next claim, in round trips. That covers acquiring a token, a permit or a group slot
+ * that is free, so a longer silence means that a limit is reached.
+ */
+const patienceInRoundTrips = 8;
+const minPatienceMs = 10;
+
+/** Predicts whether more jobs are about to join the batch that is filling. No guarantee depends on it. */
+export class ExpectedJobs implements ClaimListener {
+  readonly #runtime: Runtime;
+  readonly #onChange: () => void;
+  /** The receives whose job is claimed, and is being read or validated. */
+  readonly #arriving = new Set<WorkerSlot>();
+  /** The groups whose slots were freed by a recent batch, and whose next job has not arrived. */
+  readonly #groups = new Set<string>();
+  #groupsUntil = -Infinity;
+  #backlogUntil = -Infinity;
+  /** The revision of the batch's first claim. Jobs that become ready later are no reason to wait. */
+  #firstRevision: bigint | undefined;
+  #patienceMs = minPatienceMs;
+
+  /** @param onChange called when `until` may have decreased although no job has arrived */
+  constructor(runtime: Runtime, onChange: () => void) {
+    this.#runtime = runtime;
+    this.#onChange = onChange;
+  }
+
+  /** The time until which another job is expected. */
+  get until(): number {
+    if (this.#arriving.size > 0) return Infinity;
+    return Math.max(this.#backlogUntil, this.#groups.size > 0 ? this.#groupsUntil : -Infinity);
+  }
+
+  claimed(slot: WorkerSlot, { revision, readyRevision, roundTripMs, mayLeaveJobs }: ClaimReport): void {
+    this.#arriving.add(slot);
+    this.#firstRevision ??= revision;
+    this.#patienceMs = Math.max(minPatienceMs, patienceInRoundTrips * roundTripMs);
+    const hasBacklog = mayLeaveJobs && readyRevision < this.#firstRevision;
+    this.#backlogUntil = hasBacklog ? this.#runtime.now() + this.#patienceMs : -Infinity;
+  }
+
+  dropped(slot: WorkerSlot): void {
+    this.#arriving.delete(slot);
+    this.#onChange();
+  }
+
+  idle(): void {
+    this.#backlogUntil = -Infinity;
+    this.#onChange();
+  }
+
+  arrived(slot: WorkerSlot, { job }: Delivery): void {
+    this.#arriving.delete(slot);
+    if (job.body.group !== undefined) this.#groups.delete(job.body.group);
+  }
+
+  batchStarted(): void {
+    this.#arriving.clear(); // a validation that hangs delays only one batch
+    this.#groups.clear();
+    this.#firstRevision = undefined;
+  }
+
+  batchHandled(deliveries: readonly Delivery[]): void {
+    for (const { job } of deliveries) if (job.body.group !== undefined) this.#groups.add(job.body.group);
+    this.#groupsUntil = this.#runtime.now() + this.#patienceMs;
+  }
+}
