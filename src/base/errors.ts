@@ -31,6 +31,11 @@ const brand = Symbol.for('conclave.error');
 
 export abstract class ConclaveError extends Error {
   abstract readonly code: ErrorCode;
+  /**
+   * Set if `enqueueAll` or `enqueueFlow` failed after storing some jobs. It has an entry for each job of the call,
+   * in the given order: the job's result if it is known to be stored, and otherwise undefined.
+   */
+  declare readonly enqueued?: readonly ({ readonly id: string; readonly created: boolean } | undefined)[];
 
   constructor(message: string, options?: ErrorOptions) {
     super(message, options);

@@ -1,7 +1,8 @@
 import { ConflictError } from '../base/errors.js';
 import type { InputOf } from '../base/schema.js';
+import { areDuplicates } from '../queue/enqueue/duplicates.js';
 import type { JobToPut } from '../queue/enqueue/next-job.js';
-import { jobsPerTransaction, splitForTransactions } from '../queue/model/batch.js';
+import { bytesPerTransaction, jobsPerTransaction, splitForTransactions } from '../queue/model/batch.js';
 import type { Entry } from './checkpoint.js';
 import { digestOf } from './digest.js';
 import type { CheckedOutboxOptions, OutboxId, OutboxRow } from './options.js';
@@ -63,7 +64,11 @@ export class Batches<T, Id extends OutboxId> {
       throw new ConflictError(
         `${title}: the first ${rejected.size} rows cannot be enqueued and are blocking all other rows. Correct or delete them.`,
       );
-    const [first = []] = splitForTransactions(jobs.map(({ job }) => job));
+    const [first = []] = splitForTransactions(
+      jobs.map(({ job }) => job),
+      bytesPerTransaction,
+      areDuplicates,
+    );
     return jobs.slice(0, first.length);
   }
 

@@ -4,6 +4,7 @@ import { sleep } from '../base/runtime.js';
 import type { InputOf } from '../base/schema.js';
 import type { ClientContext } from '../hold/client-context.js';
 import type { Hold } from '../hold/hold.js';
+import { withoutDuplicates } from '../queue/enqueue/duplicates.js';
 import { beginSending } from '../queue/enqueue/tracing.js';
 import type { Move } from '../queue/model/batch.js';
 import { toQueues } from '../queue/enqueue/next-job.js';
@@ -150,11 +151,11 @@ export class Relay<T, Id extends OutboxId> {
     this.#ownership.add(added);
     const entries = [...kept, ...added];
     const unchanged = compare.modRevision(this.#key, '=', from.modRevision);
-    const prepared = jobs.map(({ job }) => job);
+    const prepared = withoutDuplicates(jobs.map(({ job }) => job));
     // The jobs do not inherit this span's trace, because the rows are related only by when they were read.
     const sending = jobs[0] && beginSending(jobs[0].context, prepared);
     try {
-      const puts = await toQueues(jobs);
+      const puts = await toQueues(jobs.filter(({ job }) => prepared.includes(job)));
       const { succeeded, header } = await this.#connection.store.txn(
         {
           if: [unchanged, ...leadership.guard(), ...room.if, ...puts.if],

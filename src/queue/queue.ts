@@ -21,6 +21,7 @@ import { Consumer, type JobsLeft } from './worker/consumer.js';
 import { DeadLetters } from './manage/dead-letters.js';
 import type { Delivery } from './worker/delivery.js';
 import { EnqueueAbort } from './enqueue/enqueue-abort.js';
+import { withEnqueued } from './enqueue/partial-failure.js';
 import { type Enqueued, Producer } from './enqueue/producer.js';
 import { type QueueEvent, queueEvents } from './read/events.js';
 import { type FlowOptions, prepareFlow } from './enqueue/flow.js';
@@ -162,16 +163,16 @@ export class Queue<T = unknown> {
   ): Promise<readonly Enqueued[]> {
     const what = this.#title('enqueue');
     return EnqueueAbort.run(checkSignal({ signal }, what), what, (abort) =>
-      this.#producer.enqueue([[value, options]], abort),
+      this.#producer.enqueue([[value, options]], { abort }),
     );
   }
 
   /**
-   * Adds several jobs to the queue, in the given order. Each batch of up to 40 jobs is enqueued atomically.
-   * Up to 100 jobs without ids or groups share a transaction, unless the queue has a `maxSize`.
+   * Adds several jobs to the queue, in the given order. The call is atomic if it has at most 40 jobs, which fit
+   * in a request of 1.5 MB, have distinct ids and do not use `replace`.
    *
-   * @throws the same errors as `enqueue`. If the call needs several transactions, the jobs from those before
-   *   the failure stay in the queue.
+   * @throws the same errors as `enqueue`. Jobs that were stored before the failure stay in the queue, and the
+   *   error's `enqueued` says which.
    */
   enqueueAll(
     jobs: readonly NewJob<InputOf<T>, JobId>[],
@@ -188,7 +189,15 @@ export class Queue<T = unknown> {
     const inputs = (jobs as readonly NewJob<unknown, JobId>[]).map(
       ({ value, ...rest }) => [value, rest] as const,
     );
-    return EnqueueAbort.run(signalOf(options, what), what, (abort) => this.#producer.enqueue(inputs, abort));
+    const results: (Enqueued | undefined)[] = [];
+    try {
+      return await EnqueueAbort.run(signalOf(options, what), what, (abort) =>
+        this.#producer.enqueue(inputs, { abort, results }),
+      );
+    } catch (error) {
+      const enqueued = inputs.map((_, i) => results[i]);
+      throw withEnqueued(error, what, enqueued);
+    }
   }
 
   /**
@@ -216,11 +225,17 @@ export class Queue<T = unknown> {
     options?: AbortOptions,
   ): Promise<readonly Enqueued[]> {
     const what = this.#title('enqueueFlow');
+    const results: (Enqueued | undefined)[] = [];
+    const inGivenOrder = (): readonly (Enqueued | undefined)[] => {
+      const byId = new Map(results.map((each) => [each?.id, each]));
+      return jobs.map(({ id }) => byId.get(String(id)));
+    };
     return EnqueueAbort.run(signalOf(options, what), what, async (abort) => {
-      const prepared = await prepareFlow(this.#context, this.#options, jobs);
-      const results = new Map((await this.#producer.send(prepared, abort)).map((each) => [each.id, each]));
+      await this.#producer.send(await prepareFlow(this.#context, this.#options, jobs), { abort, results });
       this.#maintenance.use()(); // during a rolling deploy, no worker may be able to resolve dependencies
-      return jobs.flatMap(({ id }) => results.get(String(id)) ?? []);
+      return inGivenOrder().flatMap((each) => each ?? []);
+    }).catch((error: unknown) => {
+      throw results.length > 0 ? withEnqueued(error, what, inGivenOrder()) : error;
     });
   }
 

@@ -258,6 +258,15 @@ describe('relayOutbox', () => {
     expect([...seen]).toEqual([undefined]);
   });
 
+  it('relays rows with one job id in full batches', async () => {
+    await using shop = await Shop.open();
+    shop.rows = upTo(80).map((id) => ({ id, value: id, options: { id: 'same' } }));
+    await shop.relay();
+    expect(await shop.sentAfter(1)).toEqual([1]);
+    const { kvs } = await shop.world.store.get(checkpointKey);
+    expect([shop.rows, kvs[0]?.version]).toEqual([[], 3n]); // the third write empties the checkpoint
+  });
+
   it('splits large rows, many groups and duplicate job ids into valid transactions', async () => {
     await using shop = await Shop.open();
     shop.rows = [

@@ -176,6 +176,7 @@ describe('an aborted enqueue', () => {
     abort();
 
     expect(await enqueueing).toBeInstanceOf(OutcomeUnknownError);
+    expect(await enqueueing).toHaveProperty('enqueued.39.created', true);
     await world.advance(100);
     world.latency(client, {});
     expect(await queue.inspect()).toMatchObject({ ready: 41 });

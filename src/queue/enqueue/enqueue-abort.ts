@@ -9,10 +9,8 @@ const advice = 'Jobs may have been enqueued. Give them ids to make it safe to ca
  */
 export class EnqueueAbort {
   readonly signal: AbortSignal;
-  /** Whether a transaction with jobs of this call was sent, and is not known to have failed. */
-  #isInFlight = false;
-  /** Whether a transaction with jobs of this call was applied. */
-  #hasCommitted = false;
+  /** The requests of this call so far, one for each of its transactions. */
+  readonly requests: { readonly mayBeApplied?: boolean }[] = [];
 
   /** Settles like `enqueue`, unless the signal aborts first. */
   static run<T>(
@@ -24,21 +22,12 @@ export class EnqueueAbort {
     const abort = new EnqueueAbort(signal);
     return abortableWrites(
       { signal, what, advice },
-      () => abort.#isInFlight || abort.#hasCommitted,
+      () => abort.requests.some(({ mayBeApplied }) => mayBeApplied),
       () => raceSignal(enqueue(abort), signal),
     );
   }
 
   private constructor(signal: AbortSignal) {
     this.signal = signal;
-  }
-
-  onSend(): void {
-    this.#isInFlight = true;
-  }
-
-  onResponse(isApplied: boolean): void {
-    this.#isInFlight = false;
-    this.#hasCommitted ||= isApplied;
   }
 }

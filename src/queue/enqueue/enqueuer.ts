@@ -1,20 +1,30 @@
 import type { ClientContext } from '../../hold/client-context.js';
-import { Budget, splitForTransactions } from '../model/batch.js';
+import { Budget, bytesPerTransaction, splitForTransactions } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import type { PreparedJob } from '../model/prepare-job.js';
+import type { CreateRequest, JobOutcome } from './create-request.js';
+import { areDuplicates } from './duplicates.js';
 import type { EnqueueAbort } from './enqueue-abort.js';
-import { type CreateRequest, JobCreator, type JobOutcome } from './job-creator.js';
+import { JobCreator } from './job-creator.js';
+import { OutageTimeouts } from './outage-timeouts.js';
 import { replaceJob } from './replace.js';
 
+/** What can end a call early. */
+export interface CallLimits {
+  readonly abort?: EnqueueAbort | undefined;
+  /** The start of the call's timeout, by `Runtime.now()`. @default now */
+  readonly calledAt?: number;
+}
+
+/** The outcome of a job, or the error of its replacement, which fails independently of the other jobs. */
+export type JobResult = JobOutcome | { readonly error: unknown };
+
 /** A call that is waiting for a transaction. */
-interface Call {
+interface Call extends CreateRequest {
   jobs: readonly PreparedJob[];
   /** Applies the size limit of the caller's `Queue` object. */
   readonly creator: JobCreator;
-  readonly abort: EnqueueAbort | undefined;
-  readonly result: Promise<readonly JobOutcome[]>;
-  readonly resolve: CreateRequest['resolve'];
-  readonly reject: CreateRequest['reject'];
+  readonly result: Promise<readonly JobResult[]>;
 }
 
 /** The enqueuers that have pending calls, by the prefix of the queue. */
@@ -30,6 +40,7 @@ const active = new WeakMap<ClientContext, Map<string, Enqueuer>>();
 export class Enqueuer {
   readonly #context: QueueContext;
   readonly #creator: JobCreator;
+  readonly #timeouts: OutageTimeouts;
   readonly #calls: Call[] = [];
   /** The last call in `#calls` for each caller-supplied id. */
   readonly #lastCallFor = new Map<string, Call>();
@@ -40,24 +51,25 @@ export class Enqueuer {
   constructor(context: QueueContext, maxSize: number) {
     this.#context = context;
     this.#creator = new JobCreator(context, maxSize);
+    this.#timeouts = OutageTimeouts.of(context.connection);
   }
 
   /**
    * Splits the jobs of one call into transactions. Batches of `jobsPerTransaction` jobs are merged where more
-   * jobs fit, and never divided, because `enqueueAll` promises that each of them is atomic.
+   * jobs fit, and never divided, so that each of them is atomic.
    */
   split(jobs: readonly PreparedJob[]): readonly (readonly PreparedJob[])[] {
     if (jobs.length === 1) return [jobs];
     const merged: PreparedJob[][] = [];
-    let budget = new Budget();
-    for (const batch of splitForTransactions(jobs)) {
+    let budget = new Budget(areDuplicates);
+    for (const batch of splitForTransactions(jobs, bytesPerTransaction, areDuplicates)) {
       const capacity = this.#creator.capacityFor(batch);
       const last = merged.at(-1);
       if (last && budget.add(batch, capacity)) {
-        last.push(...batch);
+        for (const job of batch) last.push(job);
         continue;
       }
-      budget = new Budget();
+      budget = new Budget(areDuplicates);
       budget.add(batch, capacity);
       merged.push([...batch]);
     }
@@ -65,17 +77,17 @@ export class Enqueuer {
   }
 
   /**
-   * Enqueues jobs that fit in one transaction and have distinct ids. All `Queue` objects of one queue share an
+   * Enqueues one of the batches that `split` returned. All `Queue` objects of one queue share an
    * enqueuer while it has pending calls, because their transactions would otherwise conflict.
    */
-  enqueue(jobs: readonly PreparedJob[], abort?: EnqueueAbort): Promise<readonly JobOutcome[]> {
+  enqueue(jobs: readonly PreparedJob[], limits: CallLimits): Promise<readonly JobResult[]> {
     const { connection, layout } = this.#context;
     const enqueuers = active.get(connection) ?? new Map<string, Enqueuer>();
     active.set(connection, enqueuers);
     const shared = enqueuers.get(layout.prefix) ?? this;
     enqueuers.set(layout.prefix, shared);
-    const coalesced = abort ? undefined : shared.#coalesce(jobs, this.#creator);
-    return coalesced ?? shared.#add(jobs, this.#creator, abort);
+    const coalesced = limits.abort ? undefined : shared.#coalesce(jobs, this.#creator);
+    return coalesced ?? shared.#add(jobs, this.#creator, limits);
   }
 
   /**
@@ -85,24 +97,48 @@ export class Enqueuer {
   #coalesce(
     jobs: readonly PreparedJob[],
     { maxSize }: JobCreator,
-  ): Promise<readonly JobOutcome[]> | undefined {
+  ): Promise<readonly JobResult[]> | undefined {
     const job = soleReplacement(jobs);
     const call = job && this.#lastCallFor.get(job.id);
     const earlier = call && soleReplacement(call.jobs);
-    if (!job || !earlier || call.abort || call.creator.maxSize !== maxSize) return undefined;
+    if (!job || !earlier || call.abort || call.timeout || call.creator.maxSize !== maxSize) return undefined;
     // A replacement without a due time keeps the previous one.
     call.jobs = [job.runAt === undefined ? { ...job, runAt: earlier.runAt, delayMs: earlier.delayMs } : job];
-    return call.result.then(([outcome]) => [{ existing: outcome?.existing ?? 'waiting', groups: [] }]);
+    return call.result.then((results) =>
+      results.map((result) =>
+        'error' in result ? result : { existing: result.existing ?? 'waiting', groups: [] },
+      ),
+    );
   }
 
   #add(
     jobs: readonly PreparedJob[],
     creator: JobCreator,
-    abort?: EnqueueAbort,
-  ): Promise<readonly JobOutcome[]> {
-    let settlers: Pick<Call, 'resolve' | 'reject'> = { resolve: () => {}, reject: () => {} };
-    const result = new Promise<readonly JobOutcome[]>((resolve, reject) => (settlers = { resolve, reject }));
-    const call = { jobs, creator, abort, result, ...settlers };
+    { abort, calledAt = this.#context.connection.runtime.now() }: CallLimits,
+  ): Promise<readonly JobResult[]> {
+    let settle: (results: readonly JobResult[] | Promise<readonly JobResult[]>) => void;
+    let fail: Call['reject'];
+    const result = new Promise<readonly JobResult[]>((resolve, reject) => {
+      settle = resolve;
+      fail = reject;
+    });
+    const call: Call = {
+      jobs,
+      creator,
+      abort,
+      result,
+      mayBeApplied: false,
+      resolve: (outcomes) => {
+        this.#timeouts.remove(tracked);
+        settle(call.jobs.some(({ replaces }) => replaces) ? this.#replaceExisting(call, outcomes) : outcomes);
+      },
+      reject: (error) => {
+        this.#timeouts.remove(tracked);
+        fail(error);
+      },
+    };
+    const tracked = this.#timeouts.add(call, this.#context.layout.title, calledAt);
+    abort?.requests.push(call);
     this.#calls.push(call);
     for (const { id, body } of jobs) if (body.isNamed) this.#lastCallFor.set(id, call);
     if (!this.#isSending) void this.#send();
@@ -116,14 +152,7 @@ export class Enqueuer {
       await this.#context.connection.store.untilNextBatch(); // lets the calls until then join the transaction
       const calls = this.#nextBatch();
       if (!calls[0]) break;
-      await calls[0].creator.create(
-        calls.map((call) => ({
-          jobs: call.jobs,
-          abort: call.abort,
-          resolve: (all) => this.#onCreated(call, all),
-          reject: call.reject,
-        })),
-      );
+      await calls[0].creator.create(calls);
     }
     this.#isSending = false;
     if (this.#replacing.size === 0) active.get(this.#context.connection)?.delete(this.#context.layout.prefix);
@@ -131,7 +160,7 @@ export class Enqueuer {
 
   /** Removes the first calls that fit in one transaction, except those that must wait for a replacement. */
   #nextBatch(): readonly Call[] {
-    const budget = new Budget();
+    const budget = new Budget(areDuplicates);
     const blocked = new Set(this.#replacing);
     const batch: Call[] = [];
     const skipped: Call[] = [];
@@ -155,21 +184,23 @@ export class Enqueuer {
     return batch;
   }
 
-  #onCreated({ jobs, creator, resolve, reject }: Call, outcomes: readonly JobOutcome[]): void {
-    if (!jobs.some(({ replaces }) => replaces)) return resolve(outcomes);
+  #replaceExisting({ jobs, creator }: Call, outcomes: readonly JobOutcome[]): Promise<readonly JobResult[]> {
     const replacing = outcomes.map(async (outcome, i) => {
       const job = jobs[i];
       return job?.replaces && outcome.existing ? this.#replace(job, creator) : outcome;
     });
-    Promise.all(replacing).then(resolve, reject);
+    return Promise.all(replacing);
   }
 
-  async #replace(job: PreparedJob, creator: JobCreator): Promise<JobOutcome> {
+  async #replace(job: PreparedJob, creator: JobCreator): Promise<JobResult> {
     const create = (): Promise<readonly JobOutcome[]> =>
       new Promise((resolve, reject) => void creator.create([{ jobs: [job], resolve, reject }]));
     this.#replacing.add(job.id);
     try {
       return await replaceJob(this.#context, job, create);
+    } catch (error) {
+      this.#timeouts.onError(error);
+      return { error };
     } finally {
       this.#replacing.delete(job.id);
       if (!this.#isSending) void this.#send();

@@ -1,12 +1,11 @@
+import { isConclaveError } from '../../base/errors.js';
 import type { ClientContext } from '../../hold/client-context.js';
 import type { QueueContext } from '../model/context.js';
 import type { JobId } from '../model/job-id.js';
 import type { KnownJobState } from '../model/locate.js';
 import type { CheckedQueueOptions, EnqueueOptions } from '../model/options.js';
 import { prepareJob, type PreparedJob, prepareWithoutSchema } from '../model/prepare-job.js';
-import type { EnqueueAbort } from './enqueue-abort.js';
-import { Enqueuer } from './enqueuer.js';
-import type { JobOutcome } from './job-creator.js';
+import { type CallLimits, Enqueuer, type JobResult } from './enqueuer.js';
 import { beginSending, withTrace } from './tracing.js';
 
 export interface Enqueued {
@@ -27,6 +26,11 @@ export interface ProducerListener {
   readonly onGroup: (group: string) => void;
   /** Called when a job may have a pending next run, which only maintenance starts. */
   readonly onNextRun: () => void;
+}
+
+interface SendOptions extends CallLimits {
+  /** Collects the result of each job in order, or undefined for one that failed, for the report of a failure. */
+  readonly results?: (Enqueued | undefined)[];
 }
 
 type JobInput = readonly [value: unknown, options: EnqueueOptions<JobId>];
@@ -54,27 +58,28 @@ export class Producer {
    *
    * @throws synchronously or as a rejection
    */
-  enqueue(jobs: readonly JobInput[], abort?: EnqueueAbort): Promise<readonly Enqueued[]> {
+  enqueue(jobs: readonly JobInput[], call: SendOptions = {}): Promise<readonly Enqueued[]> {
     const context = this.#context;
     const prepared = this.#options.schema
       ? Promise.all(jobs.map(([value, options]) => prepareJob(context, this.#options, value, options)))
       : jobs.map(([value, options]) => prepareWithoutSchema(context, this.#options, value, options));
     const turn = this.#takeTurn(jobs.map(([, options]) => options));
     return turn || prepared instanceof Promise
-      ? this.#sendInTurn(prepared, turn, abort)
-      : this.send(prepared, abort);
+      ? this.#sendInTurn(prepared, turn, call)
+      : this.send(prepared, call);
   }
 
   /** Replacements reach the enqueuer in call order, even if an asynchronous schema validates them out of order. */
   async #sendInTurn(
     preparing: PreparedJob[] | Promise<PreparedJob[]>,
     turn: Turn | undefined,
-    abort: EnqueueAbort | undefined,
+    call: SendOptions,
   ): Promise<readonly Enqueued[]> {
     try {
       const prepared = preparing instanceof Promise ? await preparing : preparing;
+      const calledAt = this.#context.connection.runtime.now();
       if (turn?.earlier) await turn.earlier;
-      return await this.send(prepared, abort, turn?.end);
+      return await this.send(prepared, { ...call, calledAt }, turn?.end);
     } finally {
       turn?.end();
     }
@@ -83,53 +88,62 @@ export class Producer {
   /** Sends one transaction at a time. @param onSubmitted called when the enqueuer has the last batch */
   send(
     jobs: readonly PreparedJob[],
-    abort?: EnqueueAbort,
+    call: SendOptions,
     onSubmitted?: () => void,
   ): Promise<readonly Enqueued[]> {
     const batches = this.#enqueuer.split(jobs);
     return batches.length === 1
-      ? this.#sendBatch(jobs, abort, onSubmitted)
-      : this.#sendEach(batches, abort, onSubmitted);
+      ? this.#sendBatch(jobs, call, onSubmitted)
+      : this.#sendEach(batches, call, onSubmitted);
   }
 
   async #sendEach(
     batches: readonly (readonly PreparedJob[])[],
-    abort?: EnqueueAbort,
+    call: SendOptions,
     onSubmitted?: () => void,
   ): Promise<readonly Enqueued[]> {
-    const enqueued: Enqueued[] = [];
+    const enqueued: (readonly Enqueued[])[] = [];
     for (const batch of batches)
-      enqueued.push(
-        ...(await this.#sendBatch(batch, abort, batch === batches.at(-1) ? onSubmitted : undefined)),
-      );
-    return enqueued;
+      enqueued.push(await this.#sendBatch(batch, call, batch === batches.at(-1) ? onSubmitted : undefined));
+    return enqueued.flat();
   }
 
   #sendBatch(
     jobs: readonly PreparedJob[],
-    abort?: EnqueueAbort,
+    call: SendOptions,
     onSubmitted?: () => void,
   ): Promise<readonly Enqueued[]> {
     const sending = beginSending(this.#context, jobs);
     const enqueueing = this.#enqueuer
       .enqueue(
         jobs.map((job) => withTrace(job, sending)),
-        abort,
+        call,
       )
-      .then((outcomes) => this.#report(jobs, outcomes));
+      .then((outcomes) => this.#report(jobs, outcomes, call));
     sending?.endWith(enqueueing);
     onSubmitted?.();
     return enqueueing;
   }
 
-  #report(jobs: readonly PreparedJob[], outcomes: readonly JobOutcome[]): readonly Enqueued[] {
-    if (outcomes.some(({ groups }) => groups.length > 0))
-      for (const group of new Set(outcomes.flatMap(({ groups }) => groups))) this.#listener.onGroup(group);
-    if (outcomes.some(({ isNextRun }) => isNextRun)) this.#listener.onNextRun();
-    return jobs.map(({ id }, i) => {
+  /** @throws the error of a failed replacement, after reporting the other jobs */
+  #report(
+    jobs: readonly PreparedJob[],
+    all: readonly JobResult[],
+    { results }: SendOptions,
+  ): readonly Enqueued[] {
+    const outcomes = all.map((result) => ('error' in result ? undefined : result));
+    if (outcomes.some((outcome) => outcome?.groups.length))
+      for (const group of new Set(outcomes.flatMap((outcome) => outcome?.groups ?? [])))
+        this.#listener.onGroup(group);
+    if (outcomes.some((outcome) => outcome?.isNextRun)) this.#listener.onNextRun();
+    const enqueued = jobs.map(({ id }, i) => {
       const reason = outcomes[i]?.existing;
       return reason ? { id, created: false, reason } : { id, created: true };
     });
+    if (results) enqueued.forEach((each, i) => results.push(outcomes[i] && each));
+    if (!outcomes.includes(undefined)) return enqueued;
+    const errors = all.flatMap((result) => ('error' in result ? [result.error] : []));
+    throw errors.find((error) => isConclaveError(error, 'OUTCOME_UNKNOWN')) ?? errors[0];
   }
 
   /** @param options not validated yet @returns undefined if the call replaces no job */

@@ -9,7 +9,7 @@ import type { PreparedJob } from '../model/prepare-job.js';
 import type { NewBody } from '../model/records.js';
 import { rewriteWaiting } from '../model/rewrite.js';
 import { transition } from '../model/transition.js';
-import type { JobOutcome } from './job-creator.js';
+import type { JobOutcome } from './create-request.js';
 
 /**
  * Implements `EnqueueOptions.replace` for a job whose id was taken.
@@ -34,7 +34,7 @@ export function replaceJob(
       else outcome = (await create()).find(({ existing }) => !existing);
       if (outcome) return outcome;
       wait.waitReason =
-        ': the job with this id keeps changing state, or another application overwrote it. Nothing was changed. Retry the call, or remove the job with clear().';
+        ': the job with this id keeps changing state, or another application overwrote it. Nothing was changed. Retry later, or remove the job with clear().';
       await sleep(runtime, backoffMs(runtime, conflicts, conflictBackoff), { signal });
     }
   });

@@ -1,10 +1,13 @@
 import { toText } from '../../base/bytes.js';
+import { ResourceExhaustedError } from '../../base/errors.js';
 import { compare, get, type GetOp, prefix, put } from '../../store/model/operations.js';
 import type { GetResult } from '../../store/model/results.js';
 import { idIn } from '../model/lane.js';
 import type { QueueLayout } from '../model/keys.js';
 import { jobsPerTransaction, type Move } from '../model/batch.js';
 import type { PreparedJob } from '../model/prepare-job.js';
+import type { CreateRequest } from './create-request.js';
+import { withoutDuplicates } from './duplicates.js';
 
 /** The size of a queue at one revision. */
 export interface QueueSize {
@@ -36,7 +39,7 @@ export class SizeLimit {
 
   readsFor(jobs: readonly PreparedJob[]): readonly GetOp[] {
     const layout = this.#layout;
-    const named = jobs.filter(({ body }) => body.isNamed);
+    const named = withoutDuplicates(jobs).filter(({ body }) => body.isNamed);
     return [
       get(prefix(layout.jobs), { countOnly: true }),
       get(layout.puts, { keysOnly: true }),
@@ -55,9 +58,30 @@ export class SizeLimit {
     };
   }
 
+  /** Rejects the requests for which the queue has no room, and returns the others. */
+  admit(requests: readonly CreateRequest[], size: QueueSize): readonly CreateRequest[] {
+    const existing = new Set(size.existing);
+    let free = size.free;
+    return requests.filter(({ jobs, reject }) => {
+      const more = newAmong(jobs, existing);
+      if (more <= free) {
+        free -= more;
+        for (const { id } of jobs) existing.add(id);
+        return true;
+      }
+      reject(
+        new ResourceExhaustedError(
+          `${this.#layout.title} is full: ${size.jobs} jobs are waiting or running, and ${more} more would exceed its maxSize of ${this.maxSize}. ` +
+            'Nothing was enqueued. Retry after some jobs have finished.',
+        ),
+      );
+      return false;
+    });
+  }
+
   /** Returns a move that fails if other producers may have used the room for these jobs since the count. */
   guard(size: QueueSize, jobs: readonly PreparedJob[]): Move {
-    const free = size.free - newAmong(jobs, size);
+    const free = size.free - newAmong(jobs, size.existing);
     const others = BigInt(Math.floor(free / jobsPerTransaction));
     return {
       if: [compare.version(this.#layout.puts, '<', size.puts + others + 1n)],
@@ -67,6 +91,6 @@ export class SizeLimit {
 }
 
 /** Counts the jobs that are not in the queue yet. */
-export function newAmong(jobs: readonly PreparedJob[], { existing }: QueueSize): number {
-  return jobs.filter(({ id }) => !existing.has(id)).length;
+function newAmong(jobs: readonly PreparedJob[], existing: ReadonlySet<string>): number {
+  return withoutDuplicates(jobs).filter(({ id }) => !existing.has(id)).length;
 }

@@ -48,20 +48,24 @@ export interface Sized {
   readonly bytes: number;
 }
 
-/** Splits jobs, in order, into batches that each fit in one transaction and contain no id twice. */
+/** Checks whether two jobs with the same id may be in one batch, of which the caller sends only one. */
+type AreDuplicates<Job> = (earlier: Job, later: Job) => boolean;
+
+/** Splits jobs, in order, into batches that each fit in one transaction. Only duplicates share an id in a batch. */
 export function splitForTransactions<Job extends Sized>(
   jobs: readonly Job[],
   maxBytes: number = bytesPerTransaction,
+  areDuplicates?: AreDuplicates<Job>,
 ): readonly (readonly Job[])[] {
   const batches: Job[][] = [];
-  let budget = new Budget(maxBytes);
+  let budget = new Budget(areDuplicates, maxBytes);
   for (const job of jobs) {
     const last = batches.at(-1);
     if (last && budget.add([job])) {
       last.push(job);
       continue;
     }
-    budget = new Budget(maxBytes);
+    budget = new Budget(areDuplicates, maxBytes);
     budget.add([job]);
     batches.push([job]);
   }
@@ -69,12 +73,15 @@ export function splitForTransactions<Job extends Sized>(
 }
 
 /** Tracks how full a transaction is. */
-export class Budget {
-  readonly #ids = new Set<string>();
+export class Budget<Job extends Sized> {
+  /** The largest job with each id. */
+  readonly #jobs = new Map<string, Job>();
+  readonly #areDuplicates: AreDuplicates<Job> | undefined;
   #freeBytes: number;
   #maxJobs = Infinity;
 
-  constructor(maxBytes: number = bytesPerTransaction) {
+  constructor(areDuplicates?: AreDuplicates<Job>, maxBytes: number = bytesPerTransaction) {
+    this.#areDuplicates = areDuplicates;
     this.#freeBytes = maxBytes;
   }
 
@@ -84,12 +91,19 @@ export class Budget {
    * @param maxJobs the number of jobs that a transaction may have if it includes these
    * @returns whether they were added
    */
-  add(jobs: readonly Sized[], maxJobs: number = jobsPerTransaction): boolean {
-    const bytes = jobs.reduce((sum, job) => sum + job.bytes, 0);
+  add(jobs: readonly Job[], maxJobs: number = jobsPerTransaction): boolean {
+    let count = this.#jobs.size;
+    let bytes = 0;
+    for (const job of jobs) {
+      const earlier = this.#jobs.get(job.id);
+      if (!earlier) count++;
+      else if (!this.#areDuplicates?.(earlier, job)) return false;
+      bytes += Math.max(0, job.bytes - (earlier?.bytes ?? 0));
+    }
     const limit = Math.min(this.#maxJobs, maxJobs);
-    const isFull = this.#ids.size + jobs.length > limit || bytes > this.#freeBytes;
-    if (this.#ids.size > 0 && (isFull || jobs.some(({ id }) => this.#ids.has(id)))) return false;
-    for (const { id } of jobs) this.#ids.add(id);
+    if (this.#jobs.size > 0 && (count > limit || bytes > this.#freeBytes)) return false;
+    for (const job of jobs)
+      if (job.bytes >= (this.#jobs.get(job.id)?.bytes ?? 0)) this.#jobs.set(job.id, job);
     this.#freeBytes -= bytes;
     this.#maxJobs = limit;
     return true;

@@ -107,10 +107,7 @@ interface JobReader {
   readonly options: EnqueueOptions;
 }
 
-/**
- * The number of jobs that fit in one transaction. Batches of this size keep the count reported after a
- * failure exact.
- */
+/** The number of jobs between two updates of the output. */
 const perTransaction = 40;
 
 /** Enqueues the lines of stdin as they arrive, without waiting for more input. */
@@ -122,17 +119,18 @@ async function pushLines(
   using status = new StatusLine();
   let count = 0;
   let lineNumber = 0;
+  const report = (enqueued: readonly Enqueued[]): void => {
+    count += enqueued.length;
+    if (isJson) for (const each of enqueued) print(each);
+    status.show(progressBar(count, undefined, 'jobs enqueued'));
+  };
   const push = async (lines: readonly string[]): Promise<void> => {
     const jobs = lines.flatMap((line) => {
       lineNumber++;
       return line.trim() === '' ? [] : [{ value: read(line, `line ${lineNumber}`), ...options }];
     });
-    for (let from = 0; from < jobs.length; from += perTransaction) {
-      const enqueued = await queue.enqueueAll(jobs.slice(from, from + perTransaction));
-      count += enqueued.length;
-      if (isJson) for (const each of enqueued) print(each);
-      status.show(progressBar(count, undefined, 'jobs enqueued'));
-    }
+    for (let from = 0; from < jobs.length; from += perTransaction)
+      report(await queue.enqueueAll(jobs.slice(from, from + perTransaction)));
   };
   const interruption = signals.interruption();
   const onAbort = (): void => void process.stdin.destroy(interruption.reason as Error);
@@ -147,6 +145,7 @@ async function pushLines(
     }
     await push([rest.replace(/\r$/, '')]);
   } catch (error) {
+    if (isConclaveError(error) && error.enqueued) report(error.enqueued.flatMap((each) => each ?? []));
     status.clear();
     // The outcome of the last request may be unknown.
     warn(`${isConclaveError(error) ? 'at least ' : ''}${count} enqueued before the command stopped`);
