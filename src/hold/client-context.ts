@@ -58,6 +58,8 @@ export class ClientContext {
   readonly closing: AbortSignal;
   /** Aborts when `close` has finished waiting for callbacks. */
   readonly closed: AbortSignal;
+  /** When a lost session was last replaced. */
+  reconnectedAt: number = -Infinity;
 
   readonly #stopper = new PublicAbortController();
   readonly #closer = new AbortController();
@@ -116,7 +118,9 @@ export class ClientContext {
       this.closing.throwIfAborted();
       // The ID of a single session's lease is public, so all keys have to be attached to it.
       const options = this.isForOneSession ? { ...this.options, keysPerLease: undefined } : this.options;
+      const wasLost = this.#session !== undefined;
       this.#session = await Session.open(this.store, options, this.closed);
+      if (wasLost) this.reconnectedAt = this.runtime.now();
       return this.#session;
     });
     return this.#nextOpening;

@@ -26,6 +26,8 @@ import { RevivedTickets } from './revived-tickets.js';
  * time. The loss is then reported as `stalled` instead of `expired`.
  */
 const stallMs = 250;
+/** Enough for a few round trips, without holding up a shutdown during an outage. */
+const lastWritesMs = 1_000;
 
 const lossDescriptions: Readonly<Record<SessionLostReason, string>> = {
   expired: 'its lease was not renewed in time',
@@ -42,6 +44,9 @@ interface SessionParts {
   readonly group: SessionGroup;
 }
 
+/** Returns the work that it has started, which must not reject. */
+type InterruptionListener = () => readonly Promise<void>[];
+
 /** The state that a session shares with its extensions. */
 class SessionGroup {
   /** The session, followed by its extensions. */
@@ -49,6 +54,7 @@ class SessionGroup {
   readonly backgroundWork: Set<Promise<void>> = new Set();
   /** The dependents that `close` is waiting for, by the result of their `stop`. */
   readonly stopping: Map<Promise<void>, Dependent> = new Map();
+  readonly onInterrupted: InterruptionListener[] = [];
   /** No member has an earlier deadline. It saves `isAlive` from visiting every member on every call. */
   aliveUntil = Infinity;
 }
@@ -67,6 +73,8 @@ class SessionGroup {
  */
 export class Session {
   readonly leaseId: bigint;
+  /** The last segment of the session key. An extension has the id of its session. */
+  readonly id: string;
   readonly key: string;
   readonly options: SessionOptions;
   readonly epoch: Epoch;
@@ -129,6 +137,8 @@ export class Session {
     this.#closed = parts.closed;
     this.#generation = store.generation;
     this.key = sessionKey(options.namespace, leaseId);
+    const [main] = group.members;
+    this.id = main?.id ?? this.key.slice(this.key.lastIndexOf('/') + 1);
     this.names = new TicketNames(leaseId);
     this.receipts = new Receipts(receiptPrefix(options.namespace, leaseId));
     this.signal = this.#controller.signal;
@@ -325,6 +335,18 @@ export class Session {
     this.#dependents.remove(dependent);
   }
 
+  /**
+   * Calls `listener` if the session ends in a healthy process: it is closed, or lost without a stall. `close`
+   * waits up to `lastWritesMs` for the listener's work.
+   */
+  onInterrupted(listener: InterruptionListener): void {
+    this.#group.onInterrupted.push(listener);
+  }
+
+  #interrupt(): readonly Promise<void>[] {
+    return this.#group.onInterrupted.splice(0).flatMap((listener) => listener());
+  }
+
   /** Tracks background work that `close` waits for. The promise must not reject. */
   runInBackground(work: Promise<void>): void {
     this.#backgroundWork.add(work);
@@ -371,12 +393,12 @@ export class Session {
     await drained;
     // Check `#stopping`, not `#dependents`, which is cleared when the session is lost. Callbacks may still be
     // running then, and revoking the lease would take away the safety margin that they need to stop.
-    if (this.#stopping.size > 0) {
-      for (const member of members) member.#abandon();
-    } else {
-      this.#lose('closed');
-      await Promise.all([...members].map((member) => member.#revoke()));
-    }
+    const isAbandoned = this.#stopping.size > 0;
+    const lastWrites = this.isAlive() ? this.#interrupt() : [];
+    if (isAbandoned) for (const member of members) member.#abandon();
+    else this.#lose('closed');
+    if (lastWrites.length > 0) await settledWithin(this.#runtime, Promise.all(lastWrites), lastWritesMs);
+    if (!isAbandoned) await Promise.all([...members].map((member) => member.#revoke()));
   }
 
   /**
@@ -471,6 +493,9 @@ export class Session {
   #lose(reason: SessionLostReason, why?: string): void {
     if (this.signal.aborted) return;
     const error = this.#lossError(reason, why);
+    // After a stall, the event that etcd has removed the lease may be handled before the deadline timer.
+    const wasStalled = reason === 'stalled' || this.#runtime.now() > this.#earliestDeadline() + stallMs;
+    if (!wasStalled) void this.#interrupt();
     for (const member of this.#group.members) {
       if (member.signal.aborted) continue; // a listener noticed the loss first
       member.#end(error);

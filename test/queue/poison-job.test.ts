@@ -1,77 +1,68 @@
-import { expect, it } from 'vitest';
-import type { Conclave, Delivery } from '../../src/index.js';
+import { describe, expect, it } from 'vitest';
+import { prefix } from '../../src/store/model/operations.js';
 import { World } from '../../src/testing/index.js';
+import { crashWith, jobsOf, named, recorder } from './crashes.js';
 
-/** Enqueues jobs in the queue `q`, and lets a worker crash once with all of them. */
-async function crashWith(world: World, ids: readonly string[]): Promise<void> {
-  const doomed = await world.client({ sessionTtlMs: 3_000 });
-  const queue = doomed.queue('q');
-  await queue.enqueueAll(ids.map((id) => ({ id, value: null })));
-  await world.run(Promise.all(ids.map(() => queue.receive())));
-  world.crash(doomed);
-}
+const minute = 60_000;
+const ignore = () => {};
+/** One crash makes a job a suspect. */
+const strict = { maxCrashes: 2 };
 
-/** Returns a handler that takes `ms`, and the ids that were running whenever it started. */
-function recorder(
-  world: World,
-  client: Conclave,
-  ms: number,
-): { readonly handler: (delivery: Delivery) => Promise<void>; readonly seen: string[] } {
-  const running = new Set<string>();
-  const seen: string[] = [];
-  const handler = async ({ id }: Delivery): Promise<void> => {
-    seen.push([...running.add(id)].join());
-    await world.sleep(client, ms);
-    running.delete(id);
-  };
-  return { handler, seen };
-}
-
-/** Restarts a worker process whenever the job `poison` crashes it. Returns the number of crashes. */
-async function runUntilStable(world: World, queues: readonly string[], maxCrashes: number): Promise<number> {
+/** Restarts a worker process whenever a job `poison…` crashes it, until the queues are empty. */
+async function runUntilEmpty(world: World, { queues = ['q'], maxCrashes = 3, ms = 20_000, concurrency = 5 }) {
+  const idsIn = async (area: string) =>
+    (await world.store.get(prefix('conclave/queue/'), { keysOnly: true })).kvs.flatMap(
+      ({ key }) => Buffer.from(key).toString().split(`/${area}/`)[1] ?? [],
+    );
   let crashes = 0;
-  for (let starts = 0; starts === crashes; starts++) {
-    const client = await world.client({ sessionTtlMs: 3_000 });
-    const handler = async ({ id }: Delivery): Promise<void> => {
-      await world.sleep(client, id === 'poison' ? 10_000 : 20_000);
-      if (id !== 'poison') return;
-      crashes++;
+  for (let starts = 0; (await idsIn('job')).length > 0 && crashes < 20; await world.advance(10_000)) {
+    if (starts > crashes) continue;
+    const client = await world.client();
+    const generation = ++starts;
+    const handler = async ({ id }) => {
+      await world.sleep(client, id.startsWith('poison') ? ms / 2 : ms);
+      if (!id.startsWith('poison')) return;
+      crashes = generation;
       world.crash(client);
     };
     for (const name of queues)
-      client
-        .queue(name, { maxCrashes })
-        .work(handler, { concurrency: 5 })
-        .catch(() => {});
-    await world.advance(120_000);
+      client.queue(name, { maxCrashes }).work(handler, { concurrency }).catch(ignore);
   }
-  return crashes;
+  return { crashes, dead: await idsIn('dead') };
 }
 
-it.each([2, 3, 5])(
-  'only the poison job is dead-lettered, after %i crashes #poison-alone',
-  async (maxCrashes) => {
-    await using world = await World.open();
-    const queue = (await world.client()).queue('q');
-    const ids = ['a', 'b', 'poison', 'c', 'd'];
-    await queue.enqueueAll(ids.map((id) => ({ id, value: null })));
+async function worldWith(ids: readonly string[]) {
+  const world = await World.open({ trace: false });
+  await (await world.client({ sessionTtlMs: 10 * minute })).queue('q').enqueueAll(jobsOf(ids));
+  return world;
+}
 
-    expect(await runUntilStable(world, ['q'], maxCrashes)).toBe(maxCrashes);
+describe('only a poison job is dead-lettered', () => {
+  it.each([2, 3, 5])('after %i crashes #poison-alone', async (maxCrashes) => {
+    await using world = await worldWith(['a', 'b', 'poison', 'c', 'd']);
+    expect(await runUntilEmpty(world, { maxCrashes })).toEqual({ crashes: maxCrashes, dead: ['poison'] });
+  });
 
-    const states = await Promise.all(ids.map(async (id) => (await queue.get(id))?.state));
-    expect(states).toEqual(['completed', 'completed', 'dead', 'completed', 'completed']);
-  },
-);
+  it('although a job of another queue shares its process #poison-queues', async () => {
+    await using world = await worldWith(['poison']);
+    await (await world.client()).queue('other').enqueue(null, { id: 'healthy' });
+    const outcome = await runUntilEmpty(world, { queues: ['q', 'other'], maxCrashes: 2 });
+    expect(outcome).toEqual({ crashes: 2, dead: ['poison'] });
+  });
 
-it('a poison job does not dead-letter a job of another queue in its process #poison-queues', async () => {
-  await using world = await World.open();
-  const producer = await world.client();
-  await producer.queue('q').enqueue(null, { id: 'poison' });
-  await producer.queue('other').enqueue(null, { id: 'healthy' });
+  it.each([0, 9, 22])('if a second one follows after %i jobs, in a backlog', async (gap) => {
+    await using world = await worldWith(['a', 'poison1', ...named(gap, 'g'), 'poison2', ...named(40)]);
+    const { crashes, dead } = await runUntilEmpty(world, {});
+    expect(dead).toEqual(['poison1', 'poison2']);
+    expect(crashes).toBeLessThanOrEqual(6);
+  });
 
-  expect(await runUntilStable(world, ['q', 'other'], 3)).toBe(3);
-
-  expect(await producer.queue('other').get('healthy')).toMatchObject({ state: 'completed' });
+  it('if the suspects take too long to all run alone #poison-spared', async () => {
+    await using world = await worldWith(['a', 'b', 'poison']);
+    const { crashes, dead } = await runUntilEmpty(world, { maxCrashes: 2, ms: 13 * minute });
+    expect(dead).toEqual(['poison']);
+    expect(crashes).toBeLessThanOrEqual(2 + 3);
+  });
 });
 
 it('jobs keep running concurrently after a crash that leaves them more than one to spare', async () => {
@@ -83,80 +74,226 @@ it('jobs keep running concurrently after a crash that leaves them more than one 
 
   await world.advance(20_000);
 
-  expect(seen.at(-1)?.split(',')).toHaveLength(3);
+  expect(seen.at(-1)).toBe('a,b,c');
 });
 
-it('a suspect runs between the jobs of all Queue objects of its process #poison-drain', async () => {
-  await using world = await World.open();
-  await crashWith(world, ['suspect']);
-  const client = await world.client();
-  const { handler, seen } = recorder(world, client, 20_000);
-  await client.queue('q').enqueue(null, { id: 'before' });
-  for (let i = 0; i < 2; i++) void client.queue('q', { maxCrashes: 2 }).work(handler, { concurrency: 2 });
-  await world.advance(10_000);
-  await client.queue('q').enqueue(null, { id: 'after' });
+describe('a suspect', () => {
+  /** Starts a process whose slots are never all free, with jobs of 7 s that start 3.5 s apart. */
+  async function busyProcess(world: World, options = {}) {
+    const client = await world.client();
+    const queue = client.queue('q', { ...strict, ...options });
+    const record = recorder(world, client, 7_000);
+    await queue.enqueueAll(jobsOf(named(60)));
+    void queue.work(record.handler);
+    await world.advance(3_500);
+    void client.queue('q', { ...strict, ...options }).work(record.handler);
+    return { ...record, queue, client };
+  }
 
-  await world.advance(60_000);
+  /** Advances until the job `suspect` is delayed for longer than a deferral. */
+  async function untilReserved(world: World, queue) {
+    const { enqueuedAt } = await queue.get('suspect');
+    while (!((await queue.get('suspect')).runAt - enqueuedAt > world.now() + 30_000)) {
+      expect(world.now()).toBeLessThan(3 * minute);
+      await world.advance(500);
+    }
+  }
 
-  expect(seen).toEqual(['before', 'suspect', 'after']);
-});
+  it('is passed by later jobs while its process is busy #poison-pass', async () => {
+    await using world = await World.open();
+    await crashWith(world, ['suspect']);
+    const client = await world.client();
+    const { handler, seen, startedAt } = recorder(world, client, 20_000);
+    await client.queue('q').enqueue(null, { id: 'before' });
+    void client.queue('q', strict).work(handler, { concurrency: 3 });
+    await world.advance(10_000);
+    await client.queue('q').enqueue(null, { id: 'after' });
 
-it('another process takes the suspect that a busy process cannot start, and the busy process continues', async () => {
-  await using world = await World.open();
-  await crashWith(world, ['suspect']);
-  const [busy, idle] = [await world.client(), await world.client()];
-  const [one, other] = [recorder(world, busy, 50_000), recorder(world, idle, 50_000)];
-  await busy.queue('q').enqueue(null, { id: 'before' });
-  void busy.queue('q', { maxCrashes: 2 }).work(one.handler, { concurrency: 2 });
-  await world.advance(10_000);
-  await busy.queue('q').enqueue(null, { id: 'after' });
+    await world.advance(minute);
 
-  void idle.queue('q', { maxCrashes: 2 }).work(other.handler, { concurrency: 2 });
-  await world.advance(2_000);
+    expect(seen).toEqual(['before', 'before,after', 'suspect']);
+    expect(startedAt['after']).toBeLessThan(10_100);
+  });
 
-  expect([one.seen, other.seen]).toEqual([['before', 'before,after'], ['suspect']]);
-  await world.advance(60_000);
-});
+  it.each([{}, { maxRunning: 2 }])(
+    'runs alone in a process that is never idle, with %j #poison-drain',
+    async (options) => {
+      await using world = await World.open();
+      await crashWith(world, ['suspect']);
+      const { seen, startedAt } = await busyProcess(world, options);
 
-it('a process that cannot start a suspect does not keep its permit from other processes #poison-permit', async () => {
-  await using world = await World.open();
-  await crashWith(world, ['suspect']);
-  const [busy, idle] = [await world.client(), await world.client()];
-  const [one, other] = [recorder(world, busy, 50_000), recorder(world, idle, 50_000)];
-  const options = { maxCrashes: 2, maxRunning: 2 };
-  await busy.queue('q').enqueue(null, { id: 'before' });
-  void busy.queue('q', options).work(one.handler, { concurrency: 2 });
-  await world.advance(10_000);
+      await world.advance(2 * minute);
 
-  void idle.queue('q', options).work(other.handler, { concurrency: 2 });
-  await world.advance(2_000);
-
-  expect([one.seen, other.seen]).toEqual([['before'], ['suspect']]);
-  await world.advance(60_000);
-});
-
-it('a suspect that waits for another job of its queue is delayed by a minute #poison-deadlock', async () => {
-  await using world = await World.open();
-  await crashWith(world, ['parent']);
-  const queue = (await world.client()).queue('q', { maxCrashes: 2 });
-  void queue.work(
-    async ({ id }) => {
-      if (id === 'parent') await queue.waitFor((await queue.enqueue(null, { id: 'child' })).id);
+      expect(seen.filter((ids) => ids.includes('suspect'))).toEqual(['suspect']);
+      expect(startedAt['suspect']).toBeLessThan(1.5 * minute);
+      expect(seen.at(-1)).toMatch(/^j\d+,j\d+$/);
     },
-    { concurrency: 2 },
   );
 
-  await world.advance(70_000);
+  it('holds up only the process that has reserved it', async () => {
+    await using world = await World.open();
+    await crashWith(world, ['suspect']);
+    const { queue } = await busyProcess(world);
+    await untilReserved(world, queue);
+    const other = await world.client();
+    const { handler, seen } = recorder(world, other, 1_000);
 
-  expect(await queue.get('parent')).toMatchObject({ state: 'completed' });
+    void other.queue('q', strict).work(handler, { concurrency: 3 });
+    await world.advance(100);
+
+    expect(seen).toHaveLength(3);
+  });
+
+  it.each(['cancel', 'pause'])('does not start after a %s while it is reserved', async (call) => {
+    await using world = await World.open();
+    await crashWith(world, ['suspect']);
+    const { queue, seen } = await busyProcess(world);
+    await untilReserved(world, queue);
+
+    await (call === 'cancel' ? queue.cancel('suspect') : queue.pause());
+    await world.advance(20_000);
+    expect(seen).not.toContain('suspect');
+
+    await queue.resume();
+    await world.advance(20_000);
+    expect(seen.includes('suspect')).toBe(call === 'pause');
+    expect(seen.at(-1)).toMatch(/^j\d+,j\d+$/);
+  });
+
+  it('keeps its position in its group #poison-group', async () => {
+    await using world = await World.open();
+    await crashWith(world, ['suspect'], { group: 'g' });
+    const { queue, startedAt } = await busyProcess(world);
+    await queue.enqueue(null, { id: 'next', group: 'g', priority: 5 });
+
+    await world.advance(2 * minute);
+
+    expect(startedAt['next']).toBeGreaterThanOrEqual(startedAt['suspect'] + 7_000);
+  });
+
+  it('does not start if an older release has given its group slot to another job #poison-slot', async () => {
+    await using world = await World.open();
+    await crashWith(world, ['suspect'], { group: 'g' });
+    const { queue, seen } = await busyProcess(world);
+    await untilReserved(world, queue);
+
+    await world.store.put('conclave/queue/q/slot/g/0', 'j59');
+    await world.advance(20_000);
+
+    expect(seen).not.toContain('suspect');
+  });
+
+  it.each([{}, { maxRunning: 2 }])('goes to a process that is idle, with %j', async (limit) => {
+    await using world = await World.open();
+    await crashWith(world, ['suspect']);
+    const [busy, idle] = [await world.client(), await world.client()];
+    const [one, other] = [recorder(world, busy, 50_000), recorder(world, idle, 50_000)];
+    await busy.queue('q').enqueue(null, { id: 'before' });
+    void busy.queue('q', { ...strict, ...limit }).work(one.handler, { concurrency: 2 });
+    await world.advance(10_000);
+
+    void idle.queue('q', { ...strict, ...limit }).work(other.handler, { concurrency: 2 });
+    await world.advance(21_000); // two deferrals
+
+    expect([one.seen, other.seen]).toEqual([['before'], ['suspect']]);
+  });
+
+  it('leaves the other permits to other processes #poison-permit', async () => {
+    await using world = await World.open();
+    await crashWith(world, ['suspect']);
+    const [busy, idle] = [await world.client(), await world.client()];
+    const [one, other] = [recorder(world, busy, 50_000), recorder(world, idle, 50_000)];
+    const options = { ...strict, maxRunning: 2 };
+    void busy.queue('q', options).work(one.handler, { concurrency: 2 });
+    await world.advance(10_000);
+    void idle.queue('q', options).work(other.handler, { concurrency: 2 });
+    await busy.queue('q').enqueue(null, { id: 'after' });
+
+    await world.advance(2_000);
+
+    expect([one.seen, other.seen]).toEqual([['suspect'], ['after']]);
+  });
+
+  it('that waits for another job of its queue is delayed by a minute #poison-deadlock', async () => {
+    await using world = await World.open();
+    await crashWith(world, ['parent']);
+    const queue = (await world.client()).queue('q', strict);
+    const handler = async ({ id }) => {
+      if (id === 'parent') await queue.waitFor((await queue.enqueue(null, { id: 'child' })).id);
+    };
+    void queue.work(handler, { concurrency: 2 });
+
+    await world.advance(70_000);
+
+    expect(await queue.get('parent')).toMatchObject({ state: 'completed' });
+  });
+
+  it('of one queue delays no other job of another queue', async () => {
+    await using world = await World.open();
+    await crashWith(world, named(3), { name: 'videos' });
+    const client = await world.client();
+    void client.queue('videos', strict).work(recorder(world, client, 5 * minute).handler, { concurrency: 3 });
+    await world.advance(5_000);
+    await crashWith(world, ['suspect']);
+    const { handler, seen } = recorder(world, client, 1_000);
+    void client.queue('q', strict).work(handler);
+    await world.advance(5_000);
+
+    await client.queue('q').enqueue(null, { id: 'fresh' });
+    await world.advance(100);
+
+    expect(seen).toEqual(['fresh']);
+  });
+
+  it('starts its batch without waiting for it to fill #poison-batch', async () => {
+    await using world = await World.open();
+    await crashWith(world, ['suspect']);
+    const queue = (await world.client()).queue('q', strict);
+    void queue.workBatches(ignore, { maxWaitMs: 30_000 });
+
+    await world.advance(4_000);
+
+    expect(await queue.get('suspect')).toMatchObject({ state: 'completed' });
+  });
 });
 
-it('receive is not delayed by suspects', async () => {
-  await using world = await World.open();
-  await crashWith(world, ['a', 'b']);
-  const queue = (await world.client()).queue('q', { maxCrashes: 2 });
+describe('many suspects', () => {
+  it('that wait for each other all start after about ten minutes #poison-limit', async () => {
+    await using world = await World.open({ trace: false });
+    await crashWith(world, named(3));
+    const client = await world.client();
+    const barrier = client.cyclicBarrier('all', { parties: 3 });
+    const queue = client.queue('q', strict);
+    void queue.work(({ signal }) => barrier.wait({ signal }).then(ignore), { concurrency: 3 });
 
-  const deliveries = await world.run(Promise.all([queue.receive(), queue.receive()]), { limitMs: 10_000 });
+    await world.advance(11.1 * minute);
 
-  for (const delivery of deliveries) await delivery.ack();
+    for (const id of named(3)) expect(await queue.get(id)).toMatchObject({ state: 'completed' });
+  });
+
+  it('take turns with later jobs #poison-turns', async () => {
+    await using world = await World.open({ trace: false });
+    await crashWith(world, named(20));
+    const client = await world.client();
+    const { handler, startedAt } = recorder(world, client, 10_000);
+    void client.queue('q', strict).work(handler, { concurrency: 20 });
+    await world.advance(5_000);
+
+    await client.queue('q').enqueue(null, { id: 'fresh' });
+    await world.advance(10_000);
+    expect(startedAt).toHaveProperty('fresh');
+
+    await world.advance(20 * 10_000 + 2 * minute);
+    expect(Object.keys(startedAt)).toHaveLength(21);
+  });
+
+  it('do not delay receive', async () => {
+    await using world = await World.open();
+    await crashWith(world, ['a', 'b']);
+    const queue = (await world.client()).queue('q', strict);
+
+    const deliveries = await world.run(Promise.all([queue.receive(), queue.receive()]), { limitMs: 10_000 });
+
+    for (const delivery of deliveries) await delivery.ack();
+  });
 });

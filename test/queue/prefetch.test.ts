@@ -433,7 +433,7 @@ describe('prefetching with other features', () => {
       await world.advance(60_000);
     }
     const last = await startWorker(world);
-    await world.advance(5_000);
+    await world.advance(31_000); // the delay after a second crash
 
     const states = await Promise.all(range(0, 40).map(async (id) => (await queue.get(String(id)))?.state));
     expect(states).toEqual(range(0, 40).map((id) => (id === slowJob ? 'dead' : 'completed')));

@@ -2,6 +2,7 @@ import { chunks } from '../../base/chunks.js';
 import { isConclaveError } from '../../base/errors.js';
 import { get, type GetOp, prefix } from '../../store/model/operations.js';
 import { runningAt, type RunningLocation } from '../model/location.js';
+import type { Target } from '../model/target.js';
 import { transition } from '../model/transition.js';
 import {
   bodiesPerRead,
@@ -13,6 +14,7 @@ import {
   readEach,
   withBodies,
 } from './move-jobs.js';
+import { planRecoveries, type Recovery } from './plan-recoveries.js';
 import type { Loop, MaintenanceContext, Pass } from './reconcile.js';
 import { ClaimWatch, unpaired } from './watch-claims.js';
 
@@ -36,8 +38,9 @@ export async function rescueOrphans(loop: Loop): Promise<Pass> {
     suspects.clear();
     const orphans = await orphansAmong(context, ids);
     if (orphans.length > 0) context.connection.runtime.probe('queue.orphans');
+    const recoveries = await planRecoveries(context, orphans);
     for (const chunk of chunks(orphans, bodiesPerRead))
-      for (const id of await rescue(context, chunk)) suspects.add(id);
+      for (const id of await rescue(context, chunk, recoveries)) suspects.add(id);
     if (suspects.size > 0) loop.retry();
   };
 }
@@ -57,47 +60,56 @@ async function orphansAmong(
   return orphans.flatMap((kv) => ifReadable(() => runningAt(kv, undefined)) ?? []);
 }
 
-/** @returns the ids of the jobs that changed after they were read */
+/** @returns the ids of the jobs that changed after they were read, or that have no recovery yet */
 async function rescue(
   context: MaintenanceContext,
   orphans: readonly RunningLocation[],
+  recoveries: ReadonlyMap<string, Recovery>,
 ): Promise<ReadonlySet<string>> {
   const { connection, layout, retention } = context;
-  const jobs = await withBodies(context, orphans);
+  const undecided = orphans.flatMap(({ id }) => (recoveries.has(id) ? [] : [id]));
+  const jobs = await withBodies(
+    context,
+    orphans.filter(({ id }) => recoveries.has(id)),
+  );
   const reads = jobs.map(({ id }) => get(layout.cancelOf(id), { keysOnly: true }));
   const cancels = await readEach(context, reads);
   const moves: PlannedMove[] = [];
   for (const [i, job] of jobs.entries()) {
     const cancelRevision = cancels[i]?.createRevision ?? 0n;
     const lease = cancelRevision > 0n ? await retention.leaseIfRetained() : undefined;
-    moves.push(recovery(context, { ...job, cancelRevision }, lease));
+    const recovery = recoveries.get(job.id);
+    if (recovery) moves.push(moveOf(context, { ...job, cancelRevision }, recovery, lease));
   }
   const conflicts = await moveJobs(context, moves).catch((error: unknown) => {
     if (isConclaveError(error, 'NOT_FOUND')) retention.forget(); // These moves use no other lease.
     throw error;
   });
   connection.runtime.probe('queue.reclaimed');
-  return conflicts;
+  return new Set([...undecided, ...conflicts]);
 }
 
-function recovery(
+function moveOf(
   context: MaintenanceContext,
   from: RunningLocation,
+  { blame, isDead, delayMs }: Recovery,
   lease: bigint | undefined,
 ): PlannedMove {
   const { layout } = context;
   const { id, body, record, routing } = from;
-  const { maxCrashes = context.maxCrashes, holder } = record;
+  const { holder } = record;
   const at = context.connection.runtime.wallNow();
-  const isDead = record.crashes + 1 >= maxCrashes;
   const build: PlannedMove['build'] = (position) => {
     if (!body) return discard(layout, from);
     if (from.cancelRevision)
       return transition(layout, { cause: 'stop', from, to: { kind: 'cancelled', at, lease } });
+    const waiting: Target =
+      delayMs > 0 ? { kind: 'delayed', runAt: at + delayMs, keepsSlot: true } : { kind: 'lane', position };
     return transition(layout, {
       cause: 'crash',
       from,
-      to: isDead ? { kind: 'dead', reason: 'crashed', at } : { kind: 'lane', position },
+      to: isDead ? { kind: 'dead', reason: 'crashed', at } : waiting,
+      blame,
       failure: { at, error: `its worker ${holder ? `${holder.name} ` : ''}was lost` },
     });
   };

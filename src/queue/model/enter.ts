@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { compare, type Op, prefix, put, remove, txn } from '../../store/model/operations.js';
 import { bytesPerTransaction, type Move } from './batch.js';
-import { firstLaneOf } from './floors.js';
+import { firstLaneOf, type Position } from './floors.js';
 import type { QueueLayout } from './keys.js';
 import { type Lane, revisionIn } from './lane.js';
 import { isUnfinished, isWaiting, type JobLocation } from './location.js';
@@ -88,9 +88,10 @@ class Mover {
       isWaiting(from) && from.modRevision > 0n && from.key.startsWith(lane.prefix)
         ? from.key
         : lane.keyOf(revision, index, this.#id);
+    const front = this.#frontAfterLoss(ready, position);
     const floors = (...lanes: Lane[]): Move['if'] =>
-      isFloorChecked ? [] : lanes.map((lane) => lane.isAbove(revision));
-    const readyKey = keyIn(ready);
+      isFloorChecked ? (front?.if ?? []) : lanes.map((lane) => lane.isAbove(revision));
+    const readyKey = front?.key ?? keyIn(ready);
     const hasSlot = from.state === 'running' || (from.state === 'ready' && this.#slot !== undefined);
     if (group === undefined || hasSlot) {
       const then = [...this.#store(readyKey, this.#record(this.#slot)), ...this.#freeSlotUnless(this.#slot)];
@@ -131,17 +132,19 @@ class Mover {
     return { states: ['ready', 'grouped'], key, if: floors(grouped, ready), then };
   }
 
-  toFront({ key: original, floor }: FrontTarget): Entry {
-    const lane = this.#layout.ready.lane(this.#routing.priority);
-    const before = revisionIn(lane, original);
-    const revision = before > floor ? before : floor + 1n;
-    const key = before > floor ? original : lane.keyAtFrontOf(revision, original);
-    return {
-      states: ['ready'],
-      key,
-      if: [lane.isAbove(revision)],
-      then: this.#store(key, this.#record(this.#slot)),
-    };
+  /** A job that has lost its worker has already waited for its turn. */
+  #frontAfterLoss(lane: Lane, { floorOf }: Position): Front | undefined {
+    const { from, body, record } = this.#job;
+    if (record.blame?.at === undefined || from.state === 'ready' || from.state === 'grouped')
+      return undefined;
+    const floor = floorOf?.(lane);
+    const original = body?.place.startsWith(lane.prefix) ? body.place : lane.keyOf(0n, 0, this.#id);
+    return floor === undefined ? undefined : frontOf(lane, original, floor);
+  }
+
+  toFront({ key, floor }: FrontTarget): Entry {
+    const front = frontOf(this.#layout.ready.lane(this.#routing.priority), key, floor);
+    return { states: ['ready'], ...front, then: this.#store(front.key, this.#record(this.#slot)) };
   }
 
   toDelayed({ runAt, delayMs = Infinity, keepsSlot }: DelayedTarget): Entry {
@@ -177,10 +180,14 @@ class Mover {
 
   toRunning(run: object, claim: Op): Entry {
     const key = this.#layout.activeOf(this.#id);
+    const { group } = this.#routing;
+    // An older release may free the slot of a delayed job.
+    const slot = this.#job.from.state === 'delayed' ? this.#slot : undefined;
+    const mayLoseSlot = slot !== undefined && group !== undefined;
     return {
       states: ['running'],
       key,
-      if: [],
+      if: mayLoseSlot ? [compare.value(this.#layout.slot(group, slot), '=', this.#id)] : [],
       then: [put(key, encodeRunning(this.#record(this.#slot), run)), claim],
     };
   }
@@ -254,6 +261,15 @@ class Mover {
     if (from.state !== 'delayed') return [remove(key)];
     return [txn({ if: [compare.value(key, '=', this.#id)], then: [remove(key)] })];
   }
+}
+
+/** A key at the front of a lane, and the comparison that the floor has not passed it. */
+type Front = Pick<Move, 'if'> & { readonly key: string };
+
+function frontOf(lane: Lane, original: string, floor: bigint): Front {
+  const before = revisionIn(lane, original);
+  if (before > floor) return { key: original, if: [lane.isAbove(before)] };
+  return { key: lane.keyAtFrontOf(floor + 1n, original), if: [lane.isAbove(floor + 1n)] };
 }
 
 /** The jobs of one claim share a `run`, and most of them have a fresh record. */

@@ -4,7 +4,7 @@ import { readTogether } from '../../store/read/read-together.js';
 import type { Store } from '../../store/store.js';
 import type { Move } from './batch.js';
 import type { QueueLayout } from './keys.js';
-import { hex16, type Lane } from './lane.js';
+import { floorIn, hex16, type Lane } from './lane.js';
 import type { Routing } from './records.js';
 
 /** A position at the back of a lane. */
@@ -15,6 +15,8 @@ export interface Position {
   readonly index?: number;
   /** The transaction includes a `Floors` move. Otherwise the transition fails if its lane has no floor. */
   readonly isFloorChecked?: true;
+  /** Returns the floor of a lane, if the floors were read. */
+  readonly floorOf?: (lane: Lane) => bigint | undefined;
 }
 
 /** The move that lets a whole batch enter its lanes: it checks their floors and creates missing ones. */
@@ -46,16 +48,20 @@ export async function readFloors(
 }
 
 export function floorReads(lanes: readonly Lane[]): readonly GetOp[] {
-  return lanes.map(({ floorKey }) => get(floorKey, { keysOnly: true }));
+  return lanes.map(({ floorKey }) => get(floorKey));
 }
 
 /** @param results the responses to `floorReads`, at `revision` */
 export function floorsIn(lanes: readonly Lane[], results: readonly GetResult[], revision: bigint): Floors {
   const exists = (i: number): boolean => (results[i]?.kvs.length ?? 0) > 0;
+  const floorOf = (lane: Lane): bigint | undefined => {
+    const kv = results[lanes.findIndex(({ prefix }) => prefix === lane.prefix)]?.kvs[0];
+    return kv && floorIn(kv);
+  };
   return {
     if: lanes.map((lane, i) => (exists(i) ? lane.isAbove(revision) : lane.hasNoFloor())),
     then: lanes.flatMap((lane, i) => (exists(i) ? [] : [put(lane.floorKey, hex16(revision - 1n))])),
-    at: (index) => ({ revision, index, isFloorChecked: true }),
+    at: (index) => ({ revision, index, isFloorChecked: true, floorOf }),
   };
 }
 

@@ -210,6 +210,11 @@ export class QueueLayout {
     return this.cancelled + encodeName(id);
   }
 
+  /** Returns the key that records that a worker's session ended without a crash. */
+  excuseOf(session: string): string {
+    return `${this.prefix}excused/${session}`;
+  }
+
   delayedAt(due: number, id: string): string {
     return `${this.delayedBefore(due)}/${encodeName(id)}`;
   }

@@ -29,7 +29,10 @@ export interface QueueOptions<Schema extends StandardSchema = StandardSchema> {
    */
   readonly timeoutMs?: number;
   /**
-   * The number of workers that can be lost while running a job before the job is dead-lettered. @default 3
+   * The number of consecutive worker crashes after which a job is dead-lettered. Outages that the worker
+   * survives and graceful shutdowns do not count.
+   *
+   * @default 3
    */
   readonly maxCrashes?: number;
   /**

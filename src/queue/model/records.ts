@@ -57,6 +57,7 @@ export interface JobRecord {
   readonly failures: number;
   /** The number of workers that were lost while running the job. */
   readonly crashes: number;
+  readonly blame?: Blame;
   /** The group slot that a ready or running job occupies. */
   readonly slot?: number;
   /** The most recent error. */
@@ -68,6 +69,16 @@ export interface JobRecord {
   readonly delay?: Delay;
   /** The dependencies of a held job, or of a job that was dead-lettered while it was held. */
   readonly after?: readonly Prerequisite[];
+}
+
+/** Which of a job's lost workers count toward `maxCrashes`. If an older release has dropped it, all of them do. */
+export interface Blame {
+  /** The number of lost workers that do not count. */
+  readonly forgiven: number;
+  /** When the latest worker was lost, unless the job has had a healthy run since. */
+  readonly at?: number;
+  /** The sessions of the latest workers that count. Their excuses may still arrive. */
+  readonly sessions?: readonly string[];
 }
 
 /** A job that another job depends on. */
@@ -114,6 +125,7 @@ export interface Delay {
 /** What a running job's record also contains: its worker, and the worker's queue options. */
 export interface JobRun {
   readonly holder: Holder;
+  readonly session: string;
   readonly since: number;
   readonly maxCrashes: number;
   readonly groupConcurrency: number;

@@ -34,6 +34,8 @@ export type Cause =
   | 'correctDueTime'
   | 'takeSlot'
   | 'claim'
+  | 'deferSuspect'
+  | 'claimSuspect'
   | 'step'
   | 'ack'
   | 'fail'
@@ -71,6 +73,8 @@ export const transitions: Readonly<Record<Cause, Rule>> = {
 
   // Workers.
   claim: { ...keep, from: ['ready'], to: ['running'] },
+  deferSuspect: { ...keep, from: ['ready'], to: ['delayed'] },
+  claimSuspect: { ...keep, from: ['delayed'], to: ['running'] },
   step: { ...keep, from: ['running'], to: 'same', steps: 'add' },
   ack: { ...keep, from: ['running'], to: ['completed'] },
   fail: {
@@ -85,7 +89,13 @@ export const transitions: Readonly<Record<Cause, Rule>> = {
   stop: { ...keep, from: ['running'], to: ['cancelled'] },
 
   // Maintenance.
-  crash: { ...keep, from: ['running'], to: ['ready', 'dead'], failures: 'count crash', because: 'crashed' },
+  crash: {
+    ...keep,
+    from: ['running'],
+    to: ['delayed', 'ready', 'dead'],
+    failures: 'count crash',
+    because: 'crashed',
+  },
   unblock: { ...keep, from: ['held'], to: unblocked, failures: 'reset' },
   failDependent: { ...keep, from: ['held'], to: ['dead'], failures: 'reset' },
   becomeDue: { ...keep, from: ['delayed'], to: ['grouped', 'ready'] },

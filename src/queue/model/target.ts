@@ -7,7 +7,7 @@ export type Target = LaneTarget | FrontTarget | DelayedTarget | HeldTarget | Run
 
 /**
  * The back of the job's lane: `grouped` if the job needs a group slot, and otherwise `ready`. A job that is
- * already waiting in that lane keeps its position.
+ * already waiting in that lane keeps its position, and one whose last attempt was lost goes to the front.
  */
 export interface LaneTarget {
   readonly kind: 'lane';

@@ -6,6 +6,7 @@ import type { QueueLayout } from './keys.js';
 import { guard, leave } from './leave.js';
 import { isUnfinished, type JobLocation } from './location.js';
 import {
+  type Blame,
   encode,
   freshRecord,
   type JobBody,
@@ -31,6 +32,8 @@ export interface Transition {
   readonly steps?: NonNullable<JobBody['steps']>;
   /** The failure or crash to count. */
   readonly failure?: StoredFailure;
+  /** Replaces the record's. */
+  readonly blame?: Blame | undefined;
   /** An error to record that does not count as an attempt. */
   readonly error?: string | undefined;
   readonly nextRun?: Pick<NextRunRecord, 'next' | 'runAt'>;
@@ -100,8 +103,8 @@ function nextBody(rule: Rule, body: JobBody | undefined, request: Transition): J
 }
 
 /** Applies the columns `failures` and `because`. The fields that belong to a state are added by `enter`. */
-function nextRecord(rule: Rule, record: JobRecord, { failure, error }: Transition): JobRecord {
-  const kept = history(rule, record, failure);
+function nextRecord(rule: Rule, record: JobRecord, { failure, blame, error }: Transition): JobRecord {
+  const kept = history(rule, blame ? { ...record, blame } : record, failure);
   const next = error === undefined ? kept : { ...kept, error };
   return rule.because ? { ...next, because: rule.because } : next;
 }
@@ -112,12 +115,13 @@ function history(
   failure: StoredFailure | undefined,
 ): JobRecord {
   if (effect === 'reset') return freshRecord;
-  const { failures, crashes, error, errors, because } = record;
+  const { failures, crashes, blame, error, errors, because } = record;
   const hasHistory = failures !== 0 || crashes !== 0 || (error ?? errors ?? because) !== undefined;
   if (effect === 'keep' && !hasHistory) return freshRecord;
   const kept = {
     failures,
     crashes,
+    ...(blame && { blame }),
     ...(error !== undefined && { error }),
     ...(errors && { errors }),
     ...(because && { because }),

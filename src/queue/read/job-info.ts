@@ -34,6 +34,7 @@ export interface JobInfo {
    */
   readonly attempts: number;
   readonly failures: number;
+  /** The number of lost workers, including those that do not count toward `maxCrashes`. */
   readonly crashes: number;
   /** The most recent error. */
   readonly error: string | undefined;

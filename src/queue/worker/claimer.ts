@@ -1,13 +1,15 @@
 import { isConclaveError } from '../../base/errors.js';
 import { noOlderTicket } from '../../line/rules.js';
 import { withRoom } from '../../session/lease-pool.js';
+import type { Session } from '../../session/session.js';
 import { compare } from '../../store/model/operations.js';
 import type { QueueContext } from '../model/context.js';
 import type { CheckedQueueOptions } from '../model/options.js';
 import { claim, type ClaimedJob, type ClaimRequest } from './claim.js';
 import { Delivery } from './delivery.js';
+import { excuseIfInterrupted } from './excuse.js';
+import type { Isolation } from './isolation.js';
 import type { PendingReceive, PendingReceives } from './pending-receives.js';
-import type { Quarantine } from './quarantine.js';
 import { type ReadJob, readJob } from './read-job.js';
 import type { ClaimReport } from './receive-call.js';
 import { workerTicketSpec } from './worker-ticket.js';
@@ -15,7 +17,7 @@ import { workerTicketSpec } from './worker-ticket.js';
 export interface ClaimerContext extends QueueContext {
   readonly options: CheckedQueueOptions;
   readonly pending: PendingReceives;
-  readonly quarantine: Quarantine;
+  readonly isolation: Isolation;
   /** Called with each group that may have a free slot. */
   readonly onGroup: (group: string | undefined) => void;
   /** Called when a job has finished or `pending` has changed, with the call that was put back, if any. */
@@ -39,8 +41,8 @@ export class Claimer {
 
   /** Puts back the calls that get no job. */
   async claimFor(receives: PendingReceive[], request: PlannedClaim): Promise<readonly ClaimedJob[]> {
-    const { pending, quarantine } = this.#context;
-    const untrack = quarantine.track(request.jobs.slice(0, 1));
+    const { pending } = this.#context;
+    const untrack = this.#track(request.jobs[0], request.session);
     try {
       const claiming = this.#claim(receives, request);
       this.delivering = claiming.then(
@@ -57,6 +59,16 @@ export class Claimer {
       untrack();
       pending.putBack(receives);
     }
+  }
+
+  /** Records that the session may have a claim on the job, until the returned function is called. */
+  #track(job: Pick<ClaimedJob, 'record'> | undefined, session: Session): () => void {
+    const untrack = job && this.#context.isolation.track(job);
+    const dropExcuse = excuseIfInterrupted(this.#context, session);
+    return () => {
+      untrack?.();
+      dropExcuse();
+    };
   }
 
   async #claim(receives: readonly PendingReceive[], request: PlannedClaim): Promise<readonly ClaimedJob[]> {
@@ -86,9 +98,9 @@ export class Claimer {
 
   /** Delivers the job to `receive`, or to the next pending call if that one was aborted. Never rejects. */
   async #deliver(claimed: ClaimedJob, receive: PendingReceive | undefined): Promise<void> {
-    const { options, pending, quarantine, onGroup, onChange } = this.#context;
+    const { options, pending, onGroup, onChange } = this.#context;
     const { session } = claimed.ticket;
-    const untrack = quarantine.track([claimed]);
+    const untrack = this.#track(claimed, session);
     this.running++;
     const onEnd = (putBack?: PendingReceive): void => {
       this.running--;

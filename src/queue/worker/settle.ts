@@ -12,6 +12,7 @@ import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { fastBackoff, isUnavailableOrUnknown, retry, tryAgain } from '../../store/request/retry.js';
 import { combineMoves, type Move } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
+import { afterHealthyRun } from '../model/crashes.js';
 import { deletionOf, readHistory } from '../model/history.js';
 import { floorIn } from '../model/lane.js';
 import type { RunningLocation } from '../model/location.js';
@@ -309,7 +310,8 @@ class Settlement {
           revision === undefined
             ? { kind: 'delayed', runAt: at + delayMs, delayMs, keepsSlot: this.#job.keepsSlot }
             : { kind: 'lane', position: { revision } };
-        return counted ? { cause: 'fail', from, to, failure: counted } : { cause: 'release', from, to };
+        const requeue = { from, to, blame: afterHealthyRun(from.record) };
+        return counted ? { ...requeue, cause: 'fail', failure: counted } : { ...requeue, cause: 'release' };
       }
     }
   }

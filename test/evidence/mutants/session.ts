@@ -295,15 +295,15 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'close revokes the lease within the margin of a running callback',
     file: 'src/session/session.ts',
-    find: 'if (this.#stopping.size > 0) {',
-    replace: 'if (this.#dependents.size > 0) {',
+    find: 'isAbandoned = this.#stopping.size > 0',
+    replace: 'isAbandoned = this.#dependents.size > 0',
     test: 'lock-6',
   },
   {
     name: 'close revokes the lease even though a callback has not stopped',
     file: 'src/session/session.ts',
-    find: 'if (this.#stopping.size > 0) {',
-    replace: 'if (this.#stopping.size < 0) {',
+    find: 'isAbandoned = this.#stopping.size > 0',
+    replace: 'isAbandoned = this.#stopping.size < 0',
     test: 'lock-58',
   },
   {

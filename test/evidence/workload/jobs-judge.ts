@@ -151,7 +151,15 @@ function* deliveries({ jobs, operations, lagMs = 0 }: JobsEvidence): Generator<s
 }
 
 /** Checks that a job is either finished by its worker, or dead-lettered after too many failures. */
-function* ends({ jobs, operations, entries, attempts, maxCrashes }: JobsEvidence): Generator<string> {
+function* ends({
+  jobs,
+  operations,
+  entries,
+  changes,
+  attempts,
+  maxCrashes,
+}: JobsEvidence): Generator<string> {
+  const excused = changes.flatMap(({ key }) => key.split('/excused/')[1]?.replace(/^0+/, '') ?? []);
   const nacks = grouped(
     operations.filter(({ call }) => call === 'nack'),
     ({ input }) => `${textOf(input, 'id')} ${numberOf(input, 'token')}`,
@@ -167,7 +175,14 @@ function* ends({ jobs, operations, entries, attempts, maxCrashes }: JobsEvidence
     const failures = claims.filter(
       (claim) => how(claim) !== 'return' && how(claim) !== '' && claim.end !== 'lost',
     );
-    const crashes = claims.filter(({ end }) => end === 'lost').length;
+    const sinceFailure = claims.filter(({ token }) => token > (failures.at(-1)?.token ?? 0));
+    const crashes = sinceFailure.filter(({ end }) => end === 'lost').length;
+    // A job may also be postponed, which looks like a release, and an excuse may come too late.
+    const certainCrashes = claims
+      .slice(claims.findLastIndex(({ end }) => end === 'moved') + 1)
+      .filter(
+        ({ end, life }) => end === 'lost' && !excused.some((id) => life.key.includes(`/${id}-`)),
+      ).length;
     const isForGood = failures.some((claim) => how(claim) === 'fail');
     const isDead = remembered?.key.includes('/dead/') ?? false;
     // The job had dependencies whose results were forgotten too soon.
@@ -175,7 +190,7 @@ function* ends({ jobs, operations, entries, attempts, maxCrashes }: JobsEvidence
     if (isDead && !isForGood && failures.length < attempts && crashes < maxCrashes)
       yield `${tag} is a dead letter after ${failures.length} failures and ${crashes} crashes`;
     const isCancelled = cancelledAt !== undefined;
-    if (!isDead && !isCancelled && (failures.length >= attempts || crashes > maxCrashes || isForGood))
+    if (!isDead && !isCancelled && (failures.length >= attempts || certainCrashes > maxCrashes || isForGood))
       yield `${tag} is no dead letter after ${failures.length} failures and ${crashes} crashes`;
     if (body.deleteRevision < Infinity && claims.at(-1)?.end !== 'done' && !isDead && !isCancelled)
       yield `${tag} went at revision ${body.deleteRevision}, and is neither done nor dead`;

@@ -19,9 +19,12 @@ import { drain, playRound } from './mixed/rounds.js';
 import { currentLibrary, type Library } from './library.js';
 import { type Desk, type Evidence, nemesis, type Workload } from './workload.js';
 
-/** The rows of the transition table that the workload must reach. No client damages keys, as `discard` needs. */
+/**
+ * The rows of the transition table that the workload must reach. No client damages keys, as `discard` needs, and
+ * the runs are too short for a busy process to meet a suspect.
+ */
 export const expectedRows: readonly string[] = Object.keys(transitions)
-  .filter((cause) => cause !== 'discard')
+  .filter((cause) => !['discard', 'deferSuspect', 'claimSuspect'].includes(cause))
   .map((cause) => `row ${cause}`);
 
 /** All features of a job queue in random combinations, checked against the transition table. */

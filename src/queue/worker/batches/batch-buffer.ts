@@ -3,6 +3,7 @@ import { sleep } from '../../../base/runtime.js';
 import { whenAborted } from '../../../base/when-aborted.js';
 import { backoffMs, restartBackoff } from '../../../store/request/retry.js';
 import type { QueueContext } from '../../model/context.js';
+import { crashCount } from '../../model/crashes.js';
 import { StartToken } from '../at-rate.js';
 import type { Delivery } from '../delivery.js';
 import type { Supervisor } from '../supervisor.js';
@@ -58,6 +59,12 @@ export class BatchBuffer<T> {
   /** When the oldest job arrived, or Infinity if there is none. */
   get oldestAt(): number {
     return this.#jobs[0]?.arrivedAt ?? Infinity;
+  }
+
+  /** Whether the oldest job has crashed. It is late already, and no job can join it if it is a suspect. */
+  get startsWithCrashed(): boolean {
+    const [oldest] = this.#jobs;
+    return oldest !== undefined && crashCount(oldest.delivery.job.record) > 0;
   }
 
   /** Requests jobs until `size` of them are buffered or pending. */

@@ -38,7 +38,7 @@ const knownOptions: readonly (keyof BatchWorkOptions)[] = [
   'onError',
 ];
 
-/** Well below the minute for which the quarantine keeps other jobs away from a claimed suspect. */
+/** Well below the minute for which a suspect waits for the jobs that its process has claimed. */
 const longestWaitMs = 30_000;
 
 /** The longest that a batch waits for the jobs of a backlog, unless `maxWaitMs` is longer. */
@@ -144,7 +144,10 @@ class BatchWorker<T> {
     const { oldestAt, expected } = buffer;
     // A batch that holds permits longer to fill than to run would lower the throughput of all workers.
     const fillMs = Math.min(maxFillMs, hasPermits ? this.#handlerMs : Infinity);
-    const dueAt = Math.max(oldestAt + waitMs, Math.min(oldestAt + fillMs, expected.until));
+    const dueAt = Math.max(
+      oldestAt + (buffer.startsWithCrashed ? 0 : waitMs),
+      Math.min(oldestAt + fillMs, expected.until),
+    );
     if (buffer.size < maxBatchSize && now < dueAt) {
       buffer.fillTo(this.#free * maxBatchSize);
       return dueAt - now;

@@ -92,6 +92,10 @@ function isPossible(cause: Cause, history: JobHistory, { id, at, before, after }
       return before.nextRun !== undefined && (isCalled('cancel') || isCalled('clear'));
     case 'claim':
       return after.token !== undefined;
+    case 'deferSuspect':
+      return before.record.crashes !== 0;
+    case 'claimSuspect':
+      return before.record.crashes !== 0 && after.token !== undefined;
     case 'step':
     case 'fail':
     case 'release':

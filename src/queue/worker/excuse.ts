@@ -1,0 +1,52 @@
+import { isConclaveError } from '../../base/errors.js';
+import type { Session } from '../../session/session.js';
+import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
+import type { QueueContext } from '../model/context.js';
+import { encode } from '../model/records.js';
+import { Retention } from '../model/retention.js';
+
+/** An excuse is read when a job is recovered or, if it came too late for that, at the job's next loss. */
+const keepMs = 86_400_000;
+
+/** The number of unsettled claims of each session, by queue. */
+const claimsOf = new WeakMap<Session, Map<QueueContext, number>>();
+
+/**
+ * Until the returned function is called, writes an *excuse* if the session ends in an outage or a shutdown.
+ * It tells maintenance that the jobs of this session did not crash their worker.
+ */
+export function excuseIfInterrupted(context: QueueContext, session: Session): () => void {
+  const claims = claimsOf.get(session) ?? startCounting(session);
+  const add = (change: number): void => {
+    const count = (claims.get(context) ?? 0) + change;
+    if (count > 0) claims.set(context, count);
+    else claims.delete(context);
+  };
+  add(1);
+  return () => add(-1);
+}
+
+function startCounting(session: Session): Map<QueueContext, number> {
+  const claims = new Map<QueueContext, number>();
+  claimsOf.set(session, claims);
+  session.onInterrupted(() => [...claims.keys()].map((context) => writeExcuse(context, session)));
+  return claims;
+}
+
+/** Retries until the client is closed. Never rejects: without an excuse, the loss counts as a crash. */
+async function writeExcuse({ connection, layout }: QueueContext, session: Session): Promise<void> {
+  const { runtime, store, closed: signal } = connection;
+  const retention = Retention.of(connection, keepMs);
+  const key = layout.excuseOf(session.id);
+  const write = async (): Promise<void> => {
+    // Reads first, because each grant that gets no response during an outage may leave a lease behind.
+    if ((await store.get(key, { signal })).count === 0)
+      await store.put(key, encode({}), { lease: await retention.lease(), signal });
+  };
+  const shouldRetry = (error: unknown): boolean => {
+    if (!isConclaveError(error, 'NOT_FOUND')) return isUnavailableOrUnknown(error);
+    retention.forget();
+    return true;
+  };
+  await retry(runtime, write, { signal, isBackground: true, shouldRetry }).catch(() => {});
+}

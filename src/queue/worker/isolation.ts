@@ -1,0 +1,140 @@
+import type { Store } from '../../store/store.js';
+import type { QueueContext } from '../model/context.js';
+import { isSuspect } from '../model/crashes.js';
+import type { WaitingJob } from '../model/search.js';
+import { deferSuspect } from './defer-suspect.js';
+
+/** How long a running job keeps others from starting. It may be waiting for one of them. */
+const exclusiveMs = 60_000;
+/** How long after its crash a suspect waits for an idle process, before a busy one makes room for it. */
+const patienceMs = 60_000;
+/** Deferred suspects return one by one, at random within this time or a tenth of the time since their crash. */
+const deferMs = 10_000;
+/** Long enough to wait for the running jobs, and then claim. */
+const reservationMs = exclusiveMs + deferMs;
+
+/** A job that is running, or a claim that is in flight. */
+interface Run {
+  readonly queue: string;
+  readonly isSuspect: boolean;
+  readonly since: number;
+}
+
+/** What all queues of one client share. */
+interface Process {
+  readonly runs: Set<Run>;
+  /** A suspect that this process has deferred until its running jobs have finished. */
+  reserved?: { readonly queue: string; readonly job: WaitingJob; readonly since: number } | undefined;
+}
+
+const processes = new WeakMap<Store, Process>();
+
+/**
+ * A crash counts against every job of its process, so a suspect runs without other jobs of its queue and
+ * without other suspects. One that cannot start is deferred, so that later jobs pass it.
+ */
+export class Isolation {
+  readonly #context: QueueContext;
+  readonly #maxCrashes: number;
+  readonly #process: Process;
+  /** Until then, only other jobs start. They get as much time as suspects have taken from them. */
+  #yieldsUntil = -Infinity;
+
+  constructor(context: QueueContext, maxCrashes: number) {
+    const { store } = context.connection;
+    this.#context = context;
+    this.#maxCrashes = maxCrashes;
+    this.#process = processes.get(store) ?? { runs: new Set() };
+    processes.set(store, this.#process);
+  }
+
+  /** The suspect to claim before any other job of this queue. */
+  get reserved(): WaitingJob | undefined {
+    const reserved = this.#reservation();
+    return reserved?.queue === this.#context.layout.prefix ? reserved.job : undefined;
+  }
+
+  /** Returns the leading jobs that may start now, or what to do if the first one may not. */
+  admit(jobs: readonly WaitingJob[]): readonly WaitingJob[] | 'wait' | 'defer' {
+    const { reserved } = this;
+    if (reserved) return jobs[0] === reserved && !this.#isBusy() ? [reserved] : 'wait';
+    if (this.#hasRun((run) => run.isSuspect && this.#excludes(run))) return 'wait';
+    const firstSuspect = jobs.findIndex((job) => this.#isSuspect(job));
+    if (firstSuspect !== 0) return firstSuspect < 0 ? jobs : jobs.slice(0, firstSuspect);
+    return this.#takesSuspect() && !this.#isBusy() ? jobs.slice(0, 1) : 'defer';
+  }
+
+  /** Defers the suspects among these jobs, and reserves the first if it has waited long enough. */
+  async defer(jobs: readonly WaitingJob[]): Promise<void> {
+    const { connection, layout } = this.#context;
+    const { runtime } = connection;
+    const now = runtime.wallNow();
+    const deferOne = async (ready: WaitingJob, index: number): Promise<void> => {
+      const waitedMs = now - (ready.record.blame?.at ?? now);
+      const reserves = index === 0 && waitedMs >= patienceMs && this.#takesSuspect();
+      const delayMs = Math.ceil(runtime.random() * Math.max(deferMs, waitedMs / 10));
+      // A correction for clock skew would move the job, so a reservation has a fixed time.
+      const due = reserves ? { runAt: now + reservationMs } : { runAt: now + delayMs, delayMs };
+      const job = await deferSuspect(this.#context, ready, due);
+      if (job && reserves && this.#takesSuspect())
+        this.#process.reserved = { queue: layout.prefix, job, since: runtime.now() };
+    };
+    await Promise.all(jobs.filter((job) => this.#isSuspect(job)).map(deferOne));
+  }
+
+  /** Counts a job as running until the returned function is called. */
+  track(job: Pick<WaitingJob, 'record'>): () => void {
+    const { runs, reserved } = this.#process;
+    if (job === reserved?.job) {
+      this.#process.reserved = undefined;
+      this.#yieldAfter(reserved.since);
+    }
+    const run = { queue: this.#context.layout.prefix, isSuspect: this.#isSuspect(job), since: this.#now() };
+    runs.add(run);
+    return () => {
+      runs.delete(run);
+      if (run.isSuspect) this.#yieldAfter(run.since);
+    };
+  }
+
+  /** Records that no job is waiting. */
+  caughtUp(): void {
+    this.#yieldsUntil = -Infinity;
+  }
+
+  #yieldAfter(since: number): void {
+    this.#yieldsUntil = Math.max(this.#yieldsUntil, since) + 2 * Math.min(this.#now() - since, exclusiveMs);
+  }
+
+  #takesSuspect(): boolean {
+    return this.#now() >= this.#yieldsUntil && !this.#reservation() && !this.#hasRun((run) => run.isSuspect);
+  }
+
+  /** A reservation ends when its job is due again. */
+  #reservation(): Process['reserved'] {
+    const { reserved } = this.#process;
+    return reserved && this.#now() < reserved.since + reservationMs ? reserved : undefined;
+  }
+
+  #isBusy(): boolean {
+    return this.#hasRun((run) => this.#excludes(run));
+  }
+
+  #excludes({ queue, since }: Run): boolean {
+    return queue === this.#context.layout.prefix && this.#now() < since + exclusiveMs;
+  }
+
+  #hasRun(matches: (run: Run) => boolean): boolean {
+    for (const run of this.#process.runs) if (matches(run)) return true;
+    return false;
+  }
+
+  #isSuspect({ record }: Pick<WaitingJob, 'record'>): boolean {
+    const { runtime } = this.#context.connection;
+    return record.crashes > 0 && isSuspect(record, this.#maxCrashes, runtime.wallNow());
+  }
+
+  #now(): number {
+    return this.#context.connection.runtime.now();
+  }
+}

@@ -1,0 +1,27 @@
+import type { Conclave } from '../../src/index.js';
+import type { World } from '../../src/testing/index.js';
+
+/** Enqueues jobs, and lets a worker crash once with all of them. */
+export async function crashWith(world: World, ids: readonly string[], { name = 'q', ...options } = {}) {
+  const doomed = await world.client({ sessionTtlMs: 3_000 });
+  const queue = doomed.queue(name);
+  await queue.enqueueAll(ids.map((id) => ({ id, value: null, ...options })));
+  await world.run(Promise.all(ids.map(() => queue.receive())));
+  world.crash(doomed);
+}
+
+/** Returns a handler that takes `ms`, the ids that were running whenever it started, and the start times. */
+export function recorder(world: World, client: Conclave, ms: number) {
+  const running = new Set<string>();
+  const seen: string[] = [];
+  const startedAt: Record<string, number> = {};
+  const handler = async ({ id, signal }) => {
+    seen.push([...running.add(id)].join());
+    startedAt[id] = world.now();
+    await world.sleep(client, ms, { signal }).finally(() => running.delete(id));
+  };
+  return { handler, seen, startedAt };
+}
+
+export const named = (count: number, start = 'j') => Array.from({ length: count }, (_, i) => start + i);
+export const jobsOf = (ids: readonly string[]) => ids.map((id) => ({ id, value: null }));
