@@ -287,6 +287,18 @@ describe('many suspects', () => {
     expect(Object.keys(startedAt)).toHaveLength(21);
   });
 
+  it('start back to back if they are short #poison-short', async () => {
+    await using world = await World.open({ trace: false });
+    await crashWith(world, named(20));
+    const client = await world.client();
+    const { handler, seen } = recorder(world, client, 100);
+    void client.queue('q', strict).work(handler, { concurrency: 20 });
+
+    await world.advance(6_000);
+
+    expect(seen.toSorted()).toEqual(named(20).toSorted());
+  });
+
   it('do not delay receive', async () => {
     await using world = await World.open();
     await crashWith(world, ['a', 'b']);

@@ -13,6 +13,9 @@ const deferMs = 10_000;
 /** Long enough to wait for the running jobs, and then claim. */
 const reservationMs = exclusiveMs + deferMs;
 
+/** How long suspects start back to back, so that short ones do not each wait for the running jobs. */
+const turnMs = 5_000;
+
 /** A job that is running, or a claim that is in flight. */
 interface Run {
   readonly queue: string;
@@ -37,7 +40,8 @@ export class Isolation {
   readonly #context: QueueContext;
   readonly #maxCrashes: number;
   readonly #process: Process;
-  /** Until then, only other jobs start. They get as much time as suspects have taken from them. */
+  /** Between these times, only other jobs start. They get as much time as suspects have taken from them. */
+  #yieldsFrom = -Infinity;
   #yieldsUntil = -Infinity;
 
   constructor(context: QueueContext, maxCrashes: number) {
@@ -85,12 +89,13 @@ export class Isolation {
   /** Counts a job as running until the returned function is called. */
   track(job: Pick<WaitingJob, 'record'>): () => void {
     const { runs, reserved } = this.#process;
+    const run = { queue: this.#context.layout.prefix, isSuspect: this.#isSuspect(job), since: this.#now() };
+    runs.add(run);
+    if (run.isSuspect && run.since >= this.#yieldsUntil) this.#yieldsFrom = run.since + turnMs;
     if (job === reserved?.job) {
       this.#process.reserved = undefined;
       this.#yieldAfter(reserved.since);
     }
-    const run = { queue: this.#context.layout.prefix, isSuspect: this.#isSuspect(job), since: this.#now() };
-    runs.add(run);
     return () => {
       runs.delete(run);
       if (run.isSuspect) this.#yieldAfter(run.since);
@@ -107,7 +112,8 @@ export class Isolation {
   }
 
   #takesSuspect(): boolean {
-    return this.#now() >= this.#yieldsUntil && !this.#reservation() && !this.#hasRun((run) => run.isSuspect);
+    const isYielding = this.#yieldsFrom <= this.#now() && this.#now() < this.#yieldsUntil;
+    return !isYielding && !this.#reservation() && !this.#hasRun((run) => run.isSuspect);
   }
 
   /** A reservation ends when its job is due again. */

@@ -227,6 +227,13 @@ export const queueMutants: readonly Mutant[] = [
     test: 'poison-turns',
   },
   {
+    name: 'queue: a short suspect defers all others',
+    file: 'src/queue/worker/isolation.ts',
+    find: 'const turnMs = 5_000',
+    replace: 'const turnMs = 0',
+    test: 'poison-short',
+  },
+  {
     name: 'queue: suspects that wait for each other deadlock',
     file: 'src/queue/model/crashes.ts',
     find: 'const suspectMs = 600_000',
