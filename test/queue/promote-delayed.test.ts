@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Queue } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
+import { takeAll } from './pair.js';
 import { isCorrection, isPromotion } from './requests.js';
 
 it('a delayed job is ready on time, even after a watch fell behind a compaction', async () => {
@@ -113,6 +114,41 @@ it('a delay is correct despite clock skew, even if the request that corrects it 
   expect(world.now() - putAt).toBeGreaterThanOrEqual(9_000);
   expect(world.now() - putAt).toBeLessThan(20_000);
   await world.run(delivery.ack());
+});
+
+// guarantees.md: queue-fifo
+describe('jobs with one due time keep their enqueue order', () => {
+  const upTo = (length: number): number[] => Array.from({ length }, (_, n) => n);
+
+  it('across producers, batches and changes #due-ties', async () => {
+    await using world = await World.open();
+    const [one, other] = [(await world.client()).queue('q'), (await world.client()).queue('q')];
+    const options = (n: number) => ({ id: 9 - n, delayMs: 1_000, group: 'g' });
+    for (const n of [0, 1, 2, 3]) await (n % 2 ? one : other).enqueue(n, options(n));
+    await one.enqueueAll([4, 5, 6].map((value) => ({ value, ...options(value) })));
+    for (const value of [0, 6]) await one.change(9 - value, { value });
+
+    expect(await world.run(takeAll(one, 7))).toEqual(upTo(7));
+  });
+
+  it.each([
+    ['across the pages of a scan', 1_020, 0],
+    ['when their clock skew is corrected', 50, 300_000],
+  ])('%s #due-ties-paged', async (_, count, skewMs) => {
+    await using world = await World.open({ trace: false });
+    const [worker, producer] = [await world.client(), await world.client()];
+    const started: unknown[] = [];
+    void worker.queue('q').work(({ value }) => void started.push(value), { concurrency: 50 });
+    await world.advance(2_000);
+    world.jumpWall(producer, skewMs);
+
+    await producer
+      .queue('q')
+      .enqueueAll(upTo(count).map((value) => ({ value, id: 9_999 - value, delayMs: 1_000 })));
+    await world.advance(2_000);
+
+    expect(started).toEqual(upTo(count));
+  });
 });
 
 describe.each([300_000, -300_000])('just before a skew of %i ms is corrected', (byMs) => {

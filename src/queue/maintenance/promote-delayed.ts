@@ -8,6 +8,7 @@ import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import { jobsPerTransaction } from '../model/batch.js';
 import { waitingAt, type WaitingLocation } from '../model/location.js';
 import { transition } from '../model/transition.js';
+import { inDueOrder, sortedByDue } from './due-order.js';
 import {
   bodiesPerRead,
   bytesOf,
@@ -88,7 +89,10 @@ class DelayedPromotion {
     const [first, next] = (await readTogether(store, reads, { signal })).results;
     this.#aheadMs = next.kvs.length > 0 ? aheadMs : Math.min(8 * this.#aheadMs, resyncMs);
     for (const { key } of next.kvs) this.#loop.wakeAt(layout.dueIn(toText(key)));
-    for await (const page of first.more ? scan(store, due, { pageSize, signal }) : [first.kvs]) {
+    const pages = first.more
+      ? inDueOrder(layout, scan(store, due, { pageSize, signal }))
+      : [sortedByDue(layout, first.kvs)];
+    for await (const page of pages) {
       if (await this.#promote(this.#decode(page))) continue;
       this.#from = Math.min(this.#from, start);
       this.#loop.retry();
@@ -151,11 +155,11 @@ class DelayedPromotion {
     const { context } = this.#loop;
     // The target has no `delayMs`, so the job is not corrected again, however late the watch reports it.
     const areMoved = await this.#move([...jobs.values()], (from) => ({
-      build: () =>
+      build: ({ index }) =>
         transition(context.layout, {
           cause: 'correctDueTime',
           from,
-          to: { kind: 'delayed', runAt: from.runAt ?? 0 },
+          to: { kind: 'delayed', runAt: from.runAt ?? 0, index },
         }),
     }));
     if (areMoved) return;

@@ -147,14 +147,17 @@ class Mover {
     return { states: ['ready'], ...front, then: this.#store(front.key, this.#record(this.#slot)) };
   }
 
-  toDelayed({ runAt, delayMs = Infinity, keepsSlot }: DelayedTarget): Entry {
+  toDelayed({ runAt, delayMs = Infinity, keepsSlot, index: given }: DelayedTarget): Entry {
+    const { from } = this.#job;
     const key = this.#layout.delayedAt(runAt, this.#id);
     const { priority, group } = this.#routing;
-    const slot = keepsSlot || this.#job.from.state === 'delayed' ? this.#slot : undefined;
+    const index = isWaiting(from) && from.key === key ? from.record.delay?.index : given;
+    const slot = keepsSlot || from.state === 'delayed' ? this.#slot : undefined;
     const delay: Delay = {
       until: this.#layout.dueIn(key),
       priority,
       ...(delayMs !== Infinity && { ms: delayMs }),
+      ...(index && { index }),
       ...(group !== undefined && { group }),
       ...(slot !== undefined && { slot }),
     };

@@ -112,6 +112,8 @@ export interface Delay {
   readonly until: number;
   /** The requested delay, or undefined if the job waits for a fixed time. */
   readonly ms?: number;
+  /** The job's position in the transaction that created its key, which orders equal due times. @default 0 */
+  readonly index?: number;
   /** Lets maintenance promote the job without reading its body. Older releases do not write it. */
   readonly priority?: number;
   readonly group?: string;

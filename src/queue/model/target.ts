@@ -32,6 +32,8 @@ export interface DelayedTarget {
   readonly runAt: number;
   /** The delay from now, if one was requested. Maintenance uses it to correct clock skew. */
   readonly delayMs?: number | undefined;
+  /** The job's position within its transaction. @default 0 */
+  readonly index?: number | undefined;
   /** The job keeps its group slot, so that later jobs of the group cannot overtake it. */
   readonly keepsSlot?: boolean;
 }
@@ -70,6 +72,6 @@ export function whenDue(
   position: Position,
 ): LaneTarget | DelayedTarget {
   return runAt !== undefined && runAt > now
-    ? { kind: 'delayed', runAt, delayMs }
+    ? { kind: 'delayed', runAt, delayMs, index: position.index }
     : { kind: 'lane', position };
 }

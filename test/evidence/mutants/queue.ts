@@ -542,6 +542,20 @@ export const queueMutants: readonly Mutant[] = [
     test: 'enqueue-partial-replace',
   },
   {
+    name: 'queue: a change moves a delayed job ahead of others with its due time',
+    file: 'src/queue/model/enter.ts',
+    find: 'from.record.delay?.index',
+    replace: 'given',
+    test: 'due-ties',
+  },
+  {
+    name: 'queue: equal due times are ordered only within a page',
+    file: 'src/queue/maintenance/due-order.ts',
+    find: 'held.findIndex((kv) => dueOf(kv) === lastDue)',
+    replace: 'held.length',
+    test: 'due-ties-paged',
+  },
+  {
     name: 'queue: a flat enqueue overwrites the job that has its id',
     file: 'src/queue/enqueue/enqueue-op.ts',
     find: 'return { if: compares, then: packed(',
