@@ -263,6 +263,21 @@ describe('a replaced job', () => {
     expect(claims).toHaveLength(1);
   });
 
+  it('gets its whole delay after the call has lost to another #replace-restarts-delay', async () => {
+    await using world = await World.open();
+    const [slow, fast] = [await world.client(), await world.client()];
+    const options = { ...latest, delayMs: 500 };
+    await slow.queue('q').enqueue(0, options);
+    world.latency(slow, { requestMs: 100 });
+    const replacing = slow.queue('q').enqueue('slow', options);
+    await world.advance(350);
+    await fast.queue('q').enqueue('fast', options);
+
+    await world.run(replacing);
+
+    expect(await fast.queue('q').get(id)).toMatchObject({ value: 'slow', state: 'delayed' });
+  });
+
   it('starts once it is due, even if maintenance is slower than the replacements', async () => {
     await using world = await World.open({ trace: false });
     const [producer, worker] = [await world.client(), await world.client()];
@@ -302,6 +317,20 @@ describe('maxWaitMs', () => {
       expect(started.at(-1)).toBe(69);
     },
   );
+
+  it('holds even if the job is replaced faster than maintenance can start its next run #replace-starts-next-run', async () => {
+    await using world = await World.open({ trace: false });
+    const [producer, worker] = [await world.client(), await world.client()];
+    const started = recordRuns(world, worker, 100);
+    world.latency(worker, { requestMs: 30 });
+
+    for (let value = 0; value < 125; value++) {
+      await producer.queue('q').enqueue(value, { ...latest, delayMs: 500, maxWaitMs: 1_000 });
+      await world.advance(40);
+    }
+
+    expect(started).toHaveLength(4);
+  });
 
   it.each([
     [{ id, maxWaitMs: 5, delayMs: 1 }, TypeError],

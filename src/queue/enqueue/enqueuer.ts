@@ -193,7 +193,7 @@ export class Enqueuer {
   }
 
   async #replace(job: PreparedJob, creator: JobCreator): Promise<JobResult> {
-    const create = (): Promise<readonly JobOutcome[]> =>
+    const create = (job: PreparedJob): Promise<readonly JobOutcome[]> =>
       new Promise((resolve, reject) => void creator.create([{ jobs: [job], resolve, reject }]));
     this.#replacing.add(job.id);
     try {

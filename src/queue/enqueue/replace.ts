@@ -2,12 +2,20 @@ import { sleep } from '../../base/runtime.js';
 import { commitExactlyOnceAcrossSessions } from '../../hold/exactly-once.js';
 import { withStoreTimeout } from '../../hold/with-store-timeout.js';
 import { backoffMs, conflictBackoff } from '../../store/request/retry.js';
+import { combineMoves } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
+import { lanesOf, readFloors } from '../model/floors.js';
 import { type AtRevision, locate } from '../model/locate.js';
-import { isWaiting, type JobLocation, type WaitingLocation } from '../model/location.js';
+import {
+  isWaiting,
+  type JobLocation,
+  type RunningLocation,
+  type WaitingLocation,
+} from '../model/location.js';
 import type { PreparedJob } from '../model/prepare-job.js';
 import type { NewBody } from '../model/records.js';
 import { rewriteWaiting } from '../model/rewrite.js';
+import { whenDue } from '../model/target.js';
 import { transition } from '../model/transition.js';
 import type { JobOutcome } from './create-request.js';
 
@@ -18,20 +26,21 @@ import type { JobOutcome } from './create-request.js';
  */
 export function replaceJob(
   context: QueueContext,
-  job: PreparedJob,
-  create: () => Promise<readonly JobOutcome[]>,
+  requested: PreparedJob,
+  create: (job: PreparedJob) => Promise<readonly JobOutcome[]>,
 ): Promise<JobOutcome> {
   const { connection, layout } = context;
   const { runtime } = connection;
   return withStoreTimeout(connection, `${layout.title}: enqueue`, async (wait) => {
     const { signal } = wait;
     for (let conflicts = 0; ; conflicts++) {
+      const job = conflicts === 0 ? requested : restartDelay(requested, runtime.wallNow());
       const { location, revision } = await locate(context, job.id, { signal });
       let outcome: JobOutcome | undefined;
       if (isWaiting(location)) outcome = await replaceWaiting(context, job, { location, revision }, signal);
-      else if (location.state === 'running' || location.nextRun)
-        outcome = await setNextRun(context, job, location, signal);
-      else outcome = (await create()).find(({ existing }) => !existing);
+      else if (location.state === 'running') outcome = await setNextRun(context, job, location, signal);
+      else if (location.nextRun) outcome = await replaceNextRun(context, job, location, signal);
+      else outcome = (await create(job)).find(({ existing }) => !existing);
       if (outcome) return outcome;
       wait.waitReason =
         ': the job with this id keeps changing state, or another application overwrote it. Nothing was changed. Retry later, or remove the job with clear().';
@@ -59,18 +68,44 @@ async function replaceWaiting(
 async function setNextRun(
   { connection, layout }: QueueContext,
   job: PreparedJob,
-  from: JobLocation,
+  from: RunningLocation,
   signal: AbortSignal,
 ): Promise<JobOutcome | undefined> {
   const { body, runAt } = debounced(job, from.nextRun?.body);
   // The job's dependents also wait for its next run.
-  const hasDependents = (from.state === 'running' ? from.body : from.nextRun?.body)?.hasDependents;
+  const hasDependents = from.body?.hasDependents;
   const next = { ...body, ...(hasDependents && { hasDependents }) };
   const nextRun = { next, ...(runAt !== undefined && { runAt }) };
   const move = transition(layout, { cause: 'setNextRun', from, nextRun });
   const { isDone } = await commitExactlyOnceAcrossSessions(connection, move, signal);
   if (!isDone) return undefined;
-  return { existing: from.state === 'running' ? 'running' : 'waiting', groups: [], isNextRun: true };
+  return { existing: 'running', groups: [], isNextRun: true };
+}
+
+/**
+ * Enqueues the job in place of the pending next run of a finished job. Maintenance starts a next run only if it is
+ * unchanged, so frequent replacements that left it pending would keep it from ever starting.
+ */
+async function replaceNextRun(
+  { connection, layout }: QueueContext,
+  job: PreparedJob,
+  from: JobLocation,
+  signal: AbortSignal,
+): Promise<JobOutcome | undefined> {
+  const replaced = from.nextRun?.body;
+  const run = debounced(job, replaced);
+  const body = replaced?.hasDependents ? { ...run.body, hasDependents: replaced.hasDependents } : run.body;
+  const floors = await readFloors(connection.store, lanesOf(layout, [body]), { signal });
+  const to = whenDue(run, connection.runtime.wallNow(), floors.at(0));
+  const move = combineMoves([transition(layout, { cause: 'replaceNextRun', from, to, body }), floors]);
+  const { isDone } = await commitExactlyOnceAcrossSessions(connection, move, signal);
+  return isDone ? { existing: 'waiting', groups: body.group === undefined ? [] : [body.group] } : undefined;
+}
+
+/** A delay that elapsed while the call was losing to other replacements would make the job run too early. */
+function restartDelay(job: PreparedJob, now: number): PreparedJob {
+  if (job.delayMs === undefined) return job;
+  return { ...job, runAt: now + job.delayMs, body: { ...job.body, enqueuedAt: now } };
 }
 
 /** Applies `maxWaitMs`. @param replaced the run that this job replaces, if that run has not started */

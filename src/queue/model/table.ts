@@ -26,6 +26,7 @@ export type Cause =
   | 'replace'
   | 'change'
   | 'setNextRun'
+  | 'replaceNextRun'
   | 'startNextRun'
   | 'dropNextRun'
   | 'unblock'
@@ -70,6 +71,7 @@ export const transitions: Readonly<Record<Cause, Rule>> = {
   reuseId: { ...fresh, from: notQueued, to: waiting, nextRun: 'forbid' },
   replace: { ...fresh, from: waiting, to: waiting, nextRun: 'drop' },
   setNextRun: { ...keep, from: ['running', ...notQueued], to: 'same', nextRun: 'set' },
+  replaceNextRun: { ...fresh, from: notQueued, to: unblocked, nextRun: 'drop' },
 
   // Workers.
   claim: { ...keep, from: ['ready'], to: ['running'] },

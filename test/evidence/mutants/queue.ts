@@ -556,6 +556,20 @@ export const queueMutants: readonly Mutant[] = [
     test: 'due-ties-paged',
   },
   {
+    name: 'queue: replacements keep a next run from starting',
+    file: 'src/queue/enqueue/replace.ts',
+    find: 'await replaceNextRun(',
+    replace: 'await setNextRun(',
+    test: 'replace-starts-next-run',
+  },
+  {
+    name: 'queue: a replacement that was retried skips its delay',
+    file: 'src/queue/enqueue/replace.ts',
+    find: 'conflicts === 0 ? requested',
+    replace: 'true ? requested',
+    test: 'replace-restarts-delay',
+  },
+  {
     name: 'queue: a flat enqueue overwrites the job that has its id',
     file: 'src/queue/enqueue/enqueue-op.ts',
     find: 'return { if: compares, then: packed(',

@@ -21,10 +21,10 @@ import { type Desk, type Evidence, nemesis, type Workload } from './workload.js'
 
 /**
  * The rows of the transition table that the workload must reach. No client damages keys, as `discard` needs, and
- * the runs are too short for a busy process to meet a suspect.
+ * the runs are too short for a busy process to meet a suspect. Only about one seed in 40 reaches `replaceNextRun`.
  */
 export const expectedRows: readonly string[] = Object.keys(transitions)
-  .filter((cause) => !['discard', 'deferSuspect', 'claimSuspect'].includes(cause))
+  .filter((cause) => !['discard', 'deferSuspect', 'claimSuspect', 'replaceNextRun'].includes(cause))
   .map((cause) => `row ${cause}`);
 
 /** All features of a job queue in random combinations, checked against the transition table. */

@@ -86,6 +86,12 @@ function isPossible(cause: Cause, history: JobHistory, { id, at, before, after }
       return (
         after.nextRun?.payload.via === 'replace' && after.nextRun.fingerprint !== before.nextRun?.fingerprint
       );
+    case 'replaceNextRun':
+      return (
+        via === 'replace' &&
+        before.nextRun !== undefined &&
+        after.content?.fingerprint !== before.nextRun.fingerprint
+      );
     case 'startNextRun':
       return before.nextRun !== undefined;
     case 'dropNextRun':
