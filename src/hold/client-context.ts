@@ -232,15 +232,17 @@ export class ClientContext {
     this.#closer.abort(reason);
     this.#stopper.abort(reason);
     if (this.#shutdownReason) this.drained.abort(reason);
+    const childrenClosed = children.map((child) => (child.#closed ??= child.#close(drainTimeoutMs)));
+    const sessionClosed = this.#closeSession(reason, drainTimeoutMs);
+    // The tasks are listed afterward, because a release can start follow-up work. They include callbacks whose
+    // session was lost, which were signaled to stop and need time to do so.
+    const tasksEnded = sessionClosed.then(() =>
+      Promise.all(this.tasks.own().map(({ ended }) => untilAborted(ended))),
+    );
     await Promise.all([
-      ...children.map((child) => (child.#closed ??= child.#close(drainTimeoutMs))),
-      this.#closeSession(reason, drainTimeoutMs),
-      // This includes callbacks whose session was lost. They were signaled to stop and need time to do so.
-      settledWithin(
-        this.runtime,
-        Promise.all(this.tasks.own().map(({ ended }) => untilAborted(ended))),
-        drainTimeoutMs,
-      ),
+      ...childrenClosed,
+      sessionClosed,
+      settledWithin(this.runtime, tasksEnded, drainTimeoutMs),
     ]);
     this.#closedController.abort(reason);
     if (this.#parent) this.#parent.#children.delete(this);

@@ -123,17 +123,20 @@ export class Queue<T = unknown> {
     this.#options = checkQueueOptions(options, layout.title);
     this.#context = { connection, layout, retention: Retention.of(connection, this.#options.keepMs) };
     this.#groups = new GroupPromotion(this.#context, this.#options.groupConcurrency);
-    const onGroup = (group: string | undefined): void => this.#groups.promote(group);
+    const onGroup = (group: string | undefined): void => this.#afterWrite(group);
     const search = new Search(connection.store, layout.ready);
     const permits = new Permits(this.#context, this.#options.maxRunning);
     const onJobsLeft = (left: JobsLeft): void => permits.adaptTo(left);
     this.#consumer = new Consumer(this.#context, this.#options, search, { onGroup, onJobsLeft });
     this.#permits = permits;
-    const onNextRun = (): void => this.#maintenance.use()();
+    const onNextRun = (): void => this.#afterHolding();
     this.#producer = new Producer(this.#context, this.#options, { onGroup, onNextRun });
     this.deadLetters = new DeadLetters(this.#context, onGroup);
     this.#schedules = new Schedules(this.#context, this.#options);
-    this.#maintenance = new Maintenance(this.#context, { maxCrashes: this.#options.maxCrashes, onGroup });
+    this.#maintenance = new Maintenance(this.#context, {
+      maxCrashes: this.#options.maxCrashes,
+      groups: this.#groups,
+    });
   }
 
   /**
@@ -232,7 +235,7 @@ export class Queue<T = unknown> {
     };
     return EnqueueAbort.run(signalOf(options, what), what, async (abort) => {
       await this.#producer.send(await prepareFlow(this.#context, this.#options, jobs), { abort, results });
-      this.#maintenance.use()(); // during a rolling deploy, no worker may be able to resolve dependencies
+      this.#afterHolding();
       return inGivenOrder().flatMap((each) => each ?? []);
     }).catch((error: unknown) => {
       throw results.length > 0 ? withEnqueued(error, what, inGivenOrder()) : error;
@@ -258,6 +261,8 @@ export class Queue<T = unknown> {
    * One search and one transaction serve all pending calls in this process. While the queue is empty, the
    * only request is a periodic resync, which all queues in the process share. The call keeps waiting while
    * etcd is unreachable, and continues under a new session if the current one is lost.
+   *
+   * With `timeoutMs: 0`, the call promotes overdue and unblocked jobs before it reports an empty queue.
    *
    * @throws WaitTimeoutError, the signal's reason, or ClosedError. A job that was claimed at that moment is
    *   returned to the queue.
@@ -310,7 +315,9 @@ export class Queue<T = unknown> {
       endUse = this.#maintenance.use();
       const call = { wait, worker };
       const receive = (permit?: Hold): Promise<Delivery> => this.#consumer.receive(call, permit);
-      return (await this.#permits.with(call, receive)) as Delivery<OutputOf<T>>;
+      const attempt = (): Promise<Delivery> => this.#permits.with(call, receive);
+      const catchUp = wait.immediate ? this.#maintenance.catchUp : undefined;
+      return (await (catchUp ? catchUp.poll(wait, attempt) : attempt())) as Delivery<OutputOf<T>>;
     } finally {
       endUse();
       limit?.cancel();
@@ -603,7 +610,7 @@ export class Queue<T = unknown> {
    * @throws UnavailableError, ClosedError or AuthError, in which case some jobs may have been removed
    */
   async clear(options: ClearOptions = {}): Promise<number> {
-    return clear(this.#context, options, (group) => this.#groups.promote(group));
+    return clear(this.#context, options, (group) => this.#afterWrite(group));
   }
 
   /**
@@ -621,7 +628,7 @@ export class Queue<T = unknown> {
   async cancel(id: JobId, options?: AbortOptions): Promise<'waiting' | 'running' | undefined> {
     const what = this.#title('cancel');
     const was = await cancel(this.#context, toJobId(id, what), signalOf(options, what));
-    this.#groups.promote(was?.group);
+    this.#afterWrite(was?.group);
     return was?.state;
   }
 
@@ -634,7 +641,9 @@ export class Queue<T = unknown> {
    * @throws the same errors as `enqueue`
    */
   async forceRelease(id: JobId, options: AbortOptions & { readonly reason?: string } = {}): Promise<boolean> {
-    return forceRelease(this.#context, toJobId(id, this.#title('forceRelease')), options);
+    const isReleased = await forceRelease(this.#context, toJobId(id, this.#title('forceRelease')), options);
+    if (isReleased) this.#maintenance.catchUp?.reset();
+    return isReleased;
   }
 
   /**
@@ -689,6 +698,18 @@ export class Queue<T = unknown> {
   ): AsyncGenerator<QueueEvent, void, undefined> {
     checkOptions(options, ['signal'], `${this.#context.layout.title}: events`);
     return queueEvents(this.#context, options.signal);
+  }
+
+  /** Follows up on a write that may let other jobs start: jobs of this group, or held jobs. */
+  #afterWrite(group: string | undefined): void {
+    this.#groups.promote(group);
+    this.#maintenance.catchUp?.noteWrite();
+  }
+
+  /** Joins the maintenance, because during a rolling deploy no worker may be able to release held jobs. */
+  #afterHolding(): void {
+    this.#maintenance.use()();
+    this.#maintenance.catchUp?.noteWrite();
   }
 
   #title(method: string): string {

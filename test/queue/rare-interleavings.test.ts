@@ -29,7 +29,7 @@ it('a job of a group does not overtake its predecessor when only the slot intend
   for (let i = 0; i < 3; i++) await (await world.run(quickQueue.receive())).ack();
   await world.settle();
   // `early` sees two free slots and two jobs for them, but its request to fill the slots is delayed.
-  world.delayRequest(early, { method: 'txn', where: isFill, ms: 5_000 });
+  world.delayRequest(early, { method: 'txn', where: isFill, ms: 500, isSilent: true });
   await earlyQueue.enqueueAll([
     { value: 'first', group },
     { value: 'second', group },

@@ -507,6 +507,7 @@ describe('occurrences that were missed while no process was running', () => {
     await world.advance(awayMs);
     const second = await world.client();
     const queue = second.queue('q', { maxRunning: 1 });
+    await queue.pause();
     await expect(queue.receive({ timeoutMs: 0 })).rejects.toMatchObject({ code: 'WAIT_TIMEOUT' });
     await world.advance(1_000);
     return await waiting(world);

@@ -21,12 +21,13 @@ const maxQuoted = 2_000;
 export class DependencyCheck {
   readonly failed: Map<Dependent, Failure> = new Map();
   readonly #context: MaintenanceContext;
-  readonly #deletions: ReadonlyMap<string, Deletion>;
+  readonly #deletions: ReadonlyMap<string, Deletion> | undefined;
   readonly #progress = new Map<string, Progress>();
   readonly #histories = new Map<string, Promise<State | undefined>>();
   readonly #errors = new Map<string, Promise<string>>();
 
-  constructor(context: MaintenanceContext, deletions: ReadonlyMap<string, Deletion>) {
+  /** @param deletions undefined if the caller does not watch them */
+  constructor(context: MaintenanceContext, deletions: ReadonlyMap<string, Deletion> | undefined) {
     this.#context = context;
     this.#deletions = deletions;
   }
@@ -72,11 +73,13 @@ export class DependencyCheck {
       return `failed permanently: ${await cached(this.#errors, id, () => this.#errorOf(id))}`;
     }
     // An outcome that is no longer retained does not undo a note, unless the job has finished again since.
-    if (outcome.state === 'absent' && job.satisfied.has(id) && !this.#deletions.has(id)) return true;
+    if (outcome.state === 'absent' && job.satisfied.has(id) && !this.#deletions?.has(id)) return true;
     const state =
       outcome.state === 'absent'
         ? await cached(this.#histories, id, () => this.#pastState(job, id, progress.revision))
         : outcome.state;
+    // The process that watched the job finish may know better, so only that process fails the dependent.
+    if (outcome.state === 'absent' && !this.#deletions) return state === 'completed';
     if (state === 'cancelled') return 'was canceled';
     if (state === 'dead') return 'failed permanently and was dropped';
     if (state === 'completed' || job.satisfied.has(id)) return true;
@@ -86,7 +89,7 @@ export class DependencyCheck {
   /** Returns how a job finished, according to etcd's history. */
   async #pastState(job: Dependent, id: string, to: bigint): Promise<State | undefined> {
     const context = this.#context;
-    const { revision = job.createRevision, wasDead } = this.#deletions.get(id) ?? {};
+    const { revision = job.createRevision, wasDead } = this.#deletions?.get(id) ?? {};
     if (wasDead === false) return (await finishedAt(context, id, revision, context.signal))?.state;
     const past = await finishedWithin(context, id, { from: revision, to }, context.signal);
     return past?.state ?? (wasDead && 'dead');

@@ -14,11 +14,14 @@ import type { KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { scan } from '../../store/read/scan.js';
 import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
-import { firstLaneOf, readFloors } from '../model/floors.js';
-import { floorIn, hex16, type Lane } from '../model/lane.js';
+import { readFloors } from '../model/floors.js';
+import { hex16 } from '../model/lane.js';
 import { delayIn } from '../model/location.js';
-import { ifReadable, readEach } from './move-jobs.js';
+import { type GroupLane, lanesIn, promoteAllWaiting, promoteWaiting } from './group-lanes.js';
+import { ifReadable } from './if-readable.js';
+import { readEach } from './move-jobs.js';
 import type { Loop, MaintenanceContext, Pass } from './reconcile.js';
+import { GroupWatch } from './watch-groups.js';
 
 const everyMs = 60_000;
 /** The number of lanes or slots per transaction. */
@@ -30,17 +33,9 @@ const maxCompared = 1_000;
 /** The pause between two reads of all delayed jobs: 1 minute for 6,000 jobs, and at most 10 minutes. */
 const pauseAfterReading = (delayed: number): number => Math.min(10 * everyMs, 10 * delayed);
 
-/** A lane in which the jobs of a group wait for a slot. */
-interface GroupLane {
-  readonly group: string;
-  readonly lane: Lane;
-  readonly floor: bigint;
-  readonly floorRevision: bigint;
-}
-
 /**
- * Checks the groups every minute while there are any. It frees slots that belong to no job, reports groups
- * with waiting jobs in case a lost process did not fill their slots, and deletes the floors of empty groups.
+ * Watches the groups while there are any, and also checks them every minute. That check frees slots that belong
+ * to no job, fills free slots in case a watch event was lost, and deletes the floors of empty groups.
  */
 export function checkGroups(loop: Loop): Pass {
   const { context } = loop;
@@ -57,34 +52,42 @@ export function checkGroups(loop: Loop): Pass {
   ];
   /** The key counts at the last full check, unless there is a reason for another one. */
   let checkedCounts: string | undefined;
+  let isStarting = true;
   let rotation = floors;
   let removeAt = -Infinity;
+  const changes = new GroupWatch(loop);
 
   // The first job of a group writes its floor.
-  loop.watch(layout.groups, { exclude: ['delete'] }, (events) => {
+  loop.watch(layout.groups, { exclude: ['delete'] }, (events, revision) => {
     checkedCounts = undefined;
-    loop.wakeAt(events.length === 0 ? 0 : runtime.wallNow() + everyMs);
+    if (events.length > 0) {
+      changes.start(revision, revision);
+      loop.resyncWithin(everyMs);
+    } else {
+      isStarting = true;
+      loop.wakeAt(0);
+    }
   });
 
-  return async () => {
+  return async (isResync) => {
+    await changes.check();
+    if (!isResync && !isStarting) return;
+    isStarting = false;
     const sample = await store.get(rotation, { limit: lanesWhileIdle, signal });
     const last = sample.kvs.at(-1);
-    if (!last && rotation === floors) return;
+    if (!last && rotation === floors) return changes.stop(sample.header.revision);
     rotation = last && sample.more ? { ...floors, key: Buffer.concat([last.key, Buffer.of(0)]) } : floors;
     const reads = counted.map((start) => get(prefix(start), { countOnly: true }));
     const { revision, results } = await readTogether(store, reads, { signal });
     const counts = results.map(({ count }) => count);
     const [lanes = 0, delayed = 0] = counts;
+    changes.start(revision);
     let removed = 0;
     if (counts.join() === checkedCounts) await checkSample(context, lanesIn(context, sample.kvs), revision);
     else {
       checkedCounts = counts.join();
       const busy = await freeLostSlots(context, prefix(layout.slots), revision);
-      const idle: GroupLane[] = [];
-      for await (const page of scan(store, floors, { pageSize: 1_000, signal }))
-        idle.push(
-          ...(await promoteWaiting(context, lanesIn(context, page))).filter(({ group }) => !busy.has(group)),
-        );
+      const idle = (await promoteAllWaiting(context)).filter(({ group }) => !busy.has(group));
       if (idle.length > 0 && runtime.now() < removeAt) checkedCounts = undefined;
       else if (idle.length > 0) {
         removeAt = runtime.now() + pauseAfterReading(delayed);
@@ -93,17 +96,9 @@ export function checkGroups(loop: Loop): Pass {
         if (removed < unused.length) checkedCounts = undefined;
       }
     }
-    if (removed < lanes) loop.wakeAt(runtime.wallNow() + everyMs);
+    if (removed < lanes) loop.resyncWithin(everyMs);
+    else changes.stop(revision);
   };
-}
-
-function lanesIn({ layout }: MaintenanceContext, floors: readonly KeyValue[]): readonly GroupLane[] {
-  const decode = (kv: KeyValue): GroupLane => {
-    const routing = layout.groupLaneIn(toText(kv.key));
-    const lane = firstLaneOf(layout, routing);
-    return { group: routing.group, lane, floor: floorIn(kv), floorRevision: kv.modRevision };
-  };
-  return floors.flatMap((kv) => ifReadable(() => decode(kv)) ?? []);
 }
 
 /** Checks consecutive lanes and the slots of their groups, because changes can cancel out in the counts. */
@@ -115,20 +110,6 @@ async function checkSample(
   const slots = lanes.map(({ group }) => prefix(context.layout.slotsOf(group)));
   if (slots[0]) await freeLostSlots(context, { ...slots.at(-1), key: slots[0].key }, revision);
   await promoteWaiting(context, lanes);
-}
-
-/** Reports the groups that have waiting jobs in these lanes. @returns the lanes that are empty */
-async function promoteWaiting(
-  context: MaintenanceContext,
-  lanes: readonly GroupLane[],
-): Promise<readonly GroupLane[]> {
-  const jobs = await readEach(
-    context,
-    lanes.map(({ lane, floor }) => lane.readAny(floor)),
-  );
-  for (const group of new Set(lanes.filter((_, i) => jobs[i]).map(({ group }) => group)))
-    context.onGroup(group);
-  return lanes.filter((_, i) => !jobs[i]);
 }
 
 /** Omits the groups that have delayed jobs: an older release cannot promote a job whose floor is missing. */

@@ -3,7 +3,7 @@ import type { QueueLayout } from '../model/keys.js';
 import { idIn } from '../model/lane.js';
 import { type NextRun, nextRunIn, waitingAt, type WaitingLocation } from '../model/location.js';
 import type { HeldRecord, Prerequisite } from '../model/records.js';
-import { ifReadable } from './move-jobs.js';
+import { ifReadable } from './if-readable.js';
 import type { Change } from './reconcile.js';
 
 /** A held job, or a pending next run, which depends on the current job with its id. */
@@ -49,6 +49,16 @@ export class DependencyGraph {
 
   get isEmpty(): boolean {
     return this.#jobs.size === 0;
+  }
+
+  get size(): number {
+    return this.#jobs.size;
+  }
+
+  /** Saves the next pass from reading the dependencies that are themselves held, and therefore unfinished. */
+  skipHeldDependencies(): void {
+    for (const [job, ids] of this.#pending.edges)
+      for (const id of ids) if (!job.nextRun && this.#jobs.has(id)) ids.delete(id);
   }
 
   takePending(): Pending {

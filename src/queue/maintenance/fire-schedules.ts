@@ -37,7 +37,6 @@ interface StoredSchedule {
  */
 export async function fireSchedules(loop: Loop): Promise<Pass> {
   const { context } = loop;
-  const { runtime } = context.connection;
   const schedules = new Map<string, StoredSchedule>();
   const changed = new Map<string, KeyValue | undefined>();
   const update = async (key: string, kv: KeyValue | undefined): Promise<void> => {
@@ -58,7 +57,7 @@ export async function fireSchedules(loop: Loop): Promise<Pass> {
     changed.clear();
     for (const [key, kv] of changes) await update(key, kv);
     for (const [key, schedule] of schedules) {
-      if (schedule.next <= runtime.wallNow()) {
+      if (schedule.next <= context.dueBy()) {
         // Any failure is retried with a backoff, and does not delay the other schedules.
         const fired = await fire(context, schedule).catch((error: unknown) =>
           reportRetry(context, key, error),
@@ -96,11 +95,11 @@ async function decode(
  * @returns the updated schedule, or undefined if it changed after it was read
  */
 async function fire(
-  { connection, layout, onGroup, signal }: MaintenanceContext,
+  { connection, layout, groups, dueBy, signal }: MaintenanceContext,
   { kv, record, calendar }: StoredSchedule,
 ): Promise<KeyValue | undefined> {
   const { runtime, store } = connection;
-  const now = runtime.wallNow();
+  const now = dueBy();
   const due = dueOccurrences(record, calendar, now);
   if (!due) return undefined;
   const name = nameIn(kv, layout.schedules);
@@ -134,6 +133,6 @@ async function fire(
   );
   runtime.probe('queue.fired');
   if (!succeeded) return undefined;
-  onGroup(body.group);
+  groups.promote(body.group);
   return { ...kv, value, modRevision: header.revision };
 }

@@ -9,6 +9,7 @@ import { get, prefix } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { backoffMs, restartBackoff } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
+import { MaintenanceCatchUp } from './catch-up.js';
 import { checkGroups } from './check-groups.js';
 import { fireSchedules } from './fire-schedules.js';
 import { promoteDelayed } from './promote-delayed.js';
@@ -35,6 +36,7 @@ interface Candidacy {
   /** When the last such call ended. */
   usedAt: number;
   readonly stop: AbortController;
+  readonly catchUp: MaintenanceCatchUp;
 }
 
 /** The candidacies of each connection, by the prefix of the queue. */
@@ -50,12 +52,18 @@ export class Maintenance {
   readonly #context: Omit<MaintenanceContext, 'signal'>;
   readonly #acquirer: Acquirer;
 
-  constructor(context: QueueContext, options: Pick<MaintenanceContext, 'maxCrashes' | 'onGroup'>) {
+  constructor(context: QueueContext, options: Pick<MaintenanceContext, 'maxCrashes' | 'groups'>) {
     const { connection, layout } = context;
     const line = new Line({ prefix: layout.maintenance, title: `maintenance of ${layout.title}` });
-    this.#context = { ...context, ...options };
+    this.#context = { ...context, ...options, dueBy: () => connection.runtime.wallNow() };
     const { idleViews: views } = connection;
     this.#acquirer = new Acquirer(connection, { lines: [line], title: line.title, views });
+  }
+
+  /** Undefined unless this connection takes part in the queue's maintenance, as it does during a `use`. */
+  get catchUp(): MaintenanceCatchUp | undefined {
+    const { connection, layout } = this.#context;
+    return candidaciesOf.get(connection)?.get(layout.prefix)?.catchUp;
   }
 
   /**
@@ -71,10 +79,11 @@ export class Maintenance {
       uses: 0,
       usedAt: -Infinity,
       stop: new AbortController(),
+      catchUp: new MaintenanceCatchUp({ ...this.#context, signal: connection.closing }),
     };
     if (!candidacies.has(layout.prefix)) {
       candidacies.set(layout.prefix, candidacy);
-      void this.#campaign(candidacy.stop.signal);
+      void this.#campaign(candidacy);
       void this.#stopWhenUnused(candidacy, () => candidacies.delete(layout.prefix));
     }
     candidacy.uses++;
@@ -110,7 +119,9 @@ export class Maintenance {
   }
 
   /** Never rejects. */
-  async #campaign(stop: AbortSignal): Promise<void> {
+  async #campaign(candidacy: Candidacy): Promise<void> {
+    const stop = candidacy.stop.signal;
+    const { loops } = candidacy.catchUp;
     const { connection } = this.#context;
     const { closing, runtime } = connection;
     let failures = 0;
@@ -120,7 +131,7 @@ export class Maintenance {
         failures = 0;
         const context = { ...this.#context, signal: AbortSignal.any([hold.signal, stop]) };
         await connection.track(
-          hold.runAndRelease(() => Promise.all(tasks.map((task) => reconcile(context, task)))),
+          hold.runAndRelease(() => Promise.all(tasks.map((task) => reconcile(context, task, loops)))),
         );
       } catch (error) {
         if (isConclaveError(error, 'SESSION_LOST') && connection.isForOneSession) return;

@@ -1,5 +1,4 @@
 import { chunks } from '../../base/chunks.js';
-import { report } from '../../base/diagnostics.js';
 import { isConclaveError } from '../../base/errors.js';
 import { get, type GetOp, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
@@ -10,6 +9,7 @@ import type { QueueLayout } from '../model/keys.js';
 import { type RunningLocation, type WaitingLocation, withBody } from '../model/location.js';
 import type { Routing } from '../model/records.js';
 import { transition } from '../model/transition.js';
+import { ifReadable } from './if-readable.js';
 import { type MaintenanceContext, reportRetry } from './reconcile.js';
 
 /** A move that is built once its batch is known. */
@@ -42,7 +42,7 @@ export async function moveJobs(
       for (const half of chunks(batch, Math.ceil(batch.length / 2))) await commitOrSplit(half);
     } else if (outcomes) {
       for (const [i, { id, routing }] of batch.entries()) {
-        if (outcomes[i]) context.onGroup(routing?.group);
+        if (outcomes[i]) context.groups.promote(routing?.group);
         else conflicts.add(id);
       }
     }
@@ -100,16 +100,6 @@ export function discard(layout: QueueLayout, from: WaitingLocation | RunningLoca
 /** Estimates what a move adds to a request, given the data that it writes or compares. */
 export function bytesOf(...data: readonly unknown[]): number {
   return 2_000 + Buffer.byteLength(JSON.stringify(data));
-}
-
-/** Reports data that a newer version or another application wrote, and returns undefined for it. */
-export function ifReadable<T>(decode: () => T): T | undefined {
-  try {
-    return decode();
-  } catch (error) {
-    report('conclave:retry', () => ({ what: 'queue maintenance: decoding a key', attempt: 1, error }));
-    return undefined;
-  }
 }
 
 /** Returns a handler that reports an error that a job's data caused, and rethrows one that affects any job. */

@@ -9,11 +9,11 @@ import { jobsPerTransaction } from '../model/batch.js';
 import { waitingAt, type WaitingLocation } from '../model/location.js';
 import { transition } from '../model/transition.js';
 import { inDueOrder, sortedByDue } from './due-order.js';
+import { ifReadable } from './if-readable.js';
 import {
   bodiesPerRead,
   bytesOf,
   discard,
-  ifReadable,
   moveJobs,
   type PlannedMove,
   readEach,
@@ -49,6 +49,16 @@ export function promoteDelayed(loop: Loop): Pass {
   return () => promotion.run();
 }
 
+/**
+ * Promotes due jobs without a watch. Jobs that were written after `revision` are left to the process that runs
+ * maintenance if their due time may need a correction.
+ */
+export function promoteOverdue(loop: Loop, revision: bigint): Pass {
+  const promotion = new DelayedPromotion(loop);
+  promotion.onPuts([], revision);
+  return () => promotion.run();
+}
+
 class DelayedPromotion {
   readonly #loop: Loop;
   /** The earliest due time that the next pass reads. */
@@ -76,10 +86,10 @@ class DelayedPromotion {
   }
 
   async run(): Promise<void> {
-    const { connection, layout, signal } = this.#loop.context;
-    const { runtime, store } = connection;
+    const { connection, layout, signal, dueBy } = this.#loop.context;
+    const { store } = connection;
     await this.#correctSkew();
-    const now = runtime.wallNow();
+    const now = dueBy();
     const start = this.#startOfSearch(now);
     this.#from = now;
     this.#loop.wakeAt(now + this.#aheadMs);

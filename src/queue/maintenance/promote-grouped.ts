@@ -1,26 +1,36 @@
 import { toText } from '../../base/bytes.js';
-import { perConnection } from '../../hold/per-connection.js';
+import { chunks } from '../../base/chunks.js';
+import { isConclaveError } from '../../base/errors.js';
+import type { ClientContext } from '../../hold/client-context.js';
 import { get, prefix, txn } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
+import { isSpaceExceeded } from '../../store/request/outcome.js';
+import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import { transition } from '../model/transition.js';
 import { runningAt } from '../model/location.js';
 import { combineMoves, type Move } from '../model/batch.js';
 import { Search, type WaitingJob } from '../model/search.js';
 import type { QueueContext } from '../model/context.js';
+import { ifReadable } from './if-readable.js';
 
 /** The maximum number of jobs that one transaction makes ready. */
 const maxPromoted = 16;
 /** The number of consecutive conflicts after which the rest is left to the next call. */
 const maxConflicts = 5;
+/** The number of groups or jobs that one transaction reads. */
+const perRead = 100;
 
-/** The filling of one group, which the `Queue` objects that count the same slots share. */
-interface Filling {
-  isRunning: boolean;
-  /** True if the group must be checked again. */
-  isDue: boolean;
+/** The groups of one queue that a connection is filling. `Queue` objects that count the same slots share a key. */
+interface Fillings {
+  readonly running: Map<string, Promise<void>>;
+  /** The keys whose group must be checked again. */
+  readonly due: Set<string>;
+  /** The retries of one group. Others that fail wait for them, so an outage does not cost retries per group. */
+  retrying?: Promise<void> | undefined;
 }
 
-const fillings = perConnection<Filling>();
+/** The fillings of each connection, by the prefix of the queue. */
+const fillingsOf = new WeakMap<ClientContext, Map<string, Fillings>>();
 
 /**
  * Makes the waiting jobs of a group ready while the group has free slots. A process does this after it has
@@ -34,36 +44,75 @@ export class GroupPromotion {
   isWorker = false;
   readonly #context: QueueContext;
   readonly #concurrency: number;
+  readonly #queues: Map<string, Fillings>;
 
   /** @param concurrency the number of slots per group */
   constructor(context: QueueContext, concurrency: number) {
     this.#context = context;
     this.#concurrency = concurrency;
+    this.#queues = fillingsOf.get(context.connection) ?? new Map<string, Fillings>();
+    fillingsOf.set(context.connection, this.#queues);
   }
 
-  /** Fills a group's slots in the background. All calls during a check share one further check. */
+  /** Whether this connection is filling any group of the queue. */
+  get isFilling(): boolean {
+    return this.#queues.has(this.#context.layout.prefix);
+  }
+
+  /** Resolves when the groups that this connection is filling now are filled. */
+  async untilFilled(): Promise<void> {
+    await Promise.all(this.#queues.get(this.#context.layout.prefix)?.running.values() ?? []);
+  }
+
+  /**
+   * Fills a group's slots in the background, with retries. `close` waits for that. All calls during a check share
+   * one further check.
+   */
   promote(group: string | undefined): void {
     const { connection, layout } = this.#context;
-    if (group === undefined || connection.closing.aborted) return;
-    void fillings(connection).use(
-      JSON.stringify([layout.prefix, group, this.#concurrency, this.isWorker]),
-      () => ({ isRunning: false, isDue: false }),
-      async (filling) => {
-        filling.isDue = true;
-        if (!filling.isRunning) await connection.track(this.#promote(group, filling));
-      },
-    );
+    if (group === undefined || connection.closed.aborted) return;
+    const fillings: Fillings = this.#queues.get(layout.prefix) ?? { running: new Map(), due: new Set() };
+    this.#queues.set(layout.prefix, fillings);
+    const key = JSON.stringify([group, this.#concurrency, this.isWorker]);
+    fillings.due.add(key);
+    if (!fillings.running.has(key))
+      fillings.running.set(key, connection.track(this.#promote(group, key, fillings)));
   }
 
-  /** Never rejects: maintenance retries after a failure. */
-  async #promote(group: string, filling: Filling): Promise<void> {
-    const search = new Search(this.#context.connection.store, this.#context.layout.group(group));
-    filling.isRunning = true;
-    while (filling.isDue) {
-      filling.isDue = false;
-      await this.#fill(group, search, this.#context.connection.closing).catch(() => {});
+  /** Calls `promote` for the groups that have a free slot, without a request for each of the others. */
+  async promoteUnlessFull(groups: readonly string[], signal: AbortSignal): Promise<void> {
+    const { connection, layout } = this.#context;
+    for (const chunk of chunks(groups, perRead)) {
+      const reads = chunk.map((group) => get(prefix(layout.slotsOf(group)), { limit: 1 }));
+      const { results } = await readTogether(connection.store, reads, { signal });
+      const holders = results.flatMap(({ kvs }) => kvs.map(({ value }) => toText(value)));
+      const ofWorkers = this.isWorker ? 0 : await slotsOfWorkers(this.#context, holders, signal);
+      for (const [i, { count }] of results.entries())
+        if (count < Math.max(this.#concurrency, ofWorkers)) this.promote(chunk[i]);
     }
-    filling.isRunning = false;
+  }
+
+  /** Never rejects: maintenance takes over after a permanent failure. */
+  async #promote(group: string, key: string, fillings: Fillings): Promise<void> {
+    const { connection, layout } = this.#context;
+    const { runtime, store, closed: signal } = connection;
+    let search: Search | undefined;
+    const fill = async (): Promise<void> => {
+      fillings.due.delete(key);
+      await this.#fill(group, (search ??= new Search(store, layout.group(group))), signal);
+    };
+    const shouldRetry = (error: unknown): boolean => isWorthRetrying(connection, error);
+    while (fillings.due.has(key)) {
+      await fill().catch(async (error: unknown) => {
+        if (!shouldRetry(error)) return;
+        fillings.due.add(key);
+        await (fillings.retrying ??= retry(runtime, fill, { signal, shouldRetry, isBackground: true })
+          .catch(() => {})
+          .then(() => (fillings.retrying = undefined)));
+      });
+    }
+    fillings.running.delete(key);
+    if (fillings.running.size === 0) this.#queues.delete(layout.prefix);
   }
 
   async #fill(group: string, search: Search, signal: AbortSignal): Promise<void> {
@@ -84,6 +133,15 @@ export class GroupPromotion {
       }
     }
   }
+}
+
+function isWorthRetrying({ closing, closed }: ClientContext, error: unknown): boolean {
+  // etcd stays over quota until an operator intervenes, which `close` should not wait for.
+  if (isSpaceExceeded(error)) return !closing.aborted;
+  return (
+    !closed.aborted &&
+    (isUnavailableOrUnknown(error) || isConclaveError(error, 'COMPACTED', 'RESOURCE_EXHAUSTED'))
+  );
 }
 
 interface Promotion {
@@ -113,7 +171,6 @@ async function tryToPromote(
   if (promoted.length === 0) {
     return { promoted: undefined, holders: jobs.length === 0 ? [] : taken.map(({ value }) => toText(value)) };
   }
-  const session = await connection.session();
   const promote = ({ lane, ...job }: WaitingJob, index: number): Move =>
     transition(layout, {
       cause: 'takeSlot',
@@ -122,8 +179,8 @@ async function tryToPromote(
     });
   const moves = promoted.map(promote);
   // Atomically, or a job could overtake an earlier job whose slot was filled concurrently.
-  const { succeeded } = await session.store.commit(txn(combineMoves(moves)), {
-    timeoutMs: session.requestTimeoutMs,
+  const { succeeded } = await connection.store.commit(txn(combineMoves(moves)), {
+    timeoutMs: connection.openSession?.requestTimeoutMs ?? connection.store.timeoutMs,
   });
   void search.moveFloors();
   return { promoted: succeeded ? promoted.length : 0, holders: [] };
@@ -135,10 +192,12 @@ async function slotsOfWorkers(
   ids: readonly string[],
   signal: AbortSignal,
 ): Promise<number> {
-  const reads = ids.slice(0, maxPromoted).map((id) => get(layout.activeOf(id)));
+  const reads = ids.slice(0, perRead).flatMap((id) => ifReadable(() => get(layout.activeOf(id))) ?? []);
   const { results } = await readTogether(connection.store, reads, { signal });
   return Math.max(
     0,
-    ...results.flatMap(({ kvs }) => kvs.map((kv) => runningAt(kv, undefined).record.groupConcurrency ?? 0)),
+    ...results.flatMap(({ kvs }) =>
+      kvs.map((kv) => ifReadable(() => runningAt(kv, undefined))?.record.groupConcurrency ?? 0),
+    ),
   );
 }

@@ -7,6 +7,7 @@ import type { KeyValue, StoreEvent } from '../../store/model/results.js';
 import { scan } from '../../store/read/scan.js';
 import { backoffMs, type BackoffPolicy, restartBackoff } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
+import type { GroupPromotion } from './promote-grouped.js';
 
 /** What all tasks of one queue share. */
 export interface MaintenanceContext extends QueueContext {
@@ -14,8 +15,9 @@ export interface MaintenanceContext extends QueueContext {
   readonly signal: AbortSignal;
   /** Applies to an orphan whose worker did not record its own limit. */
   readonly maxCrashes: number;
-  /** Called with each group that may have a waiting job and a free slot. */
-  readonly onGroup: (group: string | undefined) => void;
+  readonly groups: GroupPromotion;
+  /** Returns the wall-clock time up to which jobs and schedules are due. */
+  readonly dueBy: () => number;
 }
 
 /** One kind of maintenance. It starts its watches and returns its pass, which runs once immediately. */
@@ -58,20 +60,29 @@ const conflictsUntilResync = 3;
 /**
  * Runs a task until the signal aborts. If a pass fails, or a watch ends or loses an event, the task restarts
  * without its state. Never rejects.
+ *
+ * @param loops receives the task's current loop
  */
-export async function reconcile(context: MaintenanceContext, task: Task): Promise<void> {
+export async function reconcile(
+  context: MaintenanceContext,
+  task: Task,
+  loops: Map<Task, Loop>,
+): Promise<void> {
   const { signal } = context;
   const { runtime } = context.connection;
   let failures = 0;
   while (!signal.aborted) {
     const startedAt = runtime.now();
-    await new Loop(context).run(task).catch((error: unknown) => {
+    const loop = new Loop(context);
+    loops.set(task, loop);
+    await loop.run(task).catch((error: unknown) => {
       if (!signal.aborted) reportRetry(context, 'the queue', error, failures + 1);
     });
     if (runtime.now() - startedAt > retryBackoff.maxMs) failures = 0;
     const options = { signal, background: true };
     await sleep(runtime, backoffMs(runtime, failures++, retryBackoff), options).catch(() => {});
   }
+  loops.delete(task);
 }
 
 /** Publishes an error after which maintenance continues. @throws the signal's reason if it has aborted */
@@ -101,9 +112,37 @@ export class Loop {
   #resyncAt = Infinity;
   /** Recomputes the timer while the loop sleeps. */
   #rearm: (() => void) | undefined;
+  /** Called when the current or next pass has finished or failed. */
+  readonly #afterPass: (() => void)[] = [];
 
   constructor(context: MaintenanceContext) {
     this.context = context;
+  }
+
+  /** Runs the first pass of a task, without its watches. */
+  static async once(context: MaintenanceContext, task: Task): Promise<void> {
+    const loop = new Loop(context);
+    loop.#end();
+    const pass = await task(loop);
+    await pass(false);
+  }
+
+  /** Whether a pass is running or due. */
+  get isBusy(): boolean {
+    return !this.#hasEnded && (!this.#rearm || this.#wakeAt <= this.context.connection.runtime.wallNow());
+  }
+
+  /** False if the latest pass failed or left work to retry. */
+  get isHealthy(): boolean {
+    return !this.#hasEnded && this.#conflicts === 0;
+  }
+
+  /** Waits for the pass that is running, and for the pass that is due. */
+  async untilCaughtUp(): Promise<void> {
+    for (let passes = 0; passes < 2 && this.isBusy; passes++) {
+      this.#rearm?.(); // the wall clock may have jumped
+      await new Promise<void>((resolve) => this.#afterPass.push(resolve));
+    }
   }
 
   /** Requests a pass no later than this wall-clock time. Each pass discards the earlier requests. */
@@ -136,6 +175,7 @@ export class Loop {
     options: { readonly startRevision?: bigint; readonly exclude?: readonly StoreEvent['type'][] },
     onEvents: (events: readonly StoreEvent[], revision: bigint, isCaughtUp: boolean) => void,
   ): () => void {
+    if (this.#hasEnded) return () => {};
     let createdAt = 0n;
     const watch = this.context.connection.store.listen(prefix(start), options, {
       created: (revision) => {
@@ -193,9 +233,12 @@ export class Loop {
         this.#conflicts = this.#hasConflict ? this.#conflicts + 1 : 0;
         this.#hasConflict = false;
         if (this.#mirror && this.#conflicts === conflictsUntilResync) this.resyncWithin(0);
+        for (const resume of this.#afterPass.splice(0)) resume();
         await this.#sleep(startedAt);
       }
     } finally {
+      this.#end();
+      for (const resume of this.#afterPass.splice(0)) resume();
       stopListening();
       for (const cancel of this.#watches) cancel();
     }

@@ -4,11 +4,11 @@ import { get, type GetOp, prefix } from '../../store/model/operations.js';
 import { runningAt, type RunningLocation } from '../model/location.js';
 import type { Target } from '../model/target.js';
 import { transition } from '../model/transition.js';
+import { ifReadable } from './if-readable.js';
 import {
   bodiesPerRead,
   bytesOf,
   discard,
-  ifReadable,
   moveJobs,
   type PlannedMove,
   readEach,

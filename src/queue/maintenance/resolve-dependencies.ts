@@ -10,7 +10,7 @@ import type { HeldRecord } from '../model/records.js';
 import { whenDue } from '../model/target.js';
 import { transition } from '../model/transition.js';
 import { DependencyCheck, type Failure } from './check-dependencies.js';
-import { DependencyGraph, type Dependent } from './dependency-graph.js';
+import { DependencyGraph, type Dependent, type Pending } from './dependency-graph.js';
 import {
   bodiesPerRead,
   bytesOf,
@@ -64,12 +64,7 @@ export async function resolveDependencies(loop: Loop): Promise<Pass> {
     idleCounts = undefined;
     loop.wakeAt(0);
   });
-  for await (const notes of scan(connection.store, prefix(layout.ended), {
-    pageSize: 1_000,
-    keysOnly: true,
-    signal,
-  }))
-    for (const { key, modRevision } of notes) graph.applyNote(...layout.noteIn(toText(key)), modRevision);
+  await readNotes(context, graph);
 
   return async (isResync) => {
     if (isResync && !graph.isEmpty) {
@@ -84,16 +79,45 @@ export async function resolveDependencies(loop: Loop): Promise<Pass> {
       for (const id of ids.filter((_, i) => !bodies[i])) graph.checkDependentsOf(id);
       graph.checkSkipped();
     }
-    for (const job of await resolve(context, graph)) {
+    for (const job of (await resolve(context, graph, graph.takePending())).conflicts) {
       graph.check(job);
       loop.retry();
     }
   };
 }
 
-/** @returns the jobs whose move failed a comparison */
-async function resolve(context: MaintenanceContext, graph: DependencyGraph): Promise<readonly Dependent[]> {
-  const { edges, deletions } = graph.takePending();
+/** Resolves the held jobs from their stored state, without watches. */
+export async function resolveOnce(context: MaintenanceContext): Promise<void> {
+  const { connection, layout, signal } = context;
+  // A dependent that fails can unblock its own dependents.
+  for (let heldBefore = Infinity; ;) {
+    const graph = new DependencyGraph(layout);
+    for await (const page of scan(connection.store, prefix(layout.held), { pageSize: 500, signal }))
+      for (const kv of page) graph.apply({ key: toText(kv.key), kv });
+    if (graph.isEmpty || graph.size >= heldBefore) return;
+    heldBefore = graph.size;
+    await readNotes(context, graph);
+    graph.skipHeldDependencies();
+    const { failures } = await resolve(context, graph, { edges: graph.takePending().edges });
+    if (failures === 0) return;
+  }
+}
+
+async function readNotes(
+  { connection, layout, signal }: MaintenanceContext,
+  graph: DependencyGraph,
+): Promise<void> {
+  const options = { pageSize: 1_000, keysOnly: true, signal };
+  for await (const notes of scan(connection.store, prefix(layout.ended), options))
+    for (const { key, modRevision } of notes) graph.applyNote(...layout.noteIn(toText(key)), modRevision);
+}
+
+/** @returns the jobs whose move failed a comparison, and the number of jobs that can never run */
+async function resolve(
+  context: MaintenanceContext,
+  graph: DependencyGraph,
+  { edges, deletions }: Pick<Pending, 'edges'> & Partial<Pending>,
+): Promise<{ readonly conflicts: readonly Dependent[]; readonly failures: number }> {
   const check = new DependencyCheck(context, deletions);
   const { failed } = check;
   const isReady = (job: Dependent): boolean => job.satisfied.size === job.after.size && !failed.has(job);
@@ -125,17 +149,17 @@ async function resolve(context: MaintenanceContext, graph: DependencyGraph): Pro
   graph.leftovers.clear();
   await moveJobs(context, [...notes, ...leftovers]);
   if (notes.length > 0) context.connection.runtime.probe('queue.noted');
-  return moved.filter(({ location }) => conflicts.has(location.id));
+  return { conflicts: moved.filter(({ location }) => conflicts.has(location.id)), failures: failed.size };
 }
 
 function release(
-  { connection, layout }: MaintenanceContext,
+  { connection, layout, dueBy }: MaintenanceContext,
   { location, nextRun, after }: Dependent,
 ): PlannedMove {
   const { id, record } = location;
   const guarded = [...after.keys()].slice(0, maxGuarded);
   const build: PlannedMove['build'] = (position) => {
-    const to = whenDue(nextRun ?? location, connection.runtime.wallNow(), position);
+    const to = whenDue(nextRun ?? location, dueBy(), position);
     if (nextRun)
       return transition(layout, {
         cause: 'startNextRun',

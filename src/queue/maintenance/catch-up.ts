@@ -1,0 +1,131 @@
+import { Batcher } from '../../base/batcher.js';
+import { settledWithin, type Wait } from '../../base/wait.js';
+import { contentOf } from '../../line/ticket-value.js';
+import type { Session } from '../../session/session.js';
+import { get, prefix } from '../../store/model/operations.js';
+import { readTogether } from '../../store/read/read-together.js';
+import { fireSchedules } from './fire-schedules.js';
+import { promoteAllWaiting } from './group-lanes.js';
+import { promoteOverdue } from './promote-delayed.js';
+import { Loop, type MaintenanceContext, type Task } from './reconcile.js';
+import { rescueOrphans } from './rescue-orphans.js';
+import { resolveOnce } from './resolve-dependencies.js';
+
+/** How often a poll searches during a catch-up, which can take longer than the poll may. */
+const searchEveryMs = 250;
+
+/**
+ * Completes the maintenance that a `receive` with `timeoutMs: 0` would otherwise overtake: the work that was
+ * left while no process used the queue, and the consequences of this process's own writes. Some process runs
+ * maintenance from the first poll on, so later polls leave everything else to it, and cost no further request.
+ */
+export class MaintenanceCatchUp {
+  /** The latest loop of each task, while this process runs maintenance. */
+  readonly loops: Map<Task, Loop> = new Map();
+  readonly #context: MaintenanceContext;
+  /** The session under which this process last caught up. Without it, maintenance may not have run. */
+  #session: Session | undefined;
+  #hasWritten = false;
+  #isRunning = false;
+  readonly #runs = new Batcher<undefined, undefined>(async (polls) => {
+    await this.#run();
+    for (const { resolve } of polls) resolve(undefined);
+  });
+
+  constructor(context: MaintenanceContext) {
+    this.#context = context;
+  }
+
+  /** Records a write that may have unblocked a held job. */
+  noteWrite(): void {
+    this.#hasWritten = true;
+  }
+
+  /** Makes the next catch-up as thorough as the first. */
+  reset(): void {
+    this.#session = undefined;
+  }
+
+  /** Calls `receive`, and calls it again if it found no job while maintenance was behind. */
+  async poll<T>(wait: Wait, receive: () => Promise<T>): Promise<T> {
+    const { connection, groups } = this.#context;
+    // Decided before the search, which can miss the result of work that finishes while it is in flight.
+    const steps = [
+      ...(groups.isFilling ? [() => groups.untilFilled()] : []),
+      ...(this.#isBehind ? [() => this.#runs.add(undefined)] : []),
+    ];
+    let step: Promise<unknown> | undefined;
+    let failure = '';
+    for (;;) {
+      const wasRunning = step !== undefined;
+      try {
+        return await receive();
+      } catch (error) {
+        const isEmpty = wait.isOwnTimeout(error) && wait.waitReason === '';
+        if (!isEmpty) throw error;
+      }
+      if (!wasRunning) {
+        const start = steps.shift();
+        if (!start) break;
+        step = start()
+          .catch((error: unknown) => (failure = `; ${String(error)}`))
+          .then(() => (step = undefined));
+      }
+      if (step) await settledWithin(connection.runtime, wait.race(step), searchEveryMs);
+      wait.ended.throwIfAborted();
+    }
+    wait.waitReason = failure;
+    throw wait.timeout();
+  }
+
+  get #isBehind(): boolean {
+    if (this.#isRunning || this.#hasWritten || !this.#session?.isAlive()) return true;
+    return [...this.loops.values()].some((loop) => loop.isBusy);
+  }
+
+  async #run(): Promise<void> {
+    const { connection, groups } = this.#context;
+    const isFirst = !this.#session?.isAlive();
+    const hasWritten = this.#hasWritten;
+    this.#session = connection.openSession;
+    this.#hasWritten = false;
+    this.#isRunning = true;
+    try {
+      const loops = [...this.loops.values()];
+      await Promise.all(loops.map((loop) => loop.untilCaughtUp()));
+      const isMaintained = loops.length > 0 && loops.every((loop) => loop.isHealthy);
+      if (isFirst || hasWritten) await this.#promote(isFirst && !isMaintained ? 'all' : 'unblocked');
+      await groups.untilFilled();
+    } catch (error) {
+      this.reset();
+      throw error;
+    } finally {
+      this.#isRunning = false;
+    }
+  }
+
+  async #promote(scope: 'all' | 'unblocked'): Promise<void> {
+    const { connection, layout, signal } = this.#context;
+    const { store, runtime } = connection;
+    const reads = [
+      get(prefix(layout.maintenance), { sort: ['create', 'ascend'], limit: 1 }),
+      get(prefix(layout.held), { countOnly: true }),
+    ] as const;
+    const { revision, results } = await readTogether(store, reads, { signal });
+    const [candidates, held] = results;
+    const [ticket] = candidates.kvs;
+    // The clock of the process that runs maintenance decides what is due. It has passed the time in its ticket.
+    const reached = ticket && this.loops.size === 0 ? (contentOf(ticket)?.since ?? 0) : Infinity;
+    const context = { ...this.#context, dueBy: () => Math.min(reached, runtime.wallNow()) };
+    if (scope === 'all')
+      await Promise.all([
+        Loop.once(context, rescueOrphans),
+        Loop.once(context, fireSchedules),
+        Loop.once(context, (loop) => promoteOverdue(loop, ticket?.createRevision ?? revision)),
+      ]);
+    if (held.count > 0) await resolveOnce(context);
+    // Last, because the other steps, here or in another process, move jobs into their groups.
+    const grouped = await store.get(prefix(layout.grouped), { countOnly: true, signal });
+    if (grouped.count > 0) await promoteAllWaiting(context);
+  }
+}
