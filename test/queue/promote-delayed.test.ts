@@ -175,3 +175,44 @@ describe.each([300_000, -300_000])('just before a skew of %i ms is corrected', (
     await world.run(delivery.ack());
   });
 });
+
+// guarantees.md: clock-skew
+describe('a stall of the process that runs maintenance', () => {
+  it.each([
+    [4_000, 3_000],
+    [4_000, 10_000],
+    [90_000, 60_000],
+  ])('of %d ms does not restart a delay of %d ms #stall-keeps-delay', async (stallMs, delayMs) => {
+    await using world = await World.open({ trace: false });
+    const keeper = await world.client({ keepAlive: 'thread' });
+    const receiving = keeper.queue('q').receive();
+    await world.advance(2_000);
+    world.stall(keeper);
+    const startedAt = world.now();
+    await (await world.client()).queue('q').enqueue(0, { delayMs });
+    await world.advance(stallMs);
+    world.resume(keeper);
+
+    await world.run(receiving);
+
+    expect(world.now() - startedAt).toBeCloseTo(Math.max(stallMs, delayMs), -3);
+  });
+
+  it('does not hide the skew of a later job #stall-forgotten', async () => {
+    await using world = await World.open({ trace: false });
+    const [keeper, behind] = [await world.client({ keepAlive: 'thread' }), await world.client()];
+    const receiving = keeper.queue('q').receive();
+    await world.advance(2_000);
+    world.stall(keeper);
+    await world.advance(30_000);
+    world.resume(keeper);
+    await world.advance(3_000);
+    world.jumpWall(behind, -20_000);
+    const startedAt = world.now();
+
+    await behind.queue('q').enqueue(0, { delayMs: 10_000 });
+    await world.run(receiving);
+
+    expect(world.now() - startedAt).toBeCloseTo(10_000, -3);
+  });
+});

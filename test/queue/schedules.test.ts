@@ -576,6 +576,54 @@ describe('occurrences that were missed while no process was running', () => {
   });
 });
 
+describe('schedules that are due together', () => {
+  async function scheduleMany(world: World, count: number): Promise<Conclave> {
+    const client = await world.client({ sessionTtlMs: 60_000 });
+    const each = { when: { everyMs: 10 * minute }, value: 0, catchUp: 'none' } as const;
+    await client.queue('q').scheduleAll(
+      'set',
+      Array.from({ length: count }, (_, i) => ({ ...each, name: `${i}` })),
+    );
+    await world.advance(10 * minute - 1_000);
+    return client;
+  }
+
+  it('fire in batches, and none counts as missed because the others took long #schedules-late', async () => {
+    await using world = await World.open({ trace: false });
+    const client = await scheduleMany(world, 100);
+    world.latency(client, { requestMs: 100 });
+    const slow = world.onProbe('queue.fired', () => world.jumpWall(client, minute));
+
+    await world.advance(3_000);
+
+    expect(slow.hasFired).toBe(true);
+    expect(await waiting(world)).toHaveLength(100);
+  });
+
+  it('fire without one that is removed while the request is in flight #schedules-removed', async () => {
+    await using world = await World.open({ trace: false });
+    const client = await scheduleMany(world, 10);
+    world.delayRequest(client, { method: 'txn', where: isFiring, ms: 200, isSilent: true });
+    await world.advance(1_100);
+
+    await (await world.client()).queue('q').unschedule('7');
+    await world.advance(1_000);
+
+    expect((await waiting(world)).map((id) => id[0]).join('')).toBe('012345689');
+  });
+
+  it('fire although one of them is invalid #schedules-invalid', async () => {
+    await using world = await World.open({ trace: false });
+    await scheduleMany(world, 10);
+    const [kv] = (await world.store.get('conclave/queue/q/schedule/7')).kvs;
+    await world.store.put(kv!.key, Buffer.from(kv!.value).toString().replace('"job":{', '"job":{"group":7,'));
+
+    await world.advance(2_000);
+
+    expect(await waiting(world)).toHaveLength(9);
+  });
+});
+
 function textual(_: string, value: unknown): unknown {
   if (value instanceof Uint8Array) return Buffer.from(value).toString();
   return typeof value === 'bigint' ? String(value) : value;

@@ -1,8 +1,9 @@
-import { toBytes } from '../../base/bytes.js';
-import { compare, get, put, txn } from '../../store/model/operations.js';
+import { toBytes, toText } from '../../base/bytes.js';
+import { chunks } from '../../base/chunks.js';
+import { compare, get, type GetOp, put, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
-import { floorReads, floorsIn, lanesOf } from '../model/floors.js';
+import { floorReads, type Floors, floorsIn, lanesOf } from '../model/floors.js';
 import { encode, type NewBody } from '../model/records.js';
 import { transition } from '../model/transition.js';
 import { type Calendar, calendarOf } from '../schedule/calendar.js';
@@ -14,10 +15,11 @@ import {
   scheduleIn,
   type ScheduleRecord,
 } from '../schedule/schedule.js';
+import { ifReadable } from './if-readable.js';
 import { skipBadJob } from './move-jobs.js';
 import { type Loop, type MaintenanceContext, type Pass, reportRetry } from './reconcile.js';
 
-/** The limits on the missed occurrences that one transaction enqueues. */
+/** The limits on the occurrences that one transaction enqueues. */
 const jobsPerTransaction = 25;
 const bytesPerTransaction = 500_000;
 
@@ -29,6 +31,12 @@ interface StoredSchedule {
   readonly calendar: Calendar;
   /** The time of the next occurrence. */
   readonly next: number;
+}
+
+/** The due occurrences of a schedule that fit in one transaction. The others stay due. */
+interface Firing extends StoredSchedule {
+  readonly occurrences: readonly number[];
+  readonly upTo: number;
 }
 
 /**
@@ -53,23 +61,22 @@ export async function fireSchedules(loop: Loop): Promise<Pass> {
   });
 
   return async () => {
+    // Read once, so that the time that this pass takes does not make an occurrence count as missed.
+    const now = context.dueBy();
     const changes = [...changed];
     changed.clear();
     for (const [key, kv] of changes) await update(key, kv);
-    for (const [key, schedule] of schedules) {
-      if (schedule.next <= context.dueBy()) {
-        // Any failure is retried with a backoff, and does not delay the other schedules.
-        const fired = await fire(context, schedule).catch((error: unknown) =>
-          reportRetry(context, key, error),
-        );
-        if (!fired) {
-          loop.retry();
-          continue;
-        }
-        await update(key, fired);
-      }
-      loop.wakeAt(schedules.get(key)?.next ?? Infinity);
+    const due = [...schedules.values()].filter(({ next }) => next <= now);
+    for (const batch of inBatches(due, now)) {
+      const fired = await fireOrSplit(context, batch).catch((error: unknown) =>
+        reportRetry(context, 'schedules', error),
+      );
+      for (const kv of fired ?? []) await update(toText(kv.key), kv);
     }
+    // A schedule that was not replaced has failed. Its backoff does not delay the other schedules.
+    const attempted = new Set(due);
+    for (const schedule of schedules.values()) if (!attempted.has(schedule)) loop.wakeAt(schedule.next);
+    if (due.some((schedule) => schedules.get(toText(schedule.kv.key)) === schedule)) loop.retry();
   };
 }
 
@@ -89,36 +96,74 @@ async function decode(
   return next === undefined ? undefined : { kv, record, calendar, next };
 }
 
+/** Plans one batch at a time, because computing the occurrences of all schedules would block the event loop. */
+function* inBatches(schedules: readonly StoredSchedule[], now: number): Generator<readonly Firing[]> {
+  let batch: Firing[] = [];
+  let [jobs, bytes] = [0, 0];
+  for (const schedule of schedules) {
+    const firing = ifReadable(() => plan(schedule, now));
+    if (!firing) continue;
+    const count = Math.max(1, firing.occurrences.length);
+    const size = count * schedule.kv.value.length;
+    if (batch.length > 0 && (jobs + count > jobsPerTransaction || bytes + size > bytesPerTransaction)) {
+      yield batch;
+      [batch, jobs, bytes] = [[], 0, 0];
+    }
+    batch.push(firing);
+    jobs += count;
+    bytes += size;
+  }
+  if (batch.length > 0) yield batch;
+}
+
+function plan(schedule: StoredSchedule, now: number): Firing | undefined {
+  const due = dueOccurrences(schedule.record, schedule.calendar, now);
+  if (!due) return undefined;
+  const count = Math.min(jobsPerTransaction, Math.ceil(bytesPerTransaction / schedule.kv.value.length));
+  const occurrences = due.occurrences.slice(0, count);
+  return { ...schedule, occurrences, upTo: occurrences.at(-1) ?? due.upTo };
+}
+
+/** Halves a batch that conflicts or is invalid, until the cause is alone. @returns the updated schedules */
+async function fireOrSplit(
+  context: MaintenanceContext,
+  batch: readonly Firing[],
+): Promise<readonly KeyValue[]> {
+  const [first, second] = batch;
+  const subject = first && !second ? toText(first.kv.key) : 'a batch of schedules';
+  const fired = await fire(context, batch).catch(skipBadJob(context, subject));
+  if (fired || !second) return fired ?? [];
+  const updated: KeyValue[] = [];
+  for (const half of chunks(batch, Math.ceil(batch.length / 2)))
+    updated.push(...(await fireOrSplit(context, half)));
+  return updated;
+}
+
 /**
- * Fires as many due occurrences as fit in one transaction. The others stay due.
+ * Fires schedules in one transaction, except those that have already changed.
  *
- * @returns the updated schedule, or undefined if it changed after it was read
+ * @returns the updated schedules, or undefined after a conflict
  */
 async function fire(
-  { connection, layout, groups, dueBy, signal }: MaintenanceContext,
-  { kv, record, calendar }: StoredSchedule,
-): Promise<KeyValue | undefined> {
+  context: MaintenanceContext,
+  batch: readonly Firing[],
+): Promise<readonly KeyValue[] | undefined> {
+  const { connection, layout, groups, signal } = context;
   const { runtime, store } = connection;
-  const now = dueBy();
-  const due = dueOccurrences(record, calendar, now);
-  if (!due) return undefined;
-  const name = nameIn(kv, layout.schedules);
-  const lanes = lanesOf(layout, [record.job]);
-  const readLastJob = get(layout.job(firedId(name, record.last ?? 0)), { keysOnly: true });
-  const { revision, results } = await readTogether(store, [readLastJob, ...floorReads(lanes)], { signal });
-  const [lastJob, ...floorResults] = results;
-  const isSkipped = record.overlap === 'skip' && lastJob.kvs.length > 0;
-  const count = Math.min(jobsPerTransaction, Math.ceil(bytesPerTransaction / kv.value.length));
-  const occurrences = isSkipped ? [] : due.occurrences.slice(0, count);
-  const last = occurrences.at(-1);
-  const upTo = last !== undefined && occurrences.length < due.occurrences.length ? last : due.upTo;
-  const value = toBytes(encode({ ...record, upTo, ...(last !== undefined && { last }) }));
-  const floors = floorsIn(lanes, floorResults, revision);
-  const body: NewBody = { ...record.job, enqueuedAt: now, isNamed: true };
-  const enqueues = occurrences.map((time, i) =>
+  const { firings, floors } = await refresh(context, batch);
+  if (firings.length === 0) return [];
+  const updated = firings.map(({ kv, record, occurrences, upTo }) => ({
+    ...kv,
+    value: toBytes(encode({ ...record, upTo, last: occurrences.at(-1) ?? record.last })),
+  }));
+  const jobs = firings.flatMap(({ kv, record, occurrences }) => {
+    const body: NewBody = { ...record.job, enqueuedAt: runtime.wallNow(), isNamed: true };
+    return occurrences.map((time) => ({ id: firedId(nameIn(kv, layout.schedules), time), body }));
+  });
+  const enqueues = jobs.map(({ id, body }, i) =>
     transition(layout, {
       cause: 'enqueue',
-      from: { id: firedId(name, time), state: 'absent' },
+      from: { id, state: 'absent' },
       to: { kind: 'lane', position: floors.at(i) },
       body,
     }),
@@ -126,13 +171,40 @@ async function fire(
   runtime.probe('queue.fire');
   const { succeeded, header } = await store.commitAlone(
     {
-      if: [compare.modRevision(kv.key, '=', kv.modRevision), ...floors.if],
-      then: [put(kv.key, value), ...floors.then, ...enqueues.map((move) => txn(move))],
+      if: [...firings.map(({ kv }) => compare.modRevision(kv.key, '=', kv.modRevision)), ...floors.if],
+      then: [
+        ...updated.map(({ key, value }) => put(key, value)),
+        ...floors.then,
+        ...enqueues.map((move) => txn(move)),
+      ],
     },
     { signal },
   );
   runtime.probe('queue.fired');
   if (!succeeded) return undefined;
-  groups.promote(body.group);
-  return { ...kv, value, modRevision: header.revision };
+  for (const { body } of jobs) groups.promote(body.group);
+  return updated.map((kv) => ({ ...kv, modRevision: header.revision }));
+}
+
+/** Reads the floors, drops the schedules that have changed, and applies `overlap: 'skip'`. */
+async function refresh(
+  { connection, layout, signal }: MaintenanceContext,
+  batch: readonly Firing[],
+): Promise<{ readonly firings: readonly Firing[]; readonly floors: Floors }> {
+  const lanes = lanesOf(
+    layout,
+    batch.map(({ record }) => record.job),
+  );
+  const readsOf = ({ kv, record }: Firing): readonly GetOp[] => [
+    get(kv.key, { keysOnly: true }),
+    get(layout.job(firedId(nameIn(kv, layout.schedules), record.last ?? 0)), { countOnly: true }),
+  ];
+  const reads = [...batch.flatMap(readsOf), ...floorReads(lanes)];
+  const { revision, results } = await readTogether(connection.store, reads, { signal });
+  const firings = batch.flatMap((firing, i) => {
+    const [stored, lastJob] = results.slice(2 * i);
+    if (stored?.kvs[0]?.modRevision !== firing.kv.modRevision) return [];
+    return firing.record.overlap === 'skip' && lastJob?.count ? { ...firing, occurrences: [] } : firing;
+  });
+  return { firings, floors: floorsIn(lanes, results.slice(2 * batch.length), revision) };
 }

@@ -20,6 +20,7 @@ import {
   withBodies,
 } from './move-jobs.js';
 import type { Loop, Pass } from './reconcile.js';
+import { StallDetector } from './stall-detector.js';
 
 /** How far ahead to search for the next due job. While there is none, the distance grows up to `resyncMs`. */
 const aheadMs = 10_000;
@@ -36,11 +37,13 @@ const toleranceMs = 1_000;
  * that are due, and a watch reports new ones.
  *
  * The key of a job with a relative delay has the due time by its producer's clock. If the clock of this
- * process gives a different time when the job arrives, the job is first moved to that time.
+ * process gives a different time when the job arrives, the job is first moved to that time, unless a stall
+ * of this process explains the difference.
  */
 export function promoteDelayed(loop: Loop): Pass {
-  const promotion = new DelayedPromotion(loop);
-  loop.watch(loop.context.layout.delayed, { exclude: ['delete'] }, (events, revision) =>
+  const { connection, layout, signal } = loop.context;
+  const promotion = new DelayedPromotion(loop, StallDetector.of(connection, signal));
+  loop.watch(layout.delayed, { exclude: ['delete'] }, (events, revision) =>
     promotion.onPuts(
       events.map(({ kv }) => kv),
       revision,
@@ -61,6 +64,7 @@ export function promoteOverdue(loop: Loop, revision: bigint): Pass {
 
 class DelayedPromotion {
   readonly #loop: Loop;
+  readonly #stalls: StallDetector | undefined;
   /** The earliest due time that the next pass reads. */
   #from = 0;
   #aheadMs = aheadMs;
@@ -71,8 +75,9 @@ class DelayedPromotion {
   /** The jobs whose due time must be corrected, by id, with the corrected time in `runAt`. */
   readonly #skewed = new Map<string, WaitingLocation>();
 
-  constructor(loop: Loop) {
+  constructor(loop: Loop, stalls?: StallDetector) {
     this.#loop = loop;
+    this.#stalls = stalls;
   }
 
   /** @param kvs empty when the watch starts: jobs may have been added before that */
@@ -145,7 +150,8 @@ class DelayedPromotion {
     const { ms, until = 0 } = job.record.delay ?? {};
     if (typeof ms !== 'number') return;
     const runAt = this.#loop.context.connection.runtime.wallNow() + ms;
-    if (Math.abs(runAt - until) <= toleranceMs) return;
+    const earliest = runAt - (this.#stalls?.maxLagMs ?? 0);
+    if (until >= earliest - toleranceMs && until <= runAt + toleranceMs) return;
     this.#skewed.set(job.id, { ...job, runAt });
     this.#loop.wakeAt(0);
   }

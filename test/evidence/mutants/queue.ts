@@ -996,6 +996,42 @@ export const queueMutants: readonly Mutant[] = [
     test: 'fill-new-group',
   },
   {
+    name: 'queue: a long pass makes the last schedules count as missed',
+    file: 'src/queue/maintenance/fire-schedules.ts',
+    find: 'inBatches(due, now)',
+    replace:
+      '(function* () { for (const some of chunks(due, 25)) yield* inBatches(some, context.dueBy()); })()',
+    test: 'schedules-late',
+  },
+  {
+    name: 'queue: a batch compares only its first schedule',
+    file: 'src/queue/maintenance/fire-schedules.ts',
+    find: '...firings.map(',
+    replace: '...firings.slice(0, 1).map(',
+    test: 'schedules-removed',
+  },
+  {
+    name: 'queue: one invalid schedule blocks its batch',
+    file: 'src/queue/maintenance/fire-schedules.ts',
+    find: 'fired || !second',
+    replace: 'first',
+    test: 'schedules-invalid',
+  },
+  {
+    name: 'queue: a stall is mistaken for clock skew',
+    file: 'src/queue/maintenance/promote-delayed.ts',
+    find: 'this.#stalls?.maxLagMs ?? 0',
+    replace: '0',
+    test: 'stall-keeps-delay',
+  },
+  {
+    name: 'queue: a stall hides clock skew forever',
+    file: 'src/queue/maintenance/stall-detector.ts',
+    find: '.slice(-ticksKept)',
+    replace: '',
+    test: 'stall-forgotten',
+  },
+  {
     name: 'queue: one bad job fails its whole maintenance batch',
     file: 'src/queue/maintenance/move-jobs.ts',
     find: 'batch.length > 1',
