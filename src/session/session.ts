@@ -490,11 +490,14 @@ export class Session {
     );
   }
 
-  #lose(reason: SessionLostReason, why?: string): void {
+  #lose(reason: SessionLostReason, threadReport?: string): void {
     if (this.signal.aborted) return;
-    const error = this.#lossError(reason, why);
-    // After a stall, the event that etcd has removed the lease may be handled before the deadline timer.
-    const wasStalled = reason === 'stalled' || this.#runtime.now() > this.#earliestDeadline() + stallMs;
+    const error = this.#lossError(reason, threadReport);
+    // After a stall, the event that etcd has removed the lease may be handled before the deadline timer. With a
+    // keep-alive thread, noticing the deadline late is normal, and only the thread reports a stall.
+    const wasStalled = this.#inThread
+      ? threadReport !== undefined
+      : this.#runtime.now() > this.#earliestDeadline() + stallMs;
     if (!wasStalled) void this.#interrupt();
     for (const member of this.#group.members) {
       if (member.signal.aborted) continue; // a listener noticed the loss first

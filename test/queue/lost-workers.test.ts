@@ -31,6 +31,24 @@ describe('a loss does not count as a crash', () => {
     }
   });
 
+  it('in an outage during which a keep-alive thread covers for a blocked event loop #excuse-thread', async () => {
+    await using world = await World.open({ trace: false });
+    const client = await world.client({ keepAlive: 'thread' });
+    const queue = client.queue('q', { maxCrashes: 1 });
+    await queue.enqueue(null, { id: 'a' });
+    const { handler, seen } = recorder(world, client, 300_000);
+    void queue.work(handler, { onError: ignore });
+    await world.advance(1_000);
+
+    world.partition(client);
+    world.stall(client);
+    await world.advance(20_000);
+    world.mend();
+    await world.advance(30_000);
+
+    expect(seen).toEqual(['a', 'a']);
+  });
+
   it('if the worker returns from a partition after its job was recovered #excuse-late', async () => {
     await using world = await World.open({ trace: false });
     const [maintainer, worker] = [await world.client(), await world.client()];
@@ -84,50 +102,53 @@ describe('a loss does not count as a crash', () => {
 });
 
 describe('a job is dead-lettered', () => {
-  it('if it blocks the event loop past the TTL every time #excuse-stall', async () => {
-    await using world = await World.open({ trace: false });
-    const worker = await world.client();
-    const queue = worker.queue('q');
-    await queue.enqueue(null, { id: 'a' });
-    let attempts = 0;
-    const block = ({ signal }) => {
-      attempts++;
-      world.pause(worker);
-      return world.sleep(worker, 60_000, { signal });
-    };
-    void queue.work(block, { onError: ignore });
+  it.each([{}, { keepAlive: 'thread', maxStallMs: 20_000 }])(
+    'if it blocks the event loop every time, with %j #excuse-stall',
+    async (options) => {
+      await using world = await World.open({ trace: false });
+      const worker = await world.client(options);
+      const queue = worker.queue('q');
+      await queue.enqueue(null, { id: 'a' });
+      let attempts = 0;
+      const block = ({ signal }) => {
+        attempts++;
+        world.stall(worker);
+        return world.sleep(worker, 60_000, { signal });
+      };
+      void queue.work(block, { onError: ignore });
 
-    for (let i = 0; i < 5; i++) {
-      await world.advance(90_000);
-      world.resume(worker);
-    }
+      for (let i = 0; i < 5; i++) {
+        await world.advance(90_000);
+        world.resume(worker);
+      }
 
-    expect(attempts).toBe(3);
-    expect(await queue.get('a')).toMatchObject({ state: 'dead', reason: 'crashed' });
-  });
+      expect(attempts).toBe(3);
+      expect(await queue.get('a')).toMatchObject({ state: 'dead', reason: 'crashed' });
+    },
+  );
 
   it('if it makes its process shut down every time #excuse-limit', async () => {
     await using world = await World.open({ trace: false });
     const queue = (await world.client()).queue('q');
     await queue.enqueue(null, { id: 'a' });
-    const [ready] = (await world.store.get(prefix('conclave/queue/q/ready/'))).kvs;
-    await world.store.put(
-      ready.key,
-      JSON.stringify({ v: 1, failures: 0, crashes: 99, blame: { forgiven: 99 } }),
-    );
 
-    for (let starts = 0; starts < 3; starts++) {
-      const worker = await world.client();
-      void worker.queue('q', { maxCrashes: 1 }).work(forever);
-      await world.advance(20_000);
+    for (let losses = 0; losses <= 20; losses++) {
+      const worker = await world.client({ sessionTtlMs: 60_000 });
+      const exitedAt = world.now();
+      await world.run(
+        new Promise<void>(
+          (started) => void worker.queue('q', { maxCrashes: 1 }).work(() => (started(), forever())),
+        ),
+        { limitMs: 200_000 },
+      );
+      expect(world.now() - exitedAt > 90_000).toBe(losses >= 5);
       await world.run(worker.close({ drainTimeoutMs: 0 }));
       world.crash(worker);
     }
+    void queue.work(ignore);
+    await world.advance(61_000);
 
-    expect(await queue.get('a')).toMatchObject({
-      state: 'dead',
-      errors: [{ attempt: 100 }, { attempt: 101 }],
-    });
+    expect(await queue.get('a')).toMatchObject({ state: 'dead' });
   });
 
   it('if it is only released between its crashes', async () => {

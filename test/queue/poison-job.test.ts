@@ -58,10 +58,10 @@ describe('only a poison job is dead-lettered', () => {
   });
 
   it('if the suspects take too long to all run alone #poison-spared', async () => {
-    await using world = await worldWith(['a', 'b', 'poison']);
-    const { crashes, dead } = await runUntilEmpty(world, { maxCrashes: 2, ms: 13 * minute });
+    await using world = await worldWith([...named(4), 'poison']);
+    const { crashes, dead } = await runUntilEmpty(world, { maxCrashes: 2, ms: 9 * minute });
     expect(dead).toEqual(['poison']);
-    expect(crashes).toBeLessThanOrEqual(2 + 3);
+    expect(crashes).toBe(3);
   });
 });
 
@@ -169,6 +169,34 @@ describe('a suspect', () => {
     await world.advance(2 * minute);
 
     expect(startedAt['next']).toBeGreaterThanOrEqual(startedAt['suspect'] + 7_000);
+  });
+
+  it('lets its group continue if an operator delays it #poison-change', async () => {
+    await using world = await World.open();
+    await crashWith(world, ['suspect'], { group: 'g' });
+    const { queue, startedAt } = await busyProcess(world);
+    await queue.enqueue(null, { id: 'next', group: 'g', priority: 5 });
+    await untilReserved(world, queue);
+
+    await queue.change('suspect', { delayMs: 60 * minute });
+    await world.advance(10_000);
+
+    expect(startedAt).toHaveProperty('next');
+  });
+
+  it('runs alone in time if an older release recovered it #poison-older', async () => {
+    await using world = await World.open();
+    const { queue, seen } = await busyProcess(world);
+    await queue.pause();
+    await queue.enqueue(null, { id: 'suspect', priority: 5 });
+    const errors = [{ attempt: 1, at: (await queue.get('suspect')).enqueuedAt.getTime() }];
+    const [ready] = (await world.store.get(prefix('conclave/queue/q/ready/5/'))).kvs;
+    await world.store.put(ready.key, JSON.stringify({ v: 1, failures: 0, crashes: 1, errors }));
+    await queue.resume();
+
+    await world.advance(1.5 * minute);
+
+    expect(seen.filter((ids) => ids.includes('suspect'))).toEqual(['suspect']);
   });
 
   it('does not start if an older release has given its group slot to another job #poison-slot', async () => {

@@ -1,6 +1,6 @@
 import { get } from '../../store/model/operations.js';
 import { backoffMs } from '../../store/request/retry.js';
-import { afterLoss, crashCount, isOnLastCrash, isSuspect, lostSessions } from '../model/crashes.js';
+import { afterLoss, crashCount, crashLimit, lostSessions } from '../model/crashes.js';
 import type { RunningLocation } from '../model/location.js';
 import type { Blame } from '../model/records.js';
 import { readEach } from './move-jobs.js';
@@ -10,8 +10,8 @@ import type { MaintenanceContext } from './reconcile.js';
 const reconnectMs = 6_000;
 /** The longest delay after a repeated crash. */
 const maxDelayMs = 120_000;
-/** How often a job is spared because it had not got its turn to run alone. */
-const maxSpared = 3;
+/** The loss in a row from which even excused ones delay the job, because it may be causing them. */
+const firstDelayedLoss = 5;
 
 /** What becomes of a job whose worker was lost. */
 export interface Recovery {
@@ -28,7 +28,6 @@ export async function planRecoveries(
   const { runtime, options, reconnectedAt } = context.connection;
   const mayBeEarly = runtime.now() < reconnectedAt + reconnectMs;
   const excused = await excusesFor(context, orphans);
-  const inconclusive = inconclusiveSessions(context, orphans);
   // The lost process gets time to restart before the job can crash the next one.
   const backoff = { minMs: 2 * options.ttlMs, maxMs: maxDelayMs, jitter: 'half' } as const;
   const now = runtime.wallNow();
@@ -39,8 +38,13 @@ export async function planRecoveries(
     const isExcused = excused.has(session) && lostSessions(record).includes(session);
     const count = isExcused ? 0 : crashCount({ ...record, crashes: record.crashes + 1, blame });
     if (mayBeEarly && count > 0 && count >= maxCrashes - 1) continue;
-    const isDead = count >= maxCrashes + (inconclusive.has(session) ? maxSpared : 0);
-    recoveries.set(id, { blame, isDead, delayMs: count > 1 ? backoffMs(runtime, count - 2, backoff) : 0 });
+    const isDead = count >= crashLimit(record, maxCrashes, now);
+    const doublings = Math.max(count - 2, blame.losses - firstDelayedLoss);
+    recoveries.set(id, {
+      blame,
+      isDead,
+      delayMs: doublings < 0 ? 0 : backoffMs(runtime, doublings, backoff),
+    });
   }
   return recoveries;
 }
@@ -53,19 +57,4 @@ async function excusesFor(
   const reads = sessions.map((session) => get(context.layout.excuseOf(session), { keysOnly: true }));
   const excuses = await readEach(context, reads);
   return new Set(sessions.filter((_, i) => excuses[i]));
-}
-
-/** Returns the sessions that ran several jobs on their last crash, because the time for isolation was over. */
-function inconclusiveSessions(
-  context: MaintenanceContext,
-  orphans: readonly RunningLocation[],
-): ReadonlySet<string> {
-  const [seen, shared, overdue] = [new Set<string>(), new Set<string>(), new Set<string>()];
-  for (const { record } of orphans) {
-    const { maxCrashes = context.maxCrashes, session, since = 0 } = record;
-    if (session === undefined || !isOnLastCrash(record, maxCrashes)) continue;
-    (seen.has(session) ? shared : seen).add(session);
-    if (!isSuspect(record, maxCrashes, since)) overdue.add(session);
-  }
-  return new Set([...shared].filter((session) => overdue.has(session)));
 }

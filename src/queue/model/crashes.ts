@@ -2,30 +2,31 @@ import type { Blame, JobRecord, JobRun } from './records.js';
 
 type OrphanRecord = JobRecord & Partial<JobRun>;
 
-/** After this many lost workers, every loss counts, in case the job itself causes the outages or shutdowns. */
-const maxExcused = 100;
+/** After this many losses in a row, each counts, in case the job itself causes the outages or shutdowns. */
+const maxExcused = 20;
 /** The number of recent losses that can still be excused. */
 const maxSessions = 5;
 /** How long a job remains a suspect after its crash. */
-const suspectMs = 600_000;
+export const suspectMs = 600_000;
 
 /** Returns the number of a job's lost workers that count toward `maxCrashes`. */
 export function crashCount({ crashes, blame }: JobRecord): number {
   return Math.max(0, crashes - (blame?.forgiven ?? 0));
 }
 
-/** Checks whether a job has crashed, and its next crash reaches `maxCrashes`. */
-export function isOnLastCrash(record: JobRecord, maxCrashes: number): boolean {
-  return crashCount(record) >= Math.max(1, maxCrashes - 1);
+/** Returns the time since a job's latest crash. Older releases keep it only in `errors`, or not at all. */
+export function sinceCrashMs({ blame, errors }: JobRecord, now: number): number {
+  return now - (blame?.at ?? errors?.at(-1)?.at ?? 0);
 }
 
-/**
- * Checks whether a job has to run alone. The time limit doubles each time that the job was spared because it
- * had not got its turn.
- */
+/** Checks whether a job has to run alone, because it has crashed and its next crash would dead-letter it. */
 export function isSuspect(record: JobRecord, maxCrashes: number, now: number): boolean {
-  if (!isOnLastCrash(record, maxCrashes)) return false;
-  return now < (record.blame?.at ?? now) + suspectMs * 2 ** (crashCount(record) + 1 - maxCrashes);
+  return crashCount(record) >= Math.max(1, crashLimit(record, maxCrashes, now) - 1);
+}
+
+/** Returns the count that dead-letters a job. A suspect that has run out of time is allowed one more crash. */
+export function crashLimit(record: JobRecord, maxCrashes: number, now: number): number {
+  return crashCount(record) > 0 && sinceCrashMs(record, now) >= suspectMs ? maxCrashes + 1 : maxCrashes;
 }
 
 /** Resets the count, because the job has run without a crash. */
@@ -35,14 +36,16 @@ export function afterHealthyRun({ crashes }: JobRecord): Blame | undefined {
 
 /** Returns the lost sessions of an orphan whose excuses would lower its count. */
 export function lostSessions(record: OrphanRecord): readonly string[] {
-  const { crashes, blame, session } = record;
-  return crashes >= maxExcused ? [] : [...(blame?.sessions ?? []), ...(session ? [session] : [])];
+  const { blame, session } = record;
+  return (blame?.losses ?? 0) >= maxExcused
+    ? []
+    : [...(blame?.sessions ?? []), ...(session ? [session] : [])];
 }
 
 /** Adds the lost worker of an orphan, and applies the excuses, including those that came too late before. */
-export function afterLoss(record: OrphanRecord, excused: ReadonlySet<string>, at: number): Blame {
+export function afterLoss(record: OrphanRecord, excused: ReadonlySet<string>, at: number): Required<Blame> {
   const lost = lostSessions(record);
   const blamed = lost.filter((session) => !excused.has(session));
   const forgiven = record.crashes - crashCount(record) + lost.length - blamed.length;
-  return { forgiven, at, sessions: blamed.slice(-maxSessions) };
+  return { forgiven, at, losses: (record.blame?.losses ?? 0) + 1, sessions: blamed.slice(-maxSessions) };
 }

@@ -152,7 +152,9 @@ class Mover {
     const key = this.#layout.delayedAt(runAt, this.#id);
     const { priority, group } = this.#routing;
     const index = isWaiting(from) && from.key === key ? from.record.delay?.index : given;
-    const slot = keepsSlot || from.state === 'delayed' ? this.#slot : undefined;
+    // A job that kept its slot only because of a crash must not block its group for a delay of the caller's choice.
+    const isKept = from.state === 'delayed' && (runAt === from.runAt || from.record.blame?.at === undefined);
+    const slot = keepsSlot || isKept ? this.#slot : undefined;
     const delay: Delay = {
       until: this.#layout.dueIn(key),
       priority,

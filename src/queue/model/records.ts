@@ -77,6 +77,8 @@ export interface Blame {
   readonly forgiven: number;
   /** When the latest worker was lost, unless the job has had a healthy run since. */
   readonly at?: number;
+  /** The number of lost workers since the latest healthy run, whether they count or not. */
+  readonly losses?: number;
   /** The sessions of the latest workers that count. Their excuses may still arrive. */
   readonly sessions?: readonly string[];
 }

@@ -12,7 +12,7 @@ import { transition } from '../model/transition.js';
  * @returns the job at its new location, or undefined if it was no longer ready
  */
 export async function deferSuspect(
-  { connection: { store, runtime }, layout }: QueueContext,
+  { connection: { store }, layout }: QueueContext,
   job: WaitingJob,
   due: Pick<DelayedTarget, 'runAt' | 'delayMs'>,
 ): Promise<WaitingJob | undefined> {
@@ -20,11 +20,10 @@ export async function deferSuspect(
   let from = locationIn(job);
   // Only the body names the group of a ready job.
   if (record.slot !== undefined) from = withBody(from, (await store.get(layout.job(id))).kvs[0]);
-  const blame = { forgiven: 0, at: runtime.wallNow(), ...record.blame }; // older releases record none
   const to = { kind: 'delayed', ...due, keepsSlot: true } as const;
-  const move = transition(layout, { cause: 'deferSuspect', from, to, blame });
+  const move = transition(layout, { cause: 'deferSuspect', from, to });
   const key = layout.delayedAt(due.runAt, id);
   const { responses } = await store.commit(txn({ if: move.if, then: [...move.then, get(key)] }));
   const [kv] = kvsOf(responses.slice(-1));
-  return kv && { ...job, record: { ...record, blame }, deferredTo: waitingAt(layout, key, kv) };
+  return kv && { ...job, deferredTo: waitingAt(layout, key, kv) };
 }

@@ -1,6 +1,6 @@
 import type { Store } from '../../store/store.js';
 import type { QueueContext } from '../model/context.js';
-import { isSuspect } from '../model/crashes.js';
+import { isSuspect, sinceCrashMs, suspectMs } from '../model/crashes.js';
 import type { WaitingJob } from '../model/search.js';
 import { deferSuspect } from './defer-suspect.js';
 
@@ -8,7 +8,7 @@ import { deferSuspect } from './defer-suspect.js';
 const exclusiveMs = 60_000;
 /** How long after its crash a suspect waits for an idle process, before a busy one makes room for it. */
 const patienceMs = 60_000;
-/** Deferred suspects return one by one, at random within this time or a tenth of the time since their crash. */
+/** Deferred suspects return one by one, at random within this time or a tenth of their wait. */
 const deferMs = 10_000;
 /** Long enough to wait for the running jobs, and then claim. */
 const reservationMs = exclusiveMs + deferMs;
@@ -74,7 +74,7 @@ export class Isolation {
     const { runtime } = connection;
     const now = runtime.wallNow();
     const deferOne = async (ready: WaitingJob, index: number): Promise<void> => {
-      const waitedMs = now - (ready.record.blame?.at ?? now);
+      const waitedMs = Math.min(sinceCrashMs(ready.record, now), suspectMs);
       const reserves = index === 0 && waitedMs >= patienceMs && this.#takesSuspect();
       const delayMs = Math.ceil(runtime.random() * Math.max(deferMs, waitedMs / 10));
       // A correction for clock skew would move the job, so a reservation has a fixed time.
@@ -113,7 +113,8 @@ export class Isolation {
 
   #takesSuspect(): boolean {
     const isYielding = this.#yieldsFrom <= this.#now() && this.#now() < this.#yieldsUntil;
-    return !isYielding && !this.#reservation() && !this.#hasRun((run) => run.isSuspect);
+    const hasSuspect = this.#hasRun((run) => run.isSuspect && this.#now() < run.since + suspectMs);
+    return !isYielding && !hasSuspect && !this.#reservation();
   }
 
   /** A reservation ends when its job is due again. */

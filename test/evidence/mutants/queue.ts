@@ -208,8 +208,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: suspects of different queues run together',
     file: 'src/queue/worker/isolation.ts',
-    find: ' && !this.#hasRun((run) => run.isSuspect);',
-    replace: ';',
+    find: ' && !hasSuspect',
+    replace: '',
     test: 'poison-queues',
   },
   {
@@ -243,8 +243,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: suspects that had to run together are all dead-lettered',
     file: 'src/queue/maintenance/plan-recoveries.ts',
-    find: 'const maxSpared = 3',
-    replace: 'const maxSpared = 0',
+    find: 'crashLimit(record, maxCrashes, now)',
+    replace: 'maxCrashes',
     test: 'poison-spared',
   },
   {
@@ -306,7 +306,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a job is excused without limit',
     file: 'src/queue/model/crashes.ts',
-    find: 'const maxExcused = 100',
+    find: 'const maxExcused = 20',
     replace: 'const maxExcused = Infinity',
     test: 'excuse-limit',
   },
@@ -327,9 +327,37 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a job that keeps crashing restarts immediately',
     file: 'src/queue/maintenance/plan-recoveries.ts',
-    find: 'count > 1 ?',
-    replace: 'count > Infinity ?',
+    find: 'Math.max(count - 2,',
+    replace: 'Math.max(-1,',
     test: 'crash-backoff',
+  },
+  {
+    name: 'queue: a suspect that an operator delays blocks its group',
+    file: 'src/queue/model/enter.ts',
+    find: 'runAt === from.runAt ||',
+    replace: 'true ||',
+    test: 'poison-change',
+  },
+  {
+    name: 'queue: a suspect of an older release is not isolated',
+    file: 'src/queue/model/crashes.ts',
+    find: 'errors?.at(-1)?.at ?? 0',
+    replace: '0',
+    test: 'poison-older',
+  },
+  {
+    name: 'queue: an outage counts as a crash with a keep-alive thread',
+    file: 'src/session/session.ts',
+    find: 'const wasStalled = this.#inThread',
+    replace: 'const wasStalled = false',
+    test: 'excuse-thread',
+  },
+  {
+    name: 'queue: a job that causes shutdowns restarts immediately',
+    file: 'src/queue/maintenance/plan-recoveries.ts',
+    find: 'const firstDelayedLoss = 5',
+    replace: 'const firstDelayedLoss = Infinity',
+    test: 'excuse-limit',
   },
   {
     name: 'queue: a batch includes an expired job',
