@@ -46,6 +46,7 @@ import type {
 import { clockWithoutStalls } from './request/stall-timer.js';
 import { NestedPermissions } from './request/nested-permissions.js';
 import { hasWrites } from './request/nesting.js';
+import { attemptsOf } from './request/rebuild.js';
 import { TxnLimit } from './request/txn-limit.js';
 import { StorageMonitor } from './storage-monitor.js';
 import type { Transport } from './transport.js';
@@ -223,7 +224,12 @@ export class Store {
    */
   async get(target: RangeLike, options: GetOptions & CallOptions = {}): Promise<Answer<GetResult>> {
     checkOptions(options, allowedOptions.get, 'store.get');
-    return serializableResponse(await this.#caller.call('get', get(target, options), options));
+    const op = get(target, options);
+    const next = attemptsOf(op, options);
+    const request = requestOf('get', op, (endpoint, unary) =>
+      this.#transport.unary(endpoint, 'get', next(), unary),
+    );
+    return serializableResponse(await this.#caller.make(request, options));
   }
 
   /**
@@ -269,7 +275,8 @@ export class Store {
 
   #sendTxn(op: TxnOp, options: CallOptions): Promise<Answer<TxnResult>> {
     const method = hasWrites(op) ? 'sendOriginalFirst' : 'send';
-    const request = requestOf('txn', op, (endpoint, unary) => this.txnLimit[method](endpoint, op, unary));
+    const next = attemptsOf(op, options);
+    const request = requestOf('txn', op, (endpoint, unary) => this.txnLimit[method](endpoint, next(), unary));
     return this.#caller.make(request, options);
   }
 

@@ -2,6 +2,7 @@ import { chunks } from '../../base/chunks.js';
 import { isConclaveError } from '../../base/errors.js';
 import { get, type GetOp, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
+import { ReadPacer } from '../../store/read/read-pacer.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { type Move, type Sized, splitForTransactions } from '../model/batch.js';
 import { floorsIn, lanesOf, type Position, readFloors } from '../model/floors.js';
@@ -74,11 +75,11 @@ export async function withBodies<Location extends WaitingLocation | RunningLocat
   context: MaintenanceContext,
   locations: readonly Location[],
 ): Promise<readonly Location[]> {
-  const { layout } = context;
+  const { connection, layout, signal } = context;
   const jobs = locations.filter(({ id }) => ifReadable(() => layout.job(id)));
-  const reads = jobs.map(({ id }) => get(layout.job(id)));
-  const bodies = await readEach(context, reads);
-  return jobs.flatMap((job, i) => ifReadable(() => withBody(job, bodies[i])) ?? []);
+  const reads = jobs.map(({ id }) => [get(layout.job(id))]);
+  const bodies = await new ReadPacer(connection.store).readAll(reads, { signal });
+  return jobs.flatMap((job, i) => ifReadable(() => withBody(job, bodies[i]?.kvs[0])) ?? []);
 }
 
 /** Returns the first key that each read finds. */

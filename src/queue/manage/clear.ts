@@ -5,7 +5,7 @@ import { checkDuration } from '../../base/numbers.js';
 import { checkOptions, checkSignal, raceSignal } from '../../base/wait.js';
 import { get, prefix, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
-import { readTogether } from '../../store/read/read-together.js';
+import { ReadPacer } from '../../store/read/read-pacer.js';
 import { scan } from '../../store/read/scan.js';
 import { fastBackoff, isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import { jobsPerTransaction, type Move } from '../model/batch.js';
@@ -66,6 +66,7 @@ class Clearing {
   count = 0;
   hasSent = false;
   readonly #context: QueueContext;
+  readonly #bodies: ReadPacer;
   readonly #latest: number;
   readonly #signal: AbortSignal | undefined;
   readonly #onGroup: (group: string) => void;
@@ -77,6 +78,7 @@ class Clearing {
     onGroup: (group: string) => void,
   ) {
     this.#context = context;
+    this.#bodies = new ReadPacer(context.connection.store);
     this.#latest = latest;
     this.#signal = signal;
     this.#onGroup = onGroup;
@@ -99,9 +101,9 @@ class Clearing {
   }
 
   async #clear(page: readonly KeyValue[]): Promise<void> {
-    const { connection, layout } = this.#context;
-    const reads = page.map(({ key }) => get(layout.job(idIn(toText(key)))));
-    const { results } = await readTogether(connection.store, reads);
+    const { layout } = this.#context;
+    const reads = page.map(({ key }) => [get(layout.job(idIn(toText(key))))]);
+    const results = await this.#bodies.readAll(reads);
     let removals = await readable(page.map((kv, i) => this.#removalAt(kv, results[i]?.kvs[0])));
     for (let retries = 0; removals.length > 0; retries++) {
       const moved = await this.#commit(removals);

@@ -1,6 +1,6 @@
 import { compare, type Compare, get } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
-import { readTogether } from '../../store/read/read-together.js';
+import { ReadPacer } from '../../store/read/read-pacer.js';
 import type { QueueContext } from './context.js';
 import type { QueueLayout } from './keys.js';
 import { outcomeAt } from './location.js';
@@ -22,22 +22,23 @@ export interface Progress {
 /** The maximum number of ids per `readProgress` call, given etcd's limit on operations. */
 export const maxProgressReads = 25;
 
-/** Reads the progress of jobs, by id, in one request that transfers no bodies or dead letters. */
+/** Reads the progress of jobs, by id, each at one revision. Transfers no bodies or dead letters. */
 export async function readProgress(
   { connection, layout }: QueueContext,
   ids: readonly string[],
   signal: AbortSignal,
 ): Promise<ReadonlyMap<string, Progress>> {
-  const reads = ids.flatMap((id) => [
+  const reads = ids.map((id) => [
     ...[layout.job(id), layout.heldOf(id), layout.deadOf(id), layout.cancelledOf(id)].map((key) =>
       get(key, { keysOnly: true }),
     ),
     get(layout.result(id)),
   ]);
-  const { revision, results } = await readTogether(connection.store, reads, { signal });
+  const found = await new ReadPacer(connection.store).readAll(reads, { signal });
   return new Map(
     ids.map((id, i) => {
-      const [body, held, dead, cancelled, result] = results.slice(5 * i, 5 * i + 5).map(({ kvs }) => kvs[0]);
+      const { revision = 0n, kvs = [] } = found[i] ?? {};
+      const [body, held, dead, cancelled, result] = kvs;
       const outcome: Progress['outcome'] = dead
         ? { state: 'dead', modRevision: dead.modRevision }
         : ((result && withoutResult(result)) ?? { state: cancelled ? 'cancelled' : 'absent' });

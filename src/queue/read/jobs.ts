@@ -1,10 +1,11 @@
 import { toText } from '../../base/bytes.js';
+import { chunks } from '../../base/chunks.js';
 import { isConclaveError } from '../../base/errors.js';
 import { checkIntegerRange } from '../../base/numbers.js';
 import { checkOptions } from '../../base/wait.js';
 import { get, type GetOp, type KeyRange, prefix } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
-import { readTogether } from '../../store/read/read-together.js';
+import { ReadPacer } from '../../store/read/read-pacer.js';
 import type { Store } from '../../store/store.js';
 import type { QueueLayout } from '../model/keys.js';
 import { idIn } from '../model/lane.js';
@@ -106,12 +107,11 @@ export async function readValues(
   store: Store,
   jobs: readonly (readonly GetOp[])[],
 ): Promise<readonly JobValues[]> {
-  const found: (KeyValue | undefined)[] = [];
-  for (let i = 0; i < jobs.length; i += jobsPerRead) {
-    const { results } = await readTogether(store, jobs.slice(i, i + jobsPerRead).flat());
-    found.push(...results.map(({ kvs }) => kvs[0]));
-  }
-  return jobs.map(({ length }) => found.splice(0, length));
+  const pacer = new ReadPacer(store);
+  const found: JobValues[] = [];
+  for (const chunk of chunks(jobs, jobsPerRead))
+    found.push(...(await pacer.readAll(chunk)).map(({ kvs }) => kvs));
+  return found;
 }
 
 function rangesOf(layout: QueueLayout, state: ListedState, group: string | undefined): readonly KeyRange[] {

@@ -6,6 +6,7 @@ import { withStoreTimeout } from '../../hold/with-store-timeout.js';
 import { commitExactlyOnceAcrossSessions, removeExactlyOnce } from '../../hold/exactly-once.js';
 import { writeInOrder, writeValidatedInOrder } from '../../hold/write-in-order.js';
 import { compare, prefix, put } from '../../store/model/operations.js';
+import { scan } from '../../store/read/scan.js';
 import { calendarOf, checkTiming, type Timing } from './calendar.js';
 import { snapshotValue } from '../model/prepare-job.js';
 import { type Backoff, encode } from '../model/records.js';
@@ -192,12 +193,12 @@ export class Schedules {
   async list(): Promise<readonly Schedule[]> {
     const { connection, layout } = this.#context;
     connection.closing.throwIfAborted();
-    const { kvs } = await connection.store.get(prefix(layout.schedules));
     const schedules: Schedule[] = [];
-    for (const kv of kvs) {
-      const record = scheduleIn(kv);
-      if (record) schedules.push(await this.#describe(nameIn(kv, layout.schedules), record));
-    }
+    for await (const page of scan(connection.store, prefix(layout.schedules), { pageSize: 10_000 }))
+      for (const kv of page) {
+        const record = scheduleIn(kv);
+        if (record) schedules.push(await this.#describe(nameIn(kv, layout.schedules), record));
+      }
     return schedules;
   }
 

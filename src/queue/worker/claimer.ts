@@ -1,16 +1,18 @@
 import { isConclaveError } from '../../base/errors.js';
+import type { Hold } from '../../hold/hold.js';
 import { noOlderTicket } from '../../line/rules.js';
 import { withRoom } from '../../session/lease-pool.js';
 import type { Session } from '../../session/session.js';
 import { compare } from '../../store/model/operations.js';
 import type { QueueContext } from '../model/context.js';
 import type { CheckedQueueOptions } from '../model/options.js';
+import { BodyReader } from './body-reader.js';
 import { claim, type ClaimedJob, type ClaimRequest } from './claim.js';
 import { Delivery } from './delivery.js';
 import { excuseIfInterrupted } from './excuse.js';
 import type { Isolation } from './isolation.js';
 import type { PendingReceive, PendingReceives } from './pending-receives.js';
-import { type ReadJob, readJob } from './read-job.js';
+import { type ReadContext, type ReadJob, readJob } from './read-job.js';
 import type { ClaimReport } from './receive-call.js';
 import { workerTicketSpec } from './worker-ticket.js';
 
@@ -31,12 +33,18 @@ export type PlannedClaim = Omit<ClaimRequest, 'layout' | 'spec' | 'count' | 'opt
 export class Claimer {
   /** The number of jobs that are claimed and not yet settled. */
   running = 0;
-  /** Resolves when all jobs of the latest claim are delivered or returned to the queue. */
-  delivering: Promise<void> = Promise.resolve();
-  readonly #context: ClaimerContext;
+  readonly #context: ClaimerContext & ReadContext;
+  /** The latest claim for each call with a permit, up to the delivery or return of its job. */
+  readonly #permitUses = new WeakMap<Hold, Promise<void>>();
 
   constructor(context: ClaimerContext) {
-    this.#context = context;
+    this.#context = { ...context, bodies: new BodyReader(context) };
+  }
+
+  /** Releases the permit of a call that got no job, once no job is claimed with it. Never rejects. */
+  async releaseUnused(permit: Hold): Promise<void> {
+    await this.#permitUses.get(permit);
+    await permit[Symbol.asyncDispose]();
   }
 
   /** Puts back the calls that get no job. */
@@ -45,15 +53,20 @@ export class Claimer {
     const untrack = this.#track(request.jobs[0], request.session);
     try {
       const claiming = this.#claim(receives, request);
-      this.delivering = claiming.then(
-        async (claimed) => {
-          await Promise.all(claimed.map((job) => this.#deliver(job, receives.shift())));
-        },
-        () => {},
+      const delivering = claiming.then(
+        (claimed) => claimed.map((job) => this.#deliver(job, receives.shift())),
+        (): Promise<void>[] => [],
       );
-      request.session.runInBackground(this.delivering); // `close` waits for it
+      const deliveredTo = async (index: number): Promise<void> => (await delivering)[index];
+      receives.forEach(({ permit }, i) => permit && this.#permitUses.set(permit, deliveredTo(i)));
+      const delivered = delivering.then(async (jobs) => {
+        await Promise.all(jobs);
+      });
+      request.session.runInBackground(delivered); // `close` waits for it
       const claimed = await claiming;
       pending.setFailure(undefined, receives);
+      // The next claim would compete for the link, and its jobs would overtake these.
+      if (this.#context.bodies.reading) await this.#context.bodies.reading;
       return claimed;
     } finally {
       untrack();
@@ -72,9 +85,9 @@ export class Claimer {
   }
 
   async #claim(receives: readonly PendingReceive[], request: PlannedClaim): Promise<readonly ClaimedJob[]> {
-    const { connection, layout, options, pending } = this.#context;
+    const { connection, layout, options, pending, bodies } = this.#context;
     const spec = workerTicketSpec(this.#context, noOlderTicket, options.maxRunning);
-    const count = receives.length;
+    const count = Math.min(receives.length, bodies.limit);
     const conditions = [
       compare.createRevision(layout.paused, '=', 0n),
       ...request.if,
@@ -88,7 +101,11 @@ export class Claimer {
       (session) =>
         claim(connection, { ...request, session, layout, spec, count, options, if: conditions, onOverQuota }),
     );
-    const report = { roundTripMs: connection.runtime.now() - sentAt, mayLeaveJobs: request.mayLeaveJobs };
+    const report = {
+      roundTripMs: connection.runtime.now() - sentAt,
+      mayLeaveJobs: request.mayLeaveJobs || count < receives.length,
+    };
+    bodies.recordClaim(claimed, report.roundTripMs);
     claimed.forEach(({ ticket, readyRevision }, i) => {
       const slot = receives[i]?.wait.ended.aborted ? undefined : receives[i]?.worker;
       slot?.listener?.claimed(slot, { ...report, revision: ticket.createRevision, readyRevision });
@@ -98,7 +115,7 @@ export class Claimer {
 
   /** Delivers the job to `receive`, or to the next pending call if that one was aborted. Never rejects. */
   async #deliver(claimed: ClaimedJob, receive: PendingReceive | undefined): Promise<void> {
-    const { options, pending, onGroup, onChange } = this.#context;
+    const { pending, onChange } = this.#context;
     const { session } = claimed.ticket;
     const untrack = this.#track(claimed, session);
     this.running++;
@@ -109,10 +126,7 @@ export class Claimer {
     };
     let receiver = receive;
     try {
-      const job = await readJob(this.#context, options.schema, claimed, {
-        ended: onGroup,
-        refused: (error) => receive?.worker?.onError(error),
-      });
+      const job = await readJob(this.#context, claimed, receive);
       if (job) {
         // Nothing is granted while the session is in doubt.
         if (!session.isValid()) await session.untilValid(session.signal);

@@ -26,6 +26,7 @@ import { ProgressWriter } from './progress.js';
 import { locationOf, type OwnedJob, settle } from './settle.js';
 import { Steps } from './steps.js';
 import { beginProcessing, reportSettling, type Verdict } from './tracing.js';
+import { inUploadWindow, valueBytesOf } from './upload-window.js';
 import { WorkerStats } from './worker-stats.js';
 
 export interface RetryOptions {
@@ -452,8 +453,10 @@ export class Delivery<T = unknown> extends Hold {
 
   async #writeProgress(claim: TicketWriter, report: string): Promise<void> {
     try {
-      this.assertActive();
-      await claim.write(report);
+      await inUploadWindow(this.session, report.length, () => {
+        this.assertActive();
+        return claim.write(report);
+      });
     } catch (error) {
       if (isConclaveError(error, 'HOLD_LOST')) this.keyGone(this.key);
       throw error;
@@ -470,7 +473,8 @@ export class Delivery<T = unknown> extends Hold {
       // A brief outage must not make a completed step run again.
       const { isDone } = await retry(
         session.options.runtime,
-        () => commitExactlyOnce(session, move, signal),
+        () =>
+          inUploadWindow(session, valueBytesOf(move.then), () => commitExactlyOnce(session, move, signal)),
         { signal, shouldRetry: isUnavailable },
       );
       if (!isDone) this.keyGone(this.key);

@@ -1,10 +1,15 @@
 import { toText } from '../../base/bytes.js';
 import { report } from '../../base/diagnostics.js';
-import { type StandardSchema, validate } from '../../base/schema.js';
+import { isConclaveError } from '../../base/errors.js';
+import { type StandardSchema, validateMaybeSync } from '../../base/schema.js';
 import type { QueueContext } from '../model/context.js';
+import type { CheckedQueueOptions } from '../model/options.js';
 import { attemptOf, bodyIn, type JobBody, placeholderBody } from '../model/records.js';
+import type { BodyReader } from './body-reader.js';
 import type { ClaimedJob } from './claim.js';
 import { afterFailure, type Disposition } from './disposition.js';
+import { interruptible, type InterruptionContext } from './interruptible.js';
+import type { ReceiveCall } from './receive-call.js';
 import { type OwnedJob, settle } from './settle.js';
 import { beginProcessing } from './tracing.js';
 
@@ -15,60 +20,88 @@ export interface ReadJob {
   readonly value: unknown;
 }
 
-/** Is notified of a claimed job that is not delivered. */
-export interface ReadListener {
-  /** Called with the job's group once the job is dead-lettered or requeued. */
-  ended(group: string | undefined): void;
-  /** Called if the schema rejects the job's value. */
-  refused(error: unknown): void;
+export interface ReadContext extends QueueContext, InterruptionContext {
+  readonly options: Pick<CheckedQueueOptions, 'schema' | 'timeoutMs'>;
+  readonly bodies: BodyReader;
+  /** Called with the group of a job that was settled instead of delivered. */
+  readonly onGroup: (group: string | undefined) => void;
 }
 
 /**
- * Decodes and validates a claimed job. An expired or unreadable job is dead-lettered. If the schema rejects
- * the value, only this attempt fails, because the next worker may have a newer schema.
+ * Reads, decodes and validates a claimed job. An expired or unreadable job is dead-lettered. If the schema
+ * rejects the value or times out, only this attempt fails, because the next worker may have a newer schema.
  *
  * @returns undefined if the job was settled instead
  * @throws ConflictError if a newer version of Conclave wrote the job. It is requeued for a newer worker.
  */
 export async function readJob(
-  context: QueueContext,
-  schema: StandardSchema | undefined,
+  context: ReadContext,
   claimed: ClaimedJob,
-  listener: ReadListener,
+  call: ReceiveCall | undefined,
 ): Promise<ReadJob | undefined> {
-  const { connection, layout } = context;
-  const { runtime } = connection;
+  const { connection, options, bodies } = context;
+  let kv = claimed.body;
+  if (kv === 'unread') {
+    // A cancellation has to wait for the body, which names the group whose slot it frees.
+    const read = await interruptible(context, { ticket: claimed.ticket, call }, (interrupted) =>
+      bodies.read(claimed, interrupted),
+    );
+    if (!read) return drop(context, withoutBody(claimed), returned);
+    kv = read.result;
+  }
   let stored: JobBody | undefined;
   try {
-    stored = bodyIn(claimed.body);
+    stored = bodyIn(kv);
   } catch (error) {
-    // Requeuing needs only the priority.
-    const unread = withBody(claimed, { ...placeholderBody, priority: claimed.priority });
-    await settle(context, unread, { kind: 'requeue', delayMs: 0 });
+    await settle(context, withoutBody(claimed), { kind: 'requeue', delayMs: 0 });
     throw error;
   }
-  const body = stored ?? { ...placeholderBody, value: claimed.body && toText(claimed.body.value) };
+  const body = stored ?? { ...placeholderBody, value: kv && toText(kv.value) };
   const job = withBody(claimed, body);
-  const settleAs = async (disposition: Disposition): Promise<undefined> => {
-    await settle(context, job, disposition);
-    listener.ended(body.group);
-  };
   if (!stored) {
     const error = "the job's data is missing or was written by another application";
-    return settleAs({ kind: 'dead', reason: 'unreadable', error });
+    return drop(context, job, { kind: 'dead', reason: 'unreadable', error });
   }
-  if (runtime.wallNow() > (body.expiresAt ?? Infinity)) return settleAs({ kind: 'dead', reason: 'expired' });
-  const value = typeof body.value === 'object' ? bodyIn(claimed.body)?.value : body.value;
-  if (!schema) return { job, value };
+  if (connection.runtime.wallNow() > (body.expiresAt ?? Infinity))
+    return drop(context, job, { kind: 'dead', reason: 'expired' });
+  const value = typeof body.value === 'object' ? bodyIn(kv)?.value : body.value;
+  return options.schema ? validateJob(context, { job, value, schema: options.schema }, call) : { job, value };
+}
+
+async function validateJob(
+  context: ReadContext,
+  { job, value, schema }: ReadJob & { readonly schema: StandardSchema },
+  call: ReceiveCall | undefined,
+): Promise<ReadJob | undefined> {
+  const { connection, layout, options } = context;
+  const { id, record, ticket, body } = job;
   try {
-    return { job, value: await validate(schema, value, `job ${JSON.stringify(job.id)} of ${layout.title}`) };
+    const output = validateMaybeSync(schema, value, ticket.title);
+    if (!(output instanceof Promise)) return { job, value: output };
+    const limits = { timeoutMs: body.timeoutMs ?? options.timeoutMs, signal: ticket.messages.releaseRequest };
+    const valid = await interruptible<unknown>(context, { ticket, call, ...limits }, () => output);
+    if (valid) return { job, value: valid.result };
   } catch (error) {
-    const { id, record } = job;
     report('conclave:job-failed', () => ({ queue: layout.title, id, attempt: attemptOf(record), error }));
     beginProcessing(context, job)?.fail(error).end();
-    listener.refused(error);
-    return settleAs(afterFailure(runtime, job, { error, reason: 'unreadable' }));
+    call?.worker?.onError(error);
+    const reason = isConclaveError(error, 'WAIT_TIMEOUT') ? 'failed' : 'unreadable';
+    return drop(context, job, afterFailure(connection.runtime, job, { error, reason }));
   }
+  return drop(context, job, returned);
+}
+
+/** Ends a canceled job, and has no effect on a lost one. */
+const returned: Disposition = { kind: 'returned' };
+
+async function drop(context: ReadContext, job: OwnedJob, disposition: Disposition): Promise<undefined> {
+  await settle(context, job, disposition);
+  context.onGroup(job.body.group);
+}
+
+/** Returning a job to the queue needs only its priority. */
+function withoutBody(claimed: ClaimedJob): OwnedJob {
+  return withBody(claimed, { ...placeholderBody, priority: claimed.priority });
 }
 
 function withBody(

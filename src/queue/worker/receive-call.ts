@@ -18,6 +18,8 @@ export interface WorkerSlot {
   readonly keepsProcessAlive?: boolean;
   /** Called with errors after which the call keeps waiting. */
   readonly onError: (error: unknown) => void;
+  /** Aborts when the worker stops. Until then, the job of an aborted call may go to a later call. */
+  readonly stop?: AbortSignal;
   readonly listener?: ClaimListener;
 }
 

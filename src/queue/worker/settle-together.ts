@@ -1,6 +1,7 @@
 import type { Session } from '../../session/session.js';
 import { type Compare, type Op, txn } from '../../store/model/operations.js';
 import { type Move, packed } from '../model/batch.js';
+import { inUploadWindow, valueBytesOf } from './upload-window.js';
 
 /** With the nested lists of `packed`, this stays within etcd's limit of 128 operations. */
 const maxCompares = 80;
@@ -27,8 +28,7 @@ const openBatches = new WeakMap<Session, Batch>();
  * @throws the error of the shared request, which any of the moves may have caused
  */
 export function settleTogether(session: Session, move: Move): Promise<boolean> {
-  let valueBytes = 0;
-  for (const op of move.then) if (op.kind === 'put') valueBytes += op.value.length;
+  const valueBytes = valueBytesOf(move.then);
   let batch = openBatches.get(session);
   if (
     !batch ||
@@ -48,7 +48,10 @@ function open(session: Session): Batch {
   const commit = async (): Promise<boolean> => {
     await store.untilNextBatch();
     if (openBatches.get(session) === batch) openBatches.delete(session);
-    if (batch.moves === 1 || !session.isAlive()) return false;
+    return batch.moves > 1 && inUploadWindow(session, batch.valueBytes, send);
+  };
+  const send = async (): Promise<boolean> => {
+    if (!session.isAlive()) return false;
     const options = { timeoutMs: session.requestTimeoutMs, withTurn: true };
     const { succeeded } = await store.commit(txn({ if: batch.compares, then: packed(batch.ops) }), options);
     return succeeded;

@@ -21,6 +21,7 @@ import type { Target } from '../model/target.js';
 import { type Transition, transition } from '../model/transition.js';
 import type { Disposition } from './disposition.js';
 import { settleTogether } from './settle-together.js';
+import { inUploadWindow, valueBytesOf } from './upload-window.js';
 
 /** A job that this process has claimed. */
 export interface OwnedJob {
@@ -173,12 +174,20 @@ class Settlement {
 
   /** Commits the settlement with the reads that explain a failed comparison. */
   async attempt(): Promise<Result> {
-    const { layout, connection, retention } = this.#context;
-    const { ticket, id, body } = this.#job;
-    const { session } = ticket;
+    const { session } = this.#job.ticket;
     session.assertAlive();
     const move = this.#firstMove ?? this.#move(await this.#readInputs());
     this.#firstMove = undefined;
+    // The positions and the lease of a move become stale while it waits.
+    return inUploadWindow(session, valueBytesOf(move.then), async (hasWaited) =>
+      this.#commit(hasWaited && session.isAlive() ? this.#move(await this.#readInputs()) : move),
+    );
+  }
+
+  async #commit(move: Move): Promise<Result> {
+    const { layout, connection, retention } = this.#context;
+    const { ticket, id, body } = this.#job;
+    const { session } = ticket;
     session.assertAlive(); // from here on, the request may be sent
     const keysToRead = [ticket.key, layout.cancelOf(id), session.key, layout.activeOf(id)];
     const { floorKey } = layout.ready.lane(body.priority);

@@ -150,7 +150,7 @@ class Worker<T> {
     const token = supervisor.tokens && new StartToken(connection, supervisor.tokens);
     // The consumer is shared, so it runs in the async context of whichever call started it.
     const onError = AsyncResource.bind((error: unknown) => supervisor.reportWhileWaiting(error));
-    const slot: WorkerSlot = { token, onError, keepsProcessAlive: true };
+    const slot: WorkerSlot = { token, onError, keepsProcessAlive: true, stop: signal };
     const receive = (): Promise<Delivery<T>> => this.#receive({ signal }, slot);
     /** The next job, requested while the previous one is being settled, so that one request does both. */
     let next: Promise<Delivery<T>> | undefined;

@@ -2,6 +2,7 @@ import { contains, keyText, spanOf } from '../model/key-text.js';
 import { type KeyRange, prefixEnd } from '../model/operations.js';
 import type { KeyValue } from '../model/results.js';
 import type { Store } from '../store.js';
+import { ReadPacer } from './read-pacer.js';
 
 export interface ScanOptions {
   /** The maximum number of keys per page. Any page can be shorter. */
@@ -10,6 +11,8 @@ export interface ScanOptions {
   /** Reads every page at this revision. @default the latest revision at the time of each read */
   readonly revision?: bigint;
   readonly signal?: AbortSignal | undefined;
+  /** Shortens the pages if their values arrive slowly. @default one for each `scan` with values */
+  readonly pacer?: ReadPacer | undefined;
 }
 
 /** Where a scan continues. */
@@ -39,8 +42,9 @@ export async function* scan(
   keys: KeyRange,
   options: ScanOptions,
 ): AsyncGenerator<readonly KeyValue[], void, undefined> {
+  const pacer = options.keysOnly ? undefined : new ReadPacer(store);
   for (let position: ScanPosition | undefined = { from: keys.key }; position;) {
-    const { kvs, next }: ScanPage = await scanPage(store, keys, position, options);
+    const { kvs, next }: ScanPage = await scanPage(store, keys, position, { pacer, ...options });
     if (kvs.length > 0) yield kvs;
     position = next;
   }
@@ -58,12 +62,13 @@ export async function scanPage(
   store: Store,
   keys: KeyRange,
   { from, depth }: ScanPosition,
-  { pageSize, ...options }: ScanOptions,
+  { pageSize, pacer, ...options }: ScanOptions,
 ): Promise<ScanPage> {
   const length = Math.min(depth ?? sharedLength(keys), from.length);
   const end = depth === undefined ? undefined : endWithin(keys, from.subarray(0, depth));
   const window = { ...keys, key: from, ...(end && { end }) };
-  const { header, kvs, more, count } = await store.get(window, { ...options, limit: pageSize });
+  const read = { ...options, limit: pageSize };
+  const { header, kvs, more, count } = await (pacer?.readPage(window, read) ?? store.get(window, read));
   const revision = options.revision || header.revision;
   const last = kvs.at(-1);
   if (!more || !last) return { kvs, revision, next: end && { from: end, depth: length - 1 } };

@@ -136,7 +136,13 @@ export class BatchBuffer<T> {
     const supervisor = this.#supervisor;
     const { signal } = this.#unneeded;
     const token = supervisor.tokens && new StartToken(connection, supervisor.tokens);
-    const slot = { token, onError: this.#onError, keepsProcessAlive: true, listener: this.expected };
+    const slot = {
+      token,
+      onError: this.#onError,
+      keepsProcessAlive: true,
+      stop: supervisor.stop.signal,
+      listener: this.expected,
+    };
     try {
       const delivery = await this.#receive({ signal }, slot);
       this.expected.arrived(slot, delivery);

@@ -1,0 +1,66 @@
+import type { Session } from '../../session/session.js';
+import type { Op } from '../../store/model/operations.js';
+import { maxRequestBytes } from '../model/batch.js';
+
+/** Smaller writes never wait. */
+const minBytes = 32 * 1024;
+
+interface UploadWindow {
+  bytesInFlight: number;
+  readonly waiting: { readonly bytes: number; readonly start: () => void }[];
+}
+
+const windows = new WeakMap<Session['store'], UploadWindow>();
+
+/**
+ * Limits the large writes that a client's running jobs have in flight to the size of one request. Concurrent
+ * requests share the link, so on a slow one they would all time out, and so would their retries.
+ *
+ * @param send is called in FIFO order, and synchronously unless it has to wait
+ */
+export function inUploadWindow<T>(
+  { store }: Session,
+  bytes: number,
+  send: (hasWaited: boolean) => Promise<T>,
+): Promise<T> {
+  if (bytes < minBytes) return send(false);
+  const window = windows.get(store) ?? { bytesInFlight: 0, waiting: [] };
+  windows.set(store, window);
+  return sendInTurn(window, Math.min(bytes, maxRequestBytes), send);
+}
+
+async function sendInTurn<T>(
+  window: UploadWindow,
+  bytes: number,
+  send: (hasWaited: boolean) => Promise<T>,
+): Promise<T> {
+  const turn = new Promise<void>((start) => window.waiting.push({ bytes, start }));
+  admit(window);
+  const mustWait = window.waiting.length > 0;
+  if (mustWait) await turn;
+  try {
+    return await send(mustWait);
+  } finally {
+    window.bytesInFlight -= bytes;
+    admit(window);
+  }
+}
+
+function admit(window: UploadWindow): void {
+  const { waiting } = window;
+  for (let [next] = waiting; next && window.bytesInFlight + next.bytes <= maxRequestBytes; [next] = waiting) {
+    waiting.shift();
+    window.bytesInFlight += next.bytes;
+    next.start();
+  }
+}
+
+/** Returns the size of the values that the operations write, in any branch. */
+export function valueBytesOf(ops: readonly Op[]): number {
+  let bytes = 0;
+  for (const op of ops) {
+    if (op.kind === 'put') bytes += op.value.length;
+    else if (op.kind === 'txn') bytes += valueBytesOf(op.then) + valueBytesOf(op.else);
+  }
+  return bytes;
+}
