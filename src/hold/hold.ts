@@ -62,7 +62,9 @@ export class Hold implements AsyncDisposable {
   /**
    * Aborts when the work under this hold should start nothing new. That is when `signal` aborts, or earlier
    * if running work is allowed to finish: when `shutdown()` starts, or when a call with `drain: true` is
-   * stopped. Use it as the condition of a loop, and pass `signal` to the requests in that loop.
+   * stopped. Check it between units of work, and pass `signal` to their requests.
+   *
+   * In a queue handler, call `stopping.throwIfAborted()`, because returning acknowledges the job.
    */
   get stopping(): AbortSignal {
     if (!this.#stopping) {

@@ -17,7 +17,10 @@ export interface BatchContext {
    * aborts.
    */
   readonly signal: AbortSignal;
-  /** Aborts with `signal`, or earlier if the worker lets running jobs finish. See `Hold.stopping`. */
+  /**
+   * Aborts with `signal`, or earlier if the worker lets running jobs finish. To stop early, call
+   * `stopping.throwIfAborted()`, because returning acknowledges every unsettled job.
+   */
   readonly stopping: AbortSignal;
 }
 
