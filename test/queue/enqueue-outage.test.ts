@@ -54,17 +54,20 @@ describe('during an outage', () => {
   it('a call that reports UnavailableError never stores its job #enqueue-outage-truth', async () => {
     await using world = await World.open({ trace: false });
     const { client, queue } = await producer(world);
-    world.partition(client, { blocks: 'replies' });
+    world.partition(client, { refuses: true });
+    void outcome(queue.enqueue('early'));
+    await world.advance(4_000);
     const calls = times(100, (id) => outcome(queue.enqueue(id, { id })));
-    await world.advance(6_000);
-    calls.push(...times(100, (n) => outcome(queue.enqueue(n, { id: 100 + n }))));
+    await world.advance(1_500);
+    world.heal(client);
+    world.partition(client, { blocks: 'replies' });
 
     const errors = await world.run(Promise.all(calls));
     world.heal(client);
     await world.advance(20_000);
 
     const unsent = errors.flatMap((error, id) => (isConclaveError(error, 'UNAVAILABLE') ? id : []));
-    expect(unsent.length).toBeGreaterThanOrEqual(120); // all but two transactions
+    expect(unsent).toHaveLength(60); // all but the transaction in flight
     expect((await Promise.all(unsent.map((id) => queue.get(id)))).filter(Boolean)).toEqual([]);
   });
 
