@@ -1,8 +1,12 @@
-import type { Conclave } from '../../src/index.js';
+import type { Conclave, Delivery } from '../../src/index.js';
 import type { World } from '../../src/testing/index.js';
 
 /** Enqueues jobs, and lets a worker crash once with all of them. */
-export async function crashWith(world: World, ids: readonly string[], { name = 'q', ...options } = {}) {
+export async function crashWith(
+  world: World,
+  ids: readonly string[],
+  { name = 'q', ...options }: { name?: string; group?: string } = {},
+) {
   const doomed = await world.client({ sessionTtlMs: 3_000 });
   const queue = doomed.queue(name);
   await queue.enqueueAll(ids.map((id) => ({ id, value: null, ...options })));
@@ -15,7 +19,7 @@ export function recorder(world: World, client: Conclave, ms: number) {
   const running = new Set<string>();
   const seen: string[] = [];
   const startedAt: Record<string, number> = {};
-  const handler = async ({ id, signal }) => {
+  const handler = async ({ id, signal }: Delivery) => {
     seen.push([...running.add(id)].join());
     startedAt[id] = world.now();
     await world.sleep(client, ms, { signal }).finally(() => running.delete(id));

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import type { Delivery } from '../../src/index.js';
 import { prefix } from '../../src/store/model/operations.js';
 import { World } from '../../src/testing/index.js';
 import { crashWith, jobsOf, named, recorder } from './crashes.js';
@@ -9,7 +10,7 @@ const forever = () => new Promise(ignore);
 describe('a loss does not count as a crash', () => {
   it.each([1, 3])('in outages, with maxCrashes %i #excuse-outage', async (maxCrashes) => {
     await using world = await World.open({ trace: false });
-    const clients = [await world.client(), await world.client(), await world.client()];
+    const clients = [await world.client(), await world.client(), await world.client()] as const;
     await clients[0].queue('q').enqueueAll(jobsOf(named(9)));
     for (const client of clients) {
       const { handler } = recorder(world, client, 300_000);
@@ -87,7 +88,7 @@ describe('a loss does not count as a crash', () => {
     await (await world.run(queue.receive())).ack();
   });
 
-  it.each(['postpone', 'retry'])('after the job has run until %s #crash-reset', async (settle) => {
+  it.each(['postpone', 'retry'] as const)('after the job has run until %s #crash-reset', async (settle) => {
     await using world = await World.open({ trace: false });
     const queue = (await world.client()).queue('q');
     await queue.enqueue(null, { id: 'a', attempts: 10 });
@@ -102,7 +103,7 @@ describe('a loss does not count as a crash', () => {
 });
 
 describe('a job is dead-lettered', () => {
-  it.each([{}, { keepAlive: 'thread', maxStallMs: 20_000 }])(
+  it.each([{}, { keepAlive: 'thread', maxStallMs: 20_000 }] as const)(
     'if it blocks the event loop every time, with %j #excuse-stall',
     async (options) => {
       await using world = await World.open({ trace: false });
@@ -110,7 +111,7 @@ describe('a job is dead-lettered', () => {
       const queue = worker.queue('q');
       await queue.enqueue(null, { id: 'a' });
       let attempts = 0;
-      const block = ({ signal }) => {
+      const block = ({ signal }: Delivery) => {
         attempts++;
         world.stall(worker);
         return world.sleep(worker, 60_000, { signal });
@@ -194,8 +195,8 @@ describe('behind a backlog', () => {
 
     await world.advance(40_000);
 
-    expect(startedAt['a'] - lostAt).toBeGreaterThan(14_000);
-    expect(startedAt['a'] - lostAt).toBeLessThan(32_000);
+    expect(startedAt['a']! - lostAt).toBeGreaterThan(14_000);
+    expect(startedAt['a']! - lostAt).toBeLessThan(32_000);
   });
 });
 

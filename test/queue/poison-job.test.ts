@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import type { Delivery, JobInfo, Queue } from '../../src/index.js';
 import { prefix } from '../../src/store/model/operations.js';
 import { World } from '../../src/testing/index.js';
 import { crashWith, jobsOf, named, recorder } from './crashes.js';
@@ -7,6 +8,7 @@ const minute = 60_000;
 const ignore = () => {};
 /** One crash makes a job a suspect. */
 const strict = { maxCrashes: 2 };
+const suspectIn = (queue: Queue) => queue.get('suspect') as Promise<JobInfo>;
 
 /** Restarts a worker process whenever a job `poison…` crashes it, until the queues are empty. */
 async function runUntilEmpty(world: World, { queues = ['q'], maxCrashes = 3, ms = 20_000, concurrency = 5 }) {
@@ -19,7 +21,7 @@ async function runUntilEmpty(world: World, { queues = ['q'], maxCrashes = 3, ms 
     if (starts > crashes) continue;
     const client = await world.client();
     const generation = ++starts;
-    const handler = async ({ id }) => {
+    const handler = async ({ id }: Delivery) => {
       await world.sleep(client, id.startsWith('poison') ? ms / 2 : ms);
       if (!id.startsWith('poison')) return;
       crashes = generation;
@@ -91,9 +93,9 @@ describe('a suspect', () => {
   }
 
   /** Advances until the job `suspect` is delayed for longer than a deferral. */
-  async function untilReserved(world: World, queue) {
-    const { enqueuedAt } = await queue.get('suspect');
-    while (!((await queue.get('suspect')).runAt - enqueuedAt > world.now() + 30_000)) {
+  async function untilReserved(world: World, queue: Queue) {
+    const { enqueuedAt } = await suspectIn(queue);
+    while (Number((await suspectIn(queue)).runAt ?? 0) <= enqueuedAt.getTime() + world.now() + 30_000) {
       expect(world.now()).toBeLessThan(3 * minute);
       await world.advance(500);
     }
@@ -168,7 +170,7 @@ describe('a suspect', () => {
 
     await world.advance(2 * minute);
 
-    expect(startedAt['next']).toBeGreaterThanOrEqual(startedAt['suspect'] + 7_000);
+    expect(startedAt['next']).toBeGreaterThanOrEqual(startedAt['suspect']! + 7_000);
   });
 
   it('lets its group continue if an operator delays it #poison-change', async () => {
@@ -189,9 +191,9 @@ describe('a suspect', () => {
     const { queue, seen } = await busyProcess(world);
     await queue.pause();
     await queue.enqueue(null, { id: 'suspect', priority: 5 });
-    const errors = [{ attempt: 1, at: (await queue.get('suspect')).enqueuedAt.getTime() }];
+    const errors = [{ attempt: 1, at: (await suspectIn(queue)).enqueuedAt.getTime() }];
     const [ready] = (await world.store.get(prefix('conclave/queue/q/ready/5/'))).kvs;
-    await world.store.put(ready.key, JSON.stringify({ v: 1, failures: 0, crashes: 1, errors }));
+    await world.store.put(ready!.key, JSON.stringify({ v: 1, failures: 0, crashes: 1, errors }));
     await queue.resume();
 
     await world.advance(1.5 * minute);
@@ -246,7 +248,7 @@ describe('a suspect', () => {
     await using world = await World.open();
     await crashWith(world, ['parent']);
     const queue = (await world.client()).queue('q', strict);
-    const handler = async ({ id }) => {
+    const handler = async ({ id }: Delivery) => {
       if (id === 'parent') await queue.waitFor((await queue.enqueue(null, { id: 'child' })).id);
     };
     void queue.work(handler, { concurrency: 2 });
@@ -281,7 +283,7 @@ describe('a suspect', () => {
 
     await world.advance(4_000);
 
-    expect(await queue.get('suspect')).toMatchObject({ state: 'completed' });
+    expect(await suspectIn(queue)).toMatchObject({ state: 'completed' });
   });
 });
 
