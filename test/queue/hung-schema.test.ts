@@ -92,7 +92,7 @@ describe('a validation that outlasts its call', () => {
   it('still times out while its batch worker is busy #hung-schema-busy', async () => {
     await using world = await World.open();
     const { client, queue, producer } = await open(world, { timeoutMs: 3_000 });
-    void queue.workBatches(() => world.sleep(client, 500), { onError });
+    void queue.workBatches(() => world.sleep(client, 500), { onError, maxBatchSize: 2 });
     await world.advance(3_100);
     expect(await producer.get('a')).toMatchObject({ state: 'dead' });
     expect(await producer.get('b')).toMatchObject({ state: 'completed' });

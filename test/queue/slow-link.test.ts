@@ -80,11 +80,11 @@ describe('large values on a slow link', () => {
     const queue = await filledQueue(world, large);
     await using slow = slowClient(world, 550);
     const attempts: number[] = [];
-    void slow.queue.work(({ id, attempt }) => id === ids[0] && attempts.push(attempt), {
+    void slow.queue.work(({ id, attempt }) => id === ids[6] && attempts.push(attempt), {
       concurrency: count,
     });
-    await world.advance(1_000);
-    await world.store.remove(prefix(`conclave/queue/q/active/${ids[0]}/`));
+    await world.advance(5_500); // the claim has timed out, and the fence has found it
+    await world.store.remove(prefix(`conclave/queue/q/active/${ids[6]}/`));
     await world.advance(40_000);
     expect(attempts).toEqual([2]);
     expect(await queue.inspect()).toMatchObject({ ready: 0, running: [] });
