@@ -53,20 +53,20 @@ describe('the process that frees a slot fills it', () => {
     expect([lost.hasFired, ready + dead]).toEqual([true, 2]);
   });
 
-  it('after an outage, during which it retries only one group #fill-retries-shared', async () => {
+  it('once etcd has space again, and until then retries only one group #fill-retries-shared', async () => {
     await using world = await World.open({ trace: false });
-    const client = await world.client({ sessionTtlMs: 120_000 });
+    const client = await world.client();
     const queue = client.queue('q');
     await pairs(queue, 20);
-    world.latency(client, { requestMs: 5 });
+    await world.settle();
+    world.engine.noSpace = true;
     await world.run(Promise.all(Array.from({ length: 20 }, (_, id) => queue.cancel(id))));
-    world.partition(client, { refuses: true });
-    await world.advance(10_000);
+    await world.advance(2_000);
     const before = world.calls(client).length;
     await world.advance(10_000);
-    expect(world.calls(client).length - before).toBeLessThan(150);
+    expect(world.calls(client).length - before).toBeLessThan(100);
 
-    world.heal(client);
+    world.engine.noSpace = false;
     await world.advance(3_000);
 
     expect(await world.run(queue.inspect())).toMatchObject({ ready: 20, grouped: 0 });
