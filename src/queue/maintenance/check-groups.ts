@@ -75,7 +75,10 @@ export function checkGroups(loop: Loop): Pass {
     isStarting = false;
     const sample = await store.get(rotation, { limit: lanesWhileIdle, signal });
     const last = sample.kvs.at(-1);
-    if (!last && rotation === floors) return changes.stop(sample.header.revision);
+    if (!last && rotation === floors) {
+      changes.stop(sample.header.revision);
+      return;
+    }
     rotation = last && sample.more ? { ...floors, key: Buffer.concat([last.key, Buffer.of(0)]) } : floors;
     const reads = counted.map((start) => get(prefix(start), { countOnly: true }));
     const { revision, results } = await readTogether(store, reads, { signal });

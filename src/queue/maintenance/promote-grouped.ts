@@ -61,7 +61,8 @@ export class GroupPromotion {
 
   /** Resolves when the groups that this connection is filling now are filled. */
   async untilFilled(): Promise<void> {
-    await Promise.all(this.#queues.get(this.#context.layout.prefix)?.running.values() ?? []);
+    const fillings = this.#queues.get(this.#context.layout.prefix);
+    if (fillings) await Promise.all([...fillings.running.values()]);
   }
 
   /**

@@ -56,7 +56,10 @@ export class GroupWatch {
   async check(): Promise<void> {
     const { context } = this.#loop;
     const { connection, layout, signal } = context;
-    if (connection.runtime.now() < this.#checkAt) return this.#requestPass();
+    if (connection.runtime.now() < this.#checkAt) {
+      this.#requestPass();
+      return;
+    }
     this.#checkAt = Infinity;
     if (this.#changed === 'all') {
       const { header, count } = await connection.store.get(prefix(layout.groups), {
