@@ -118,6 +118,10 @@ const config: ViteUserConfig = {
       clusterProject('dashboard', 5, { include: verify.dashboard }),
       clusterProject('deploy', 5, { include: verify.deploy }),
       clusterProject('bench', 5, { include: verify.bench }),
+      project('outages', 5, {
+        include: ['test/contract/bounded-calls.test.ts'],
+        env: { TEST_OUTAGES: 'all' },
+      }),
       project('site', 6, { include: [site] }),
     ],
   },

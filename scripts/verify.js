@@ -30,6 +30,7 @@ const parts = new Map([
   ['deploy', { setup: [etcd, newerEtcd, chaosTools] }],
   ['bench', { setup: [etcd, newerEtcd, 'node scripts/ensure-postgres.js'] }],
   ['chaos-rig', { setup: [etcd, chaosTools] }],
+  ['outages', { setup: [] }],
   ['simulation', { setup: [newerEtcd, chaosTools], command: 'npm run simulate --', report: 'simulate' }],
   ['mutants', { setup: [], command: 'npm run test:mutants --' }],
 ]);

@@ -36,6 +36,7 @@ jobs:
           - deploy
           - bench
           - chaos-rig
+          - outages
           - simulation
           - mutants
     steps:

@@ -3,7 +3,7 @@ import { AlreadyExistsError, isConclaveError } from '../base/errors.js';
 import { gateKey, type Place, placeText } from '../base/keys.js';
 import { checkOptions, checkSignal, type Wait, type WaitOptions } from '../base/wait.js';
 import { perConnection } from '../hold/per-connection.js';
-import { withStoreTimeout } from '../hold/with-store-timeout.js';
+import { writeInOrder } from '../hold/write-in-order.js';
 import { withWait } from '../hold/with-wait.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { Line, type LineState } from '../line/line.js';
@@ -150,12 +150,7 @@ export class Gate {
   }
 
   #inOrder<T>(what: string, signal: AbortSignal | undefined, work: (wait: Wait) => Promise<T>): Promise<T> {
-    return withStoreTimeout(
-      this.#connection,
-      what,
-      (wait) => this.#connection.callOrder.run(this.#key, wait.ended, () => work(wait)),
-      signal,
-    );
+    return writeInOrder(this.#connection, { key: this.#key, what, signal }, work);
   }
 
   async #closeOnce(whileAlive: boolean, wait: Wait): Promise<ExactlyOnceResult> {

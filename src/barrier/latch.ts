@@ -4,8 +4,9 @@ import { ConflictError } from '../base/errors.js';
 import { checkIntegerRange } from '../base/numbers.js';
 import { encodeName, linePrefix, type Place, placeText } from '../base/keys.js';
 import { serializable } from '../base/serializable.js';
-import { checkOptions, raceSignal, type Wait, type WaitOptions } from '../base/wait.js';
-import { withStoreTimeout } from '../hold/with-store-timeout.js';
+import { checkOptions, type Wait, type WaitOptions } from '../base/wait.js';
+import { withBacklogTimeout } from '../hold/with-store-timeout.js';
+import { writeInOrder } from '../hold/write-in-order.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { Line } from '../line/line.js';
 import { observe } from '../hold/observe.js';
@@ -102,18 +103,15 @@ export class CountDownLatch {
   async arrive(id?: string, options?: AbortOptions): Promise<boolean> {
     const what = `${this.#line.title}: arrive`;
     const name = id === undefined ? this.#connection.runtime.id().toString(16) : encodeName(id);
-    return withStoreTimeout(
-      this.#connection,
-      what,
-      (wait) =>
-        this.#connection.callOrder.runShared(this.#countKey, wait.ended, () =>
-          generations(this.#connection).use(
-            `${this.#count} ${this.#countKey}`,
-            () => ({ createRevision: 0n }),
-            (generation) => this.#arrive(generation, name, wait),
-          ),
+    const call = { key: this.#countKey, what, signal: signalOf(options, 'latch.arrive') };
+    return withBacklogTimeout(this.#connection, call, (wait) =>
+      this.#connection.callOrder.runShared(this.#countKey, wait.ended, () =>
+        generations(this.#connection).use(
+          `${this.#count} ${this.#countKey}`,
+          () => ({ createRevision: 0n }),
+          (generation) => this.#arrive(generation, name, wait),
         ),
-      signalOf(options, 'latch.arrive'),
+      ),
     );
   }
 
@@ -142,16 +140,14 @@ export class CountDownLatch {
   /** The signature without options, for use as a callback. @hidden */
   remaining(): Promise<number>;
   async remaining(options?: AbortOptions): Promise<number> {
-    const { callOrder, closing } = this.#connection;
-    closing.throwIfAborted();
-    const signal = signalOf(options, 'latch.remaining');
-    const ordered = callOrder.afterExclusive(this.#countKey, closing);
-    await raceSignal(ordered, signal);
+    const { callOrder, store } = this.#connection;
+    const what = `${this.#line.title}: remaining`;
+    const call = { key: this.#countKey, what, signal: signalOf(options, 'latch.remaining') };
     const arrivals = get(prefix(this.#line.keyOf('')), { countOnly: true });
-    const { responses } = await this.#connection.store.txn(
-      { then: [get(this.#countKey), arrivals] },
-      { signal },
-    );
+    const { responses } = await withBacklogTimeout(this.#connection, call, async ({ signal }) => {
+      await callOrder.afterExclusive(this.#countKey, signal);
+      return store.txn({ then: [get(this.#countKey), arrivals] }, { signal });
+    });
     const [counted, arrived] = responses;
     const latch = counted?.kvs[0];
     const conflict = this.#countMismatch(latch);
@@ -192,12 +188,9 @@ export class CountDownLatch {
   /** The signature without options, for use as a callback. @hidden */
   reset(): Promise<void>;
   async reset(options?: AbortOptions): Promise<void> {
-    return withStoreTimeout(
-      this.#connection,
-      `${this.#line.title}: reset`,
-      (wait) => this.#connection.callOrder.run(this.#countKey, wait.ended, () => this.#reset(wait)),
-      signalOf(options, 'latch.reset'),
-    );
+    const what = `${this.#line.title}: reset`;
+    const call = { key: this.#countKey, what, signal: signalOf(options, 'latch.reset') };
+    return writeInOrder(this.#connection, call, (wait) => this.#reset(wait));
   }
 
   async #reset(wait: Wait): Promise<void> {

@@ -62,6 +62,13 @@ export function checkSignal({ signal }: Pick<WaitOptions, 'signal'>, what: strin
   return signal;
 }
 
+interface WaitTimes {
+  readonly startedAt: number;
+  readonly timeoutMs: number;
+  /** The time from now until the wait times out. */
+  readonly limitMs: number;
+}
+
 /**
  * The deadline and abort signal shared by all steps of a blocking call. Call `end` in a `finally` block, or
  * the timer leaks.
@@ -101,18 +108,30 @@ export class Wait {
     const { timeoutMs = Infinity } = options; // null must fail validation instead of waiting forever
     checkTimeout(timeoutMs);
     const signal = checkSignal(options, what);
-    const wait = new Wait(clock, what, timeoutMs, attemptMs);
+    const limitMs = timeoutMs === 0 ? attemptMs : timeoutMs;
+    const wait = new Wait(clock, what, { timeoutMs, limitMs, startedAt: clock.now() });
     if (signal) wait.abortOn(signal);
     return wait;
   }
 
-  private constructor(clock: Clock, what: string, timeoutMs: number, attemptMs: number) {
+  /** Continues a wait that `start` began at `startedAt` with the same options. Never throws. */
+  static resume(clock: Clock, options: WaitOptions, what: string, startedAt: number): Wait {
+    const { timeoutMs = Infinity, signal } = options;
+    const wait = new Wait(clock, what, {
+      timeoutMs,
+      limitMs: startedAt + timeoutMs - clock.now(),
+      startedAt,
+    });
+    if (signal) wait.abortOn(signal);
+    return wait;
+  }
+
+  private constructor(clock: Clock, what: string, { timeoutMs, limitMs, startedAt }: WaitTimes) {
     this.#clock = clock;
     this.#what = what;
-    this.startedAt = clock.now();
+    this.startedAt = startedAt;
     this.immediate = timeoutMs === 0;
     this.mayTimeOut = timeoutMs !== Infinity;
-    const limitMs = this.immediate ? attemptMs : timeoutMs;
     if (limitMs !== Infinity)
       this.#timer = clock.setTimer(limitMs, () => this.ended.abort(this.timeout()), {
         isLimit: true,
@@ -124,10 +143,15 @@ export class Wait {
     return this.ended.signal;
   }
 
+  /** Returns the current text of `waitReason`. */
+  describe(): string {
+    return typeof this.waitReason === 'string' ? this.waitReason : this.waitReason();
+  }
+
   /** Creates the timeout error of this wait. */
   timeout(): WaitTimeoutError {
     const waitedMs = Math.round(this.waitedMs());
-    const reason = typeof this.waitReason === 'string' ? this.waitReason : this.waitReason();
+    const reason = this.describe();
     this.#timeout = new WaitTimeoutError(`${this.#what}: timed out after ${waitedMs} ms${reason}`, waitedMs);
     return this.#timeout;
   }

@@ -3,7 +3,7 @@ import { CallOrder } from '../base/call-order.js';
 import { ConflictError } from '../base/errors.js';
 import { checkOptions, type Wait, type WaitOptions } from '../base/wait.js';
 import { CallbackContext } from '../base/callback-context.js';
-import { withStoreTimeout } from '../hold/with-store-timeout.js';
+import { type OrderedWrite, writeInOrder, writeValidatedInOrder } from '../hold/write-in-order.js';
 import { withWait } from '../hold/with-wait.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { commitExactlyOnceAcrossSessions } from '../hold/exactly-once.js';
@@ -76,17 +76,10 @@ export class ConfigWriter {
   async put(key: string, encode: () => Promise<string>, options: SetOptions): Promise<bigint> {
     const expected = this.#expected(key, options, 'set');
     const guard = expected === undefined ? [] : [compare.modRevision(key, '=', expected)];
-    const { isDone, revision, found } = await this.#withTimeout(
-      'set',
-      (wait) => {
-        // Encode before queuing: the caller may mutate the value, and an invalid one should fail immediately.
-        const encoding = encode();
-        encoding.catch((error: unknown) => wait.ended.abort(error));
-        return this.#inCallOrder(key, wait, async () =>
-          this.#commitOnce(key, guard, put(key, await wait.race(encoding)), wait),
-        );
-      },
-      options.signal,
+    const { isDone, revision, found } = await writeValidatedInOrder(
+      this.#connection,
+      { ...this.#call('set', key, options), validate: encode },
+      (text, wait) => this.#commitOnce(key, guard, put(key, text), wait),
     );
     if (!isDone) throw this.#conflict(key, found, options);
     return this.#recordWrite(key, revision, revision);
@@ -100,10 +93,10 @@ export class ConfigWriter {
   async remove(key: string, options: SetOptions): Promise<void> {
     const expected = this.#expected(key, options, 'delete');
     const isExpected = compare.modRevision(key, expected === undefined ? '!=' : '=', expected ?? 0n);
-    const { isDone, revision, found } = await this.#withTimeout(
-      'delete',
-      (wait) => this.#inCallOrder(key, wait, () => this.#commitOnce(key, [isExpected], remove(key), wait)),
-      options.signal,
+    const { isDone, revision, found } = await writeInOrder(
+      this.#connection,
+      this.#call('delete', key, options),
+      (wait) => this.#commitOnce(key, [isExpected], remove(key), wait),
     );
     if (found && expected !== undefined) throw this.#conflict(key, found, options);
     if (isDone && expected !== 0n) await this.#recordWrite(key, revision, 0n);
@@ -119,47 +112,38 @@ export class ConfigWriter {
     options: WaitOptions,
     next: (kv: KeyValue | undefined) => Promise<string>,
   ): Promise<bigint> {
-    return withWait(this.#connection, options, `${this.#title}: update`, async (wait) => {
-      const { signal } = wait;
-      const attempt = async (): Promise<bigint> => {
-        const kv = await this.#read(key, signal);
-        const text = await withOwnCallOrder(() => wait.race(next(kv)));
-        const guard = [compare.modRevision(key, '=', kv?.modRevision ?? 0n)];
-        const { isDone, revision } = await this.#withTimeout('update', (request) => {
-          request.abortOn(signal);
-          return this.#commitOnce(key, guard, put(key, text), request);
-        });
-        if (isDone) return revision;
-        throw wait.immediate ? wait.timeout() : tryAgain;
-      };
-      const revision = await this.#inCallOrder(key, wait, () =>
-        retry(this.#connection.runtime, attempt, { signal, backoff: updateBackoff }),
-      );
+    const { store, runtime } = this.#connection;
+    return withWait(this.#connection, options, `${this.#title}: update`, async (whole) => {
+      const call = this.#call('update', key, whole);
+      whole.waitReason = '; an earlier write to this key has not finished';
+      const revision = await writeInOrder(this.#connection, call, (wait, backlog) => {
+        const { signal } = wait;
+        whole.waitReason = '';
+        const attempt = async (): Promise<bigint> => {
+          const [kv] = (await store.get(key, { signal })).kvs;
+          const text = await backlog.runCallback(() => withOwnCallOrder(() => wait.race(next(kv))));
+          const guard = [compare.modRevision(key, '=', kv?.modRevision ?? 0n)];
+          const { isDone, revision } = await this.#commitOnce(key, guard, put(key, text), wait);
+          if (isDone) return revision;
+          backlog.advance();
+          throw whole.immediate ? whole.timeout() : tryAgain;
+        };
+        return retry(runtime, attempt, { signal, backoff: updateBackoff });
+      });
       return this.#recordWrite(key, revision, revision);
     });
   }
 
-  /** Runs `write` after the earlier writes to the key. */
-  #inCallOrder<T>(key: string, wait: Wait, write: () => Promise<T>): Promise<T> {
-    const callOrder = nestedOrders.around().at(-1) ?? this.#connection.callOrder;
-    wait.waitReason = '; an earlier write to this key has not finished';
-    return callOrder.run(key, wait.ended, () => {
-      wait.waitReason = '';
-      return write();
-    });
-  }
-
-  #withTimeout<T>(verb: string, work: (wait: Wait) => Promise<T>, signal?: AbortSignal): Promise<T> {
-    return withStoreTimeout(this.#connection, `${this.#title}: ${verb}`, work, signal);
-  }
-
-  async #read(key: string, signal: AbortSignal): Promise<KeyValue | undefined> {
-    const { store } = this.#connection;
-    return this.#withTimeout('update', async (wait) => {
-      wait.abortOn(signal);
-      const { kvs } = await store.get(key, { signal: wait.signal });
-      return kvs[0];
-    });
+  #call(verb: 'set' | 'delete' | 'update', key: string, { signal }: AbortOptions): OrderedWrite {
+    // `set` and `delete` time out behind an update, whose callback may be waiting for them.
+    const waitsForCallbacks = verb === 'update';
+    return {
+      key,
+      what: `${this.#title}: ${verb}`,
+      signal,
+      waitsForCallbacks,
+      callOrder: nestedOrders.around().at(-1),
+    };
   }
 
   async #commitOnce(key: string, guard: readonly Compare[], op: Op, { signal }: Wait): Promise<Commit> {

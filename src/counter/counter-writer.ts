@@ -2,7 +2,8 @@ import { type Batched, Batcher } from '../base/batcher.js';
 import type { Wait } from '../base/wait.js';
 import { whenAborted } from '../base/when-aborted.js';
 import type { ClientContext } from '../hold/client-context.js';
-import { withStoreTimeout } from '../hold/with-store-timeout.js';
+import { withBacklogTimeout } from '../hold/with-store-timeout.js';
+import { withWait } from '../hold/with-wait.js';
 import { type Change, type Result, resultsOf, updateOf } from './change.js';
 import type { StoredNumber } from './stored-number.js';
 
@@ -21,7 +22,9 @@ export class CounterWriter {
 
   /** @returns the value after the change, or undefined if it would overflow or its comparison failed */
   write(change: Change, signal?: AbortSignal): Promise<Result> {
-    return this.#batcher.add(change, signal);
+    const { key, title } = this.stored;
+    const call = { key, what: `${title}: ${change.kind}`, signal };
+    return withBacklogTimeout(this.#connection, call, (wait) => this.#batcher.add(change, wait));
   }
 
   /** A `set` must succeed even if the stored value is unreadable, so the calls before it commit separately. */
@@ -34,16 +37,15 @@ export class CounterWriter {
 
   /** Settles the calls, and never rejects. */
   async #commit(batch: Calls): Promise<void> {
-    for (const { signal, reject } of batch) if (signal?.aborted) reject(signal.reason);
-    const calls = batch.filter(({ signal }) => !signal?.aborted);
+    for (const { wait, reject } of batch) if (wait.ended.aborted) reject(wait.ended.reason);
+    const calls = batch.filter(({ wait }) => !wait.ended.aborted);
     if (calls.length === 0) return;
     const { stored } = this;
     const changes = calls.map(({ input }) => input);
     const kind = changes[0]?.kind;
-    let forget = (): void => {};
     try {
-      const before = await withStoreTimeout(this.#connection, `${stored.title}: ${kind}`, async (wait) => {
-        forget = abortOnceAllAbort(wait, calls);
+      const before = await withWait(this.#connection, {}, stored.title, async (wait) => {
+        share(wait, calls);
         const fromZero = kind === 'set' && updateOf(changes, 0n); // does not depend on the stored value
         if (!fromZero) return stored.update((value) => updateOf(changes, value), wait);
         await stored.overwrite(fromZero.amount, wait);
@@ -52,26 +54,25 @@ export class CounterWriter {
       const results = resultsOf(changes, before);
       calls.forEach(({ resolve }, i) => resolve(results[i]));
     } catch (error) {
-      for (const { reject, signal } of calls) reject(error === allAborted ? signal?.reason : error);
-    } finally {
-      forget();
+      for (const { reject, wait } of calls) reject(error === allAborted ? wait.ended.reason : error);
     }
   }
 }
 
-const allAborted = new Error('every call in the transaction was aborted');
+const allAborted = new Error('every call in the transaction has timed out or was aborted');
 
 /**
  * Aborts a shared transaction only when no caller wants it anymore. Until then, a call that was aborted gets
  * the outcome of the transaction.
- *
- * @returns a function that stops listening
  */
-function abortOnceAllAbort(wait: Wait, calls: Calls): () => void {
+function share(wait: Wait, calls: Calls): void {
   let wanted = calls.length;
   const onAbort = (): void => {
     if (--wanted === 0) wait.ended.abort(allAborted);
   };
-  const listeners = calls.flatMap(({ signal }) => (signal ? whenAborted(signal, onAbort) : []));
-  return () => listeners.forEach((forget) => forget());
+  const waitReason = (): string => wait.describe();
+  for (const call of calls) {
+    call.wait.waitReason = waitReason;
+    whenAborted(call.wait.ended, onAbort);
+  }
 }

@@ -1,6 +1,7 @@
 import { Activity, type LockFacts } from '../base/activity.js';
 import { AlreadyHeldError, UnavailableError, WaitTimeoutError } from '../base/errors.js';
 import { checkOptions, Wait, type WaitOptions } from '../base/wait.js';
+import { whenAborted } from '../base/when-aborted.js';
 import { prefix } from '../store/model/operations.js';
 import type { ClientContext } from './client-context.js';
 import type { TicketSpec } from '../line/ticket-spec.js';
@@ -166,14 +167,34 @@ export class Acquirer {
     }
   }
 
-  /** Acquires, runs `work` under the hold, and always releases afterward. */
-  async run<H extends Hold, T>(acquire: () => Promise<H>, work: (hold: H) => T | Promise<T>): Promise<T> {
+  /**
+   * Acquires, runs `work` under the hold, and always releases afterward.
+   *
+   * @param options the options that `acquire` uses. They limit the wait until `work` starts.
+   */
+  async run<H extends Hold, T>(
+    acquire: () => Promise<H>,
+    work: (hold: H) => T | Promise<T>,
+    options: WaitOptions,
+  ): Promise<T> {
     if (typeof work !== 'function') throw new TypeError('run requires a function');
+    const calledAt = this.connection.runtime.now();
     const hold = await acquire();
     // `close` stops holds asynchronously, and a callback must not start in the meantime.
     const { closing } = this.connection;
     if (closing.aborted) hold.interrupt(closing.reason);
-    return this.connection.runCallback(() => hold.runAndRelease(work), hold.title);
+    const start = (callback: typeof work): Promise<T> =>
+      this.connection.runCallback(() => hold.runAndRelease(callback), hold.title);
+    if (hold.isHeld()) return start(work);
+    // The session has come into doubt since the grant, so the callback waits for a renewal.
+    const wait = Wait.resume(this.connection.runtime, options, this.#what, calledAt);
+    wait.waitReason = noResponse;
+    whenAborted(wait.ended, () => hold.interrupt(wait.ended.reason));
+    const running = start(() => {
+      wait.end();
+      return work(hold);
+    });
+    return wait.race(running).finally(() => wait.end());
   }
 
   /** Starts the timeout of a blocking call. @throws ClosedError, RangeError, the signal's reason */

@@ -1,70 +1,59 @@
-import type { AbortOptions } from '../base/abort-options.js';
-import { type Batched, Batcher } from '../base/batcher.js';
-import { raceSignal } from '../base/wait.js';
-import { whenAborted } from '../base/when-aborted.js';
-import { isUnavailable } from '../store/request/retry.js';
+import type { Backlog } from '../base/backlog.js';
+import type { CallOrder } from '../base/call-order.js';
+import type { Wait } from '../base/wait.js';
 import type { ClientContext } from './client-context.js';
-import { perConnection } from './per-connection.js';
+import { type QueuedCall, type TimedWork, withBacklogTimeout } from './with-store-timeout.js';
 
-type Write = () => Promise<void>;
+export interface OrderedWrite extends QueuedCall {
+  /** @default the call order of the connection */
+  readonly callOrder?: CallOrder | undefined;
+}
 
-const pending = perConnection<Batcher<Write, void>>();
-
-/**
- * Runs the writes for one key sequentially. Each starts its own timeout when it runs, so that a long backlog
- * does not fail while etcd responds. To count the backlog toward the timeout, use `CallOrder` instead.
- *
- * @param signal rejects the call while it waits for its turn. After that, `write` must observe it.
- */
+/** Runs the writes for one key sequentially, each with the timeout and errors of `withBacklogTimeout`. */
 export function writeInOrder<T>(
   connection: ClientContext,
-  key: string,
-  write: () => Promise<T>,
-  signal?: AbortSignal,
+  call: OrderedWrite,
+  write: TimedWork<T>,
 ): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const forget = signal && whenAborted(signal, () => reject(signal.reason));
-    const run = async (): Promise<void> => {
-      forget?.();
-      try {
-        signal?.throwIfAborted();
-        resolve(await write());
-      } catch (error) {
-        if (!signal?.aborted) throw error;
-        reject(error); // the reason may be an UnavailableError, which must not fail the other calls
-      }
-    };
-    const add = (batcher: Batcher<Write, void>): Promise<void> => batcher.add(run);
-    pending(connection)
-      .use(key, () => new Batcher(runEach), add)
-      .catch((error: unknown) => {
-        forget?.();
-        reject(error);
-      });
+  return withBacklogTimeout(connection, call, (wait, backlog) =>
+    inTurn(connection, call, wait, () => write(wait, backlog)),
+  );
+}
+
+/**
+ * Like `writeInOrder`, even if an asynchronous schema validates the calls out of order. Validation starts
+ * immediately, so the caller may then mutate its value, and invalid input does not wait for earlier writes.
+ */
+export function writeValidatedInOrder<Input, Output>(
+  connection: ClientContext,
+  call: OrderedWrite & { readonly validate: () => Promise<Input> },
+  write: (input: Input, wait: Wait, backlog: Backlog) => Promise<Output>,
+): Promise<Output> {
+  return withBacklogTimeout(connection, call, (wait, backlog) => {
+    const validating = call.validate();
+    let isValid = false;
+    validating.then(
+      () => (isValid = true),
+      (error: unknown) => wait.ended.abort(error),
+    );
+    return inTurn(connection, call, wait, async () => {
+      wait.waitReason = '; the schema has not finished validating the value';
+      const input = await (isValid ? validating : backlog.runCallback(() => wait.race(validating)));
+      wait.waitReason = '';
+      return write(input, wait, backlog);
+    });
   });
 }
 
-/**
- * Like `writeInOrder`, even if an asynchronous schema validates the calls out of order. Invalid input rejects
- * without waiting for earlier writes.
- */
-export async function writeValidatedInOrder<Input, Output>(
+function inTurn<T>(
   connection: ClientContext,
-  { key, validating, signal }: AbortOptions & { readonly key: string; readonly validating: Promise<Input> },
-  write: (input: Input) => Promise<Output>,
-): Promise<Output> {
-  const validated = raceSignal(raceSignal(validating, signal), connection.closing);
-  const writing = writeInOrder(connection, key, async () => write(await validated), signal);
-  const [, output] = await Promise.all([validated, writing]);
-  return output;
-}
-
-/** If etcd is unavailable, the remaining calls fail too, instead of each waiting for its own timeout. */
-async function runEach(calls: readonly Batched<Write, void>[]): Promise<void> {
-  for (const { input: write, resolve, reject } of calls) {
-    await write().then(resolve, (error: unknown) => {
-      if (isUnavailable(error)) throw error;
-      reject(error);
-    });
-  }
+  { key, callOrder = connection.callOrder }: OrderedWrite,
+  wait: Wait,
+  write: () => Promise<T>,
+): Promise<T> {
+  wait.waitReason = '; an earlier write to this key has not finished';
+  return callOrder.run(key, wait.ended, () => {
+    wait.waitReason = '';
+    return write();
+  });
 }

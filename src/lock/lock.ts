@@ -68,6 +68,6 @@ export class Lock<H extends Hold> {
    * @throws any error from `acquire`, in which case `work` is not called
    */
   async run<T>(work: (hold: H) => T | Promise<T>, options: WaitOptions = {}): Promise<T> {
-    return this.acquirer.run(() => this.acquire(options), work);
+    return this.acquirer.run(() => this.acquire(options), work, options);
   }
 }

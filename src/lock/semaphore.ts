@@ -6,7 +6,7 @@ import { serializable } from '../base/serializable.js';
 import { checkOptions, type WaitOptions } from '../base/wait.js';
 import { compare, type Op, prefix, put, type PutOp, txn } from '../store/model/operations.js';
 import { Acquirer, type TryOptions } from '../hold/acquirer.js';
-import { withStoreTimeout } from '../hold/with-store-timeout.js';
+import { writeInOrder } from '../hold/write-in-order.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { type TicketSpec, ticketSpec } from '../line/ticket-spec.js';
 import { Hold } from '../hold/hold.js';
@@ -140,7 +140,7 @@ export class Semaphore {
    * @throws the same errors as `Lock.run`
    */
   async run<T>(work: (hold: Hold) => T | Promise<T>, options: PermitOptions = {}): Promise<T> {
-    return this.#acquirer.run(() => this.acquire(options), work);
+    return this.#acquirer.run(() => this.acquire(options), work, options);
   }
 
   /**
@@ -157,15 +157,11 @@ export class Semaphore {
   resize(limit: number): Promise<void>;
   async resize(limit: number, options?: AbortOptions): Promise<void> {
     checkIntegerRange(limit, 'limit');
-    return withStoreTimeout(
-      this.#connection,
-      `${this.#line.title}: resize`,
-      (wait) =>
-        this.#connection.callOrder.run(this.#limitKey, wait.ended, async () => {
-          while (!(await this.#tryResize(limit, wait.signal)));
-        }),
-      signalOf(options, 'semaphore.resize'),
-    );
+    const what = `${this.#line.title}: resize`;
+    const call = { key: this.#limitKey, what, signal: signalOf(options, 'semaphore.resize') };
+    return writeInOrder(this.#connection, call, async ({ signal }) => {
+      while (!(await this.#tryResize(limit, signal)));
+    });
   }
 
   /**

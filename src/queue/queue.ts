@@ -8,7 +8,7 @@ import { commitExactlyOnceAcrossSessions, removeExactlyOnce } from '../hold/exac
 import { handledOnClose } from '../hold/handled-on-close.js';
 import type { Hold } from '../hold/hold.js';
 import { perConnection } from '../hold/per-connection.js';
-import { withStoreTimeout } from '../hold/with-store-timeout.js';
+import { writeInOrder } from '../hold/write-in-order.js';
 import { encodeTicket } from '../line/ticket-value.js';
 import { compare, put } from '../store/model/operations.js';
 import type { Timing } from './schedule/calendar.js';
@@ -722,13 +722,8 @@ export class Queue<T = unknown> {
     write: (signal: AbortSignal) => Promise<unknown>,
   ): Promise<void> {
     const what = this.#title(method);
-    const { paused } = this.#context.layout;
-    await withStoreTimeout(
-      this.#connection,
-      what,
-      ({ signal }) => this.#connection.callOrder.run(paused, signal, () => write(signal)),
-      signalOf(options, what),
-    );
+    const call = { key: this.#context.layout.paused, what, signal: signalOf(options, what) };
+    await writeInOrder(this.#connection, call, ({ signal }) => write(signal));
   }
 
   /**

@@ -1,6 +1,6 @@
 import { linePrefix } from '../base/keys.js';
 import { checkIntegerRange } from '../base/numbers.js';
-import { checkOptions, checkSignal, raceSignal, type Wait, type WaitOptions } from '../base/wait.js';
+import { checkOptions, checkSignal, type Wait, type WaitOptions } from '../base/wait.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { keepRecent, type PerConnection, perConnection } from '../hold/per-connection.js';
 import { checkRate, type Rate } from '../hold/tokens/rate.js';
@@ -99,7 +99,7 @@ export class RateLimiter {
   async tryTake(options: Pick<TakeOptions, 'tokens' | 'signal'> = {}): Promise<boolean> {
     const { tokens } = this.#checked(options, ['tokens', 'signal']);
     const signal = checkSignal(options, this.#title);
-    return this.#withSource((source) => raceSignal(source.tryTake(tokens, signal), signal));
+    return this.#withSource((source) => source.tryTake(tokens, signal));
   }
 
   #withSource<T>(work: (source: TokenSource) => Promise<T>): Promise<T> {

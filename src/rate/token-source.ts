@@ -6,7 +6,7 @@ import { isTransient } from '../hold/is-transient.js';
 import type { Rate } from '../hold/tokens/rate.js';
 import type { TokenLineSpec } from '../hold/tokens/token-line.js';
 import { TokenSupply } from '../hold/tokens/token-supply.js';
-import { withStoreTimeout } from '../hold/with-store-timeout.js';
+import { withBacklogTimeout, withStoreTimeout } from '../hold/with-store-timeout.js';
 import { retry } from '../store/request/retry.js';
 
 /** A call that takes tokens without waiting. */
@@ -19,45 +19,51 @@ interface Attempt {
 export class TokenSource {
   readonly supply: TokenSupply;
   readonly #connection: ClientContext;
-  readonly #title: string;
+  readonly #line: TokenLineSpec;
   readonly #attempts = new Batcher<Attempt, boolean>((batch) => this.#serve(batch));
 
   constructor(connection: ClientContext, rate: Rate, line: TokenLineSpec) {
     this.supply = new TokenSupply(connection, rate, line);
     this.#connection = connection;
-    this.#title = line.title;
+    this.#line = line;
   }
 
   /**
    * Takes tokens if they are available. Concurrent calls share their requests.
    *
-   * @param signal once it has aborted, no token is taken for this call
+   * @param signal rejects the call, after which no token is taken for it
    */
   async tryTake(tokens: number, signal?: Signal): Promise<boolean> {
     this.#connection.closing.throwIfAborted();
-    return this.supply.takeReserved(tokens) || this.#attempts.add({ tokens, signal });
+    if (this.supply.takeReserved(tokens)) return true;
+    const { prefix: key, title: what } = this.#line;
+    return withBacklogTimeout(this.#connection, { key, what }, (wait) => {
+      if (signal) wait.abortOn(signal);
+      return wait.race(this.#attempts.add({ tokens, signal }, wait));
+    });
   }
 
   async #serve(attempts: readonly Batched<Attempt, boolean>[]): Promise<void> {
     let wanted = attempts.reduce((sum, { input }) => sum + input.tokens, 0);
     /** The lowest number of tokens that was unavailable while these attempts were pending. */
     let tooMany = Infinity;
-    for (const { input, resolve } of attempts) {
-      const { tokens, signal } = input;
+    for (const { input, wait, resolve } of attempts) {
+      const { tokens } = input;
       const isTaken =
         tokens < tooMany &&
-        !signal?.aborted &&
+        !wait.ended.aborted &&
         (this.supply.takeReserved(tokens) || (await this.#tryToTake(input, wanted)));
-      if (!isTaken && !signal?.aborted) tooMany = Math.min(tooMany, tokens);
+      if (!isTaken && !wait.ended.aborted) tooMany = Math.min(tooMany, tokens);
       wanted -= tokens;
       resolve(isTaken);
     }
   }
 
+  /** Has a timeout of its own, because after an outage under load, the oldest call is always about to expire. */
   async #tryToTake({ tokens, signal }: Attempt, wanted: number): Promise<boolean> {
     const connection = this.#connection;
     try {
-      return await withStoreTimeout(connection, this.#title, (wait) => {
+      return await withStoreTimeout(connection, this.#line.title, (wait) => {
         if (signal) wait.abortOn(signal);
         return retry(connection.runtime, () => this.supply.tryToTake(tokens, wanted, wait), {
           signal: wait.ended,

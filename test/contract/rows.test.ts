@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { Primitives } from '../../src/primitives.js';
 import { World } from '../../src/testing/world.js';
+import { methods } from './calls.js';
 import { rows } from './rows.js';
 
 it('has a row for every factory method', async () => {
@@ -30,4 +31,8 @@ it('has a row for every class that a factory method returns', async () => {
 
   expect(returned).toEqual(expect.arrayContaining(['Mutex', 'Shards', 'RecipePriorityQueue']));
   expect(returned.filter((name) => !created.includes(name))).toEqual([]);
+});
+
+it('calls a method of every row in an outage', () => {
+  expect(rows.filter((row) => !methods.some(({ name }) => name.startsWith(`${row.name}: `)))).toEqual([]);
 });

@@ -212,7 +212,7 @@ describe('an aborted enqueue', () => {
 });
 
 describe('an abort', () => {
-  it('rejects a call that waits for an earlier one, and fails no later one, whatever its reason #abort-in-order', async () => {
+  it('rejects a call that waits for an earlier one, and fails no later one, whatever its reason', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q');

@@ -114,7 +114,7 @@ describe('calls that are not awaited', () => {
     ['schedule', (client) => client.queue('q').schedule('s', { everyMs: 60_000 }, 1)],
     ['unschedule', (client) => client.queue('q').unschedule('s')],
     ['scheduleAll', (client) => client.queue('q').scheduleAll('app', [])],
-  ])('fail together if etcd is unavailable: %s #write-backlog', async (_, call) => {
+  ])('fail together if etcd is unavailable: %s', async (_, call) => {
     await using world = await World.open();
     const client = await stage(world);
     world.partition(client, { refuses: true });

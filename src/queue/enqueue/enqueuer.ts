@@ -5,15 +5,15 @@ import type { PreparedJob } from '../model/prepare-job.js';
 import type { CreateRequest, JobOutcome } from './create-request.js';
 import { areDuplicates } from './duplicates.js';
 import type { EnqueueAbort } from './enqueue-abort.js';
+import { enqueueBacklog, EnqueueTimeout } from './enqueue-timeout.js';
 import { JobCreator } from './job-creator.js';
-import { OutageTimeouts } from './outage-timeouts.js';
 import { replaceJob } from './replace.js';
 
 /** What can end a call early. */
 export interface CallLimits {
   readonly abort?: EnqueueAbort | undefined;
-  /** The start of the call's timeout, by `Runtime.now()`. @default now */
-  readonly calledAt?: number;
+  /** The timeout of the call's first transaction, if it is already running. */
+  readonly timeout?: EnqueueTimeout | undefined;
 }
 
 /** The outcome of a job, or the error of its replacement, which fails independently of the other jobs. */
@@ -40,7 +40,6 @@ const active = new WeakMap<ClientContext, Map<string, Enqueuer>>();
 export class Enqueuer {
   readonly #context: QueueContext;
   readonly #creator: JobCreator;
-  readonly #timeouts: OutageTimeouts;
   readonly #calls: Call[] = [];
   /** The last call in `#calls` for each caller-supplied id. */
   readonly #lastCallFor = new Map<string, Call>();
@@ -51,7 +50,6 @@ export class Enqueuer {
   constructor(context: QueueContext, maxSize: number) {
     this.#context = context;
     this.#creator = new JobCreator(context, maxSize);
-    this.#timeouts = OutageTimeouts.of(context.connection);
   }
 
   /**
@@ -114,8 +112,10 @@ export class Enqueuer {
   #add(
     jobs: readonly PreparedJob[],
     creator: JobCreator,
-    { abort, calledAt = this.#context.connection.runtime.now() }: CallLimits,
+    { abort, timeout: running }: CallLimits,
   ): Promise<readonly JobResult[]> {
+    const timeout =
+      running && !running.request && !running.error ? running : new EnqueueTimeout(this.#context);
     let settle: (results: readonly JobResult[] | Promise<readonly JobResult[]>) => void;
     let fail: Call['reject'];
     const result = new Promise<readonly JobResult[]>((resolve, reject) => {
@@ -129,15 +129,15 @@ export class Enqueuer {
       result,
       mayBeApplied: false,
       resolve: (outcomes) => {
-        this.#timeouts.remove(tracked);
+        timeout.cancel();
         settle(call.jobs.some(({ replaces }) => replaces) ? this.#replaceExisting(call, outcomes) : outcomes);
       },
       reject: (error) => {
-        this.#timeouts.remove(tracked);
+        timeout.cancel();
         fail(error);
       },
     };
-    const tracked = this.#timeouts.add(call, this.#context.layout.title, calledAt);
+    timeout.request = call;
     abort?.requests.push(call);
     this.#calls.push(call);
     for (const { id, body } of jobs) if (body.isNamed) this.#lastCallFor.set(id, call);
@@ -197,9 +197,10 @@ export class Enqueuer {
       new Promise((resolve, reject) => void creator.create([{ jobs: [job], resolve, reject }]));
     this.#replacing.add(job.id);
     try {
-      return await replaceJob(this.#context, job, create);
+      const outcome = await replaceJob(this.#context, job, create);
+      enqueueBacklog(this.#context.connection).advance();
+      return outcome;
     } catch (error) {
-      this.#timeouts.onError(error);
       return { error };
     } finally {
       this.#replacing.delete(job.id);

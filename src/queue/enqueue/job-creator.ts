@@ -10,7 +10,7 @@ import { withStoreTimeout } from '../../hold/with-store-timeout.js';
 import type { GetResult, OpResult } from '../../store/model/results.js';
 import type { Reading } from '../../store/read/read-batcher.js';
 import { readTogether } from '../../store/read/read-together.js';
-import { backoffMs, conflictBackoff } from '../../store/request/retry.js';
+import { backoffMs, conflictBackoff, isUnavailableOrUnknown } from '../../store/request/retry.js';
 import { jobsPerTransaction, noMove } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { floorReads, floorsIn, lanesOf } from '../model/floors.js';
@@ -27,7 +27,7 @@ import {
 import { withoutDuplicates } from './duplicates.js';
 import { isPlain, plainJobsPerTransaction } from './enqueue-op.js';
 import { type Draft, type EnqueuePlan, EnqueuePlanner } from './enqueue-planner.js';
-import { OutageTimeouts } from './outage-timeouts.js';
+import { enqueueBacklog } from './enqueue-timeout.js';
 import { SizeLimit } from './size-limit.js';
 
 /** The number of attempts in the flat form. A further failure may be due to a generated id that is taken. */
@@ -49,14 +49,12 @@ export class JobCreator {
   readonly #context: QueueContext;
   readonly #limit: SizeLimit | undefined;
   readonly #planner: EnqueuePlanner;
-  readonly #timeouts: OutageTimeouts;
   readonly #contention = new Contention();
 
   constructor(context: QueueContext, maxSize: number) {
     this.maxSize = maxSize;
     this.#context = context;
     this.#planner = new EnqueuePlanner(context);
-    this.#timeouts = OutageTimeouts.of(context.connection);
     this.#limit = maxSize === Infinity ? undefined : new SizeLimit(context.layout, maxSize);
   }
 
@@ -75,11 +73,11 @@ export class JobCreator {
     try {
       const what = `${layout.title}: enqueue`;
       const toResend = await withStoreTimeout(connection, what, (wait) => this.#create(requests, wait));
-      this.#timeouts.onCompleted();
+      enqueueBacklog(connection).advance();
       for (const request of toResend) await this.create([request]);
     } catch (error) {
       for (const { reject } of requests) reject(error);
-      this.#timeouts.onError(error);
+      if (!isUnavailableOrUnknown(error)) enqueueBacklog(connection).advance();
     }
   }
 
@@ -117,6 +115,7 @@ export class JobCreator {
       // Another producer enqueued jobs, a floor moved, or a lane has no floor yet.
       seen = { revision: result.revision, results: result.responses as readonly GetResult[] };
       if (attempt === 1) continue;
+      enqueueBacklog(connection).advance(); // contention fails only this transaction
       wait.waitReason = keptConflicting;
       await sleep(runtime, backoffMs(runtime, attempt, conflictBackoff), { signal });
       seen = await readTogether(store, reads, { signal });

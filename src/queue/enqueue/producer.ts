@@ -5,6 +5,7 @@ import type { JobId } from '../model/job-id.js';
 import type { KnownJobState } from '../model/locate.js';
 import type { CheckedQueueOptions, EnqueueOptions } from '../model/options.js';
 import { prepareJob, type PreparedJob, prepareWithoutSchema } from '../model/prepare-job.js';
+import { EnqueueTimeout } from './enqueue-timeout.js';
 import { type CallLimits, Enqueuer, type JobResult } from './enqueuer.js';
 import { beginSending, withTrace } from './tracing.js';
 
@@ -75,12 +76,17 @@ export class Producer {
     turn: Turn | undefined,
     call: SendOptions,
   ): Promise<readonly Enqueued[]> {
+    let timeout: EnqueueTimeout | undefined;
     try {
       const prepared = preparing instanceof Promise ? await preparing : preparing;
-      const calledAt = this.#context.connection.runtime.now();
-      if (turn?.earlier) await turn.earlier;
-      return await this.send(prepared, { ...call, calledAt }, turn?.end);
+      if (turn?.earlier) {
+        timeout = new EnqueueTimeout(this.#context);
+        await turn.earlier;
+        if (timeout.error) throw timeout.error;
+      }
+      return await this.send(prepared, { ...call, timeout }, turn?.end);
     } finally {
+      timeout?.cancel();
       turn?.end();
     }
   }

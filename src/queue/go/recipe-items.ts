@@ -5,7 +5,7 @@ import { compare, type KeyRange, prefix, remove } from '../../store/model/operat
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { isUnavailable, retry, tryAgain } from '../../store/request/retry.js';
-import { withStoreTimeout } from '../../hold/with-store-timeout.js';
+import { writeInOrder } from '../../hold/write-in-order.js';
 import type { ClientContext } from '../../hold/client-context.js';
 import { type ExactlyOnceParts, commitExactlyOnceAcrossSessions } from '../../hold/exactly-once.js';
 import { Arrivals } from './recipe-arrivals.js';
@@ -42,29 +42,12 @@ export class RecipeItems {
   /**
    * Enqueues an item exactly once.
    *
+   * @param key the calls with the same key run in call order
    * @param attempt tries one key. If it resolves with false, the key was in use and it is called again.
    */
-  async add(attempt: (wait: Wait) => Promise<boolean>, signal?: AbortSignal): Promise<void> {
-    return withStoreTimeout(
-      this.#connection,
-      `${this.title}: enqueue`,
-      (wait) => this.#tryKeys(attempt, wait),
-      signal,
-    );
-  }
-
-  /** Enqueues like `add`, but serializes the calls in this process that have the same `scope`. */
-  async addSerialized(
-    scope: string,
-    attempt: (wait: Wait) => Promise<boolean>,
-    signal?: AbortSignal,
-  ): Promise<void> {
-    return withStoreTimeout(
-      this.#connection,
-      `${this.title}: enqueue`,
-      (wait) => this.#serialize(scope, wait, () => this.#tryKeys(attempt, wait)),
-      signal,
-    );
+  add(key: string, attempt: (wait: Wait) => Promise<boolean>, signal?: AbortSignal): Promise<void> {
+    const call = { key, what: `${this.title}: enqueue`, signal };
+    return writeInOrder(this.#connection, call, (wait) => this.#tryKeys(attempt, wait));
   }
 
   /** Removes the first item and returns its value. Waits while the queue is empty. */
@@ -73,7 +56,7 @@ export class RecipeItems {
     wait.abortOn(this.#connection.closing);
     try {
       if (wait.immediate) return await this.#dequeueFirst(wait);
-      return await this.#serialize('dequeue', wait, () => this.#dequeueFirst(wait));
+      return await this.#dequeueInTurn(wait);
     } finally {
       wait.end();
     }
@@ -93,15 +76,15 @@ export class RecipeItems {
   }
 
   /** Runs the calls in this process in call order, so that they do not compete for the same key. */
-  async #serialize<T>(scope: string, wait: Wait, work: () => Promise<T>): Promise<T> {
+  async #dequeueInTurn(wait: Wait): Promise<Uint8Array> {
     const session = await this.#retryWhileWaiting(wait, () => wait.race(this.#connection.session()));
     if (this.#connection.isForOneSession) wait.abortOn(session.signal);
-    const queue = this.#connection.queues.of(session, `${this.#prefix} ${scope}`);
+    const queue = this.#connection.queues.of(session, `${this.#prefix} dequeue`);
     if (queue.isBusy) wait.waitReason = '; other calls in this process are also waiting for the queue';
     const turn = await queue.enter(wait.signal);
     wait.waitReason = '';
     try {
-      return await work();
+      return await this.#dequeueFirst(wait);
     } finally {
       void turn.end();
     }

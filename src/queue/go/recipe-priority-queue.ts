@@ -55,7 +55,7 @@ export class RecipePriorityQueue {
       this.#path,
       checkIntegerRange(priority, 'priority', { min: 0, max: maxPriority }),
     );
-    return this.#items.addSerialized(
+    return this.#items.add(
       keys.guard,
       async ({ signal }) => {
         const { revision, name } = await this.#nextName(keys, signal);

@@ -2,7 +2,6 @@ import { type AbortOptions, signalOf } from '../../base/abort-options.js';
 import { type Bytes, toBytes } from '../../base/bytes.js';
 import type { Wait, WaitOptions } from '../../base/wait.js';
 import type { ClientContext } from '../../hold/client-context.js';
-import { writeInOrder } from '../../hold/write-in-order.js';
 import { compare, put } from '../../store/model/operations.js';
 import { RecipeItems } from './recipe-items.js';
 import { itemName, itemPrefix } from './recipe-keys.js';
@@ -72,7 +71,7 @@ export class RecipeQueue {
       return this.#items.commitOnce({ if: [isFree], then: [put(key, bytes)] }, signal);
     };
     // Items are ordered by revision, so they cannot share a transaction.
-    return writeInOrder(this.#connection, this.#prefix, () => this.#items.add(attempt, abort), abort);
+    return this.#items.add(this.#prefix, attempt, abort);
   }
 
   /**

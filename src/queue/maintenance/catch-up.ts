@@ -52,7 +52,7 @@ export class MaintenanceCatchUp {
     // Decided before the search, which can miss the result of work that finishes while it is in flight.
     const steps = [
       ...(groups.isFilling ? [() => groups.untilFilled()] : []),
-      ...(this.#isBehind ? [() => this.#runs.add(undefined)] : []),
+      ...(this.#isBehind ? [() => this.#runs.add(undefined, wait)] : []),
     ];
     let step: Promise<unknown> | undefined;
     let failure = '';

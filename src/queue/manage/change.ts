@@ -1,6 +1,5 @@
 import type { AbortOptions } from '../../base/abort-options.js';
 import { checkOptions } from '../../base/wait.js';
-import { withStoreTimeout } from '../../hold/with-store-timeout.js';
 import { writeValidatedInOrder } from '../../hold/write-in-order.js';
 import type { QueueContext } from '../model/context.js';
 import { locate } from '../model/locate.js';
@@ -35,13 +34,12 @@ export async function changeJob(
     what,
   );
   const { priority } = rest;
-  const key = layout.job(id);
-  const validating = Promise.resolve(
+  const validate = async (): Promise<{ readonly value: unknown } | undefined> =>
     value === undefined
       ? undefined
-      : snapshotValue(options, value, maxValueBytes, { call: what, what: `${what}: value` }),
-  );
-  return writeValidatedInOrder(connection, { key, validating, signal: abort }, (snapshot) => {
+      : snapshotValue(options, value, maxValueBytes, { call: what, what: `${what}: value` });
+  const call = { key: layout.job(id), what, validate, signal: abort };
+  return writeValidatedInOrder(connection, call, async (snapshot, { signal }) => {
     const update = {
       ...(snapshot && { value: snapshot.value }),
       ...(priority !== undefined && { priority }),
@@ -52,24 +50,12 @@ export async function changeJob(
       delayMs,
       ...(Object.keys(update).length > 0 && { update }),
     } as const;
-    return withStoreTimeout(
-      connection,
-      what,
-      async ({ signal }) => {
-        while (true) {
-          const { location, revision } = await locate(context, id, { signal });
-          if (!isWaiting(location) || !location.body || location.modRevision === 0n) return undefined;
-          const routing = { ...location.routing, ...update };
-          const groups = await rewriteWaiting(
-            context,
-            { location, revision },
-            { ...rewrite, routing },
-            signal,
-          );
-          if (groups) return groups;
-        }
-      },
-      abort,
-    );
+    while (true) {
+      const { location, revision } = await locate(context, id, { signal });
+      if (!isWaiting(location) || !location.body || location.modRevision === 0n) return undefined;
+      const routing = { ...location.routing, ...update };
+      const groups = await rewriteWaiting(context, { location, revision }, { ...rewrite, routing }, signal);
+      if (groups) return groups;
+    }
   });
 }

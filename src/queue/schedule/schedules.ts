@@ -1,8 +1,8 @@
 import { abortableWrites, type AbortOptions } from '../../base/abort-options.js';
+import type { Backlog } from '../../base/backlog.js';
 import { encodeName } from '../../base/keys.js';
-import { checkOptions, checkSignal, raceSignal } from '../../base/wait.js';
+import { checkOptions, checkSignal, type Wait } from '../../base/wait.js';
 import { warnOnce } from '../../base/warnings.js';
-import { withStoreTimeout } from '../../hold/with-store-timeout.js';
 import { commitExactlyOnceAcrossSessions, removeExactlyOnce } from '../../hold/exactly-once.js';
 import { writeInOrder, writeValidatedInOrder } from '../../hold/write-in-order.js';
 import { compare, prefix, put } from '../../store/model/operations.js';
@@ -62,6 +62,7 @@ export type ScheduleEntry<Input> =
   | (null extends Input ? Omit<NewSchedule<Input, Timing | string>, 'value'> : never);
 
 type AnyEntry = Omit<NewSchedule<unknown, Timing | string>, 'value'> & { readonly value?: unknown };
+type Definitions = ReadonlyMap<string, ScheduleDefinition>;
 
 const optionNames = [
   'catchUp',
@@ -99,9 +100,9 @@ export class Schedules {
     checkOptions(options, [...optionNames, 'signal'], label);
     const { signal, ...rest } = options;
     checkSignal({ signal }, label);
-    const validating = this.#definition(name, timing, value, rest);
-    return writeValidatedInOrder(connection, { key, validating, signal }, (definition) =>
-      this.#put(name, definition, signal),
+    const validate = (): Promise<ScheduleDefinition> => this.#definition(name, timing, value, rest);
+    return writeValidatedInOrder(connection, { key, what: label, validate, signal }, (definition, wait) =>
+      this.#put(name, definition, wait.signal),
     );
   }
 
@@ -112,26 +113,30 @@ export class Schedules {
     signal?: AbortSignal,
   ): Promise<readonly Schedule[]> {
     const { connection, layout } = this.#context;
-    const validating = this.#definitions(set, schedules);
+    const what = `${layout.title}: scheduleAll`;
+    const validate = (): Promise<Definitions> => this.#definitions(set, schedules);
     const stored: Schedule[] = [];
     let hasRemoved = false;
-    const write = async (definitions: ReadonlyMap<string, ScheduleDefinition>): Promise<Schedule[]> => {
-      for (const [name, definition] of definitions) stored.push(await this.#put(name, definition, signal));
-      for (const { name, set: owner } of await raceSignal(this.list(), signal))
-        if (owner === set && !definitions.has(name) && (await this.remove(name, signal))) hasRemoved = true;
+    const write = async (definitions: Definitions, wait: Wait, backlog: Backlog): Promise<Schedule[]> => {
+      for (const [name, definition] of definitions) {
+        stored.push(await this.#put(name, definition, wait.signal));
+        backlog.advance();
+      }
+      for (const { name, set: owner } of await wait.race(this.list())) {
+        if (owner === set && !definitions.has(name) && (await this.remove(name, wait.signal)))
+          hasRemoved = true;
+        backlog.advance();
+      }
       return stored;
     };
     return abortableWrites(
-      { signal, what: `${layout.title}: scheduleAll` },
+      { signal, what },
       () => stored.length > 0 || hasRemoved,
-      () => writeValidatedInOrder(connection, { key: layout.schedules, validating, signal }, write),
+      () => writeValidatedInOrder(connection, { key: layout.schedules, what, validate, signal }, write),
     );
   }
 
-  async #definitions(
-    set: string,
-    schedules: readonly AnyEntry[],
-  ): Promise<ReadonlyMap<string, ScheduleDefinition>> {
+  async #definitions(set: string, schedules: readonly AnyEntry[]): Promise<Definitions> {
     const { layout } = this.#context;
     if (typeof set !== 'string' || set === '')
       throw new TypeError(
@@ -152,42 +157,35 @@ export class Schedules {
     return definitions;
   }
 
-  async #put(name: string, definition: ScheduleDefinition, abort?: AbortSignal): Promise<Schedule> {
+  async #put(name: string, definition: ScheduleDefinition, signal: AbortSignal): Promise<Schedule> {
     const { connection, layout } = this.#context;
     const key = layout.schedule(name);
-    return this.#withStoreTimeout('schedule', abort, async (signal) => {
-      while (true) {
-        const { kvs } = await connection.store.get(key, { signal });
-        const [kv] = kvs;
-        const old = kv && scheduleIn(kv);
-        const record = updatedSchedule(old, definition, connection.runtime.wallNow());
-        if (record === old) return this.#describe(name, record);
-        const { isDone } = await commitExactlyOnceAcrossSessions(
-          connection,
-          {
-            if: [compare.modRevision(key, '=', kv?.modRevision ?? 0n)],
-            then: [put(key, encode(record))],
-          },
-          signal,
-        );
-        if (isDone) return this.#describe(name, record);
-      }
-    });
+    while (true) {
+      const { kvs } = await connection.store.get(key, { signal });
+      const [kv] = kvs;
+      const old = kv && scheduleIn(kv);
+      const record = updatedSchedule(old, definition, connection.runtime.wallNow());
+      if (record === old) return this.#describe(name, record);
+      const { isDone } = await commitExactlyOnceAcrossSessions(
+        connection,
+        {
+          if: [compare.modRevision(key, '=', kv?.modRevision ?? 0n)],
+          then: [put(key, encode(record))],
+        },
+        signal,
+      );
+      if (isDone) return this.#describe(name, record);
+    }
   }
 
   async remove(name: string, abort?: AbortSignal): Promise<boolean> {
     const { connection, layout } = this.#context;
     const key = layout.schedule(name); // validates the name before any I/O
-    return writeInOrder(
-      connection,
-      key,
-      () =>
-        this.#withStoreTimeout('unschedule', abort, async (signal) => {
-          const { kvs } = await connection.store.get(key, { signal });
-          return kvs[0] ? removeExactlyOnce(connection, kvs[0], signal) : false;
-        }),
-      abort,
-    );
+    const call = { key, what: `${layout.title}: unschedule`, signal: abort };
+    return writeInOrder(connection, call, async ({ signal }) => {
+      const { kvs } = await connection.store.get(key, { signal });
+      return kvs[0] ? removeExactlyOnce(connection, kvs[0], signal) : false;
+    });
   }
 
   async list(): Promise<readonly Schedule[]> {
@@ -249,15 +247,6 @@ export class Schedules {
 
   #label(name: string): string {
     return `${this.#context.layout.title}: schedule ${JSON.stringify(name)}`;
-  }
-
-  #withStoreTimeout<T>(
-    label: string,
-    abort: AbortSignal | undefined,
-    work: (signal: AbortSignal) => Promise<T>,
-  ): Promise<T> {
-    const { connection, layout } = this.#context;
-    return withStoreTimeout(connection, `${layout.title}: ${label}`, ({ signal }) => work(signal), abort);
   }
 }
 

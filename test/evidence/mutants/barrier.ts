@@ -512,8 +512,8 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'latch: a reset overtakes earlier arrivals',
     file: 'src/barrier/latch.ts',
-    find: 'callOrder.run(this.#countKey,',
-    replace: 'callOrder.runShared(this.#countKey,',
+    find: 'return writeInOrder(',
+    replace: 'return withBacklogTimeout(',
     test: 'latch-call-order',
   },
   {
@@ -533,15 +533,15 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'latch: remaining overtakes an earlier reset',
     file: 'src/barrier/latch.ts',
-    find: 'await raceSignal(ordered, signal);',
+    find: 'await callOrder.afterExclusive(this.#countKey, signal);',
     replace: '',
     test: 'latch-read-order',
   },
   {
     name: 'gate: open overtakes an earlier close',
     file: 'src/barrier/gate.ts',
-    find: 'callOrder.run(',
-    replace: 'callOrder.runShared(',
+    find: 'key: this.#key, what',
+    replace: 'key: what, what',
     test: 'gate-call-order',
   },
   {

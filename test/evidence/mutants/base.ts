@@ -29,4 +29,18 @@ export const baseMutants: readonly Mutant[] = [
     replace: 'ended',
     test: 'call-order',
   },
+  {
+    name: 'backlog: an update times out during a callback',
+    file: 'src/base/backlog.ts',
+    find: 'this.#callbacks > 0',
+    replace: 'false',
+    test: 'backlog-callback',
+  },
+  {
+    name: 'backlog: overdue calls never time out once the backlog has advanced',
+    file: 'src/base/backlog.ts',
+    find: 'this.#expire(this.#overdue.keys());',
+    replace: '',
+    test: 'backlog-stall',
+  },
 ];

@@ -93,10 +93,10 @@ export const counterMutants: readonly Mutant[] = [
     test: 'counter-shared-abort',
   },
   {
-    name: 'counter: a withdrawn call removes a call of the next batch',
+    name: 'counter: an abort rejects a call whose batch was sent',
     file: 'src/base/batcher.ts',
-    find: 'if (index === -1) return;',
-    replace: '',
+    find: 'if (this.#waiting.delete(call)) reject',
+    replace: 'reject',
     test: 'counter-abort-in-flight',
   },
   {

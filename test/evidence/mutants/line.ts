@@ -104,8 +104,8 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'semaphore: a resize overtakes an earlier one',
     file: 'src/lock/semaphore.ts',
-    find: 'callOrder.run(',
-    replace: 'callOrder.runShared(',
+    find: 'key: this.#limitKey, what',
+    replace: 'key: String(limit), what',
     test: 'resize-call-order',
   },
   {

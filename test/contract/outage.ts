@@ -1,0 +1,117 @@
+import assert from 'node:assert/strict';
+import { toText } from '../../src/base/bytes.js';
+import { isConclaveError } from '../../src/base/errors.js';
+import { prefix } from '../../src/store/model/operations.js';
+import type { PartitionOptions } from '../../src/testing/faults.js';
+import { World } from '../../src/testing/world.js';
+import { type Bound, type Method, timeoutMs } from './calls.js';
+
+const dialTimeoutMs = 5_000;
+/** How much longer a call may take to determine the outcome of a write. */
+const graceMs = 5_000;
+const outageMs = 25_000;
+/** The leased keys that are meant to outlive a call. */
+const lasting = /\/(session|did|keepers|result|excused)\//;
+
+const partitions: Record<Outage['network'], PartitionOptions> = {
+  'refuses connections': { refuses: true },
+  'drops requests': {},
+  'drops responses': { blocks: 'replies' },
+};
+const sessionTtls = { 'is not open': 15_000, expires: 15_000, survives: 60_000 };
+
+export interface Outage {
+  readonly network: 'refuses connections' | 'drops requests' | 'drops responses';
+  readonly session: keyof typeof sessionTtls;
+}
+
+export const outages: readonly Outage[] = Object.keys(partitions).flatMap((network) =>
+  Object.keys(sessionTtls).map((session) => ({ network, session }) as Outage),
+);
+
+interface Ended {
+  readonly tookMs: number;
+  readonly error: Error | undefined;
+}
+
+/** Makes `count` calls in an outage, in two waves, so that some arrive while others are being served. */
+export async function checkOutage(
+  method: Method,
+  { network, session }: Outage,
+  count: number,
+): Promise<void> {
+  await using world = await World.open({ trace: false });
+  const client = await world.client({ sessionTtlMs: sessionTtls[session] });
+  world.allowKeys(`${client.namespace}/`);
+  if (session !== 'is not open') await world.run(client.mutex('opens the session').run(() => {}));
+  const call = await world.run(Promise.resolve(method.prepare(client)));
+  const leasedKeys = async (): Promise<string[]> => {
+    const { kvs } = await world.store.get(prefix(`${client.namespace}/`));
+    return kvs.filter(({ lease }) => lease !== 0n).map(({ key }) => toText(key));
+  };
+  const before = await leasedKeys();
+  const hasSession = before.length > 0;
+  const losesSession = hasSession && session !== 'survives';
+
+  world.partition(client, partitions[network]);
+  const ended: Ended[] = [];
+  const calls: Promise<unknown>[] = [];
+  for (let id = 0; id < count; id++) {
+    if (id === count / 2) await world.advance(1_000);
+    const calledAt = world.now();
+    const end = (error?: Error): number => ended.push({ tookMs: world.now() - calledAt, error });
+    calls.push(call(id).then(() => end(), end));
+  }
+  await world.advance(outageMs);
+
+  const keepsWaiting = method.bound === 'never' || (method.bound === 'session' && !losesSession);
+  assert.equal(
+    ended.length,
+    keepsWaiting ? 0 : count,
+    `${ended.length} calls ended: ${String(ended[0]?.error)}`,
+  );
+  const limitMs = limitsMs[method.bound] + (hasSession ? graceMs : 0); // nothing is written without a session
+  for (const { tookMs, error } of ended) {
+    assert.ok(error, 'a call succeeded without etcd');
+    assert.ok(tookMs <= limitMs, `a call took ${tookMs} ms: ${error.message}`);
+  }
+
+  world.heal(client);
+  await world.run(Promise.all(calls));
+  await world.advance(30_000);
+
+  const errors = ended.flatMap(({ error }) => (error === undefined ? [] : [error]));
+  for (const error of errors) assert.ok(!keepsWaiting && isConclaveError(error, ...codes), String(error));
+  const left = (await leasedKeys()).filter((key) => !before.includes(key) && !lasting.test(key));
+  assert.deepEqual(left, []);
+  const applied = method.applied ? await world.run(method.applied(client)) : 0;
+  const mayBeApplied = count - errors.filter((error) => !isUnknown(error)).length;
+  assert.ok(applied <= mayBeApplied, `${applied} calls were applied, but only ${mayBeApplied} admit it`);
+}
+
+/** Makes `count` calls at once, at a latency at which serving them one by one takes many timeouts. */
+export async function checkBurst(method: Method, count: number): Promise<void> {
+  await using world = await World.open({ trace: false });
+  const client = await world.client();
+  world.allowKeys(`${client.namespace}/`);
+  const call = await method.prepare(client);
+  world.latency(client, { requestMs: 250, replyMs: 250 });
+
+  await world.run(Promise.all(Array.from({ length: count }, (_, id) => call(id))), {
+    limitMs: count * dialTimeoutMs,
+  });
+
+  if (method.applied) assert.equal(await world.run(method.applied(client)), count);
+}
+
+const limitsMs: Record<Bound, number> = {
+  dialTimeoutMs,
+  timeoutMs,
+  session: sessionTtls.expires,
+  never: Infinity,
+};
+const codes = ['UNAVAILABLE', 'OUTCOME_UNKNOWN', 'WAIT_TIMEOUT', 'SESSION_LOST', 'HOLD_LOST'] as const;
+
+function isUnknown(error: unknown): boolean {
+  return isConclaveError(error, 'OUTCOME_UNKNOWN');
+}
