@@ -239,7 +239,7 @@ describe('a suspect', () => {
     void idle.queue('q', options).work(other.handler, { concurrency: 2 });
     await busy.queue('q').enqueue(null, { id: 'after' });
 
-    await world.advance(2_000);
+    await world.advance(10);
 
     expect([one.seen, other.seen]).toEqual([['suspect'], ['after']]);
   });

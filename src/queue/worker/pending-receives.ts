@@ -74,6 +74,17 @@ export class PendingReceives {
     for (const receive of spare) this.reject(receive, permitSpare);
   }
 
+  /** Releases all permits. Their calls get no job and request no new permit until `pause` has settled. */
+  async withoutPermits(pause: Promise<void>): Promise<void> {
+    const paused = this.take(Infinity, ({ permit }) => permit !== undefined);
+    for (const { permit } of paused) void permit?.[Symbol.asyncDispose]();
+    try {
+      await pause;
+    } finally {
+      for (const receive of paused) this.reject(receive, permitSpare);
+    }
+  }
+
   refundTokens(): void {
     for (const { worker } of this.#all) worker?.token?.refund();
   }

@@ -466,9 +466,9 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue: a process that cannot start a suspect keeps its permit',
-    file: 'src/queue/worker/consumer.ts',
-    find: 'isolationPollMs, { signal }); this.#pending.keepPermits(0);',
-    replace: 'isolationPollMs, { signal });',
+    file: 'src/queue/worker/pending-receives.ts',
+    find: 'for (const { permit } of paused) void permit?.[Symbol.asyncDispose]();',
+    replace: '',
     test: 'poison-permit',
   },
   {
