@@ -2,7 +2,7 @@ import { availableParallelism } from 'node:os';
 import { Mutex } from 'async-mutex';
 import { drawFor } from '../simulation/plan.js';
 import { run } from '../simulation/run.js';
-import { workloadNamed } from '../simulation/workloads.js';
+import { simulatedWorkloadNamed } from '../simulation/workloads.js';
 import { editsOf, type SimulatedMutant } from './mutant.js';
 import { search } from './search.js';
 import type { Verdict } from './verdict.js';
@@ -39,7 +39,7 @@ async function simulate(mutant: SimulatedMutant, firstSeed: number): Promise<Ver
   const lastSeed = firstSeed + (simulation.maxSeeds ?? defaultMaxSeeds[simulation.size]) - 1;
   const { seed, what } = await search(editsOf(mutant), { ...simulation, firstSeed, lastSeed });
   if (seed === undefined) return { isKilled: false, reason: what };
-  const workload = workloadNamed(simulation.workload);
+  const workload = simulatedWorkloadNamed(simulation.workload);
   const plan = drawFor(workload, simulation.size, seed);
   const [violation] = (await control.runExclusive(() => run(plan, workload, { trace: false }))).violations;
   return violation

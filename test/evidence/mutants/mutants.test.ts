@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import typescript from 'typescript';
 import { describe, expect, it } from 'vitest';
 import { rules } from '../history/rules.js';
-import { workloadNamed } from '../simulation/workloads.js';
+import { simulatedWorkloadNamed } from '../simulation/workloads.js';
 import { applyEdits, type Edit } from './edit.js';
 import { editsOf, isTested } from './mutant.js';
 import { mutants } from './mutants.js';
@@ -14,7 +14,7 @@ describe('a mutant', () => {
     for (const { name, test, simulation } of mutants) {
       expect(test ?? simulation, name).toBeDefined();
       if (!simulation) continue;
-      expect(workloadNamed(simulation.workload).name).toBe(simulation.workload);
+      expect(simulatedWorkloadNamed(simulation.workload).name).toBe(simulation.workload);
       expect(Object.keys(rules), name).toContain(simulation.rule.split(' ')[0]);
     }
   });

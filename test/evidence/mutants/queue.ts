@@ -267,6 +267,7 @@ export const queueMutants: readonly Mutant[] = [
     find: 'if (!wasStalled) void',
     replace: 'if (wasStalled) void',
     test: 'excuse-outage',
+    simulation: { workload: 'progress-outages', size: 'micro', rule: 'progress', maxSeeds: 1_000 },
   },
   {
     name: 'queue: jobs are recovered before their workers can reconnect',
@@ -945,6 +946,34 @@ export const queueMutants: readonly Mutant[] = [
     find: 'sessionClosed.then(',
     replace: 'Promise.resolve().then(',
     test: 'fill-on-close',
+  },
+  {
+    name: 'queue: progress: a closing process fills no slot',
+    file: 'src/queue/maintenance/promote-grouped.ts',
+    find: 'group === undefined || connection.closed.aborted',
+    replace: 'group === undefined || connection.closing.aborted',
+    simulation: { workload: 'progress-deploys', size: 'micro', rule: 'progress', maxSeeds: 1_000 },
+  },
+  {
+    name: 'queue: progress: jobs wait behind a suspect',
+    file: 'src/queue/worker/consumer.ts',
+    find: "admitted === 'defer'",
+    replace: 'false',
+    simulation: { workload: 'progress-crashes', size: 'micro', rule: 'progress', maxSeeds: 1_000 },
+  },
+  {
+    name: 'queue: progress: a poll does not catch up on maintenance',
+    file: 'src/queue/maintenance/catch-up.ts',
+    find: 'this.#isBehind ?',
+    replace: 'false ?',
+    simulation: { workload: 'progress-steady', size: 'micro', rule: 'poll', maxSeeds: 1_000 },
+  },
+  {
+    name: 'queue: progress: only the resync finds a new delayed job',
+    file: 'src/queue/maintenance/promote-delayed.ts',
+    find: 'this.#loop.wakeAt(dueAt);',
+    replace: '',
+    simulation: { workload: 'progress-steady', size: 'micro', rule: 'progress', maxSeeds: 1_000 },
   },
   {
     name: 'queue: a failed fill is not retried',

@@ -2,7 +2,7 @@
 import type { Violation } from '../history/record.js';
 import { drawFor } from '../simulation/plan.js';
 import { run } from '../simulation/run.js';
-import { workloadNamed } from '../simulation/workloads.js';
+import { simulatedWorkloadNamed } from '../simulation/workloads.js';
 import type { Search, SearchResult } from './search.js';
 
 // The process exits explicitly, because a mutated library may keep running forever.
@@ -14,7 +14,7 @@ process.once('disconnect', () => process.exit(1));
 
 async function find({ workload: name, size, rule, firstSeed, lastSeed }: Search): Promise<SearchResult> {
   Error.stackTraceLimit = 3;
-  const workload = workloadNamed(name);
+  const workload = simulatedWorkloadNamed(name);
   const otherRules = new Set<string>();
   for (let seed = firstSeed; seed <= lastSeed; seed++) {
     const { violations } = await run(drawFor(workload, size, seed), workload, { trace: false });

@@ -3,7 +3,7 @@ import { drawFor, type Plan, type Size } from './plan.js';
 import { describeFailure, type Failure } from './failure.js';
 import { namespace, type Outcome, run, type RunOptions } from './run.js';
 import { Sometimes } from './sometimes.js';
-import type { Workload } from '../workload/workload.js';
+import type { SimulatedWorkload } from './simulated-workload.js';
 
 export interface Tally {
   readonly micro: number;
@@ -15,14 +15,14 @@ export interface Tally {
 
 /** Runs successive seeds of one workload, and stops at the first failure. */
 export class Batch {
-  readonly workload: Workload;
+  readonly workload: SimulatedWorkload;
   readonly sometimes: Sometimes = new Sometimes();
   failure: Failure | undefined;
   readonly #ran = { micro: 0, full: 0 };
   #ms = 0;
   #faults = 0;
 
-  constructor(workload: Workload) {
+  constructor(workload: SimulatedWorkload) {
     this.workload = workload;
   }
 

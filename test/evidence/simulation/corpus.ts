@@ -3,7 +3,7 @@ import type { Violation } from '../history/record.js';
 import { type Check, check } from './check.js';
 import type { Plan } from './plan.js';
 import { run } from './run.js';
-import { workloadNamed } from './workloads.js';
+import { simulatedWorkloadNamed } from './workloads.js';
 
 /** A plan that once failed, with a description of the bug. */
 export interface Old {
@@ -26,7 +26,9 @@ export async function playCorpus(root: string): Promise<Check[]> {
   for (const { what, plan, bugOf } of corpus) {
     const violations: Violation[] = [];
     for (const scheduling of ['production', 'immediate'] as const) {
-      const outcome = await run({ ...plan, scheduling }, workloadNamed(plan.workload), { trace: false });
+      const outcome = await run({ ...plan, scheduling }, simulatedWorkloadNamed(plan.workload), {
+        trace: false,
+      });
       violations.push(...outcome.violations);
     }
     const details = violations.map(({ rule, what: how }) => `${rule}: ${how}`).join('; ');

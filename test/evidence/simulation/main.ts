@@ -21,7 +21,7 @@ import { type Check, check, output, summaryOf, writeReport } from './check.js';
 import { cleanCommit, recordRun } from './evidence.js';
 import { partsOf, type Part, shortPartsOf } from './parts.js';
 import { survey } from './survey.js';
-import { workloadNamed, workloads } from './workloads.js';
+import { simulatedWorkloadNamed, simulatedWorkloads, workloadNamed } from './workloads.js';
 
 const { values } = argumentsOf({
   options: {
@@ -43,7 +43,7 @@ const { values } = argumentsOf({
 });
 output.isVerbose = values.verbose || values.long;
 const root = fileURLToPath(new URL('../../../../', import.meta.url));
-const chosen = orUsage(() => values.workload?.map(workloadNamed)) ?? workloads;
+const chosen = orUsage(() => values.workload?.map(simulatedWorkloadNamed)) ?? simulatedWorkloads;
 const size = orUsage(() => {
   if (values.size !== undefined && values.seed === undefined)
     throw new RangeError('--size says how to play one seed: give --seed, too');

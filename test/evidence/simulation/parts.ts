@@ -11,13 +11,14 @@ import { playLasting } from './lasting.js';
 import { playMonth } from './month.js';
 import { playPlacements } from './placements.js';
 import { playSeeds } from './seeds.js';
+import type { SimulatedWorkload } from './simulated-workload.js';
 
 export type Part = () => Promise<readonly Check[]>;
 
 export interface PartsOptions {
   /** The root of the checkout, with a trailing "/". */
   readonly root: string;
-  readonly workloads: readonly Workload[];
+  readonly workloads: readonly SimulatedWorkload[];
   readonly isLong: boolean;
   /** The CPU time that each process spends on seeds. */
   readonly seconds: number;
@@ -92,16 +93,17 @@ export function partsOf({
     for (const workload of some) checks.push(await play(workload));
     return checks;
   };
-  const withTwoClients = workloads.filter(({ name }) => ['mutex', 'election'].includes(name));
+  const withRounds = workloads.filter((workload) => 'turn' in workload);
+  const withTwoClients = withRounds.filter(({ name }) => ['mutex', 'election'].includes(name));
   // A round of every-method waits for longer than the limit even without a fault.
-  const withShortRounds = workloads.filter(({ name }) => name !== 'every-method');
+  const withShortRounds = withRounds.filter(({ name }) => name !== 'every-method');
   return {
     corpus: () => playCorpus(root),
-    determinism: async () => [await playTwice(workloads, isLong ? 1_000 : 100)],
+    determinism: async () => [await playTwice(withRounds, isLong ? 1_000 : 100)],
     placements: () => each(withTwoClients, (workload) => playPlacements(workload, places, isLong ? 1 : 9)),
     lasting: () => each(withShortRounds, (workload) => playLasting(workload, isLong ? 1 : 5)),
     month: () => playMonth(isLong ? 30 : 5),
-    leaks: () => checkLeaks(workloads),
+    leaks: () => checkLeaks(withRounds),
     scenarios: () => playScenarios(isLong, scenarios),
     connections: () => playEndurances(isLong, connection),
     seeds: () =>

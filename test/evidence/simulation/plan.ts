@@ -1,7 +1,7 @@
 import { Random } from '../../../src/testing/random.js';
-import type { Workload } from '../workload/workload.js';
 import { drawFault, drawKinds, drawRejection, type Fault, type Kind } from './faults.js';
 import { probesOf } from './probes.js';
+import type { SimulatedWorkload } from './simulated-workload.js';
 
 /**
  * Defines a run. All randomness derives from the plan, and removing faults leaves the rest of it unchanged.
@@ -120,7 +120,8 @@ function drawQuiet(random: Random): number {
 }
 
 /** Generates the plan for a workload and a seed. */
-export function drawFor(workload: Workload, size: Size['name'], seed: number): Plan {
+export function drawFor(workload: SimulatedWorkload, size: Size['name'], seed: number): Plan {
+  if ('draw' in workload) return workload.draw(size, seed);
   const { name, clients = 2, maxStallMs, latencyMs, deniable, outlastsElections, hasOutages } = workload;
   // Each addition has its own random stream, so that it leaves the plans of other workloads unchanged.
   let plan = draw({ workload: name, clients, seed, size: size === 'full' ? full : micro });
@@ -219,6 +220,6 @@ function withStalls(plan: Plan, maxStallMs: number): Plan {
 }
 
 /** Hashes a string, so that the same seed yields a different plan for each workload and size. */
-function sumOf(text: string): number {
+export function sumOf(text: string): number {
   return Buffer.from(text).reduce((sum, byte) => Math.imul(sum ^ byte, 0x01000193), 0x811c9dc5);
 }

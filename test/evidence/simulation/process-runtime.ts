@@ -1,5 +1,5 @@
 import type { Probe } from '../../../src/base/probes.js';
-import type { Runtime, Timer } from '../../../src/base/runtime.js';
+import type { Runtime, Timer, TimerOptions } from '../../../src/base/runtime.js';
 import type { Random } from '../../../src/testing/random.js';
 
 /**
@@ -77,5 +77,15 @@ export class ProcessRuntime implements Runtime {
 
   afterThisTurn(callback: () => void): void {
     this.#peer.afterThisTurn?.(callback);
+  }
+}
+
+/**
+ * Switches off the periodic resyncs, which all sleep in the background for about 10 s or more. The delays of
+ * the workload and the interval of its lease renewals must be below 5 s, and a run must end within a minute.
+ */
+export class RuntimeWithoutResyncs extends ProcessRuntime {
+  override setTimer(delayMs: number, callback: () => void, options?: TimerOptions): Timer {
+    return options?.background && delayMs >= 5_000 ? { cancel: () => {} } : super.setTimer(delayMs, callback);
   }
 }

@@ -9,6 +9,7 @@ import { forbiddenPath, nemesis, type Workload } from '../workload/workload.js';
 import { SimulatedClient } from './client.js';
 import { Dump } from './dump.js';
 import type { Plan } from './plan.js';
+import type { SimulatedWorkload } from './simulated-workload.js';
 import { abandonedTickets, sweptTickets } from './abandoned-tickets.js';
 import { judgeHarmless } from './stall-judge.js';
 import { type Scene, strike } from './strike.js';
@@ -51,12 +52,21 @@ const availableLimitMs = 30_000;
 const finishLimitMs = 200_000;
 
 /** Runs a plan in a new World. The same plan produces the same run on the same version of Node. */
-export async function run(plan: Plan, workload: Workload, options: RunOptions = {}): Promise<Outcome> {
+export async function run(
+  plan: Plan,
+  workload: SimulatedWorkload,
+  options: RunOptions = {},
+): Promise<Outcome> {
   const { drain, onWorld, trace = true } = options;
   const world = await World.open({ seed: plan.seed, trace, ...(drain && { drain }) });
   onWorld?.(world);
-  const simulation = new Run(world, plan, workload);
-  return simulation.play();
+  return 'play' in workload ? workload.play(world, plan) : new Run(world, plan, workload).play();
+}
+
+/** Returns a clock that reads the virtual time, but never the same time twice, so entries keep their order. */
+export function strictClock(world: World): () => number {
+  let last = 0;
+  return () => (last = Math.max(world.now(), last + shortestMs));
 }
 
 class Run {
@@ -77,8 +87,8 @@ class Run {
    */
   readonly #isTrustJudged: boolean;
   readonly #isAwake: boolean;
+  readonly #moment: () => number;
   #mayCompute = true;
-  #lastMoment = 0;
   #closedAt = Infinity;
   #nextElection: Timer | undefined;
   /** The scheduled actions, unsorted. */
@@ -87,6 +97,7 @@ class Run {
   constructor(world: World, plan: Plan, workload: Workload) {
     setMaxListeners(0, this.#stopping.signal);
     this.#world = world;
+    this.#moment = strictClock(world);
     this.#plan = plan;
     this.#workload = workload;
     this.#random = new Random(plan.seed).split(3);
@@ -293,15 +304,6 @@ class Run {
     const client = this.#seats[seat % this.#seats.length];
     if (client === undefined) throw new Error('nobody sits there');
     return client;
-  }
-
-  /**
-   * Returns the virtual time, increased slightly if that time was already used, so that entries keep their
-   * order.
-   */
-  #moment(): number {
-    this.#lastMoment = Math.max(this.#world.now(), this.#lastMoment + shortestMs);
-    return this.#lastMoment;
   }
 
   #later(afterMs: number, act: () => void): void {

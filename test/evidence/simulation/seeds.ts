@@ -1,11 +1,11 @@
 import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import type { Workload } from '../workload/workload.js';
+import type { SimulatedWorkload } from './simulated-workload.js';
 import { type Check, check, output } from './check.js';
 import type { Job, Report } from './worker.js';
 
 export interface SeedsOptions {
-  readonly workloads: readonly Workload[];
+  readonly workloads: readonly SimulatedWorkload[];
   /** The number of processes, one per core. */
   readonly processes: number;
   readonly firstSeed: number;

@@ -1,4 +1,4 @@
-import type { Workload } from '../workload/workload.js';
+import type { SimulatedWorkload } from './simulated-workload.js';
 import { drawFor } from './plan.js';
 import { run } from './run.js';
 
@@ -16,7 +16,11 @@ export interface Finding {
  * Runs micro seeds and collects the kinds of violations. Unlike a `Batch`, it continues after a failure, so it
  * suits a version with known bugs.
  */
-export async function survey(workload: Workload, firstSeed: number, lastSeed: number): Promise<Finding[]> {
+export async function survey(
+  workload: SimulatedWorkload,
+  firstSeed: number,
+  lastSeed: number,
+): Promise<Finding[]> {
   const findings = new Map<string, Finding>();
   for (let seed = firstSeed; seed <= lastSeed; seed++) {
     const { violations } = await run(drawFor(workload, 'micro', seed), workload, { trace: false });

@@ -2,7 +2,7 @@
 import { Batch, type Tally } from './batch.js';
 import type { Failure } from './failure.js';
 import { forbidRealTimeAndChance } from './guard.js';
-import { workloadNamed } from './workloads.js';
+import { simulatedWorkloadNamed } from './workloads.js';
 
 /** The task of the process, which is the only message that it receives. */
 export interface Job {
@@ -46,7 +46,7 @@ async function work(job: Job): Promise<void> {
   };
   Error.stackTraceLimit = 3; // capturing stacks costs a tenth of the time
   forbidRealTimeAndChance();
-  const batches = workloads.map((name) => new Batch(workloadNamed(name)));
+  const batches = workloads.map((name) => new Batch(simulatedWorkloadNamed(name)));
   const unfinished = (): Batch[] => batches.filter((batch) => used() < seconds || needsMore(batch, job));
   for (let seed = first; unfinished().length > 0 && now() < end; seed += slice * step) {
     for (const batch of unfinished()) {

@@ -29,8 +29,10 @@ import { succession } from '../workload/succession.js';
 import { threadedMutex } from '../workload/threaded-mutex.js';
 import { tryLock } from '../workload/try-lock.js';
 import type { Workload } from '../workload/workload.js';
+import { progressWorkloads } from './progress.js';
+import type { SimulatedWorkload } from './simulated-workload.js';
 
-/** All simulated workloads. */
+/** The workloads whose clients repeat rounds. */
 export const workloads: readonly Workload[] = [
   mutex,
   rwLock,
@@ -69,10 +71,21 @@ export const workloads: readonly Workload[] = [
   ...applicationBarriers,
 ];
 
-/** @throws RangeError if no workload has this name */
+export const simulatedWorkloads: readonly SimulatedWorkload[] = [...workloads, ...progressWorkloads];
+
+/** @throws RangeError if no workload with rounds has this name */
 export function workloadNamed(name: string): Workload {
-  const found = workloads.find((each) => each.name === name);
+  return named(name, workloads);
+}
+
+/** @throws RangeError if no workload has this name */
+export function simulatedWorkloadNamed(name: string): SimulatedWorkload {
+  return named(name, simulatedWorkloads);
+}
+
+function named<T extends SimulatedWorkload>(name: string, all: readonly T[]): T {
+  const found = all.find((each) => each.name === name);
   if (found) return found;
-  const names = workloads.map((each) => each.name).join(', ');
+  const names = all.map((each) => each.name).join(', ');
   throw new RangeError(`there is no workload ${JSON.stringify(name)}; there are ${names}`);
 }

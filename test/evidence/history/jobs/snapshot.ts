@@ -29,6 +29,9 @@ interface StoredRecord {
   readonly because: string;
   readonly after: readonly { readonly id: string; readonly ifFailed?: string }[];
   readonly slot: number;
+  readonly runAt: number;
+  readonly since: number;
+  readonly holder: { readonly name: string };
   readonly delay: { readonly slot?: number };
 }
 

@@ -23,7 +23,8 @@ export interface Timeline {
   readonly remaining: readonly StoredKey[];
 }
 
-const jobKey = /^(job|place|cancel|held|delayed|group|ready|active|dead|result|cancelled|ended|slot)\//;
+export const jobKey: RegExp =
+  /^(job|place|cancel|held|delayed|group|ready|active|dead|result|cancelled|ended|slot)\//;
 
 /** Replays etcd's history. @param prefix the prefix of the queue's keys */
 export function timelineOf(changes: readonly Change[], prefix: string): Timeline {
@@ -61,7 +62,7 @@ function differs(before: Snapshot, after: Snapshot): boolean {
 }
 
 /** The existing keys of a queue, by the job that they belong to. */
-class JobKeys {
+export class JobKeys {
   readonly #byJob = new Map<string, Map<string, StoredKey>>();
   readonly #owners = new Map<string, string>();
 

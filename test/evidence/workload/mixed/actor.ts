@@ -15,6 +15,8 @@ export interface ActorOptions {
   readonly library: Library;
   /** Whether to mutate values, fill jobs to their size limit, and ignore the promises of `progress`. */
   readonly isCareless: boolean;
+  /** @default the queue of the mixed workload */
+  readonly queue?: Queue;
 }
 
 /** Private state of the client, which has its clock. */
@@ -31,11 +33,11 @@ export class Actor {
   readonly isCareless: boolean;
   readonly queue: Queue;
 
-  constructor(desk: Desk, { library, isCareless }: ActorOptions) {
+  constructor(desk: Desk, { library, isCareless, queue }: ActorOptions) {
     this.desk = desk;
     this.library = library;
     this.isCareless = isCareless;
-    this.queue = queues.get(desk.conclave) ?? this.#openQueue();
+    this.queue = queue ?? queues.get(desk.conclave) ?? this.#openQueue();
   }
 
   chance(probability: number): boolean {

@@ -72,7 +72,8 @@ function start(actor: Actor, delivery: Delivery, worker: Facts): string {
   return tag;
 }
 
-async function perform(actor: Actor, delivery: Delivery, tag: string, maxMs: number): Promise<void> {
+/** Does the work of an erratic handler. */
+export async function perform(actor: Actor, delivery: Delivery, tag: string, maxMs: number): Promise<void> {
   const payload = delivery.value as Payload;
   // JSON cannot represent a bigint.
   if (actor.isCareless && actor.chance(0.1))
@@ -96,7 +97,8 @@ async function step(actor: Actor, delivery: Delivery, tag: string): Promise<void
   actor.note('step', { ...factsOf(delivery), name, tag, computedFrom, hasRun });
 }
 
-async function settle(actor: Actor, delivery: Delivery, tag: string): Promise<unknown> {
+/** Ends an erratic handler in one of the possible ways. */
+export async function settle(actor: Actor, delivery: Delivery, tag: string): Promise<unknown> {
   if (actor.chance(0.35)) return complete(actor, delivery, tag);
   if (actor.chance(0.35)) {
     const acking = ack(actor, delivery, tag);

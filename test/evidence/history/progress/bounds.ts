@@ -1,0 +1,53 @@
+/** The bounds and exceptions of "Progress" in docs/reference/guarantees.md. */
+import type { Limits } from './may-start.js';
+
+export type Disturbance = 'failed request' | 'unanswered request' | 'crash' | 'stall' | 'outage';
+
+export interface Timing {
+  readonly roundTripMs: number;
+  readonly ttlMs: number;
+}
+
+/** How long a job may wait for a free worker if nothing fails. */
+export function boundMs({ roundTripMs }: Timing): number {
+  return 20 * roundTripMs + 50;
+}
+
+/** The longest backoff between two attempts to reach etcd. */
+export const reconnectMs = 1_000;
+
+/** How long after the end of a disturbance the usual bound applies again. */
+export function recoveryMs(disturbance: Disturbance, { ttlMs }: Timing): number {
+  const retryMs = 500;
+  const requestTimeoutMs = 5_000;
+  /** etcd checks for expired leases at this interval. */
+  const leaseScanMs = 500;
+  /** Maintenance fills a group's slot this long after a process that should have done so. */
+  const groupCheckMs = 3_000;
+  switch (disturbance) {
+    case 'failed request':
+      return retryMs;
+    case 'unanswered request':
+      return requestTimeoutMs + retryMs;
+    case 'crash':
+    case 'stall':
+      return Math.max(ttlMs + leaseScanMs, groupCheckMs);
+    case 'outage':
+      return ttlMs + leaseScanMs + reconnectMs;
+  }
+}
+
+/** How long a worker may keep a job that it has claimed in advance. */
+export const prefetchMs = 250;
+export const batchSurplusMs = 100;
+
+/** How long a suspect may wait for its turn. */
+export const suspectMs = 600_000;
+/** How long a running suspect may keep its process from starting other jobs of the queue. */
+export const isolationMs = 60_000;
+
+/** How late the tokens of a rate limit may return: those of a running process, and those of one that exited. */
+export function lateTokensMs({ rate }: Limits, owner: 'running' | 'exited'): number {
+  if (!rate) return 0;
+  return owner === 'running' ? rate.perMs / 5 : 1.5 * rate.perMs + 500;
+}

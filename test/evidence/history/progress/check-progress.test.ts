@@ -1,0 +1,103 @@
+import { describe, expect, it } from 'vitest';
+import type { Change } from '../record.js';
+import { checkProgress, type ProgressEvent } from './check-progress.js';
+import { type Job, mayStart, type QueueView } from './may-start.js';
+
+describe('mayStart', () => {
+  const waiting: Job = {
+    state: 'held',
+    dueAt: 0,
+    expiresAt: Infinity,
+    group: 'g',
+    hasGroupSlot: false,
+    after: [],
+  };
+  const running: Job = { ...waiting, state: 'running', group: 'busy', hasGroupSlot: true };
+  const queue: QueueView = {
+    limits: { groupConcurrency: 1 },
+    isPaused: false,
+    unfinished: new Map([['running', running]]),
+    completed: new Set(['completed']),
+    starts: [40, 90],
+  };
+
+  it.each<[string, boolean, Partial<Job>, Partial<QueueView>]>([
+    ['a due job', true, { dueAt: 100 }, {}],
+    ['a job that is not due', false, { dueAt: 101 }, {}],
+    ['an expired job', false, { expiresAt: 99 }, {}],
+    ['a paused queue', false, {}, { isPaused: true }],
+    ['a completed dependency', true, { after: [{ id: 'completed' }] }, {}],
+    ['a running dependency', false, { after: [{ id: 'running', ifFailed: 'run' }] }, {}],
+    ['a failed dependency', false, { after: [{ id: 'dead' }] }, {}],
+    ['a dependency that may fail', true, { after: [{ id: 'dead', ifFailed: 'run' }] }, {}],
+    ['a full group', false, { group: 'busy' }, {}],
+    ['a group with room', true, { group: 'busy' }, { limits: { groupConcurrency: 2, maxRunning: 2 } }],
+    ['a queue at maxRunning', false, {}, { limits: { groupConcurrency: 1, maxRunning: 1 } }],
+    ['an exhausted rate', false, {}, { limits: { groupConcurrency: 1, rate: { max: 2, perMs: 61 } } }],
+    ['a rate with a token', true, {}, { limits: { groupConcurrency: 1, rate: { max: 2, perMs: 60 } } }],
+  ])('for %s is %s', (_, expected, job, changes) => {
+    expect(mayStart({ ...waiting, ...job }, { ...queue, ...changes }, 100)).toBe(expected);
+  });
+});
+
+describe('checkProgress', () => {
+  const worker = { client: 'c', queue: 'q', worker: 'w' };
+  const working: ProgressEvent = { ...worker, at: 10, what: 'working', slots: 1, keepsJobsMs: 0 };
+  const startAt = (at: number): ProgressEvent => ({ ...worker, at, what: 'handling', claims: ['other 1'] });
+
+  /** Checks a minute in which one job stays at `key`. */
+  function rulesBroken(key: string, ...events: readonly ProgressEvent[]): string[] {
+    const change: Change = {
+      at: 0,
+      revision: 1,
+      type: 'put',
+      key: `n/queue/q/${key}`,
+      value: '{"crashes":2}',
+      createRevision: 1,
+      version: 1,
+      lease: '0',
+    };
+    const history = {
+      events,
+      changes: [change],
+      forcedIds: new Set<string>(),
+      changedIds: new Set<string>(),
+      namespace: 'n',
+      wallStart: 0,
+      endedAt: 60_000,
+      roundTripMs: 2,
+      ttlMs: 10_000,
+    };
+    return checkProgress(history, { name: 'q', groupConcurrency: 1, maxCrashes: 3 }).map(({ rule }) => rule);
+  }
+
+  it.each(['ready/0/1-0/j', 'group/g/0/1-0/j', 'delayed/0000000000000005/j', 'held/j', 'active/j'])(
+    'reports a job at %s only while a worker is free',
+    (key) => {
+      expect(rulesBroken(key, working, startAt(1_000))).toEqual(['progress']);
+      expect(rulesBroken(key, working, startAt(30))).toEqual([]);
+      expect(rulesBroken(key, working, { ...worker, at: 30, what: 'stopping' })).toEqual([]);
+    },
+  );
+
+  it.each([
+    ['failed request', 300, 1_000],
+    ['unanswered request', 3_500, 7_000],
+    ['crash', 10_000, 12_000],
+    ['outage', 10_000, 13_000],
+  ] as const)('after a %s, accepts a start at %i ms but not at %i ms', (what, inTime, late) => {
+    const fault: ProgressEvent = { at: 20, client: 'other', what, forMs: 0 };
+    expect(rulesBroken('ready/0/1-0/j', working, fault, startAt(inTime))).toEqual([]);
+    expect(rulesBroken('ready/0/1-0/j', working, fault, startAt(late))).toEqual(['progress']);
+  });
+
+  it('reports an empty poll only if the job had been due for longer than the bound', () => {
+    const poll = [
+      { ...working, at: 500 },
+      { ...worker, at: 510, what: 'found nothing' },
+      { ...worker, at: 511, what: 'stopping' },
+    ] as const;
+    expect(rulesBroken('delayed/0000000000000005/j', ...poll)).toEqual(['poll']);
+    expect(rulesBroken('delayed/00000000000001f0/j', ...poll)).toEqual([]);
+  });
+});

@@ -1,0 +1,245 @@
+import type { Change, Violation } from '../record.js';
+import {
+  boundMs,
+  type Disturbance,
+  isolationMs,
+  lateTokensMs,
+  reconnectMs,
+  recoveryMs,
+  suspectMs,
+  type Timing,
+} from './bounds.js';
+import { type Limits, mayStart } from './may-start.js';
+import { type StoredJob, StoredQueue } from './stored-queue.js';
+import { isOrphan, Suspects } from './suspects.js';
+
+/** What a worker reports. A poll is a worker with one slot that lasts for one call. */
+export type WorkerEvent = { readonly queue: string; readonly worker: string } & (
+  | { readonly what: 'working'; readonly slots: number; readonly keepsJobsMs: number }
+  | { readonly what: 'handling' | 'handled'; readonly claims: readonly string[] }
+  | { readonly what: 'stopping' | 'found nothing' }
+);
+
+/** What happens to a process. */
+export type ProcessEvent = { readonly what: 'exit' } | { readonly what: Disturbance; readonly forMs: number };
+
+export type ProgressEvent = { readonly at: number; readonly client: string } & (WorkerEvent | ProcessEvent);
+
+export interface ProgressHistory extends Timing {
+  readonly events: readonly ProgressEvent[];
+  readonly changes: readonly Change[];
+  readonly namespace: string;
+  /** The wall-clock time of all processes at time 0. */
+  readonly wallStart: number;
+  readonly endedAt: number;
+  /** The ids that were passed to `change`, and to `forceRelease`. */
+  readonly changedIds: ReadonlySet<string>;
+  readonly forcedIds: ReadonlySet<string>;
+}
+
+export interface CheckedQueue extends Limits {
+  readonly name: string;
+  readonly maxCrashes: number;
+}
+
+interface Worker {
+  readonly client: string;
+  readonly keepsJobsMs: number;
+  freeSlots: number;
+  freeSince: number;
+}
+
+/** A period in which a job may start. */
+interface Wait {
+  readonly since: number;
+  /** The longest exception that has applied to the job in this period. */
+  readonly excusedMs: number;
+}
+
+/** The interval of checks between events, because jobs also become due without one. */
+const tickMs = 10;
+
+/** Identifies one delivery of a job. */
+export function claimOf(id: string, token: number | bigint | undefined): string {
+  return `${id} ${token}`;
+}
+
+/** Checks that no job of a queue waits while a worker is free. @returns the first violation of each rule */
+export function checkProgress(history: ProgressHistory, queue: CheckedQueue): Violation[] {
+  const prefix = `${history.namespace}/queue/${queue.name}/`;
+  const steps = [
+    ...history.events.filter((event) => !('queue' in event) || event.queue === queue.name),
+    ...history.changes.filter(({ key }) => key.startsWith(prefix)),
+  ].sort((a, b) => a.at - b.at);
+  const checker = new ProgressChecker(history, queue);
+  for (const [i, step] of steps.entries()) {
+    const next = steps[i + 1] ?? { at: history.endedAt };
+    if ('what' in step) checker.applyEvent(step);
+    else checker.applyChange({ ...step, key: step.key.slice(prefix.length) });
+    if ('revision' in step && 'revision' in next && step.revision === next.revision) continue;
+    for (let now = step.at; now < next.at; now += tickMs) checker.check(now);
+  }
+  return [...checker.violations].map(([rule, what]) => ({ rule, what }));
+}
+
+class ProgressChecker {
+  readonly violations = new Map<string, string>();
+  readonly #history: ProgressHistory;
+  readonly #queue: CheckedQueue;
+  readonly #stored: StoredQueue;
+  readonly #suspects: Suspects;
+  readonly #workers = new Map<string, Worker>();
+  /** The processes that have been candidates for the queue's maintenance, as every worker is. */
+  readonly #members = new Set<string>();
+  /** The claims whose handlers are running. */
+  readonly #handling = new Set<string>();
+  readonly #starts: number[] = [];
+  #lastStartAt = 0;
+  #tokenOwner: 'running' | 'exited' = 'running';
+  #waits = new Map<string, Wait>();
+  #recovery = { at: 0, from: 'no fault' };
+  /** The time by which all processes have reconnected after the latest outage. */
+  #reconnectedAt = 0;
+
+  constructor(history: ProgressHistory, queue: CheckedQueue) {
+    this.#history = history;
+    this.#queue = queue;
+    this.#stored = new StoredQueue(history.changedIds);
+    this.#suspects = new Suspects(queue.maxCrashes, history.forcedIds);
+  }
+
+  /** @param change has a key without the queue's prefix */
+  applyChange(change: Change): void {
+    this.#stored.apply(change);
+    if (!change.key.startsWith('keepers/') || change.type !== 'put') return;
+    const { holder } = JSON.parse(change.value) as { readonly holder: { readonly name: string } };
+    if (this.#members.has(holder.name)) return;
+    this.#members.add(holder.name);
+    // A new process does not know of an outage, and may recover jobs before their workers have reconnected.
+    for (const member of this.#members) this.#suspects.markDown(member, this.#reconnectedAt);
+  }
+
+  applyEvent(event: ProgressEvent): void {
+    if ('worker' in event) return this.#applyToWorker(event);
+    const { at, client, what } = event;
+    if (what === 'exit' || what === 'crash')
+      for (const [name, worker] of this.#workers) if (worker.client === client) this.#workers.delete(name);
+    if (what !== 'exit' || this.#members.has(client)) this.#tokenOwner = 'exited';
+    if (what === 'exit') return this.#suspects.markDown(client, this.#reconnectedAt);
+    const recoveredAt = at + event.forMs + recoveryMs(what, this.#history);
+    if (what === 'outage') this.#reconnectedAt = at + event.forMs + reconnectMs;
+    if (what === 'crash' || what === 'stall') this.#suspects.markDown(client, recoveredAt);
+    if (recoveredAt > this.#recovery.at)
+      this.#recovery = { at: recoveredAt, from: `${what} (${client}) at ${Math.round(at)} ms` };
+  }
+
+  check(now: number): void {
+    this.#trackSuspects(now);
+    this.#trackWaits(now);
+    const [free] = this.#freeWorkers();
+    if (!free) return;
+    const [name, { freeSince }] = free;
+    for (const [id, { since, excusedMs }] of this.#waits) {
+      const from = Math.max(since, freeSince, this.#lastStartAt);
+      if (now > this.#deadline(from) + excusedMs)
+        this.#report('progress', id, `${name} was free from ${Math.round(from)} to ${Math.round(now)} ms`);
+    }
+  }
+
+  /** A poll may miss a job that is on its way to the ready lanes, or to another worker. */
+  #checkEmptyPoll(name: string, calledAt: number): void {
+    if (this.#freeWorkers().length > 1 || this.#lastStartAt > calledAt) return;
+    for (const [id, { since, excusedMs }] of this.#waits) {
+      const isClaimed = this.#stored.unfinished.get(id)?.token !== undefined;
+      if (!isClaimed && calledAt > this.#deadline(since) + excusedMs)
+        this.#report('poll', id, `${name} found nothing at ${Math.round(calledAt)} ms`);
+    }
+  }
+
+  #deadline(from: number): number {
+    return Math.max(from, this.#recovery.at) + boundMs(this.#history);
+  }
+
+  /** A job that is stored as running also waits: for its handler, its settlement or its recovery. */
+  #trackWaits(now: number): void {
+    const { isPaused, unfinished, completed } = this.#stored;
+    const view = { limits: this.#queue, isPaused, unfinished, completed, starts: this.#starts };
+    const waits = new Map<string, Wait>();
+    for (const [id, job] of unfinished) {
+      if (this.#handling.has(claimOf(id, job.token))) continue;
+      if (!mayStart(job, view, this.#history.wallStart + now)) continue;
+      const { since = now, excusedMs = 0 } = this.#waits.get(id) ?? {};
+      waits.set(id, { since, excusedMs: Math.max(excusedMs, this.#excusedMs(id, job)) });
+    }
+    this.#waits = waits;
+  }
+
+  /** Applies the three exceptions: a suspect, a job that was claimed in advance, and late tokens. */
+  #excusedMs(id: string, job: StoredJob): number {
+    return (
+      (this.#suspects.has(id, job) ? suspectMs : 0) +
+      Math.max(0, ...this.#workersOf(job).map(({ keepsJobsMs }) => keepsJobsMs)) +
+      lateTokensMs(this.#queue, this.#tokenOwner)
+    );
+  }
+
+  /** The workers of a process that runs a suspect are not free. */
+  #trackSuspects(now: number): void {
+    for (const [id, job] of this.#stored.unfinished) {
+      if (job.state !== 'running') continue;
+      this.#suspects.observe(id, job, now);
+      const isIsolated = this.#history.wallStart + now < (job.since ?? 0) + isolationMs;
+      if (isIsolated && !isOrphan(job) && this.#suspects.has(id, job))
+        for (const worker of this.#workersOf(job)) worker.freeSince = now;
+    }
+  }
+
+  #applyToWorker(event: ProgressEvent & WorkerEvent): void {
+    const { at, client, worker: name } = event;
+    const worker = this.#workers.get(name);
+    switch (event.what) {
+      case 'working':
+        this.#workers.set(name, {
+          client,
+          keepsJobsMs: event.keepsJobsMs,
+          freeSlots: event.slots,
+          freeSince: at,
+        });
+        break;
+      case 'handling':
+        for (const claim of event.claims) this.#handling.add(claim);
+        this.#starts.push(...event.claims.map(() => this.#history.wallStart + at));
+        this.#lastStartAt = at;
+        if (worker) worker.freeSlots--;
+        break;
+      case 'handled':
+        for (const claim of event.claims) this.#handling.delete(claim);
+        if (worker && ++worker.freeSlots === 1) worker.freeSince = at;
+        break;
+      case 'found nothing':
+        if (worker) this.#checkEmptyPoll(name, worker.freeSince);
+        break;
+      case 'stopping':
+        this.#workers.delete(name);
+    }
+  }
+
+  #workersOf({ holder }: StoredJob): Worker[] {
+    return [...this.#workers.values()].filter(({ client }) => client === holder);
+  }
+
+  /** Returns the workers with a free slot, longest free first. */
+  #freeWorkers(): [string, Worker][] {
+    return [...this.#workers]
+      .filter(([, { freeSlots }]) => freeSlots > 0)
+      .sort(([, a], [, b]) => a.freeSince - b.freeSince);
+  }
+
+  #report(rule: string, id: string, what: string): void {
+    if (this.violations.has(rule)) return;
+    const { state, crashes } = this.#stored.unfinished.get(id)!;
+    const job = `${state} job ${id} with ${crashes} crashes`;
+    const queue = JSON.stringify(this.#queue);
+    this.violations.set(rule, `${job} could start, and ${what}, after ${this.#recovery.from}; ${queue}`);
+  }
+}

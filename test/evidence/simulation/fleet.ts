@@ -1,0 +1,226 @@
+import { inspect } from 'node:util';
+import { sleep } from '../../../src/base/runtime.js';
+import { Conclave } from '../../../src/index.js';
+import type { Peer, World } from '../../../src/testing/index.js';
+import { Random } from '../../../src/testing/random.js';
+import type { Disturbance } from '../history/progress/bounds.js';
+import {
+  checkProgress,
+  type ProcessEvent,
+  type ProgressEvent,
+  type WorkerEvent,
+} from '../history/progress/check-progress.js';
+import { textOf } from '../history/facts.js';
+import { type Entry, operationsOf, type Violation } from '../history/record.js';
+import { drawQueues, type FleetProcess, type QueueSpec } from '../workload/progress/process.js';
+import { runScript, runService } from '../workload/progress/programs.js';
+import { Scribe } from '../workload/scribe.js';
+import { Dump } from './dump.js';
+import type { Fault } from './faults.js';
+import type { Plan } from './plan.js';
+import { ProcessRuntime, RuntimeWithoutResyncs } from './process-runtime.js';
+import { namespace, type Outcome, strictClock } from './run.js';
+import { type Scene, strike } from './strike.js';
+
+export interface FleetOptions {
+  /** Whether services shut down gracefully and are replaced. */
+  readonly hasDeploys: boolean;
+  readonly hasPoisonJobs: boolean;
+  readonly hasResyncs: boolean;
+  readonly maxJobMs: number;
+}
+
+/** The first seats run one script after another, and the others run services. */
+export const scriptSeats = 2;
+
+const disturbances: Partial<Record<Fault['do'], Disturbance>> = {
+  breakStreams: 'failed request',
+  compactUnderWatches: 'failed request',
+  pause: 'stall',
+  partition: 'outage',
+  silence: 'outage',
+};
+
+/** A run in which processes come and go, and whose queues are checked for progress. */
+export class FleetRun {
+  readonly #world: World;
+  readonly #plan: Plan;
+  readonly #options: FleetOptions;
+  readonly #random: Random;
+  readonly #queues: readonly QueueSpec[];
+  readonly #roundTripMs: number;
+  readonly #now: () => number;
+  /** Has the timers that must outlive the processes. */
+  readonly #supervisor: Peer;
+  readonly #seats: { readonly peer: Peer; readonly generation: number }[] = [];
+  readonly #entries: Entry[] = [];
+  readonly #events: ProgressEvent[] = [];
+  readonly #errors: Violation[] = [];
+  readonly #quiet = new AbortController();
+
+  constructor(world: World, plan: Plan, options: FleetOptions) {
+    this.#world = world;
+    this.#plan = plan;
+    this.#options = options;
+    this.#random = new Random(plan.seed).split(3);
+    this.#queues = drawQueues(this.#random);
+    this.#roundTripMs = Math.ceil(this.#random.between(1, 8));
+    this.#now = strictClock(world);
+    this.#supervisor = world.peer({ name: 'etcd' });
+  }
+
+  async play(): Promise<Outcome> {
+    const world = this.#world;
+    const { clockRates, faults, lengthMs, quietMs = 0, ttlMs } = this.#plan;
+    const { changes } = new Dump(world, this.#now, () => {});
+    const wallStart = this.#supervisor.runtime.wallNow();
+    const rejected = (error: unknown): void => this.#fail('unhandled rejection', error);
+    process.on('unhandledRejection', rejected);
+    try {
+      clockRates.forEach((_, seat) => this.#start(seat));
+      for (const fault of faults) this.#later(fault.at, () => this.#inject(fault));
+      this.#later(lengthMs, () => this.#quiet.abort());
+      const ends = faults.map((fault) => fault.at + ('forMs' in fault ? fault.forMs : 0));
+      await world.advance(Math.max(lengthMs, ...ends) + quietMs);
+    } finally {
+      process.off('unhandledRejection', rejected);
+    }
+    const history = {
+      changedIds: this.#idsPassedTo('change'),
+      forcedIds: this.#idsPassedTo('forceRelease'),
+      events: this.#events,
+      changes,
+      namespace,
+      wallStart,
+      ttlMs,
+      roundTripMs: this.#roundTripMs,
+      endedAt: world.now(),
+    };
+    return {
+      violations: [...this.#errors, ...this.#queues.flatMap((queue) => checkProgress(history, queue))],
+      traceHash: world.traceHash(),
+      timeline: world.timeline(),
+      entries: this.#entries,
+      changes,
+      ms: world.now(),
+    };
+  }
+
+  /** Starts the next process of a seat. It exists before it acts, so that a fault can await its requests. */
+  #start(seat: number): void {
+    const generation = (this.#seats[seat]?.generation ?? -1) + 1;
+    const peer = this.#world.peer({ name: `c${seat}.${generation}` });
+    const oneWayMs = [this.#roundTripMs / 4, this.#roundTripMs / 2] as const;
+    this.#world.latency(peer, { requestMs: oneWayMs, replyMs: oneWayMs });
+    this.#seats[seat] = { peer, generation };
+    this.#runProgram(seat, this.#open(seat, peer, this.#random.split(1_000 * seat + generation))).then(
+      () => this.#end(seat, peer, { what: 'exit' }),
+      (error: unknown) => this.#fail('error', error),
+    );
+  }
+
+  async #runProgram(seat: number, process: FleetProcess): Promise<void> {
+    /** Never resolves once the fleet is quiet. */
+    const after = (ms: number): Promise<void> =>
+      process.pause(ms).then(() => (process.signal.aborted ? never() : undefined));
+    const { random } = process;
+    if (seat < scriptSeats)
+      return after(random.between(0, this.#plan.lengthMs / 3)).then(() => runScript(process));
+    await process.pause(random.between(0, 500));
+    return runService(
+      process,
+      this.#options.hasDeploys ? after(random.between(0, this.#plan.lengthMs / 2)) : never(),
+    );
+  }
+
+  #open(seat: number, peer: Peer, random: Random): FleetProcess {
+    const { name } = peer;
+    const { hasResyncs, hasPoisonJobs, maxJobMs } = this.#options;
+    const runtime = new (hasResyncs ? ProcessRuntime : RuntimeWithoutResyncs)(peer.runtime, random.split(0));
+    const scribe = new Scribe(name, { now: this.#now, write: (entry) => this.#entries.push(entry) });
+    return {
+      name,
+      random,
+      maxJobMs,
+      queues: this.#queues,
+      signal: this.#quiet.signal,
+      conclave: Conclave.over(peer.transport, {
+        runtime,
+        sessionTtlMs: this.#plan.ttlMs,
+        holder: name,
+        process: { host: name, pid: 1 },
+      }),
+      pause: (ms) => sleep(runtime, ms),
+      sleep: (ms, signal) => sleep(runtime, ms, { signal }),
+      call: (...args) => scribe.call(...args),
+      claim: (...args) => scribe.claim(...args),
+      note: (...args) => scribe.note(...args),
+      report: (event) => {
+        if (peer.activity !== 'crashed') this.#record(peer, event);
+      },
+      poison: () => {
+        if (hasPoisonJobs) this.#end(seat, peer, { what: 'crash', forMs: 0 });
+      },
+    };
+  }
+
+  /** Ends a process with all its background work, and starts its successor. */
+  #end(seat: number, peer: Peer, event: ProcessEvent): void {
+    if (peer.activity === 'crashed') return;
+    this.#record(peer, event);
+    this.#world.crash(peer);
+    this.#later(0, () => this.#start(seat));
+  }
+
+  #inject(fault: Fault): void {
+    const peerAt = (seat: number): Peer => this.#seats[seat]!.peer;
+    const peer = 'by' in fault ? peerAt(fault.by) : this.#supervisor;
+    if (fault.do === 'loseRequest' || fault.do === 'loseReply') return this.#lose(peer, fault);
+    const scene: Scene = {
+      world: this.#world,
+      peerAt,
+      replace: (seat, afterMs) => {
+        this.#record(peerAt(seat), { what: 'crash', forMs: 0 });
+        this.#later(afterMs, () => this.#start(seat));
+      },
+      robbed: () => {},
+      tell: () => {},
+      later: (afterMs, act) => this.#later(afterMs, act),
+    };
+    const what = disturbances[fault.do];
+    if (what) this.#record(peer, { what, forMs: 'forMs' in fault ? fault.forMs : 0 });
+    strike(fault, scene);
+  }
+
+  /** Records the loss when it happens, which can be long after it was armed. */
+  #lose(peer: Peer, { do: kind, method, nth, isSilent }: Extract<Fault, { readonly nth: number }>): void {
+    let seen = 0;
+    const where = (): boolean => {
+      if (++seen < nth) return false;
+      this.#record(peer, { what: isSilent ? 'unanswered request' : 'failed request', forMs: 0 });
+      return true;
+    };
+    this.#world[kind === 'loseRequest' ? 'dropRequest' : 'dropReply'](peer, { method, isSilent, where });
+  }
+
+  #idsPassedTo(method: string): ReadonlySet<string> {
+    const calls = operationsOf(this.#entries).filter(({ call }) => call === method);
+    return new Set(calls.map(({ input }) => textOf(input, 'id')));
+  }
+
+  #later(afterMs: number, act: () => void): void {
+    if (afterMs < Infinity) this.#supervisor.runtime.setTimer(afterMs, act);
+  }
+
+  #record({ name }: Peer, event: WorkerEvent | ProcessEvent): void {
+    this.#events.push({ at: this.#now(), client: name, ...event });
+  }
+
+  #fail(rule: string, error: unknown): void {
+    this.#errors.push({ rule, what: inspect(error) });
+  }
+}
+
+function never(): Promise<never> {
+  return new Promise(() => {});
+}

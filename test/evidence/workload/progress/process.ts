@@ -1,0 +1,66 @@
+import type { Random } from '../../../../src/testing/random.js';
+import type { CheckedQueue, WorkerEvent } from '../../history/progress/check-progress.js';
+import { currentLibrary } from '../library.js';
+import { Actor } from '../mixed/actor.js';
+import type { Desk } from '../workload.js';
+
+/** A queue on whose options all services and scripts agree. */
+export interface QueueSpec extends CheckedQueue {
+  readonly strictGroupOrder: boolean;
+  /** Whether only short-lived scripts consume the queue, so that no process maintains it. */
+  readonly isOnlyPolled: boolean;
+}
+
+/** The environment of one process of a fleet. Its `signal` aborts when the fleet should stop adding work. */
+export interface FleetProcess extends Desk {
+  readonly queues: readonly QueueSpec[];
+  /** The longest time that a handler takes. */
+  readonly maxJobMs: number;
+  /** Waits on the process's clock. Rejects when `signal` aborts. */
+  sleep(ms: number, signal: AbortSignal): Promise<void>;
+  report(event: WorkerEvent): void;
+  /** Kills the process, if the run has poison jobs. */
+  poison(): void;
+}
+
+export function drawQueues(random: Random): QueueSpec[] {
+  const chance = (probability: number): boolean => random.next() < probability;
+  const upTo = (max: number): number => 1 + Math.floor(random.between(0, max));
+  return Array.from({ length: upTo(2) }, (_, i) => {
+    const isOnlyPolled = chance(0.15);
+    const groupConcurrency = upTo(2);
+    return {
+      name: `q${i}`,
+      isOnlyPolled,
+      groupConcurrency,
+      strictGroupOrder: groupConcurrency === 1 && chance(0.5),
+      maxCrashes: 1 + upTo(2),
+      ...(chance(0.25) && { maxRunning: upTo(4) }),
+      ...(!isOnlyPolled && chance(0.2) && { rate: { max: upTo(12), perMs: 300 } }),
+    };
+  });
+}
+
+/** Opens a queue as an application does. */
+export function openQueue(process: FleetProcess, spec: QueueSpec): Actor {
+  const { name, groupConcurrency, strictGroupOrder, maxCrashes, maxRunning } = spec;
+  const validate = (value: unknown): Promise<{ value: unknown }> =>
+    process.pause(process.random.between(0, 3)).then(() => ({ value }));
+  const schema = { '~standard': { version: 1, vendor: 'test', validate } } as const;
+  const queue = process.conclave.queue(name, {
+    groupConcurrency,
+    strictGroupOrder,
+    maxCrashes,
+    backoff: { minMs: 40, maxMs: 400 },
+    ...(maxRunning && { maxRunning }),
+    ...(process.random.next() < 0.2 && { maxSize: 1_000 }),
+    ...(process.random.next() < 0.2 && { schema }),
+  });
+  return new Actor(process, { library: currentLibrary, isCareless: false, queue });
+}
+
+/** Opens a queue as the CLI does, which does not know the application's options. */
+export function openQueueAsCli(process: FleetProcess, { name }: QueueSpec): Actor {
+  const queue = process.conclave.queue(name);
+  return new Actor(process, { library: currentLibrary, isCareless: false, queue });
+}
