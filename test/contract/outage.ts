@@ -72,8 +72,9 @@ export async function checkOutage(
   );
   const limitMs = limitsMs[method.bound] + (hasSession ? graceMs : 0); // nothing is written without a session
   for (const { tookMs, error } of ended) {
-    assert.ok(error, 'a call succeeded without etcd');
-    assert.ok(tookMs <= limitMs, `a call took ${tookMs} ms: ${error.message}`);
+    // A release resolves when the session expires.
+    assert.ok(error ?? method.name === 'mutex: release', 'a call succeeded without etcd');
+    assert.ok(tookMs <= limitMs, `a call took ${tookMs} ms: ${String(error)}`);
   }
 
   world.heal(client);

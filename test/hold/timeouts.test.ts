@@ -4,7 +4,7 @@ import { World } from '../../src/testing/world.js';
 
 describe('the timeout of an ordered write', () => {
   it('counts from the call, with 5 s more for the write in flight #write-backlog', async () => {
-    await using world = await World.open({ members: 1 }); // whose request timeout grows with each lost write
+    await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 60_000 });
     const set = (): Promise<unknown> =>
       client
@@ -21,6 +21,21 @@ describe('the timeout of an ordered write', () => {
       { at: 5_000, error: { code: 'UNAVAILABLE' } },
       { at: 6_000, error: { code: 'UNAVAILABLE' } },
     ]);
+  });
+
+  it('is exceeded by only 5 s after a slow write has raised the request timeout #backlog-grace', async () => {
+    await using world = await World.open({ members: 1 });
+    const client = await world.client({ sessionTtlMs: 60_000 });
+    const set = (): Promise<bigint> => client.config('c').set(1, { force: true });
+    await set();
+    world.latency(client, { requestMs: 4_000 });
+    await world.run(set());
+    const calledAt = world.now();
+
+    world.partition(client);
+
+    await expect(world.run(set())).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+    expect(world.now() - calledAt).toBe(10_000);
   });
 
   it('does not run during the callback of an update #backlog-callback', async () => {

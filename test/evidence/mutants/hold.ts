@@ -874,7 +874,7 @@ export const holdMutants: readonly Mutant[] = [
     file: 'src/hold/with-store-timeout.ts',
     find: 'reject(outcomeUnknown(wait))',
     replace: 'undefined',
-    test: 'write-backlog',
+    test: 'backlog-grace',
   },
   {
     name: 'backlog: a write in flight is reported as not applied',
