@@ -230,8 +230,51 @@ describe('a batch without maxWaitMs', () => {
     expect(await rig.states('b')).toBe('ready');
   });
 
-  it('does not wait for a stream of new jobs #batch-stream', async () => {
+  it('waits longer for a validation that has missed a batch #batch-missed', async () => {
+    const schema = z.string().refine((id) => rig.sleep(id === 's' ? 1_200 : 0).then(() => true));
+    await using rig: Rig = await Rig.open({ schema });
+    await rig.enqueue('sabcdef');
+    rig.work({ maxBatchSize: 3 }, () => rig.sleep(500));
+    await rig.world.advance(3_000);
+    expect(rig.batches).toEqual(['ab', 'scd']);
+  });
+
+  it('takes a backlog that follows a rejected job #batch-after-rejected', async () => {
+    await using rig = await Rig.open({ schema: z.number() });
+    const sizes = sizesOf(rig, { maxBatchSize: 70 });
+    await rig.enqueue('x');
+    await rig.world.advance(500);
+    await rig.queue.pause();
+    await rig.queue.enqueueAll(Array.from({ length: 70 }, (_, value) => ({ value })));
+    await rig.queue.resume();
+    await rig.world.advance(400);
+    expect(sizes).toEqual([70]);
+  });
+
+  it.each([
+    { limit: 'tokens', work: { rate: { max: 5, perMs: 50 } }, handlerMs: 5, atLeast: 75 },
+    { limit: 'permits', queue: { maxRunning: 10 }, handlerMs: 80, atLeast: 108 },
+  ])('does not keep shared $limit idle for long #batch-shared', async (shape) => {
+    const { queue, work, handlerMs, atLeast } = shape;
     await using rig = await Rig.open();
+    await rig.queue.enqueueAll(Array.from({ length: 150 }, (_, value) => ({ value })));
+    let handled = 0;
+    for (let i = 0; i < 3; i++) {
+      const client = await rig.world.client();
+      rig.world.latency(client, { requestMs: 5, replyMs: 5 });
+      const handler: BatchHandler<unknown> = (jobs) => {
+        handled += jobs.length;
+        return rig.sleep(handlerMs);
+      };
+      void client.queue('q', queue).workBatches(handler, { ...work, signal: rig.stop.signal });
+    }
+    await rig.world.advance(2_000);
+    expect(handled).toBeGreaterThanOrEqual(atLeast);
+  });
+
+  it('does not wait for a stream of new jobs, or for their validations #batch-stream', async () => {
+    const schema = z.number().refine(() => rig.sleep(40).then(() => true));
+    await using rig: Rig = await Rig.open({ schema });
     const sizes = sizesOf(rig, {}, 0);
     for (let value = 0; value < 40; value++) {
       await rig.queue.enqueue(value);

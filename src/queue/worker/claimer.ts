@@ -115,7 +115,7 @@ export class Claimer {
 
   /** Delivers the job to `receive`, or to the next pending call if that one was aborted. Never rejects. */
   async #deliver(claimed: ClaimedJob, receive: PendingReceive | undefined): Promise<void> {
-    const { pending, onChange } = this.#context;
+    const { connection, pending, onChange } = this.#context;
     const { session } = claimed.ticket;
     const untrack = this.#track(claimed, session);
     this.running++;
@@ -124,10 +124,13 @@ export class Claimer {
       untrack();
       onChange(putBack);
     };
+    const claimedAt = connection.runtime.now();
     let receiver = receive;
     try {
       const job = await readJob(this.#context, claimed, receive);
       if (job) {
+        if (receive?.wait.ended.aborted)
+          receive.worker?.listener?.missed(connection.runtime.now() - claimedAt);
         // Nothing is granted while the session is in doubt.
         if (!session.isValid()) await session.untilValid(session.signal);
         if (receive?.wait.ended.aborted) {

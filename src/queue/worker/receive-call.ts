@@ -29,6 +29,8 @@ export interface ClaimListener {
   claimed(slot: WorkerSlot, claim: ClaimReport): void;
   /** Called if that job is not delivered. */
   dropped(slot: WorkerSlot): void;
+  /** Called if the call has ended during the `tookMs` in which that job was read and validated. */
+  missed(tookMs: number): void;
   /** Called when no job is left that this process could claim. */
   idle(): void;
 }

@@ -69,6 +69,7 @@ export class BatchBuffer<T> {
 
   /** Requests jobs until `size` of them are buffered or pending. */
   fillTo(size: number): void {
+    if (this.size === 0) this.expected.batchEmpty();
     while (this.#pending < Math.min(size - this.size, maxPending)) void this.#add(this.#claim());
   }
 

@@ -22,6 +22,8 @@ export class ExpectedJobs implements ClaimListener {
   /** The revision of the batch's first claim. Jobs that become ready later are no reason to wait. */
   #firstRevision: bigint | undefined;
   #patienceMs = minPatienceMs;
+  /** The duration of the longest validation that has missed its batch. */
+  #missedMs = 0;
 
   /** @param onChange called when `until` may have decreased although no job has arrived */
   constructor(runtime: Runtime, onChange: () => void) {
@@ -35,17 +37,31 @@ export class ExpectedJobs implements ClaimListener {
     return Math.max(this.#backlogUntil, this.#groups.size > 0 ? this.#groupsUntil : -Infinity);
   }
 
+  /**
+   * How long the validations in progress are worth waiting for. A job that misses its batch returns to the front
+   * of the queue, so with a fixed limit it would delay and miss every later batch too.
+   */
+  get validationMs(): number {
+    return this.#arriving.size > 0 ? 2 * this.#missedMs : 0;
+  }
+
   claimed(slot: WorkerSlot, { revision, readyRevision, roundTripMs, mayLeaveJobs }: ClaimReport): void {
-    this.#arriving.add(slot);
+    const now = this.#runtime.now();
     this.#firstRevision ??= revision;
+    const wasWaiting = readyRevision < this.#firstRevision;
+    if (wasWaiting || (this.#groups.size > 0 && now < this.#groupsUntil)) this.#arriving.add(slot);
     this.#patienceMs = Math.max(minPatienceMs, patienceInRoundTrips * roundTripMs);
-    const hasBacklog = mayLeaveJobs && readyRevision < this.#firstRevision;
-    this.#backlogUntil = hasBacklog ? this.#runtime.now() + this.#patienceMs : -Infinity;
+    const hasBacklog = mayLeaveJobs && wasWaiting;
+    this.#backlogUntil = hasBacklog ? now + this.#patienceMs : -Infinity;
   }
 
   dropped(slot: WorkerSlot): void {
     this.#arriving.delete(slot);
     this.#onChange();
+  }
+
+  missed(tookMs: number): void {
+    this.#missedMs = Math.max(this.#missedMs, tookMs);
   }
 
   idle(): void {
@@ -56,6 +72,11 @@ export class ExpectedJobs implements ClaimListener {
   arrived(slot: WorkerSlot, { job }: Delivery): void {
     this.#arriving.delete(slot);
     if (job.body.group !== undefined) this.#groups.delete(job.body.group);
+  }
+
+  /** Forgets the first claim if all of its jobs were rejected or returned. */
+  batchEmpty(): void {
+    if (this.#arriving.size === 0) this.#firstRevision = undefined;
   }
 
   batchStarted(): void {

@@ -44,6 +44,9 @@ const longestWaitMs = 30_000;
 /** The longest that a batch waits for the jobs of a backlog, unless `maxWaitMs` is longer. */
 const maxFillMs = 1_000;
 
+/** No worker can use the permits or tokens of a filling batch, so it fills for this share of a handler's time. */
+const fillShare = 1 / 3;
+
 /**
  * A worker whose latest handler was faster than this keeps its receives for this long while it is busy, because
  * it is about to need them again.
@@ -68,14 +71,14 @@ export async function workBatches<T>(
     throw new TypeError(`${title} requires a function; batches cannot run in child processes`);
   const supervisor = new Supervisor(context, options, title);
   // A reserved token blocks other starts without counting as one, and it would expire during a longer wait.
-  const waitMs = Math.min(maxWaitMs, rate ? rate.perMs / 10 : Infinity);
+  const tokenMs = rate ? rate.perMs / 10 : Infinity;
   const fullSize = Math.min(maxBatchSize, maxRunning, rate?.max ?? Infinity);
   const settings = {
     handler,
     maxBatchSize: fullSize,
-    waitMs,
+    waitMs: Math.min(maxWaitMs, tokenMs),
     concurrency,
-    hasPermits: maxRunning < Infinity,
+    freeFillMs: maxRunning < Infinity ? 0 : tokenMs,
   };
   return supervisor.run(concurrency * maxBatchSize, () => [
     new BatchWorker(context, receive, supervisor, settings).run(),
@@ -87,7 +90,8 @@ interface Settings<T> {
   readonly maxBatchSize: number;
   readonly waitMs: number;
   readonly concurrency: number;
-  readonly hasPermits: boolean;
+  /** How long the shared limits let a batch fill, however fast its handler is. */
+  readonly freeFillMs: number;
 }
 
 /** Decides when to claim jobs and when to start a batch. */
@@ -132,7 +136,7 @@ class BatchWorker<T> {
 
   /** Does what is due. @returns the time until more is due, unless a job arrives or a handler finishes */
   #advance(): number {
-    const { maxBatchSize, waitMs, hasPermits } = this.#settings;
+    const { maxBatchSize, waitMs, freeFillMs } = this.#settings;
     const buffer = this.#buffer;
     const now = this.#context.connection.runtime.now();
     if (this.#free === 0) {
@@ -142,11 +146,11 @@ class BatchWorker<T> {
       return Infinity;
     }
     const { oldestAt, expected } = buffer;
-    // A batch that holds permits longer to fill than to run would lower the throughput of all workers.
-    const fillMs = Math.min(maxFillMs, hasPermits ? this.#handlerMs : Infinity);
+    const fillMs = Math.min(maxFillMs, Math.max(freeFillMs, fillShare * this.#handlerMs));
     const dueAt = Math.max(
       oldestAt + (buffer.startsWithCrashed ? 0 : waitMs),
       Math.min(oldestAt + fillMs, expected.until),
+      oldestAt + Math.min(longestWaitMs, expected.validationMs),
     );
     if (buffer.size < maxBatchSize && now < dueAt) {
       buffer.fillTo(this.#free * maxBatchSize);
