@@ -165,3 +165,48 @@ it('a repeated empty poll costs one request, whatever is waiting', async () => {
 
   expect(world.calls(client).length - before).toBe(1);
 });
+
+it('a settlement makes a poll read many held jobs and groups only until the first empty result #poll-after-settlement', async () => {
+  await using world = await World.open();
+  const [keeper, client] = [await world.client(), await world.client()];
+  const [producer, queue] = [keeper.queue('q'), client.queue('q')];
+  const many = Array.from({ length: 101 }, (_, i) => i);
+  await producer.enqueueAll([0, 0].map((value) => ({ value, group: 'full' })));
+  await producer.receive();
+  await producer.enqueueAll(many.map((i) => ({ value: 0, group: `${i}`, delayMs: 60_000 })));
+  await producer.enqueueFlow([
+    { id: 'later', value: 0, delayMs: 60_000 },
+    ...many.map((id) => ({ id, value: 0, after: ['later'] })),
+    { id: 'a', value: 1 },
+    { id: 'b', value: 2, after: ['a'] },
+    { id: 'c', value: 3, after: ['b'] },
+  ]);
+  await world.advance(100);
+  world.lagWatches(keeper, 2_000);
+  expect(await world.run(drain(queue))).toEqual([1, 2, 3]);
+  await producer.enqueue(4);
+  await (await queue.receive()).ack();
+  const before = world.calls(client).length;
+
+  await world.run(drain(queue));
+
+  expect(world.calls(client).length - before).toBe(4);
+  world.mend();
+});
+
+it('a poll does not wait for its process to stop enqueuing jobs of a full group', async () => {
+  await using world = await World.open({ trace: false });
+  const client = await scriptIn(world);
+  const queue = client.queue('q');
+  await world.run(queue.enqueue(0, { group: 'g' }).then(() => queue.receive()));
+  const enqueues = Array.from({ length: 120 }, (_, i) =>
+    world.sleep(client, 5 * i).then(() => queue.enqueue(i, { group: 'g' })),
+  );
+  await world.advance(203);
+  const startedAt = world.now();
+
+  await world.run(drain(queue));
+
+  expect(world.now() - startedAt).toBeLessThan(200);
+  await world.run(Promise.all(enqueues));
+});

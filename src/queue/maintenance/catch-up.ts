@@ -13,6 +13,8 @@ import { resolveOnce } from './resolve-dependencies.js';
 
 /** How often a poll searches during a catch-up, which can take longer than the poll may. */
 const searchEveryMs = 250;
+/** The most held jobs, and the most group lanes, that a process that keeps polling reads after its writes. */
+const maxRechecked = 100;
 
 /**
  * Completes the maintenance that a `receive` with `timeoutMs: 0` would otherwise overtake: the work that was
@@ -27,6 +29,8 @@ export class MaintenanceCatchUp {
   #session: Session | undefined;
   #hasWritten = false;
   #isRunning = false;
+  /** A process that polls again after an empty result is not a script that exits on one. */
+  #hasReportedEmpty = false;
   readonly #runs = new Batcher<undefined, undefined>(async (polls) => {
     await this.#run();
     for (const { resolve } of polls) resolve(undefined);
@@ -71,9 +75,12 @@ export class MaintenanceCatchUp {
           .catch((error: unknown) => (failure = `; ${String(error)}`))
           .then(() => (step = undefined));
       }
+      wait.waitReason = "; no job is ready, and the queue's maintenance has not caught up";
       if (step) await settledWithin(connection.runtime, wait.race(step), searchEveryMs);
       wait.ended.throwIfAborted();
+      wait.waitReason = '';
     }
+    this.#hasReportedEmpty = true;
     wait.waitReason = failure;
     throw wait.timeout();
   }
@@ -123,8 +130,11 @@ export class MaintenanceCatchUp {
         Loop.once(context, fireSchedules),
         Loop.once(context, (loop) => promoteOverdue(loop, ticket?.createRevision ?? revision)),
       ]);
-    if (held.count > 0) await resolveOnce(context);
+    const limit = scope === 'unblocked' && this.#hasReportedEmpty ? maxRechecked : Infinity;
+    if (held.count > 0 && held.count <= limit) await resolveOnce(context);
     // Last, because the other steps, here or in another process, move jobs into their groups.
+    const lanes = await store.get(prefix(layout.groups), { countOnly: true, signal });
+    if (lanes.count === 0 || lanes.count > limit) return;
     const grouped = await store.get(prefix(layout.grouped), { countOnly: true, signal });
     if (grouped.count > 0) await promoteAllWaiting(context);
   }

@@ -22,8 +22,9 @@ const perRead = 100;
 
 /** The groups of one queue that a connection is filling. `Queue` objects that count the same slots share a key. */
 interface Fillings {
-  readonly running: Map<string, Promise<void>>;
-  /** The keys whose group must be checked again. */
+  /** The last check that was requested for each key. It starts when the previous one has finished. */
+  readonly latest: Map<string, Promise<Search | undefined>>;
+  /** The keys whose last check has not started. */
   readonly due: Set<string>;
   /** The retries of one group. Others that fail wait for them, so an outage does not cost retries per group. */
   retrying?: Promise<void> | undefined;
@@ -59,10 +60,10 @@ export class GroupPromotion {
     return this.#queues.has(this.#context.layout.prefix);
   }
 
-  /** Resolves when the groups that this connection is filling now are filled. */
+  /** Waits for the checks that this connection has requested so far, but not for later ones. */
   async untilFilled(): Promise<void> {
     const fillings = this.#queues.get(this.#context.layout.prefix);
-    if (fillings) await Promise.all([...fillings.running.values()]);
+    if (fillings) await Promise.all([...fillings.latest.values()]);
   }
 
   /**
@@ -72,12 +73,12 @@ export class GroupPromotion {
   promote(group: string | undefined): void {
     const { connection, layout } = this.#context;
     if (group === undefined || connection.closed.aborted) return;
-    const fillings: Fillings = this.#queues.get(layout.prefix) ?? { running: new Map(), due: new Set() };
+    const fillings: Fillings = this.#queues.get(layout.prefix) ?? { latest: new Map(), due: new Set() };
     this.#queues.set(layout.prefix, fillings);
     const key = JSON.stringify([group, this.#concurrency, this.isWorker]);
+    if (fillings.due.has(key)) return;
     fillings.due.add(key);
-    if (!fillings.running.has(key))
-      fillings.running.set(key, connection.track(this.#promote(group, key, fillings)));
+    fillings.latest.set(key, connection.track(this.#promote(group, key, fillings)));
   }
 
   /** Calls `promote` for the groups that have a free slot, without a request for each of the others. */
@@ -93,27 +94,27 @@ export class GroupPromotion {
     }
   }
 
-  /** Never rejects: maintenance takes over after a permanent failure. */
-  async #promote(group: string, key: string, fillings: Fillings): Promise<void> {
+  /**
+   * Never rejects: maintenance takes over after a permanent failure.
+   *
+   * @returns the search, which saves the next check from reading the floors first
+   */
+  async #promote(group: string, key: string, fillings: Fillings): Promise<Search | undefined> {
     const { connection, layout } = this.#context;
     const { runtime, store, closed: signal } = connection;
-    let search: Search | undefined;
-    const fill = async (): Promise<void> => {
-      fillings.due.delete(key);
-      await this.#fill(group, (search ??= new Search(store, layout.group(group))), signal);
-    };
+    const previous = fillings.latest.get(key);
+    let search = previous && (await previous);
+    fillings.due.delete(key);
+    const fill = async (): Promise<void> =>
+      this.#fill(group, (search ??= new Search(store, layout.group(group))), signal);
     const shouldRetry = (error: unknown): boolean => isWorthRetrying(connection, error);
-    while (fillings.due.has(key)) {
-      await fill().catch(async (error: unknown) => {
-        if (!shouldRetry(error)) return;
-        fillings.due.add(key);
-        await (fillings.retrying ??= retry(runtime, fill, { signal, shouldRetry, isBackground: true })
-          .catch(() => {})
-          .then(() => (fillings.retrying = undefined)));
-      });
-    }
-    fillings.running.delete(key);
-    if (fillings.running.size === 0) this.#queues.delete(layout.prefix);
+    while (await fill().then(() => false, shouldRetry))
+      await (fillings.retrying ??= retry(runtime, fill, { signal, shouldRetry, isBackground: true })
+        .catch(() => {})
+        .then(() => (fillings.retrying = undefined)));
+    if (!fillings.due.has(key)) fillings.latest.delete(key);
+    if (fillings.latest.size === 0) this.#queues.delete(layout.prefix);
+    return search;
   }
 
   async #fill(group: string, search: Search, signal: AbortSignal): Promise<void> {

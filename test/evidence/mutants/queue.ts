@@ -699,7 +699,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: each caller fills a group separately',
     file: 'src/queue/maintenance/promote-grouped.ts',
-    find: 'if (!fillings.running.has(key))',
+    find: 'if (fillings.due.has(key)) return;',
     replace: '',
     test: 'shared-promotion',
   },
@@ -1013,8 +1013,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a failed fill is not retried',
     file: 'src/queue/maintenance/promote-grouped.ts',
-    find: 'if (!shouldRetry(error)) return;',
-    replace: 'if (error) return;',
+    find: 'then(() => false, shouldRetry)',
+    replace: 'then(() => false, () => false)',
     test: 'fill-retried',
   },
   {
@@ -1044,6 +1044,20 @@ export const queueMutants: readonly Mutant[] = [
     find: 'this.#hasWritten = true;',
     replace: '',
     test: 'poll-catches-up',
+  },
+  {
+    name: 'queue: a polling worker reads all held jobs after each settlement',
+    file: 'src/queue/maintenance/catch-up.ts',
+    find: 'this.#hasReportedEmpty = true;',
+    replace: '',
+    test: 'poll-after-settlement',
+  },
+  {
+    name: 'queue: a script leaves many dependents to maintenance',
+    file: 'src/queue/maintenance/catch-up.ts',
+    find: '&& this.#hasReportedEmpty',
+    replace: '',
+    test: 'poll-after-settlement',
   },
   {
     name: 'queue: a poll promotes jobs by its own clock',
