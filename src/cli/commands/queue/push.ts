@@ -108,7 +108,7 @@ interface JobReader {
 }
 
 /** The number of jobs between two updates of the output. */
-const perTransaction = 40;
+const jobsPerReport = 40;
 
 /** Enqueues the lines of stdin as they arrive, without waiting for more input. */
 async function pushLines(
@@ -129,8 +129,8 @@ async function pushLines(
       lineNumber++;
       return line.trim() === '' ? [] : [{ value: read(line, `line ${lineNumber}`), ...options }];
     });
-    for (let from = 0; from < jobs.length; from += perTransaction)
-      report(await queue.enqueueAll(jobs.slice(from, from + perTransaction)));
+    for (let from = 0; from < jobs.length; from += jobsPerReport)
+      report(await queue.enqueueAll(jobs.slice(from, from + jobsPerReport)));
   };
   const interruption = signals.interruption();
   const onAbort = (): void => void process.stdin.destroy(interruption.reason as Error);
