@@ -83,7 +83,7 @@ describe('the latest replace wins', () => {
     const schema = z.number().refine((ms) => world.sleep(client, ms).then(() => true));
     const queue = client.queue('q', { schema });
 
-    await world.run(Promise.all([queue.enqueueAll([{ ...latest, value: 500 }]), queue.enqueue(1, latest)]));
+    await world.run(Promise.all([queue.enqueueAll([{ ...latest, value: 8_000 }]), queue.enqueue(1, latest)]));
 
     expect(await queue.get(id)).toMatchObject({ value: 1 });
   });

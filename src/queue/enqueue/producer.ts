@@ -36,8 +36,8 @@ interface SendOptions extends CallLimits {
 
 type JobInput = readonly [value: unknown, options: EnqueueOptions<JobId>];
 
-/** For each job key, resolves when the latest call that replaces the job has reached the enqueuer. */
-const submitting = new WeakMap<ClientContext, Map<string, Promise<unknown>>>();
+/** For each job key, the progress of the calls that replace the job. */
+const submitting = new WeakMap<ClientContext, Map<string, Progress>>();
 
 /** Validates, traces and enqueues the jobs of `Queue.enqueue` and its variants. */
 export class Producer {
@@ -64,7 +64,10 @@ export class Producer {
     const prepared = this.#options.schema
       ? Promise.all(jobs.map(([value, options]) => prepareJob(context, this.#options, value, options)))
       : jobs.map(([value, options]) => prepareWithoutSchema(context, this.#options, value, options));
-    const turn = this.#takeTurn(jobs.map(([, options]) => options));
+    const turn = this.#takeTurn(
+      jobs.map(([, options]) => options),
+      prepared,
+    );
     return turn || prepared instanceof Promise
       ? this.#sendInTurn(prepared, turn, call)
       : this.send(prepared, call);
@@ -80,8 +83,9 @@ export class Producer {
     try {
       const prepared = preparing instanceof Promise ? await preparing : preparing;
       if (turn?.earlier) {
+        await turn.earlier.validated; // a slow schema is not an outage
         timeout = new EnqueueTimeout(this.#context);
-        await turn.earlier;
+        await turn.earlier.submitted;
         if (timeout.error) throw timeout.error;
       }
       return await this.send(prepared, { ...call, timeout }, turn?.end);
@@ -153,28 +157,42 @@ export class Producer {
   }
 
   /** @param options not validated yet @returns undefined if the call replaces no job */
-  #takeTurn(options: readonly (EnqueueOptions<JobId> | null)[]): Turn | undefined {
+  #takeTurn(options: readonly (EnqueueOptions<JobId> | null)[], preparing: unknown): Turn | undefined {
     if (!options.some((each) => each?.replace)) return undefined;
     const { connection, layout } = this.#context;
     const keys = options.flatMap((each) =>
       each?.replace && each.id !== undefined ? layout.prefix + String(each.id) : [],
     );
-    const latest = submitting.get(connection) ?? new Map<string, Promise<unknown>>();
+    const latest = submitting.get(connection) ?? new Map<string, Progress>();
     submitting.set(connection, latest);
     const pending = keys.flatMap((key) => latest.get(key) ?? []);
-    const earlier = pending.length > 0 ? Promise.all(pending) : undefined;
+    const earlier = pending.length > 0 ? allOf(pending) : undefined;
     let end = (): void => {};
-    const submitted = Promise.all([earlier, new Promise<void>((resolve) => (end = resolve))]);
-    for (const key of keys) latest.set(key, submitted);
-    void submitted.then(() => {
-      for (const key of keys) if (latest.get(key) === submitted) latest.delete(key);
+    const submitted = new Promise<void>((resolve) => (end = resolve));
+    const progress = allOf([...pending, { validated: Promise.resolve(preparing), submitted }]);
+    for (const key of keys) latest.set(key, progress);
+    void progress.submitted.then(() => {
+      for (const key of keys) if (latest.get(key) === progress) latest.delete(key);
     });
     return { earlier, end };
   }
 }
 
+interface Progress {
+  readonly validated: Promise<unknown>;
+  /** Resolves when the calls have reached the enqueuer, or failed. */
+  readonly submitted: Promise<unknown>;
+}
+
+function allOf(calls: readonly Progress[]): Progress {
+  return {
+    validated: Promise.allSettled(calls.map(({ validated }) => validated)).then(() => {}), // retains no jobs
+    submitted: Promise.all(calls.map(({ submitted }) => submitted)),
+  };
+}
+
 interface Turn {
   /** Undefined if there is no earlier call, because even a needless `await` would let later calls overtake. */
-  readonly earlier: Promise<unknown> | undefined;
+  readonly earlier: Progress | undefined;
   readonly end: () => void;
 }

@@ -776,7 +776,14 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a slow schema reorders replacements',
     file: 'src/queue/enqueue/producer.ts',
-    find: 'await turn.earlier;',
+    find: 'if (turn?.earlier) {',
+    replace: 'if (false) {',
+    test: 'replace-call-order',
+  },
+  {
+    name: 'queue: a slow schema times out the next replacement',
+    file: 'src/queue/enqueue/producer.ts',
+    find: 'await turn.earlier.validated;',
     replace: '',
     test: 'replace-call-order',
   },
