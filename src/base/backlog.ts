@@ -10,29 +10,29 @@ export interface BacklogCall {
   readonly waitsForCallbacks?: boolean | undefined;
 }
 
-/** The pending calls of one tick, which share a timer. */
-interface Cohort {
-  readonly calls: Set<BacklogCall>;
-  timer?: Timer | undefined;
-}
-
 /** How long a call that has timed out waits for the outcome of its write: one ordinary request timeout. */
 const graceMs = 5_000;
+/** A stall of the event loop uses up at most one step, so timeouts still expire in a CPU-bound process. */
+const stepsPerTimeout = 5;
 
 /**
  * Times out calls that wait for each other, such as the writes to one key. A call's timeout counts from the
  * call, and restarts whenever the backlog advances. In an outage, every call therefore fails after one timeout,
  * while a backlog that etcd is working through can be of any length.
+ *
+ * The backlog keeps its own time, which stops while its timer is overdue. Nothing is sent while the event loop
+ * is blocked, so one stall would otherwise fail every pending call.
  */
 export class Backlog {
   readonly #clock: Clock;
   readonly #timeoutMs: number;
-  /** The calls that are older than the timeout, each with the timer of its grace period once it has timed out. */
-  readonly #overdue = new Map<BacklogCall, Timer | undefined>();
-  #thisTick: Cohort | undefined;
-  /** Runs for one timeout after the latest advance, which saves restarting the timer of every call. */
-  #advancing: Timer | undefined;
-  #calls = 0;
+  /** The calls that have not timed out, oldest first. */
+  readonly #calledAt = new Map<BacklogCall, number>();
+  /** The calls in their grace period, oldest first. */
+  readonly #timedOutAt = new Map<BacklogCall, number>();
+  /** Runs while there are calls. It ends at `time`, when the clock shows `clockTime`. */
+  #step: { readonly timer: Timer; readonly time: number; readonly clockTime: number } | undefined;
+  #advancedAt = 0;
   #callbacks = 0;
 
   constructor(clock: Clock, timeoutMs: number) {
@@ -42,22 +42,15 @@ export class Backlog {
 
   /** Starts the timeout of a call. @returns an idempotent function to call when the call settles */
   add(call: BacklogCall): () => void {
-    const cohort = (this.#thisTick ??= this.#startCohort());
-    cohort.calls.add(call);
-    this.#calls++;
-    return () => {
-      if (!cohort.calls.delete(call)) return;
-      if (cohort.calls.size === 0) cohort.timer?.cancel();
-      this.#overdue.get(call)?.cancel();
-      this.#overdue.delete(call);
-      if (--this.#calls === 0) this.advance(); // leaves no timer
-    };
+    if (this.#timeoutMs === Infinity) return () => {};
+    this.#calledAt.set(call, this.#now());
+    if (!this.#step) this.#startStep(0, Infinity);
+    return () => this.#remove(call);
   }
 
   /** Restarts all timeouts, because etcd has served a call or a step of one. */
   advance(): void {
-    this.#advancing?.cancel();
-    this.#advancing = this.#calls > 0 ? this.#after(this.#timeoutMs, () => this.#onStalled()) : undefined;
+    this.#advancedAt = this.#now();
   }
 
   /** Awaits application code, such as a schema. Calls with `waitsForCallbacks` cannot time out until it ends. */
@@ -71,32 +64,51 @@ export class Backlog {
     }
   }
 
-  /** The timer starts after the tick, because nothing is sent while a long loop is still making calls. */
-  #startCohort(): Cohort {
-    const cohort: Cohort = { calls: new Set() };
-    void Promise.resolve().then(() => {
-      this.#thisTick = undefined;
-      if (cohort.calls.size > 0)
-        cohort.timer = this.#after(this.#timeoutMs, () => this.#expire(cohort.calls));
-    });
-    return cohort;
+  #remove(call: BacklogCall): void {
+    this.#calledAt.delete(call);
+    this.#timedOutAt.delete(call);
+    if (this.#calledAt.size + this.#timedOutAt.size > 0) return;
+    this.#step?.timer.cancel();
+    this.#step = undefined;
+    this.#advancedAt = 0;
   }
 
-  #onStalled(): void {
-    this.#advancing = undefined;
-    this.#expire(this.#overdue.keys());
+  #now(): number {
+    return this.#step ? this.#step.time - Math.max(0, this.#step.clockTime - this.#clock.now()) : 0;
   }
 
-  #expire(calls: Iterable<BacklogCall>): void {
-    for (const call of calls) {
-      if (this.#overdue.get(call)) continue;
-      const mayWait = this.#advancing !== undefined || (call.waitsForCallbacks && this.#callbacks > 0);
-      this.#overdue.set(call, mayWait ? undefined : this.#after(graceMs, () => call.onGraceElapsed()));
-      if (!mayWait) call.onTimeout();
+  #startStep(now: number, deadline: number): void {
+    const time = Math.min(deadline, now + this.#timeoutMs / stepsPerTimeout);
+    const timer = this.#clock.setTimer(time - now, () => this.#expire(time), { isLimit: true });
+    this.#step = { timer, time, clockTime: this.#clock.now() + time - now };
+  }
+
+  #expire(now: number): void {
+    const step = this.#step;
+    const deadline = Math.min(this.#timeOut(now), this.#endGrace(now));
+    if (this.#step === step) this.#startStep(now, deadline); // unless the last call has just settled
+  }
+
+  /** @returns the time of the next timeout */
+  #timeOut(now: number): number {
+    for (const [call, calledAt] of this.#calledAt) {
+      const deadline = Math.max(calledAt, this.#advancedAt) + this.#timeoutMs;
+      if (deadline > now) return deadline;
+      if (call.waitsForCallbacks && this.#callbacks > 0) continue;
+      this.#calledAt.delete(call);
+      this.#timedOutAt.set(call, now);
+      call.onTimeout();
     }
+    return Infinity;
   }
 
-  #after(ms: number, onDue: () => void): Timer | undefined {
-    return ms === Infinity ? undefined : this.#clock.setTimer(ms, onDue, { isLimit: true });
+  /** @returns the end of the next grace period */
+  #endGrace(now: number): number {
+    for (const [call, timedOutAt] of this.#timedOutAt) {
+      if (timedOutAt + graceMs > now) return timedOutAt + graceMs;
+      this.#remove(call);
+      call.onGraceElapsed();
+    }
+    return Infinity;
   }
 }

@@ -12,7 +12,7 @@ describe.each(outages)('while the network $network and the session $session', (o
 });
 
 describe('calls that wait for each other', () => {
-  it.each(queuedMethods)('$name does not pile up in an outage #backlog-outage', (method) =>
+  it.each(queuedMethods)('$name does not pile up in an outage', (method) =>
     checkOutage(method, { network: 'drops responses', session: 'expires' }, isFull ? count : 200),
   );
 

@@ -56,6 +56,25 @@ describe('the timeout of an ordered write', () => {
     expect(await world.run(queue.change('a', { value: 1 }))).toBe(false);
   });
 
+  it('does not run while the event loop is blocked #backlog-blocked', async () => {
+    await using world = await World.open();
+    const client = await world.client({ sessionTtlMs: 60_000 });
+    const [jobs, items] = [client.queue('q'), client.queue({ path: 'go' })];
+    await jobs.enqueue(0);
+    world.latency(client, { requestMs: 20, replyMs: 20 });
+    const burst = Promise.allSettled([
+      ...Array.from({ length: 100 }, (_, id) => jobs.enqueue(id, { id })),
+      ...Array.from({ length: 5 }, () => items.enqueue('')),
+    ]);
+    await world.advance(10);
+
+    world.pause(client);
+    await world.advance(12_000);
+    world.resume(client);
+
+    expect((await world.run(burst)).filter(({ status }) => status === 'rejected')).toEqual([]);
+  });
+
   it('restarts at each schedule of a set #backlog-steps', async () => {
     await using world = await World.open();
     const client = await world.client();

@@ -39,8 +39,15 @@ export const baseMutants: readonly Mutant[] = [
   {
     name: 'backlog: overdue calls never time out once the backlog has advanced',
     file: 'src/base/backlog.ts',
-    find: 'this.#expire(this.#overdue.keys());',
-    replace: '',
+    find: 'this.#advancedAt = this.#now();',
+    replace: 'this.#advancedAt = Infinity;',
     test: 'backlog-stall',
+  },
+  {
+    name: 'backlog: a blocked event loop fails every pending call',
+    file: 'src/base/backlog.ts',
+    find: 'now + this.#timeoutMs / stepsPerTimeout',
+    replace: 'now + this.#timeoutMs',
+    test: 'backlog-blocked',
   },
 ];

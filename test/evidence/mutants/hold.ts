@@ -881,7 +881,7 @@ export const holdMutants: readonly Mutant[] = [
     file: 'src/hold/with-store-timeout.ts',
     find: 'reject(outcomeUnknown(wait))',
     replace: 'reject(wait.timeout())',
-    test: 'backlog-outage',
+    test: 'backlog-grace',
   },
   {
     name: 'backlog: a slow schema uses up the timeout',
