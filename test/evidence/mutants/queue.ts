@@ -1023,6 +1023,7 @@ export const queueMutants: readonly Mutant[] = [
     find: 'then(() => false, shouldRetry)',
     replace: 'then(() => false, () => false)',
     test: 'fill-retried',
+    simulation: { workload: 'progress-losses', size: 'micro', rule: 'progress' },
   },
   {
     name: 'queue: each group retries its fill during an outage',
