@@ -51,3 +51,10 @@ export function lateTokensMs({ rate }: Limits, owner: 'running' | 'exited'): num
   if (!rate) return 0;
   return owner === 'running' ? rate.perMs / 5 : 1.5 * rate.perMs + 500;
 }
+
+/** Counts a rate as reached while less than a fifth of it is free, because a worker may wait for a whole block. */
+export function withWholeBlocks(limits: Limits): Limits {
+  if (!limits.rate) return limits;
+  const { max, perMs } = limits.rate;
+  return { ...limits, rate: { max: max - Math.ceil(max / 5) + 1, perMs } };
+}

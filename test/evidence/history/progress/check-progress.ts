@@ -8,6 +8,7 @@ import {
   recoveryMs,
   suspectMs,
   type Timing,
+  withWholeBlocks,
 } from './bounds.js';
 import { type Limits, mayStart } from './may-start.js';
 import { type StoredJob, StoredQueue } from './stored-queue.js';
@@ -163,7 +164,8 @@ class ProgressChecker {
   /** A job that is stored as running also waits: for its handler, its settlement or its recovery. */
   #trackWaits(now: number): void {
     const { isPaused, unfinished, completed } = this.#stored;
-    const view = { limits: this.#queue, isPaused, unfinished, completed, starts: this.#starts };
+    const limits = withWholeBlocks(this.#queue);
+    const view = { limits, isPaused, unfinished, completed, starts: this.#starts };
     const waits = new Map<string, Wait>();
     for (const [id, job] of unfinished) {
       if (this.#handling.has(claimOf(id, job.token))) continue;
