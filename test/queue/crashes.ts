@@ -6,7 +6,7 @@ export async function crashWith(
   world: World,
   ids: readonly string[],
   { name = 'q', ...options }: { name?: string; group?: string } = {},
-) {
+): Promise<void> {
   const doomed = await world.client({ sessionTtlMs: 3_000 });
   const queue = doomed.queue(name);
   await queue.enqueueAll(ids.map((id) => ({ id, value: null, ...options })));
@@ -15,7 +15,11 @@ export async function crashWith(
 }
 
 /** Returns a handler that takes `ms`, the ids that were running whenever it started, and the start times. */
-export function recorder(world: World, client: Conclave, ms: number) {
+export function recorder(
+  world: World,
+  client: Conclave,
+  ms: number,
+): { handler: (delivery: Delivery) => Promise<void>; seen: string[]; startedAt: Record<string, number> } {
   const running = new Set<string>();
   const seen: string[] = [];
   const startedAt: Record<string, number> = {};
@@ -27,5 +31,7 @@ export function recorder(world: World, client: Conclave, ms: number) {
   return { handler, seen, startedAt };
 }
 
-export const named = (count: number, start = 'j') => Array.from({ length: count }, (_, i) => start + i);
-export const jobsOf = (ids: readonly string[]) => ids.map((id) => ({ id, value: null }));
+export const named = (count: number, start = 'j'): string[] =>
+  Array.from({ length: count }, (_, i) => start + i);
+export const jobsOf = (ids: readonly string[]): { id: string; value: null }[] =>
+  ids.map((id) => ({ id, value: null }));

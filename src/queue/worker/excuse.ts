@@ -38,10 +38,10 @@ async function writeExcuse({ connection, layout }: QueueContext, session: Sessio
   const { runtime, store, closed: signal } = connection;
   const retention = Retention.of(connection, keepMs);
   const key = layout.excuseOf(session.id);
+  const put = async (): Promise<unknown> => store.put(key, encode({}), { lease: await retention.lease() });
   const write = async (): Promise<void> => {
-    // Reads first, because each grant that gets no response during an outage may leave a lease behind.
-    if ((await store.get(key, { signal })).count === 0)
-      await store.put(key, encode({}), { lease: await retention.lease(), signal });
+    // An interrupted write leaves its lease behind, so it starts only once etcd responds, and `close` awaits it.
+    if ((await store.get(key, { signal })).count === 0) await connection.track(put());
   };
   const shouldRetry = (error: unknown): boolean => {
     if (!isConclaveError(error, 'NOT_FOUND')) return isUnavailableOrUnknown(error);

@@ -122,8 +122,8 @@ describe.each(releasesSince())('when the processes of %s are gone, the current v
     expect(await queue.get('running')).toMatchObject({ state: isRetried ? 'completed' : 'dead' });
     expect(done).toEqual([
       ['urgent', { to: 'ann', cents: 250 }, 1],
-      ['ready', 'x', 1],
       ...(isRetried ? [['running', 'x', 2]] : []),
+      ['ready', 'x', 1],
       ['grouped', 'x', 1],
       ['retried', 'x', 2],
       ['each minute@2023-11-14T22:14:20.000Z', 'tick', 1],
@@ -175,7 +175,8 @@ describe.each(releasesSince())('when the processes of %s are gone, the current v
       code: 'WAIT_TIMEOUT',
     });
     await old.endOldProcesses();
-    expect(await world.run(limited.receive())).toMatchObject({ id: 'two' });
+    await world.advance(1_000);
+    expect(await world.run(limited.receive())).toMatchObject({ id: 'one', attempt: 2 });
   });
 
   it('dequeues the items of Go-compatible queues in order', async () => {
