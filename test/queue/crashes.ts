@@ -32,6 +32,6 @@ export function recorder(
 }
 
 export const named = (count: number, start = 'j'): string[] =>
-  Array.from({ length: count }, (_, i) => start + i);
+  Array.from({ length: count }, (_, i) => `${start}${i}`);
 export const jobsOf = (ids: readonly string[]): { id: string; value: null }[] =>
   ids.map((id) => ({ id, value: null }));

@@ -17,7 +17,9 @@ async function runUntilEmpty(world: World, { queues = ['q'], maxCrashes = 3, ms 
       ({ key }) => Buffer.from(key).toString().split(`/${area}/`)[1] ?? [],
     );
   let crashes = 0;
-  for (let starts = 0; (await idsIn('job')).length > 0 && crashes < 20; await world.advance(10_000)) {
+  let starts = 0;
+  while ((await idsIn('job')).length > 0 && crashes < 20) {
+    await world.advance(10_000);
     if (starts > crashes) continue;
     const client = await world.client();
     const generation = ++starts;
