@@ -205,7 +205,8 @@ class Run {
   async #end(): Promise<void> {
     const world = this.#world;
     this.#mend();
-    this.#stopping.abort(new Error('the run ends'));
+    // A failed job stores the stack, which would make the trace depend on the caller of the run.
+    this.#stopping.abort(Object.assign(new Error('the run ends'), { stack: '' }));
     await world.run(Promise.all(this.#seats.map(({ ended }) => ended)), { limitMs: endLimitMs });
     await this.#allArrives();
     await this.#locksBecomeAvailable();
