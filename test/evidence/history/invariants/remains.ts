@@ -28,7 +28,7 @@ export function judgeRemains({
 }: Remains): Violation[] {
   const left = lives.filter(({ key, deleteRevision, lease }) => {
     if (deleteRevision < Infinity || !key.startsWith(`${namespace}/`)) return false;
-    return isLease(lease) ? !result.test(key) : !mayStay(key);
+    return isLease(lease) ? !retained.test(key) : !mayStay(key);
   });
   return [
     ...left.map(({ key, createRevision }) => `${key}, put at revision ${createRevision}, is still there`),
@@ -36,8 +36,8 @@ export function judgeRemains({
   ].map((what) => ({ rule: 'I8', what }));
 }
 
-/** A job's result is kept for a while, on a lease that belongs to no session. */
-const result = /\/queue\/[^/]+\/result\//;
+/** Results and excuses are kept for a while, on a lease that belongs to no session. */
+const retained = /\/queue\/[^/]+\/(result|excused)\//;
 
 function isLease(lease: string): boolean {
   return !/^0*$/.test(lease);
