@@ -221,6 +221,7 @@ describe('a party that closes before it sees the round trip', () => {
     await world.advance(1_000);
     expect([closing.isIn, leaving.isIn]).toEqual([false, false]);
     await world.run(closing.promise);
+    expect(world.calls(a).map(({ method }) => method)).toContain('leaseRevoke');
     expect(await running).toMatchObject({ code: 'CLOSED' });
     expect(await world.run(leaving.promise)).toBeUndefined();
   });
