@@ -121,6 +121,7 @@ const config: ViteUserConfig = {
       project('outages', 5, {
         include: ['test/contract/bounded-calls.test.ts'],
         env: { TEST_OUTAGES: 'all' },
+        testTimeout: 180_000, // 1,000 calls that keep retrying take up to 25 s of CPU time
       }),
       project('site', 6, { include: [site] }),
     ],
