@@ -356,8 +356,13 @@ export class World extends Faults implements AsyncDisposable {
       });
     const limit = this.now() + longestLeaseMs(this.engine) + graceMs;
     let leaks = find();
-    while (leaks.length > 0 && leaks.every(({ mayExpire }) => mayExpire) && (await this.#clock.step(limit)))
+    // The interval doubles, because a lease can last a day, and each search visits every request.
+    for (let ms = 100; leaks.length > 0 && leaks.every(({ mayExpire }) => mayExpire); ms *= 2) {
+      const remainingMs = limit - this.now();
+      await this.#clock.advance(Math.min(ms, remainingMs));
       leaks = find();
+      if (ms >= remainingMs) break;
+    }
     return leaks;
   }
 }
