@@ -52,7 +52,7 @@ it.each([
   ['distributed lock', 'guide/locks'],
   ['retry', 'guide/queues/retries'],
   ['exponential backoff', 'guide/queues/retries'],
-  ['dead letter', 'guide/queues/dead-letters'],
+  ['dead letter', 'guide/queues/retries'],
   ['debounce', 'guide/queues/enqueueing'],
   ['graceful shutdown', 'guide/shutdown'],
   ['deadlock', 'guide/locks'],
