@@ -6,7 +6,7 @@ import { Consumer } from './consumer.js';
 import { root, run } from './program.js';
 import { snippetsOf } from './snippets.js';
 
-const page = readFileSync(join(root, 'docs/guide/bundlers-and-tests.md'), 'utf8');
+const page = readFileSync(join(root, 'docs/guide/tooling.md'), 'utf8');
 
 /** A NestJS-style service. Its test follows. */
 const service = `

@@ -1,4 +1,4 @@
-// Runs the snippets of docs/guide/hot-reload.md.
+// Runs the snippets of docs/guide/tooling.md.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { rmSync, writeFileSync } from 'node:fs';
