@@ -21,19 +21,6 @@ function diagram(edgeOf: (rule: Rule, from: State, to: State) => string | undefi
   return ['```mermaid', 'stateDiagram-v2', ...lines, '```'].join('\n');
 }
 
-function table(): string {
-  const list = (states: readonly State[]): string => {
-    const hasAll = waitingStates.every((state) => states.includes(state));
-    return [...new Set(hasAll ? states.map(merged) : states)].join(', ');
-  };
-  const rows = rules.map(([cause, { from, to, value, options, steps, failures, nextRun }]) => [
-    ...[`\`${cause}\``, list(from), to === 'same' ? 'unchanged' : list(to)],
-    ...[value, options, steps, failures, nextRun].map((effect) => (effect === 'keep' ? '' : effect)),
-  ]);
-  const head = ['Cause', 'From', 'To', 'Value', 'Options', 'Steps', 'Failures', 'Next run'];
-  return [head, head.map(() => '---'), ...rows].map((cells) => `| ${cells.join(' | ')} |`).join('\n');
-}
-
 const generated: Readonly<Record<string, string>> = {
   lifecycle: diagram((_, from, to) =>
     isWaiting(from) && isWaiting(to) ? undefined : `${merged(from)} --> ${merged(to)}`,
@@ -41,7 +28,6 @@ const generated: Readonly<Record<string, string>> = {
   waiting: diagram(({ from: sources }, from, to) =>
     sources.length === 1 && isWaiting(from) && isWaiting(to) ? `${from} --> ${to}` : undefined,
   ),
-  transitions: table(),
 };
 
 it('documents the transition table (run vitest with --update to regenerate the page)', async () => {
