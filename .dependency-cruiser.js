@@ -1,48 +1,45 @@
 // The import rules of `src`. docs/internals/architecture.md explains the layers.
 
-const primitives = ['lock', 'election', 'barrier', 'queue', 'membership', 'config', 'counter', 'rate'];
-const foundation = ['hold', 'line', 'session', 'store', 'base'];
-const roots = ['connect.ts', 'first-answer.ts', 'conclave.ts', 'deprecated.ts', 'primitives.ts'];
-const library = [...roots, ...primitives, ...foundation];
+const within = (folder, names) => names.map((name) => `${folder}/${name}`);
+const sharedState = within('shared-state', ['membership', 'config', 'counter', 'rate']);
+const primitives = ['lock', 'election', 'barrier', 'queue', ...sharedState];
+/** Each of these may import only the earlier ones. */
+const foundation = [
+  'base',
+  'store',
+  ...within('core', ['session', 'wait-queue', 'context', 'commit', 'hold', 'tokens']),
+];
+const library = ['client', ...primitives, ...foundation];
 
 /** The layers and single files that each layer may import besides itself. */
 const layers = {
-  base: [],
-  store: ['base'],
-  memory: ['store', 'base'],
-  etcd: ['store', 'base'],
-  server: ['memory', 'etcd', 'store', 'base'],
-  session: ['store', 'base'],
-  thread: ['session', 'etcd', 'store', 'base'],
-  line: ['session', 'store', 'base'],
-  hold: ['line', 'session', 'store', 'base'],
+  ...Object.fromEntries(foundation.map((layer, index) => [layer, foundation.slice(0, index)])),
   ...Object.fromEntries(primitives.map((primitive) => [primitive, foundation])),
-  shutdown: ['hold', 'base'],
-  'deprecated.ts': primitives,
-  'primitives.ts': [...primitives, ...foundation],
-  'conclave.ts': ['primitives.ts', 'shutdown', ...foundation],
-  'first-answer.ts': ['conclave.ts', ...foundation],
-  'connect.ts': ['first-answer.ts', 'conclave.ts', 'memory', 'etcd', 'thread', ...foundation],
-  'index.ts': [...library, 'shutdown', 'etcd'],
-  nestjs: ['index.ts', 'queue/read/list-queues.ts', 'shutdown', 'base'],
-  overview: ['conclave.ts', 'primitives.ts', ...primitives, ...foundation],
-  ui: ['overview', 'index.ts', ...foundation],
-  otel: ['index.ts', 'base'],
-  'node-cron': ['conclave.ts', ...foundation],
-  outbox: ['queue', 'election', ...foundation],
-  testing: ['index.ts', ...library, 'memory', 'etcd', 'server'],
+  'transport/memory': ['store', 'base'],
+  'transport/etcd': ['store', 'base'],
+  'dev-server': ['transport', 'store', 'base'],
+  client: ['transport', ...primitives, ...foundation],
+  'client/thread': ['core/session', 'transport/etcd', 'store', 'base'],
+  'client/shutdown': ['core/context', 'base'],
+  'index.ts': [...library, 'transport/etcd'],
+  'integrations/nestjs': ['index.ts', 'queue/read/list-queues.ts', 'client/shutdown', 'base'],
+  'integrations/otel': ['index.ts', 'base'],
+  'integrations/node-cron': ['client/conclave.ts', ...foundation],
+  'integrations/outbox': ['queue', 'election', ...foundation],
+  'dashboard/overview': library,
+  'dashboard/ui': ['dashboard/overview', 'index.ts', ...foundation],
+  testing: ['index.ts', ...library, 'transport', 'dev-server'],
   cli: [
     'index.ts',
     'base/etcd-versions.ts',
     'base/did-you-mean.ts',
     'base/format.ts',
     'base/quota.ts',
-    'etcd/pem.ts',
-    'etcd/tls.ts',
+    'transport/etcd/pem.ts',
+    'transport/etcd/tls.ts',
     'store/request/rejections.ts',
-    'server',
-    'overview',
-    'ui',
+    'dev-server',
+    'dashboard',
   ],
 };
 
@@ -78,9 +75,9 @@ export default {
     {
       name: 'lazy-layers',
       comment: 'Most runs do not need this layer. Load it with import(), or use `import type`.',
-      from: { path: src('connect.ts', 'cli') },
+      from: { path: src('client/connect.ts', 'cli') },
       to: {
-        path: src('thread', 'server', 'overview', 'ui'),
+        path: src('client/thread', 'dev-server', 'dashboard'),
         dynamic: false,
         dependencyTypesNot: ['type-only'],
       },
@@ -89,19 +86,19 @@ export default {
       name: 'no-second-copy',
       comment: 'Under tsx, import() loads a second copy of every module that it reaches. Import statically.',
       from: { pathNot: src('cli') },
-      to: { dynamic: true, path: '^src/', pathNot: [src('thread/launcher.ts'), '\\.d\\.ts$'] },
+      to: { dynamic: true, path: '^src/', pathNot: [src('client/thread/launcher.ts'), '\\.d\\.ts$'] },
     },
     {
       name: 'self-contained-launcher',
       comment: 'The launcher is loaded with import(). Pass it what it needs as arguments.',
-      from: { path: src('thread/launcher.ts') },
+      from: { path: src('client/thread/launcher.ts') },
       to: { path: '^src/', dependencyTypesNot: ['type-only'] },
     },
     ...Object.entries({
-      etcd: ['etcd3', '@grpc', '@protobufjs', 'protobufjs'],
-      nestjs: ['@nestjs'],
-      otel: ['@opentelemetry'],
-      'node-cron': ['node-cron'],
+      'transport/etcd': ['etcd3', '@grpc', '@protobufjs', 'protobufjs'],
+      'integrations/nestjs': ['@nestjs'],
+      'integrations/otel': ['@opentelemetry'],
+      'integrations/node-cron': ['node-cron'],
     }).map(([layer, packages]) => ({
       name: 'confined-packages',
       comment: `This package is optional or slow to load, so only src/${layer} may import it.`,

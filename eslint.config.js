@@ -1,7 +1,7 @@
 import { defineConfig } from 'eslint/config';
 import tseslint from 'typescript-eslint';
 
-const outsideLibrary = ['src/testing/**', 'src/cli/**', 'src/ui/page/**'];
+const outsideLibrary = ['src/testing/**', 'src/cli/**', 'src/dashboard/ui/page/**'];
 
 const nondeterministicGlobals = [
   'setTimeout',
@@ -43,7 +43,7 @@ export default defineConfig(
       '.cache/',
       'test-results/',
       '.evidence/',
-      'test/nestjs/shop/',
+      'test/integrations/nestjs/shop/',
     ],
   },
   tseslint.configs.strictTypeChecked,
@@ -131,7 +131,7 @@ export default defineConfig(
   },
   {
     // `import { type A }` loads the module, which the lazy-loading rules of dependency-cruiser do not detect.
-    files: ['src/connect.ts', 'src/cli/**/*.ts', 'src/thread/launcher.ts'],
+    files: ['src/client/connect.ts', 'src/cli/**/*.ts', 'src/client/thread/launcher.ts'],
     rules: { '@typescript-eslint/no-import-type-side-effects': 'error' },
   },
   {

@@ -17,21 +17,21 @@ const serial = clusterTests(
 
 /** The cluster tests that only `npm run verify` runs, by part. `.ci/run` runs all others. */
 const verify = {
-  'etcd-versions': clusterTests('store/{newer,configured}-etcd', 'project/operations/upgrade'),
+  'etcd-versions': clusterTests('store/{newer,configured}-etcd', 'operations/upgrade'),
   runtimes: clusterTests('project/runtimes/*', 'project/{bundlers,tsx,hot-reload,git-install}'),
-  interop: clusterTests('*/go', 'server/{clients,languages}'),
-  dashboard: clusterTests('ui/page/*'),
+  interop: clusterTests('*/go', 'dev-server/{clients,languages}'),
+  dashboard: clusterTests('dashboard/ui/page/*'),
   deploy: clusterTests('deploy/*'),
-  bench: clusterTests('project/bench/*'),
+  bench: clusterTests('bench/*'),
   'chaos-rig': clusterTests('evidence/chaos/**/*'),
 };
 const verifyOnly = Object.values(verify).flat();
 
 /** These call `selectVersions`: `.ci/run` runs them on the installed etcd, and `npm run verify` on the newer ones. */
 const multiVersion = clusterTests(
-  'memory/alarm-and-expiry',
-  'memory/differential',
-  'project/operations/restore',
+  'transport/memory/alarm-and-expiry',
+  'transport/memory/differential',
+  'operations/restore',
   'store/failover',
   'store/group-commit-user',
   'store/long-watch',
@@ -54,7 +54,7 @@ const compiledLibrary: Plugin = {
     if (importer === undefined || !specifier.startsWith('.')) return undefined;
     const path = relative(resolve('src'), resolve(dirname(importer), specifier));
     // The tests of NestJS 11 mock the packages that this folder imports.
-    if (path.startsWith('..') || path.startsWith('nestjs')) return undefined;
+    if (path.startsWith('..') || path.startsWith('integrations/nestjs')) return undefined;
     const compiled = join(resolve('.modules'), path);
     return existsSync(compiled) ? compiled : undefined;
   },

@@ -4,11 +4,13 @@
 // ADDRESS, and runs the measurements that its parent requests.
 import { setTimeout as delay } from 'node:timers/promises';
 import { setMaxListeners } from 'node:events';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 
 const [folder, endpoint] = process.argv.slice(2);
 const load = (file) => import(join(folder, file));
-const { EtcdTransport } = await load('etcd/transport.js');
+const transportFiles = ['transport/etcd/transport.js', 'etcd/transport.js']; // the second is in 0.1
+const { EtcdTransport } = await load(transportFiles.find((file) => existsSync(join(folder, file))));
 const { systemRuntime } = await load('base/runtime.js');
 const { compare, get, put, remove, txn } = await load('store/model/operations.js');
 

@@ -12,14 +12,14 @@ const licenseComment = (name) =>
   `/* With ${name}:\n${readFileSync(at(`node_modules/${name}/LICENSE`), 'utf8')}*/`;
 
 const { outputFiles } = await build({
-  entryPoints: [at('src/ui/page/app.tsx'), at('src/ui/page/style.css')],
-  outdir: at('dist/ui'),
+  entryPoints: [at('src/dashboard/ui/page/app.tsx'), at('src/dashboard/ui/page/style.css')],
+  outdir: at('dist/dashboard/ui'),
   write: false,
   bundle: true,
   minify: true,
   format: 'iife',
   target: ['chrome118', 'firefox118', 'safari17.4'],
-  tsconfig: at('src/ui/page/tsconfig.json'),
+  tsconfig: at('src/dashboard/ui/page/tsconfig.json'),
   // The page is in English, and uPlot throws on load if the browser reports a tag such as `en-US@posix`.
   define: { navigator: JSON.stringify({ language: 'en' }) },
   // The licenses of the bundled packages must be included in every copy.
@@ -27,7 +27,7 @@ const { outputFiles } = await build({
   logLevel: 'warning',
 });
 const files = {
-  'index.html': readFileSync(at('src/ui/page/index.html'), 'utf8'),
+  'index.html': readFileSync(at('src/dashboard/ui/page/index.html'), 'utf8'),
   ...Object.fromEntries(outputFiles.map(({ path, text }) => [basename(path), text])),
 };
 writeFileSync(

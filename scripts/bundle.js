@@ -11,15 +11,15 @@ const publicEntries = Object.values(manifest.exports).flatMap((target) =>
   typeof target === 'string' ? [] : target.default.replace(/^\.\/dist\/|\.js$/g, ''),
 );
 // The launcher finds the thread's program by its own path.
-const entries = [...publicEntries, 'cli/main', 'thread/main', 'thread/launcher'];
+const entries = [...publicEntries, 'cli/main', 'client/thread/main', 'client/thread/launcher'];
 
 /** Each chunk has the matching modules and their imports, except the modules of an earlier chunk. */
 const chunks = {
   errors: /^(base\/errors|queue\/worker\/fail-job)\.js$/, // lets a user's bundler include only these
-  store: /^(etcd\/transport|session\/keeper|base\/clock-offset)\.js$/, // all that the keep-alive thread loads
-  primitives: /^connect\.js$/,
-  'dev-server': /^server\//,
-  dashboard: /^overview\/open-overview\.js$|^ui\/(?!index\.js)/,
+  store: /^(transport\/etcd\/transport|core\/session\/keeper|base\/clock-offset)\.js$/, // all that the keep-alive thread loads
+  primitives: /^client\/connect\.js$/,
+  'dev-server': /^dev-server\//,
+  dashboard: /^dashboard\/(overview\/open-overview\.js$|ui\/(?!index\.js))/,
 };
 
 await build({

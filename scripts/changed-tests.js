@@ -2,14 +2,10 @@
 import { execFileSync } from 'node:child_process';
 
 /**
- * Folders of `src` that are not, or not only, tested in the folder of `test` with the same name.
+ * Folders of `src` that are also tested outside the folder of `test` with the same name.
  * @type {Record<string, string[]>}
  */
-const testedIn = {
-  hold: ['hold', 'lock'],
-  line: ['line', 'lock'],
-  thread: ['session'],
-};
+const alsoTestedIn = { core: ['lock', 'shared-state/rate'] };
 
 /** Uncommitted changes, or the files of the last commit if there are none. */
 export function changedFiles() {
@@ -32,11 +28,12 @@ export function testFoldersOf(files) {
 /** @param {string} file */
 function foldersOf(file) {
   if (file === 'vitest.config.ts') return ['support'];
-  const [top, folder = '', ...rest] = file.split('/');
-  if (top === 'src') return rest.length > 0 ? (testedIn[folder] ?? [folder]) : ['session', 'project'];
-  // Every test of the recipes needs etcd, and those of the site need its build.
-  if (top === 'test' && rest.length > 0 && !['recipes', 'site'].includes(folder)) return [folder];
-  return top === 'deploy' ? ['deploy'] : ['project'];
+  const [top = '', folder = '', ...rest] = file.split('/');
+  if (top === 'src') return rest.length > 0 ? [folder, ...(alsoTestedIn[folder] ?? [])] : ['project'];
+  // Every test of the recipes and of security needs etcd, and those of the site need its build.
+  if (top === 'test' && rest.length > 0 && !['recipes', 'security', 'site'].includes(folder)) return [folder];
+  if (top === 'docs' && folder === 'operations') return ['operations', 'project'];
+  return ['bench', 'deploy', 'examples'].includes(top) ? [top] : ['project'];
 }
 
 /** @param {string[]} args */

@@ -17,25 +17,30 @@
  * @module conclave
  */
 export type { AbortOptions } from './base/abort-options.js';
-export { type ConnectOptions, connect } from './connect.js';
-export type { KeepAliveOptions } from './session/keep-alive-options.js';
-export type { FirstAnswerOptions } from './first-answer.js';
-export { Conclave, type ConclaveOptions, type FoundationOptions, type SessionConclave } from './conclave.js';
-export type { JobHappening, Pass, QueueHappening, Roll, Trip } from './deprecated.js';
-export type { CloseOptions } from './hold/client-context.js';
-export type { ShutdownOptions } from './shutdown/shutdown.js';
-export type { SignalShutdownOptions } from './shutdown/signals.js';
-export type { ForceReleaseOptions, RequestReleaseOptions } from './hold/request-release.js';
+export { type ConnectOptions, connect } from './client/connect.js';
+export type { KeepAliveOptions } from './core/session/keep-alive-options.js';
+export type { FirstAnswerOptions } from './client/first-response.js';
+export {
+  Conclave,
+  type ConclaveOptions,
+  type FoundationOptions,
+  type SessionConclave,
+} from './client/conclave.js';
+export type { JobHappening, Pass, QueueHappening, Roll, Trip } from './client/deprecated.js';
+export type { CloseOptions } from './core/context/client-context.js';
+export type { ShutdownOptions } from './client/shutdown/shutdown.js';
+export type { SignalShutdownOptions } from './client/shutdown/signals.js';
+export type { ForceReleaseOptions, RequestReleaseOptions } from './core/hold/request-release.js';
 export type { DatabaseUsage } from './base/quota.js';
-export type { Health, HealthOptions } from './hold/health.js';
-export type { Hold } from './hold/hold.js';
-export { ignoreEnclosingHolds } from './hold/held-in-context.js';
-export type { TryOptions } from './hold/acquirer.js';
-export { ForcedRelease, ReleaseRequest } from './session/release-message.js';
-export type { TicketInfo } from './line/ticket-value.js';
-export type { Holder } from './session/holder.js';
-export type { ListEntry, ListOptions } from './hold/list-lines.js';
-export type { LineKind } from './line/line-kinds.js';
+export type { Health, HealthOptions } from './client/health.js';
+export type { Hold } from './core/hold/hold.js';
+export { ignoreEnclosingHolds } from './core/hold/held-in-context.js';
+export type { TryOptions } from './core/hold/acquirer.js';
+export { ForcedRelease, ReleaseRequest } from './core/session/release-message.js';
+export type { TicketInfo } from './core/wait-queue/ticket-value.js';
+export type { Holder } from './core/session/holder.js';
+export type { ListEntry, ListOptions } from './client/list-wait-queues.js';
+export type { LineKind } from './core/wait-queue/kinds.js';
 export type { Lock } from './lock/lock.js';
 export type { LockOptions, ReentrantOptions } from './lock/options.js';
 export type { Candidate, CampaignOptions, Election, Leader, Observation } from './election/election.js';
@@ -45,11 +50,16 @@ export type { MultiHold, MultiLock, MultiLockState } from './lock/multi-lock.js'
 export type { LockDelayInfo, Mutex, MutexState } from './lock/mutex.js';
 export type { ReadHold, RwLock, RwLockState, WriteHold } from './lock/rw-lock.js';
 export type { PermitOptions, Semaphore, SemaphoreOptions, SemaphoreState } from './lock/semaphore.js';
-export type { Group, GroupOptions, JoinOptions } from './membership/group.js';
-export type { Membership } from './membership/membership.js';
-export type { GroupChange, Member, MemberList, UnreadableMember } from './membership/member-list.js';
-export type { ShardWork } from './membership/shard-workers.js';
-export type { ShardMember, ShardRunOptions, Shards, ShardState } from './membership/shards.js';
+export type { Group, GroupOptions, JoinOptions } from './shared-state/membership/group.js';
+export type { Membership } from './shared-state/membership/membership.js';
+export type {
+  GroupChange,
+  Member,
+  MemberList,
+  UnreadableMember,
+} from './shared-state/membership/member-list.js';
+export type { ShardWork } from './shared-state/membership/shard-workers.js';
+export type { ShardMember, ShardRunOptions, Shards, ShardState } from './shared-state/membership/shards.js';
 export type { Backoff, IfFailed } from './queue/model/records.js';
 export type { CronTiming, IntervalTiming, Timing } from './queue/schedule/calendar.js';
 export type { DeadLetters, DropOptions } from './queue/manage/dead-letters.js';
@@ -84,10 +94,10 @@ export type { NewSchedule, ScheduleEntry, ScheduleOptions } from './queue/schedu
 export type { WorkOptions } from './queue/worker/work.js';
 export type { RecipePriorityQueue } from './queue/go/recipe-priority-queue.js';
 export type { RecipeQueue } from './queue/go/recipe-queue.js';
-export type { LiveSettings, Settings, SettingsChange } from './config/live-settings.js';
-export type { Config, ConfigProblem, LiveValue } from './config/live-value.js';
-export type { ConfigOptions, ReadOptions, SettingsOptions } from './config/options.js';
-export type { SetOptions } from './config/writer.js';
+export type { LiveSettings, Settings, SettingsChange } from './shared-state/config/live-settings.js';
+export type { Config, ConfigProblem, LiveValue } from './shared-state/config/live-value.js';
+export type { ConfigOptions, ReadOptions, SettingsOptions } from './shared-state/config/options.js';
+export type { SetOptions } from './shared-state/config/writer.js';
 export type { BarrierRound, CyclicBarrier } from './barrier/cyclic-barrier.js';
 export type { DoubleBarrier } from './barrier/double-barrier.js';
 export type { BarrierProgress } from './barrier/arrival.js';
@@ -95,10 +105,10 @@ export type { ArrivalOptions, BarrierOptions } from './barrier/options.js';
 export type { BarrierEntry } from './barrier/barrier-entry.js';
 export type { CloseGateOptions, Gate } from './barrier/gate.js';
 export type { CountDownLatch, Latch, LatchOptions, LatchProgress } from './barrier/latch.js';
-export type { Counter, CounterState } from './counter/counter.js';
-export type { Ids, IdsOptions } from './counter/ids.js';
-export type { Rate } from './hold/tokens/rate.js';
-export type { RateLimiter, TakeOptions } from './rate/rate-limiter.js';
+export type { Counter, CounterState } from './shared-state/counter/counter.js';
+export type { Ids, IdsOptions } from './shared-state/counter/ids.js';
+export type { Rate } from './core/tokens/rate.js';
+export type { RateLimiter, TakeOptions } from './shared-state/rate/rate-limiter.js';
 export type { Place } from './base/keys.js';
 export type { WaitOptions } from './base/wait.js';
 export type { Bytes } from './base/bytes.js';
@@ -115,8 +125,8 @@ export type {
 } from './base/schema.js';
 export type { Runtime, Timer, TimerOptions } from './base/runtime.js';
 export type { DiagnosticEvents } from './base/diagnostics.js';
-export type { Etcd3Options } from './etcd/etcd3-options.js';
-export type { TlsOptions } from './etcd/tls.js';
+export type { Etcd3Options } from './transport/etcd/etcd3-options.js';
+export type { TlsOptions } from './transport/etcd/tls.js';
 
 export {
   AlreadyExistsError,

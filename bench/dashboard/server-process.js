@@ -1,6 +1,6 @@
 // Runs the server of `conclave ui` in its own process, and measures that process on request.
 import { connect } from '../../.modules/index.js';
-import { serveUi } from '../../.modules/ui/ui-server.js';
+import { serveUi } from '../../.modules/dashboard/ui/ui-server.js';
 import { watchForBlocks } from '../comparison/blocks.js';
 
 const conclave = await connect(process.argv[2]);

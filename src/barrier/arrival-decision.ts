@@ -1,6 +1,6 @@
 import { toText } from '../base/bytes.js';
 import { ticketNameIn } from '../base/keys.js';
-import { contentOf } from '../line/ticket-value.js';
+import { contentOf } from '../core/wait-queue/ticket-value.js';
 import { compare, put, type PutOp } from '../store/model/operations.js';
 import type { BarrierKeys } from './barrier-keys.js';
 import type { BarrierChange, BarrierState, StoredKey } from './barrier-state.js';

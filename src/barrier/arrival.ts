@@ -3,15 +3,15 @@ import { BrokenBarrierError, ConflictError, isConclaveError } from '../base/erro
 import type { Place } from '../base/keys.js';
 import { serializable } from '../base/serializable.js';
 import { checkOptions, raceWithGrace, type Wait, withGrace } from '../base/wait.js';
-import type { ClientContext } from '../hold/client-context.js';
-import { observe, type ObserveOptions } from '../hold/observe.js';
-import { sessionForWait } from '../hold/session-for-wait.js';
-import { withWait } from '../hold/with-wait.js';
-import { leaveLine } from '../line/remove-ticket.js';
-import { takeTicket } from '../line/take.js';
-import type { Ticket } from '../line/ticket.js';
-import { withRoom } from '../session/lease-pool.js';
-import type { Session } from '../session/session.js';
+import type { ClientContext } from '../core/context/client-context.js';
+import { observe, type ObserveOptions } from '../core/context/observe.js';
+import { sessionForWait } from '../core/context/session-for-wait.js';
+import { withWait } from '../core/context/with-wait.js';
+import { leaveLine } from '../core/wait-queue/remove-ticket.js';
+import { takeTicket } from '../core/wait-queue/create-ticket.js';
+import type { Ticket } from '../core/wait-queue/ticket.js';
+import { withRoom } from '../core/session/lease-pool.js';
+import type { Session } from '../core/session/session.js';
 import { prefix } from '../store/model/operations.js';
 import { AbandonedTickets, type PartyCall } from './abandoned-tickets.js';
 import {
@@ -22,7 +22,7 @@ import {
 } from './arrival-decision.js';
 import { type BackgroundCleanup, withBackgroundCleanup } from './background-cleanup.js';
 import { BarrierKeys, type BarrierKind } from './barrier-keys.js';
-import { BarrierLine } from './barrier-line.js';
+import { BarrierLine } from './barrier-wait-queue.js';
 import { BarrierState } from './barrier-state.js';
 import type { ArrivalOptions } from './options.js';
 import type { BarrierParty } from './outcome-value.js';

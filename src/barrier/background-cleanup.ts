@@ -1,4 +1,4 @@
-import type { Session } from '../session/session.js';
+import type { Session } from '../core/session/session.js';
 
 /** Collects cleanup work that continues after a call returns. */
 export interface BackgroundCleanup {

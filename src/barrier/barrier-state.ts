@@ -1,6 +1,6 @@
 import { toText } from '../base/bytes.js';
-import { compareTickets } from '../line/line.js';
-import { contentOf } from '../line/ticket-value.js';
+import { compareTickets } from '../core/wait-queue/wait-queue.js';
+import { contentOf } from '../core/wait-queue/ticket-value.js';
 import type { KeyValue, StoreEvent } from '../store/model/results.js';
 import type { BarrierKeys } from './barrier-keys.js';
 import { type BarrierParty, type Outcome, readOutcome } from './outcome-value.js';

@@ -1,6 +1,6 @@
 import { isConclaveError, type OutcomeUnknownError } from '../base/errors.js';
 import type { Wait } from '../base/wait.js';
-import type { ClientContext } from '../hold/client-context.js';
+import type { ClientContext } from '../core/context/client-context.js';
 import type { Compare, Op } from '../store/model/operations.js';
 import { isUnavailableOrUnknown, retry } from '../store/request/retry.js';
 

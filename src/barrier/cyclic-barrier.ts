@@ -1,6 +1,6 @@
 import type { Place } from '../base/keys.js';
 import { serializable } from '../base/serializable.js';
-import type { ClientContext } from '../hold/client-context.js';
+import type { ClientContext } from '../core/context/client-context.js';
 import { type BarrierProgress, Arrival } from './arrival.js';
 import { type ArrivalOptions, type BarrierOptions, checkParties } from './options.js';
 

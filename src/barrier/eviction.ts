@@ -2,7 +2,7 @@ import { ResourceExhaustedError } from '../base/errors.js';
 import { ticketNameIn } from '../base/keys.js';
 import type { Runtime } from '../base/runtime.js';
 import type { Wait } from '../base/wait.js';
-import { Line } from '../line/line.js';
+import { Line } from '../core/wait-queue/wait-queue.js';
 import { compare, type Op, put, remove, txn } from '../store/model/operations.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';
 import { fastBackoff, isUnavailableOrUnknown, retry } from '../store/request/retry.js';

@@ -2,17 +2,17 @@ import { type AbortOptions, signalOf } from '../base/abort-options.js';
 import { AlreadyExistsError, isConclaveError } from '../base/errors.js';
 import { gateKey, type Place, placeText } from '../base/keys.js';
 import { checkOptions, checkSignal, type Wait, type WaitOptions } from '../base/wait.js';
-import { perConnection } from '../hold/per-connection.js';
-import { writeInOrder } from '../hold/write-in-order.js';
-import { withWait } from '../hold/with-wait.js';
-import type { ClientContext } from '../hold/client-context.js';
-import { Line, type LineState } from '../line/line.js';
+import { perConnection } from '../core/context/per-client.js';
+import { writeInOrder } from '../core/commit/write-in-order.js';
+import { withWait } from '../core/context/with-wait.js';
+import type { ClientContext } from '../core/context/client-context.js';
+import { Line, type LineState } from '../core/wait-queue/wait-queue.js';
 import {
   commitExactlyOnce,
   commitExactlyOnceAcrossSessions,
   type ExactlyOnceResult,
-} from '../hold/exactly-once.js';
-import { describeTicket, encodeTicket } from '../line/ticket-value.js';
+} from '../core/commit/exactly-once.js';
+import { describeTicket, encodeTicket } from '../core/wait-queue/ticket-value.js';
 import { compare, get, type Op, put, remove } from '../store/model/operations.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';
 import type { KeyValue, OpResult } from '../store/model/results.js';

@@ -1,7 +1,7 @@
 import { toText } from '../base/bytes.js';
 import { isConclaveError } from '../base/errors.js';
-import type { ClientContext } from '../hold/client-context.js';
-import { type Line, type LineState, maxShortLineKeys, unread } from '../line/line.js';
+import type { ClientContext } from '../core/context/client-context.js';
+import { type Line, type LineState, maxShortLineKeys, unread } from '../core/wait-queue/wait-queue.js';
 import { get, prefix } from '../store/model/operations.js';
 import { type KeyValue, kvsOf } from '../store/model/results.js';
 import { mirror, type RangeState } from '../store/read/mirror.js';

@@ -1,9 +1,9 @@
 import { Cancellation } from '../base/cancellation.js';
 import type { Wait } from '../base/wait.js';
 import { whenAborted } from '../base/when-aborted.js';
-import { type Line, type LineState, unread } from '../line/line.js';
-import type { LineViews } from '../line/line-view.js';
-import type { Session } from '../session/session.js';
+import { type Line, type LineState, unread } from '../core/wait-queue/wait-queue.js';
+import type { LineViews } from '../core/wait-queue/view.js';
+import type { Session } from '../core/session/session.js';
 import type { BarrierKeys } from './barrier-keys.js';
 import { type BarrierChange, BarrierState } from './barrier-state.js';
 import type { Decision } from './decision.js';

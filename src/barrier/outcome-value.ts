@@ -1,7 +1,7 @@
 import { toText } from '../base/bytes.js';
 import { ticketNameIn } from '../base/keys.js';
-import { contentOf } from '../line/ticket-value.js';
-import type { Holder } from '../session/holder.js';
+import { contentOf } from '../core/wait-queue/ticket-value.js';
+import type { Holder } from '../core/session/holder.js';
 import type { KeyValue } from '../store/model/results.js';
 
 /** A party of a barrier, as recorded in an outcome. */

@@ -1,9 +1,9 @@
 import { toText } from '../base/bytes.js';
 import { ticketNameIn } from '../base/keys.js';
 import type { Wait } from '../base/wait.js';
-import { takeTicketIf } from '../line/take.js';
-import { Ticket, type TicketRequest } from '../line/ticket.js';
-import type { Session } from '../session/session.js';
+import { takeTicketIf } from '../core/wait-queue/create-ticket.js';
+import { Ticket, type TicketRequest } from '../core/wait-queue/ticket.js';
+import type { Session } from '../core/session/session.js';
 import { compare, type Op, prefix, put, type PutOp, remove, txn } from '../store/model/operations.js';
 import type { Store } from '../store/store.js';
 import type { BarrierKeys } from './barrier-keys.js';

@@ -1,5 +1,5 @@
 import type { Timer } from '../base/runtime.js';
-import type { Session } from '../session/session.js';
+import type { Session } from '../core/session/session.js';
 import { compare, type GetOp } from '../store/model/operations.js';
 import { type KeyValue, kvsOf } from '../store/model/results.js';
 import { backoffMs, fastBackoff, isUnavailableOrUnknown } from '../store/request/retry.js';

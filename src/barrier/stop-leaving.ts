@@ -1,4 +1,4 @@
-import type { Ticket } from '../line/ticket.js';
+import type { Ticket } from '../core/wait-queue/ticket.js';
 import { compare, get, prefix, put } from '../store/model/operations.js';
 import { kvsOf, type OpResult } from '../store/model/results.js';
 import { fastBackoff, isUnavailableOrUnknown, retry } from '../store/request/retry.js';

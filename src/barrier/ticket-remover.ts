@@ -1,5 +1,5 @@
-import { leaveLine } from '../line/remove-ticket.js';
-import type { Ticket } from '../line/ticket.js';
+import { leaveLine } from '../core/wait-queue/remove-ticket.js';
+import type { Ticket } from '../core/wait-queue/ticket.js';
 
 /**
  * Removes the tickets of local parties that finish together. Only the last removal also deletes the barrier's

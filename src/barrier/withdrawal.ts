@@ -1,5 +1,5 @@
 import { ticketNameIn } from '../base/keys.js';
-import type { Ticket, TicketEntry } from '../line/ticket.js';
+import type { Ticket, TicketEntry } from '../core/wait-queue/ticket.js';
 import { kvsOf } from '../store/model/results.js';
 import { compare, type Compare, type Op, put, remove, txn } from '../store/model/operations.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';

@@ -1,9 +1,9 @@
 import { Registry } from '../base/registry.js';
-import type { Admission } from '../hold/acquirer.js';
-import { describeBlockers } from '../hold/wait-messages.js';
-import { type Line, type LineState, positionOf } from '../line/line.js';
-import type { Ticket } from '../line/ticket.js';
-import type { Session } from '../session/session.js';
+import type { Admission } from '../core/hold/acquirer.js';
+import { describeBlockers } from '../core/hold/wait-messages.js';
+import { type Line, type LineState, positionOf } from '../core/wait-queue/wait-queue.js';
+import type { Ticket } from '../core/wait-queue/ticket.js';
+import type { Session } from '../core/session/session.js';
 import { WaitingCandidates } from './waiting-candidates.js';
 import { yieldTicket } from './yield-ticket.js';
 

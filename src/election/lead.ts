@@ -1,6 +1,6 @@
 import { checkOptions } from '../base/wait.js';
-import type { ClientContext } from '../hold/client-context.js';
-import { checkWheneverHeld, wheneverHeld, type WheneverHeldOptions } from '../hold/whenever-held.js';
+import type { ClientContext } from '../core/context/client-context.js';
+import { checkWheneverHeld, wheneverHeld, type WheneverHeldOptions } from '../core/hold/whenever-held.js';
 import type { Leadership } from './leadership.js';
 
 /**

@@ -1,5 +1,5 @@
 import { toText } from '../base/bytes.js';
-import { contentOf } from '../line/ticket-value.js';
+import { contentOf } from '../core/wait-queue/ticket-value.js';
 import type { KeyValue } from '../store/model/results.js';
 
 // The oldest ticket always leads. Candidates establish any other order themselves, by yielding: a candidate

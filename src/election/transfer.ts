@@ -1,9 +1,9 @@
 import { toText } from '../base/bytes.js';
 import { isConclaveError, NotFoundError, ResourceExhaustedError } from '../base/errors.js';
 import { raceSignal, type Wait } from '../base/wait.js';
-import type { Line, LineState } from '../line/line.js';
-import { contentOf, withFields } from '../line/ticket-value.js';
-import type { Ticket } from '../line/ticket.js';
+import type { Line, LineState } from '../core/wait-queue/wait-queue.js';
+import { contentOf, withFields } from '../core/wait-queue/ticket-value.js';
+import type { Ticket } from '../core/wait-queue/ticket.js';
 import { compare, get, put } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';

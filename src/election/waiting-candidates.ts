@@ -1,9 +1,9 @@
 import { toText } from '../base/bytes.js';
 import { Cancellation, type Signal } from '../base/cancellation.js';
 import { raceSignal } from '../base/wait.js';
-import type { LineView } from '../line/line-view.js';
-import { type LineState, positionOf, unread } from '../line/line.js';
-import type { Ticket } from '../line/ticket.js';
+import type { LineView } from '../core/wait-queue/view.js';
+import { type LineState, positionOf, unread } from '../core/wait-queue/wait-queue.js';
+import type { Ticket } from '../core/wait-queue/ticket.js';
 import type { KeyValue } from '../store/model/results.js';
 import { type Order, orderOf } from './order.js';
 

@@ -1,8 +1,8 @@
 import { ResourceExhaustedError } from '../base/errors.js';
 import { ticketNameIn } from '../base/keys.js';
-import { readStrategyOf } from '../line/take-reads.js';
-import { contentOf, withFields } from '../line/ticket-value.js';
-import { readsOf, Ticket } from '../line/ticket.js';
+import { readStrategyOf } from '../core/wait-queue/read-strategy.js';
+import { contentOf, withFields } from '../core/wait-queue/ticket-value.js';
+import { readsOf, Ticket } from '../core/wait-queue/ticket.js';
 import { compare, put, remove, txn } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';

@@ -5,14 +5,14 @@ import { checkIntegerRange } from '../base/numbers.js';
 import { serializable } from '../base/serializable.js';
 import { checkOptions, type WaitOptions } from '../base/wait.js';
 import { compare, type Op, prefix, put, type PutOp, txn } from '../store/model/operations.js';
-import { Acquirer, type TryOptions } from '../hold/acquirer.js';
-import { writeInOrder } from '../hold/write-in-order.js';
-import type { ClientContext } from '../hold/client-context.js';
-import { type TicketSpec, ticketSpec } from '../line/ticket-spec.js';
-import { Hold } from '../hold/hold.js';
-import type { Line, LineState } from '../line/line.js';
-import { lineOf } from '../line/line-kinds.js';
-import { commitExactlyOnceAcrossSessions } from '../hold/exactly-once.js';
+import { Acquirer, type TryOptions } from '../core/hold/acquirer.js';
+import { writeInOrder } from '../core/commit/write-in-order.js';
+import type { ClientContext } from '../core/context/client-context.js';
+import { type TicketSpec, ticketSpec } from '../core/wait-queue/ticket-spec.js';
+import { Hold } from '../core/hold/hold.js';
+import type { Line, LineState } from '../core/wait-queue/wait-queue.js';
+import { lineOf } from '../core/wait-queue/kinds.js';
+import { commitExactlyOnceAcrossSessions } from '../core/commit/exactly-once.js';
 import {
   dividePermits,
   limitBefore,
@@ -20,8 +20,8 @@ import {
   limitRevisionIn,
   totalWeight,
   withinLimit,
-} from '../line/rules.js';
-import { readTicket, type TicketInfo } from '../line/ticket-value.js';
+} from '../core/wait-queue/rules.js';
+import { readTicket, type TicketInfo } from '../core/wait-queue/ticket-value.js';
 
 export interface SemaphoreOptions {
   /**

@@ -1,5 +1,5 @@
-import type { Engine } from '../memory/engine.js';
-import { etcdError } from '../memory/etcd-error.js';
+import type { Engine } from '../transport/memory/engine.js';
+import { etcdError } from '../transport/memory/etcd-error.js';
 import { type Span, spanOf } from '../store/model/key-text.js';
 import { type KeyRange, type Op, prefix } from '../store/model/operations.js';
 import {

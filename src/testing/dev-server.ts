@@ -1,4 +1,4 @@
-import { DevServer, type DevServerOptions } from '../server/dev-server.js';
+import { DevServer, type DevServerOptions } from '../dev-server/dev-server.js';
 
 export type { DevServer, DevServerOptions };
 

@@ -1,5 +1,5 @@
-import { Conclave } from '../conclave.js';
-import type { Engine } from '../memory/engine.js';
+import { Conclave } from '../client/conclave.js';
+import type { Engine } from '../transport/memory/engine.js';
 import { get, prefix, put, remove } from '../store/model/operations.js';
 import { type Method, TransportError } from '../store/transport.js';
 import type { CallFilter, FaultEffect, Fault, Target } from './call-faults.js';

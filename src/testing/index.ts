@@ -19,5 +19,5 @@ export type { Activity, PeerRuntime } from './peer-runtime.js';
 export { Random } from './random.js';
 export { type Drain, VirtualClock } from './virtual-clock.js';
 export type { Probe } from '../base/probes.js';
-export type { Engine } from '../memory/engine.js';
+export type { Engine } from '../transport/memory/engine.js';
 export type { Calls, KeepAliveCommand, WatchRequest } from '../store/transport.js';

@@ -1,5 +1,5 @@
 import { isPersistentKey } from '../base/keys.js';
-import type { Engine } from '../memory/engine.js';
+import type { Engine } from '../transport/memory/engine.js';
 import { get, type Op, prefix } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
 import type { Peer } from './peer.js';

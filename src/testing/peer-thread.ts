@@ -1,11 +1,11 @@
-import { Keeper } from '../session/keeper.js';
+import { Keeper } from '../core/session/keeper.js';
 import type {
   FromThread,
   KeeperSettings,
   Thread,
   ThreadListener,
   ToThread,
-} from '../session/thread-protocol.js';
+} from '../core/session/thread-protocol.js';
 import type { Transport } from '../store/transport.js';
 import type { PeerRuntime } from './peer-runtime.js';
 

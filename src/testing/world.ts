@@ -1,8 +1,8 @@
 import { sleep } from '../base/runtime.js';
-import { Conclave, type ConclaveOptions } from '../conclave.js';
+import { Conclave, type ConclaveOptions } from '../client/conclave.js';
 import type { Probe } from '../base/probes.js';
-import { Engine } from '../memory/engine.js';
-import { MemoryTransport } from '../memory/transport.js';
+import { Engine } from '../transport/memory/engine.js';
+import { MemoryTransport } from '../transport/memory/transport.js';
 import { Store } from '../store/store.js';
 import type { Transport, WatchRequest } from '../store/transport.js';
 import { AccessControl } from './access-control.js';

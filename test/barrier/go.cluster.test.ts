@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 
-import type { Conclave } from '../../src/conclave.js';
-import { connect } from '../../src/connect.js';
+import type { Conclave } from '../../src/client/conclave.js';
+import { connect } from '../../src/client/connect.js';
 import type { Gate } from '../../src/barrier/gate.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { GoBuild, type GoProgram } from '../support/rig/go-program.js';

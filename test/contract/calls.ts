@@ -1,4 +1,4 @@
-import type { Conclave } from '../../src/conclave.js';
+import type { Conclave } from '../../src/client/conclave.js';
 import type { Delivery } from '../../src/queue/worker/delivery.js';
 import { prefix, put } from '../../src/store/model/operations.js';
 

@@ -1,5 +1,5 @@
 import { whenAborted } from '../../src/base/when-aborted.js';
-import type { Hold } from '../../src/hold/hold.js';
+import type { Hold } from '../../src/core/hold/hold.js';
 import type { Row, Turn } from './row.js';
 import type { Client, Scene } from './scene.js';
 

@@ -7,8 +7,8 @@ import {
   toText,
   type WorkOptions,
 } from '../../src/index.js';
-import { Mvcc } from '../../src/memory/mvcc.js';
-import { runCoordinator } from '../../src/node-cron/index.js';
+import { Mvcc } from '../../src/transport/memory/mvcc.js';
+import { runCoordinator } from '../../src/integrations/node-cron/index.js';
 import { World } from '../../src/testing/index.js';
 
 /** One of the processes that use a primitive in a loop. */

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll } from 'vitest';
 import { systemRuntime } from '../../src/base/runtime.js';
-import { EtcdTransport } from '../../src/etcd/transport.js';
+import { EtcdTransport } from '../../src/transport/etcd/transport.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { guardMs } from '../support/rig/patience.js';
 import { primitivesContract } from './primitives.contract.js';

@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { Engine } from '../../src/memory/engine.js';
-import { MemoryTransport } from '../../src/memory/transport.js';
+import { Engine } from '../../src/transport/memory/engine.js';
+import { MemoryTransport } from '../../src/transport/memory/transport.js';
 import { primitivesContract } from './primitives.contract.js';
 
 primitivesContract({

@@ -1,6 +1,6 @@
 import { it } from 'vitest';
-import type { Conclave } from '../../src/conclave.js';
-import type { Hold } from '../../src/hold/hold.js';
+import type { Conclave } from '../../src/client/conclave.js';
+import type { Hold } from '../../src/core/hold/hold.js';
 
 /** What the contract passes to one participant. */
 export interface Turn {

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { Primitives } from '../../src/primitives.js';
+import { Primitives } from '../../src/client/primitives.js';
 import { World } from '../../src/testing/world.js';
 import { methods } from './calls.js';
 import { rows } from './rows.js';
@@ -21,7 +21,7 @@ it('has a row for every factory method', async () => {
 it('has a row for every class that a factory method returns', async () => {
   await using world = await World.open();
   const client = await world.client();
-  const source = ['src/primitives.ts', 'src/membership/group.ts']
+  const source = ['src/client/primitives.ts', 'src/shared-state/membership/group.ts']
     .map((file) => readFileSync(file, 'utf8'))
     .join('');
   const returned =

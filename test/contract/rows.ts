@@ -1,7 +1,7 @@
 import { toText } from '../../src/base/bytes.js';
 import { AlreadyExistsError } from '../../src/base/errors.js';
-import type { Conclave } from '../../src/conclave.js';
-import type { Hold } from '../../src/hold/hold.js';
+import type { Conclave } from '../../src/client/conclave.js';
+import type { Hold } from '../../src/core/hold/hold.js';
 import { prefix } from '../../src/store/model/operations.js';
 import { type NotApplicable, type Register, type Row, row, type Turn } from './row.js';
 

@@ -2,7 +2,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect } from 'vitest';
 import { toText } from '../../src/base/bytes.js';
 import type { Runtime, Timer } from '../../src/base/runtime.js';
-import { Conclave } from '../../src/conclave.js';
+import { Conclave } from '../../src/client/conclave.js';
 import { prefix } from '../../src/store/model/operations.js';
 import type { Transport } from '../../src/store/transport.js';
 import { PeerRuntime } from '../../src/testing/peer-runtime.js';

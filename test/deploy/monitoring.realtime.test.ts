@@ -4,12 +4,12 @@ import { describe, expect, it } from 'vitest';
 
 import { parse } from 'yaml';
 
-import { Metrics } from '../../src/ui/metrics.js';
-import { documentedTable } from '../project/operations/document.js';
+import { Metrics } from '../../src/dashboard/ui/metrics.js';
+import { documentedTable } from '../operations/document.js';
 import { root, run } from '../project/program.js';
 import { snippetsOf } from '../project/snippets.js';
-import { FakeOverview } from '../ui/fake-overview.js';
-import { parseMetrics } from '../ui/metrics-text.js';
+import { FakeOverview } from '../dashboard/ui/fake-overview.js';
+import { parseMetrics } from '../dashboard/ui/metrics-text.js';
 import { etcdSeries } from './etcd-series.js';
 import { programSeries } from './program-series.js';
 import { parseQuery, type Series } from './promql.js';

@@ -1,4 +1,4 @@
-import { everyMetric } from '../otel/every-metric.js';
+import { everyMetric } from '../integrations/otel/every-metric.js';
 import type { Series } from './promql.js';
 
 /**

@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 
-import type { Conclave } from '../../src/conclave.js';
-import { connect } from '../../src/connect.js';
+import type { Conclave } from '../../src/client/conclave.js';
+import { connect } from '../../src/client/connect.js';
 import type { Election } from '../../src/election/election.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { EtcdctlCandidate, EtcdctlOnlooker } from '../support/rig/etcdctl-program.js';

@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 
-import type { Conclave } from '../../src/conclave.js';
-import { connect } from '../../src/connect.js';
+import type { Conclave } from '../../src/client/conclave.js';
+import { connect } from '../../src/client/connect.js';
 import type { Election } from '../../src/election/election.js';
 import { put } from '../../src/store/model/operations.js';
 import { Cluster } from '../support/rig/cluster.js';

@@ -1,5 +1,5 @@
 import { type Runtime, systemRuntime } from '../../src/base/runtime.js';
-import { Conclave } from '../../src/conclave.js';
+import { Conclave } from '../../src/client/conclave.js';
 import type { Method } from '../../src/store/transport.js';
 import type { Backend } from '../store/contract.js';
 import { RecordingTransport } from '../support/rig/recording-transport.js';

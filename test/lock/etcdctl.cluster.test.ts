@@ -2,8 +2,8 @@ import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
 import { toText } from '../../src/base/bytes.js';
-import type { Conclave } from '../../src/conclave.js';
-import { connect } from '../../src/connect.js';
+import type { Conclave } from '../../src/client/conclave.js';
+import { connect } from '../../src/client/connect.js';
 import { get } from '../../src/store/model/operations.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { EtcdctlLock } from '../support/rig/etcdctl-program.js';

@@ -1,9 +1,9 @@
 import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 
-import type { Conclave } from '../../src/conclave.js';
-import { connect } from '../../src/connect.js';
-import type { Hold } from '../../src/hold/hold.js';
+import type { Conclave } from '../../src/client/conclave.js';
+import { connect } from '../../src/client/connect.js';
+import type { Hold } from '../../src/core/hold/hold.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { Proxy } from '../support/rig/proxy.js';
 import { patience } from '../support/rig/patience.js';

@@ -2,9 +2,9 @@ import { once } from 'node:events';
 import { expect } from 'vitest';
 
 import { systemRuntime } from '../../src/base/runtime.js';
-import { Conclave } from '../../src/conclave.js';
-import type { ConclaveOptions } from '../../src/conclave.js';
-import { EtcdTransport } from '../../src/etcd/transport.js';
+import { Conclave } from '../../src/client/conclave.js';
+import type { ConclaveOptions } from '../../src/client/conclave.js';
+import { EtcdTransport } from '../../src/transport/etcd/transport.js';
 import type { Mutex, MutexState } from '../../src/lock/mutex.js';
 import { eventually } from '../support/eventually.js';
 import { guardMs } from '../support/rig/patience.js';

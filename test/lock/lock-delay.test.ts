@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Conclave, Mutex } from '../../src/index.js';
-import { Hold } from '../../src/hold/hold.js';
+import { Hold } from '../../src/core/hold/hold.js';
 import { World } from '../../src/testing/index.js';
 import {
   delayOf,

@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest';
-import { LocalQueues } from '../../src/hold/local-queue.js';
+import { LocalQueues } from '../../src/core/context/local-queue.js';
 import type { Conclave, Hold } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { opened, permitLine, rwLine, standing } from './lines.js';

@@ -1,7 +1,7 @@
 import { setImmediate as later } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 
-import { connect } from '../../src/connect.js';
+import { connect } from '../../src/client/connect.js';
 import { useVirtualClock } from '../support/virtual-clock.js';
 
 useVirtualClock();

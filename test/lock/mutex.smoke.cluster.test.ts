@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { expect, it } from 'vitest';
 
-import { connect } from '../../src/connect.js';
+import { connect } from '../../src/client/connect.js';
 import { prefix } from '../../src/store/model/operations.js';
 import { Client } from '../support/rig/client.js';
 import { startServer } from '../support/rig/server.js';

@@ -1,9 +1,9 @@
 import { setImmediate as settled } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 
-import { Conclave } from '../../src/conclave.js';
-import { Engine } from '../../src/memory/engine.js';
-import { MemoryTransport } from '../../src/memory/transport.js';
+import { Conclave } from '../../src/client/conclave.js';
+import { Engine } from '../../src/transport/memory/engine.js';
+import { MemoryTransport } from '../../src/transport/memory/transport.js';
 import { TransportError } from '../../src/store/transport.js';
 import { ManualRuntime } from '../support/fixtures/manual-runtime.js';
 import { RecordingTransport } from '../support/rig/recording-transport.js';

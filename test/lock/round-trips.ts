@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
 import { systemRuntime } from '../../src/base/runtime.js';
 import type { Mutex } from '../../src/lock/mutex.js';
-import type { Hold } from '../../src/hold/hold.js';
+import type { Hold } from '../../src/core/hold/hold.js';
 import type { Method } from '../../src/store/transport.js';
 import { eventually } from '../support/eventually.js';
 import type { Backend } from '../store/contract.js';

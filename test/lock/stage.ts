@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, expect } from 'vitest';
 import { systemRuntime } from '../../src/base/runtime.js';
-import { Conclave } from '../../src/conclave.js';
+import { Conclave } from '../../src/client/conclave.js';
 import type { Place } from '../../src/index.js';
 import { prefix } from '../../src/store/model/operations.js';
 import type { Backend } from '../store/contract.js';

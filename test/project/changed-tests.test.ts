@@ -7,8 +7,8 @@ import { root } from './program.js';
 it.each([
   [['src/lock/mutex.ts', 'test/lock/order.test.ts'], ['test/lock/']],
   [
-    ['src/queue/maintenance/a.ts', 'src/line/rules.ts'],
-    ['test/line/', 'test/lock/', 'test/queue/'],
+    ['src/queue/maintenance/a.ts', 'src/core/wait-queue/rules.ts'],
+    ['test/core/', 'test/lock/', 'test/queue/', 'test/shared-state/rate/'],
   ],
   [['docs/guide/locks.md', 'test/README.md'], ['test/project/']],
   [['src/lock/mutex.ts', 'test/support/eventually.ts'], ['test/']],

@@ -20,13 +20,13 @@ import {
 import { BarrierKeys } from '../../src/barrier/barrier-keys.js';
 import { encodeOutcome } from '../../src/barrier/outcome-value.js';
 import { type Conclave, connect, type Delivery, prefix, toText } from '../../src/index.js';
-import { GroupLayout } from '../../src/membership/group-layout.js';
-import { ShardsLayout } from '../../src/membership/shards-layout.js';
+import { GroupLayout } from '../../src/shared-state/membership/group-layout.js';
+import { ShardsLayout } from '../../src/shared-state/membership/shards-layout.js';
 import { QueueLayout } from '../../src/queue/model/keys.js';
 import { itemName, itemPrefix, nextItemName, priorityKeys } from '../../src/queue/go/recipe-keys.js';
-import { lineOf } from '../../src/line/line-kinds.js';
-import { encodeMessage } from '../../src/session/release-message.js';
-import { encodeTicket } from '../../src/line/ticket-value.js';
+import { lineOf } from '../../src/core/wait-queue/kinds.js';
+import { encodeMessage } from '../../src/core/session/release-message.js';
+import { encodeTicket } from '../../src/core/wait-queue/ticket-value.js';
 import { World } from '../../src/testing/index.js';
 import { eventually } from '../support/eventually.js';
 import { useVirtualClock } from '../support/virtual-clock.js';

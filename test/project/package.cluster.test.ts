@@ -37,12 +37,13 @@ describe('the tarball', () => {
   });
 
   it('has the entry files and a few chunks, with source maps and declarations', () => {
-    const entryPoints = ['', 'nestjs/', 'node-cron/', 'otel/', 'outbox/', 'testing/', 'ui/'];
+    const integrations = ['nestjs', 'node-cron', 'otel', 'outbox'].map((name) => `integrations/${name}/`);
+    const entryPoints = ['', 'testing/', 'dashboard/ui/', ...integrations];
     const chunks = ['dashboard', 'dev-server', 'errors', 'primitives', 'store'];
     const generated = ['handler-programs', 'page-files', 'rolldown-runtime'];
     const modules = [
       ...entryPoints.map((folder) => `${folder}index`),
-      ...['cli/main', 'thread/launcher', 'thread/main'],
+      ...['cli/main', 'client/thread/launcher', 'client/thread/main'],
       ...[...chunks, ...generated].map((name) => `chunks/${name}`),
     ];
     const files = packed.filter((path) => path.startsWith('dist/') && !/\.(d\.ts|js\.map)$/.test(path));
@@ -221,7 +222,7 @@ describe('the installed package', () => {
     const sources = ['errors', 'primitives', 'store'].flatMap(
       (name) => (JSON.parse(readPacked(`dist/chunks/${name}.js.map`)) as { sources: string[] }).sources,
     );
-    const others = /\/src\/(ui|overview|otel|nestjs|node-cron|outbox|thread|server|cli|testing)\//;
+    const others = /\/src\/(dashboard|integrations|client\/thread|dev-server|cli|testing)\//;
     expect(sources.filter((path) => others.test(path))).toEqual([]);
     const peers = ['@opentelemetry', '@nestjs', 'node-cron', 'preact'];
     expect(peers.filter((name) => existsSync(join(consumer.folder, 'node_modules', name)))).toEqual([]);

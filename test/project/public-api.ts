@@ -7,11 +7,11 @@ import { namesIn } from './released/declarations.js';
 const entries = {
   conclave: 'src/index.ts',
   'conclave/testing': 'src/testing/index.ts',
-  'conclave/ui': 'src/ui/index.ts',
-  'conclave/otel': 'src/otel/index.ts',
-  'conclave/nestjs': 'src/nestjs/index.ts',
-  'conclave/node-cron': 'src/node-cron/index.ts',
-  'conclave/outbox': 'src/outbox/index.ts',
+  'conclave/ui': 'src/dashboard/ui/index.ts',
+  'conclave/otel': 'src/integrations/otel/index.ts',
+  'conclave/nestjs': 'src/integrations/nestjs/index.ts',
+  'conclave/node-cron': 'src/integrations/node-cron/index.ts',
+  'conclave/outbox': 'src/integrations/outbox/index.ts',
 };
 
 /** A source file, with the names that it declares and the names that it imports or re-exports. */

@@ -39,8 +39,8 @@ describe('npm run verify', () => {
   });
 
   it('passes filters to a part', async () => {
-    expect(await verify(['mutants', 'src/lock', 'src/hold'])).toContain(
-      'test:mutants -- src/lock src/hold\n',
+    expect(await verify(['mutants', 'src/lock', 'src/core/hold'])).toContain(
+      'test:mutants -- src/lock src/core/hold\n',
     );
   });
 

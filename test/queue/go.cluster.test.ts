@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { systemRuntime } from '../../src/base/runtime.js';
-import { EtcdTransport } from '../../src/etcd/transport.js';
+import { EtcdTransport } from '../../src/transport/etcd/transport.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { GoBuild, type GoProgram } from '../support/rig/go-program.js';
 import { guardMs, patience } from '../support/rig/patience.js';

@@ -1,6 +1,6 @@
 import { describe, expect, expectTypeOf, it, vi } from 'vitest';
 import type { Delivery, JobPage, JobsByState, JobsOptions, Queue } from '../../src/index.js';
-import { openOverview } from '../../src/overview/open-overview.js';
+import { openOverview } from '../../src/dashboard/overview/open-overview.js';
 import { World } from '../../src/testing/index.js';
 import { mentioning } from '../support/mentioning.js';
 

@@ -14,7 +14,7 @@ import {
   type QueueOptions,
   type StandardSchema,
 } from '../../src/index.js';
-import { contentOf } from '../../src/line/ticket-value.js';
+import { contentOf } from '../../src/core/wait-queue/ticket-value.js';
 import { Pool } from '../../src/queue/worker/processes/pool.js';
 import { VirtualClock } from '../../src/testing/index.js';
 import { programFolder } from '../project/program.js';

@@ -1,11 +1,11 @@
 import { expect, it, vi } from 'vitest';
 import { HoldLostError } from '../../src/index.js';
-import { Primitives } from '../../src/primitives.js';
+import { Primitives } from '../../src/client/primitives.js';
 import { Grace } from '../../src/queue/worker/processes/grace.js';
 import { inherited, inheritedText } from '../../src/queue/worker/processes/node-options.js';
 import { packError, unpackError } from '../../src/queue/worker/processes/packed-error.js';
 import { ProgressReporter } from '../../src/queue/worker/processes/child/progress-reporter.js';
-import { abortTimeoutMs } from '../../src/shutdown/shutdown.js';
+import { abortTimeoutMs } from '../../src/client/shutdown/shutdown.js';
 import { World } from '../../src/testing/index.js';
 
 it.each([

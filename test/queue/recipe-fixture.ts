@@ -2,7 +2,7 @@ import { type Runtime, systemRuntime } from '../../src/base/runtime.js';
 import { toText } from '../../src/base/bytes.js';
 import { RecipePriorityQueue } from '../../src/queue/go/recipe-priority-queue.js';
 import { RecipeQueue } from '../../src/queue/go/recipe-queue.js';
-import { ClientContext } from '../../src/hold/client-context.js';
+import { ClientContext } from '../../src/core/context/client-context.js';
 import { prefix } from '../../src/store/model/operations.js';
 import { Store } from '../../src/store/store.js';
 import type { Transport } from '../../src/store/transport.js';

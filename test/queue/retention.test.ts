@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { ClientContext } from '../../src/hold/client-context.js';
+import { ClientContext } from '../../src/core/context/client-context.js';
 import { Retention } from '../../src/queue/model/retention.js';
 import { Store } from '../../src/store/store.js';
 import { World } from '../../src/testing/index.js';

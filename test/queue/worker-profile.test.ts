@@ -1,7 +1,7 @@
 import { queryObjects } from 'node:v8';
 import { describe, expect, it } from 'vitest';
 import { type Conclave, type Delivery, FailJob, prefix, type Queue, toText } from '../../src/index.js';
-import { contentOf } from '../../src/line/ticket-value.js';
+import { contentOf } from '../../src/core/wait-queue/ticket-value.js';
 import { type WorkerProfile, workerProfileIn } from '../../src/queue/model/worker-profile.js';
 import { maxErrorLength, WorkerStats } from '../../src/queue/worker/worker-stats.js';
 import { maxProfileBytes } from '../../src/queue/worker/worker-ticket.js';

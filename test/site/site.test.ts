@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { root } from '../project/program.js';
-import { Chromium } from '../ui/page/browser.js';
+import { Chromium } from '../dashboard/ui/page/browser.js';
 
 const built = join(root, 'site/dist');
 if (!existsSync(built)) throw new Error('The site is not built. Run npm run docs first.');

@@ -1,7 +1,7 @@
 import { systemRuntime } from '../../src/base/runtime.js';
-import { EtcdTransport } from '../../src/etcd/transport.js';
-import { Engine } from '../../src/memory/engine.js';
-import { MemoryTransport } from '../../src/memory/transport.js';
+import { EtcdTransport } from '../../src/transport/etcd/transport.js';
+import { Engine } from '../../src/transport/memory/engine.js';
+import { MemoryTransport } from '../../src/transport/memory/transport.js';
 import { startServer } from '../support/rig/server.js';
 import type { Backend } from './contract.js';
 

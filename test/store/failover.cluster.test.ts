@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { memberProbe } from '../../src/store/request/proof.js';
-import { Secured } from '../project/security/fixture.js';
+import { Secured } from '../security/fixture.js';
 import { selectVersions, skipWithout } from '../support/rig/etcd-version.js';
 
 it.for(selectVersions(['installed', '3.6']))(

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 
 import { AuthError, type Conclave } from '../../src/index.js';
-import { Secured } from '../project/security/fixture.js';
+import { Secured } from '../security/fixture.js';
 import { selectVersions, skipWithout } from '../support/rig/etcd-version.js';
 
 /** Acquires 20 locks concurrently and returns the number of distinct revisions of their tickets. */

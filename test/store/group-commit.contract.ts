@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { toText } from '../../src/base/bytes.js';
 import { isConclaveError } from '../../src/base/errors.js';
 import { systemRuntime } from '../../src/base/runtime.js';
-import { Engine } from '../../src/memory/engine.js';
+import { Engine } from '../../src/transport/memory/engine.js';
 import {
   compare,
   type Compare,

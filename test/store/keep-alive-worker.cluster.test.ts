@@ -17,7 +17,7 @@ const program = `
   const load = (file) => import(new URL(file, workerData.modules).href);
   void (async () => {
     const [{ systemRuntime: runtime }, { EtcdTransport }, { Endpoints }, { HighWater }, { KeepAlive }] = await Promise.all(
-      ['base/runtime.js', 'etcd/transport.js', 'store/request/endpoints.js', 'store/request/high-water.js', 'store/lease/keep-alive.js'].map(load),
+      ['base/runtime.js', 'transport/etcd/transport.js', 'store/request/endpoints.js', 'store/request/high-water.js', 'store/lease/keep-alive.js'].map(load),
     );
     const { endpoint, ttlMs, renewals } = workerData;
     const transport = new EtcdTransport({ endpoints: [endpoint], runtime, dialTimeoutMs: 5_000 });

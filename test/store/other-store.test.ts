@@ -1,9 +1,9 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { toText } from '../../src/base/bytes.js';
-import { Conclave } from '../../src/conclave.js';
-import { Engine } from '../../src/memory/engine.js';
-import { MemoryTransport } from '../../src/memory/transport.js';
+import { Conclave } from '../../src/client/conclave.js';
+import { Engine } from '../../src/transport/memory/engine.js';
+import { MemoryTransport } from '../../src/transport/memory/transport.js';
 import { prefix, put } from '../../src/store/model/operations.js';
 import type { Calls, Method, Transport } from '../../src/store/transport.js';
 import { ManualRuntime } from './manual-runtime.js';

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { AuthError } from '../../src/base/errors.js';
 import { systemRuntime } from '../../src/base/runtime.js';
-import { EtcdTransport } from '../../src/etcd/transport.js';
+import { EtcdTransport } from '../../src/transport/etcd/transport.js';
 import { Store } from '../../src/store/store.js';
 import { Cluster } from '../support/rig/cluster.js';
 

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { Conclave } from '../../src/conclave.js';
+import { Conclave } from '../../src/client/conclave.js';
 import type { GetOp } from '../../src/store/model/operations.js';
 import { TransportError } from '../../src/store/transport.js';
 import { mentioning } from '../support/mentioning.js';

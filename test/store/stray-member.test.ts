@@ -1,9 +1,9 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { whenAborted } from '../../src/base/when-aborted.js';
-import { Conclave } from '../../src/conclave.js';
-import { Engine } from '../../src/memory/engine.js';
-import { MemoryTransport } from '../../src/memory/transport.js';
-import { Keeper } from '../../src/session/keeper.js';
+import { Conclave } from '../../src/client/conclave.js';
+import { Engine } from '../../src/transport/memory/engine.js';
+import { MemoryTransport } from '../../src/transport/memory/transport.js';
+import { Keeper } from '../../src/core/session/keeper.js';
 import { put } from '../../src/store/model/operations.js';
 import { hasConflictingClusters } from '../../src/store/request/rejections.js';
 import { type AdminTransport, type Transport, TransportError } from '../../src/store/transport.js';

@@ -12,7 +12,7 @@ import {
   type TxnOp,
   type TxnResult,
 } from '../../src/index.js';
-import { etcdError } from '../../src/memory/etcd-error.js';
+import { etcdError } from '../../src/transport/memory/etcd-error.js';
 import { depthOf, regroup } from '../../src/store/request/nesting.js';
 import { World } from '../../src/testing/index.js';
 

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
-import { binaryProblem } from '../../etcd/pem.js';
-import { checkedTls } from '../../etcd/tls.js';
+import { binaryProblem } from '../../transport/etcd/pem.js';
+import { checkedTls } from '../../transport/etcd/tls.js';
 import type { ConnectOptions } from '../../index.js';
 import { exitStatus, Failure, oneLine, usageError } from '../failure.js';
 import { promptForPassword } from '../io/password.js';

@@ -41,7 +41,7 @@ export const dev: Command = {
   prepare: async (args) => Promise.resolve(read(args)),
   async run(args) {
     const { isJson, ...options } = read(args);
-    const { DevServer } = await import('../../server/dev-server.js');
+    const { DevServer } = await import('../../dev-server/dev-server.js');
     const server = await DevServer.open(options).catch((error: unknown) => {
       throw startupFailure(error, options.port);
     });

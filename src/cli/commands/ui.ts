@@ -55,7 +55,7 @@ it.`,
     { listen: host, port, token, only, 'allow-changes': allowChanges },
     { print, signals, outage },
   ) {
-    const { isLoopback, serveUi } = await import('../../ui/ui-server.js');
+    const { isLoopback, serveUi } = await import('../../dashboard/ui/ui-server.js');
     const generatedToken =
       token !== undefined || isLoopback(host) ? undefined : randomBytes(24).toString('hex');
     const server = await serveUi(conclave, {

@@ -1,5 +1,5 @@
 import type { Conclave } from '../../index.js';
-import type { ResourceNames } from '../../overview/discover.js';
+import type { ResourceNames } from '../../dashboard/overview/discover.js';
 import { exitStatus, Failure } from '../failure.js';
 
 /** The maximum number of namespaces to list by name. The rest are only counted. */
@@ -27,7 +27,7 @@ const nouns: Readonly<Record<string, readonly [string, string]>> = {
  */
 export async function namespaceHint({ namespace, store }: Conclave): Promise<string> {
   const here = `in namespace ${namespace} at ${store.endpoints.join(', ')}`;
-  const { discoverNamespaces } = await import('../../overview/discover.js');
+  const { discoverNamespaces } = await import('../../dashboard/overview/discover.js');
   const discovered = await discoverNamespaces(store, { own: namespace }).catch(() => undefined);
   const others = discovered?.found;
   if (!others || others.size === 0) return here;

@@ -1,5 +1,5 @@
-import type { ExactlyOnceParts } from '../../hold/exactly-once.js';
-import type { Witness } from '../../session/receipts.js';
+import type { ExactlyOnceParts } from '../../core/commit/exactly-once.js';
+import type { Witness } from '../../core/session/receipts.js';
 import { compare, get, type GetOp, prefix } from '../../store/model/operations.js';
 import type { OpResult } from '../../store/model/results.js';
 import { combineMoves, type Move, noMove } from '../model/batch.js';

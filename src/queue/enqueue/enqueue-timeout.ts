@@ -1,7 +1,7 @@
 import type { Backlog, BacklogCall } from '../../base/backlog.js';
 import { OutcomeUnknownError, UnavailableError } from '../../base/errors.js';
-import type { ClientContext } from '../../hold/client-context.js';
-import { newBacklog } from '../../hold/with-store-timeout.js';
+import type { ClientContext } from '../../core/context/client-context.js';
+import { newBacklog } from '../../core/context/with-store-timeout.js';
 import type { QueueContext } from '../model/context.js';
 import type { CreateRequest } from './create-request.js';
 

@@ -1,4 +1,4 @@
-import type { ClientContext } from '../../hold/client-context.js';
+import type { ClientContext } from '../../core/context/client-context.js';
 import { Budget, bytesPerTransaction, splitForTransactions } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import type { PreparedJob } from '../model/prepare-job.js';

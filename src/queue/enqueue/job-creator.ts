@@ -5,8 +5,8 @@ import {
   commitExactlyOnceAcrossSessions,
   type ExactlyOnceRequest,
   type ExactlyOnceResult,
-} from '../../hold/exactly-once.js';
-import { withStoreTimeout } from '../../hold/with-store-timeout.js';
+} from '../../core/commit/exactly-once.js';
+import { withStoreTimeout } from '../../core/context/with-store-timeout.js';
 import type { GetResult, OpResult } from '../../store/model/results.js';
 import type { Reading } from '../../store/read/read-batcher.js';
 import { readTogether } from '../../store/read/read-together.js';

@@ -1,5 +1,5 @@
 import { isConclaveError } from '../../base/errors.js';
-import type { ClientContext } from '../../hold/client-context.js';
+import type { ClientContext } from '../../core/context/client-context.js';
 import type { QueueContext } from '../model/context.js';
 import type { JobId } from '../model/job-id.js';
 import type { KnownJobState } from '../model/locate.js';

@@ -1,6 +1,6 @@
 import { sleep } from '../../base/runtime.js';
-import { commitExactlyOnceAcrossSessions } from '../../hold/exactly-once.js';
-import { withStoreTimeout } from '../../hold/with-store-timeout.js';
+import { commitExactlyOnceAcrossSessions } from '../../core/commit/exactly-once.js';
+import { withStoreTimeout } from '../../core/context/with-store-timeout.js';
 import { backoffMs, conflictBackoff } from '../../store/request/retry.js';
 import { combineMoves } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';

@@ -5,9 +5,9 @@ import { compare, type KeyRange, prefix, remove } from '../../store/model/operat
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { isUnavailable, retry, tryAgain } from '../../store/request/retry.js';
-import { writeInOrder } from '../../hold/write-in-order.js';
-import type { ClientContext } from '../../hold/client-context.js';
-import { type ExactlyOnceParts, commitExactlyOnceAcrossSessions } from '../../hold/exactly-once.js';
+import { writeInOrder } from '../../core/commit/write-in-order.js';
+import type { ClientContext } from '../../core/context/client-context.js';
+import { type ExactlyOnceParts, commitExactlyOnceAcrossSessions } from '../../core/commit/exactly-once.js';
 import { Arrivals } from './recipe-arrivals.js';
 import { NextItemFinder } from './recipe-next-item.js';
 

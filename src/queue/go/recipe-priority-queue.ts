@@ -3,7 +3,7 @@ import { type Bytes, toBytes, toText } from '../../base/bytes.js';
 import { ConflictError } from '../../base/errors.js';
 import { checkIntegerRange } from '../../base/numbers.js';
 import type { WaitOptions } from '../../base/wait.js';
-import type { ClientContext } from '../../hold/client-context.js';
+import type { ClientContext } from '../../core/context/client-context.js';
 import { compare, put } from '../../store/model/operations.js';
 import { RecipeItems } from './recipe-items.js';
 import { itemPrefix, nextItemName, priorityKeys, type PriorityKeys } from './recipe-keys.js';

@@ -1,7 +1,7 @@
 import { type AbortOptions, signalOf } from '../../base/abort-options.js';
 import { type Bytes, toBytes } from '../../base/bytes.js';
 import type { Wait, WaitOptions } from '../../base/wait.js';
-import type { ClientContext } from '../../hold/client-context.js';
+import type { ClientContext } from '../../core/context/client-context.js';
 import { compare, put } from '../../store/model/operations.js';
 import { RecipeItems } from './recipe-items.js';
 import { itemName, itemPrefix } from './recipe-keys.js';

@@ -1,7 +1,7 @@
 import { Batcher } from '../../base/batcher.js';
 import { settledWithin, type Wait } from '../../base/wait.js';
-import { contentOf } from '../../line/ticket-value.js';
-import type { Session } from '../../session/session.js';
+import { contentOf } from '../../core/wait-queue/ticket-value.js';
+import type { Session } from '../../core/session/session.js';
 import { get, prefix } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { fireSchedules } from './fire-schedules.js';

@@ -1,10 +1,10 @@
 import { isConclaveError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
-import { Acquirer } from '../../hold/acquirer.js';
-import type { ClientContext } from '../../hold/client-context.js';
-import { Hold } from '../../hold/hold.js';
-import { Line } from '../../line/line.js';
-import { exclusive } from '../../line/ticket-spec.js';
+import { Acquirer } from '../../core/hold/acquirer.js';
+import type { ClientContext } from '../../core/context/client-context.js';
+import { Hold } from '../../core/hold/hold.js';
+import { Line } from '../../core/wait-queue/wait-queue.js';
+import { exclusive } from '../../core/wait-queue/ticket-spec.js';
 import { get, prefix } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { backoffMs, restartBackoff } from '../../store/request/retry.js';

@@ -1,7 +1,7 @@
 import { toText } from '../../base/bytes.js';
 import { chunks } from '../../base/chunks.js';
 import { isConclaveError } from '../../base/errors.js';
-import type { ClientContext } from '../../hold/client-context.js';
+import type { ClientContext } from '../../core/context/client-context.js';
 import { get, prefix, txn } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';

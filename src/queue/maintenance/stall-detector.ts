@@ -1,6 +1,6 @@
 import type { Runtime, Timer } from '../../base/runtime.js';
 import { untilAborted } from '../../base/when-aborted.js';
-import type { ClientContext } from '../../hold/client-context.js';
+import type { ClientContext } from '../../core/context/client-context.js';
 
 const tickMs = 1_000;
 /** A longer time between two ticks is a stall. */

@@ -1,9 +1,9 @@
 import { isConclaveError } from '../../base/errors.js';
 import { encodeName, messageKey, sessionKey, ticketNameIn } from '../../base/keys.js';
-import { commitExactlyOnceAcrossSessions, removeAllExactlyOnce } from '../../hold/exactly-once.js';
-import { withStoreTimeout } from '../../hold/with-store-timeout.js';
-import { readContent } from '../../line/ticket-value.js';
-import { encodeMessage } from '../../session/release-message.js';
+import { commitExactlyOnceAcrossSessions, removeAllExactlyOnce } from '../../core/commit/exactly-once.js';
+import { withStoreTimeout } from '../../core/context/with-store-timeout.js';
+import { readContent } from '../../core/wait-queue/ticket-value.js';
+import { encodeMessage } from '../../core/session/release-message.js';
 import { type Op, put } from '../../store/model/operations.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import type { Move } from '../model/batch.js';

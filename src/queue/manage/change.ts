@@ -1,6 +1,6 @@
 import type { AbortOptions } from '../../base/abort-options.js';
 import { checkOptions } from '../../base/wait.js';
-import { writeValidatedInOrder } from '../../hold/write-in-order.js';
+import { writeValidatedInOrder } from '../../core/commit/write-in-order.js';
 import type { QueueContext } from '../model/context.js';
 import { locate } from '../model/locate.js';
 import { isWaiting } from '../model/location.js';

@@ -1,7 +1,7 @@
 import type { AbortOptions } from '../../base/abort-options.js';
 import { checkOptions, checkSignal } from '../../base/wait.js';
-import { checkReason, messageOf, revokeTicket } from '../../hold/request-release.js';
-import { withStoreTimeout } from '../../hold/with-store-timeout.js';
+import { checkReason, messageOf, revokeTicket } from '../../core/hold/request-release.js';
+import { withStoreTimeout } from '../../core/context/with-store-timeout.js';
 import { prefix } from '../../store/model/operations.js';
 import type { QueueContext } from '../model/context.js';
 

@@ -1,4 +1,4 @@
-import type { ClientContext } from '../../hold/client-context.js';
+import type { ClientContext } from '../../core/context/client-context.js';
 import type { QueueLayout } from './keys.js';
 import type { Retention } from './retention.js';
 

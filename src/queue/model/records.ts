@@ -1,6 +1,6 @@
 import { toText } from '../../base/bytes.js';
 import { checkFormat } from '../../base/json.js';
-import type { Holder } from '../../session/holder.js';
+import type { Holder } from '../../core/session/holder.js';
 import type { KeyValue } from '../../store/model/results.js';
 
 // All times in this file are wall-clock milliseconds since the Unix epoch.

@@ -1,4 +1,4 @@
-import type { ClientContext } from '../../hold/client-context.js';
+import type { ClientContext } from '../../core/context/client-context.js';
 
 /** etcd blocks all writes while it deletes the keys of an expired lease. */
 const maxKeysPerLease = 1_000;

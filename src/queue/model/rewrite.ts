@@ -1,5 +1,5 @@
 import { ConflictError } from '../../base/errors.js';
-import { commitExactlyOnceAcrossSessions } from '../../hold/exactly-once.js';
+import { commitExactlyOnceAcrossSessions } from '../../core/commit/exactly-once.js';
 import { combineMoves } from './batch.js';
 import type { QueueContext } from './context.js';
 import { lanesOf, type Position, readFloors } from './floors.js';

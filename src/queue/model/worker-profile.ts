@@ -1,4 +1,4 @@
-import { contentOf, rateIn } from '../../line/ticket-value.js';
+import { contentOf, rateIn } from '../../core/wait-queue/ticket-value.js';
 import type { KeyValue } from '../../store/model/results.js';
 
 /**

@@ -1,7 +1,7 @@
 import { toText } from '../../base/bytes.js';
 import { toDate } from '../../base/runtime.js';
-import { readContent } from '../../line/ticket-value.js';
-import type { Holder } from '../../session/holder.js';
+import { readContent } from '../../core/wait-queue/ticket-value.js';
+import type { Holder } from '../../core/session/holder.js';
 import type { StoreEvent } from '../../store/model/results.js';
 import type { KeyRole, QueueLayout } from '../model/keys.js';
 import {

@@ -1,6 +1,6 @@
 import { isoTime, isTime, toDate } from '../../base/runtime.js';
-import { readContent } from '../../line/ticket-value.js';
-import { type Holder, isHolder } from '../../session/holder.js';
+import { readContent } from '../../core/wait-queue/ticket-value.js';
+import { type Holder, isHolder } from '../../core/session/holder.js';
 import { type FailedAttempt, failedAttemptsIn } from '../model/attempts.js';
 import type { QueueContext } from '../model/context.js';
 import { locate } from '../model/locate.js';

@@ -1,6 +1,6 @@
 import { toBytes, toText } from '../../base/bytes.js';
 import { decodeName, encodeName, folderPrefix } from '../../base/keys.js';
-import type { ClientContext } from '../../hold/client-context.js';
+import type { ClientContext } from '../../core/context/client-context.js';
 import { prefix, prefixEnd } from '../../store/model/operations.js';
 
 /** See `Conclave.queues`. Costs one single-key read per queue whose name starts with `namePrefix`. */

@@ -1,7 +1,7 @@
 import { toBytes } from '../../base/bytes.js';
 import { NotFoundError } from '../../base/errors.js';
 import type { Wait, WaitOptions } from '../../base/wait.js';
-import { withWait } from '../../hold/with-wait.js';
+import { withWait } from '../../core/context/with-wait.js';
 import { get } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { mirror } from '../../store/read/mirror.js';

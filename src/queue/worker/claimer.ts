@@ -1,8 +1,8 @@
 import { isConclaveError } from '../../base/errors.js';
-import type { Hold } from '../../hold/hold.js';
-import { noOlderTicket } from '../../line/rules.js';
-import { withRoom } from '../../session/lease-pool.js';
-import type { Session } from '../../session/session.js';
+import type { Hold } from '../../core/hold/hold.js';
+import { noOlderTicket } from '../../core/wait-queue/rules.js';
+import { withRoom } from '../../core/session/lease-pool.js';
+import type { Session } from '../../core/session/session.js';
 import { compare } from '../../store/model/operations.js';
 import type { QueueContext } from '../model/context.js';
 import type { CheckedQueueOptions } from '../model/options.js';

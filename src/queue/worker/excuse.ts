@@ -1,5 +1,5 @@
 import { isConclaveError } from '../../base/errors.js';
-import type { Session } from '../../session/session.js';
+import type { Session } from '../../core/session/session.js';
 import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
 import { encode } from '../model/records.js';

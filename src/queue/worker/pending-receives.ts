@@ -1,4 +1,4 @@
-import type { Hold } from '../../hold/hold.js';
+import type { Hold } from '../../core/hold/hold.js';
 import type { Delivery } from './delivery.js';
 import { noteRetry, type ReceiveCall } from './receive-call.js';
 

@@ -1,4 +1,4 @@
-import type { Session } from '../../session/session.js';
+import type { Session } from '../../core/session/session.js';
 import { type Compare, type Op, txn } from '../../store/model/operations.js';
 import { type Move, packed } from '../model/batch.js';
 import { inUploadWindow, valueBytesOf } from './upload-window.js';

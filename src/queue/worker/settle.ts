@@ -4,8 +4,8 @@ import {
   OutcomeUnknownError,
   ResourceExhaustedError,
 } from '../../base/errors.js';
-import { leaveLine } from '../../line/remove-ticket.js';
-import type { Ticket } from '../../line/ticket.js';
+import { leaveLine } from '../../core/wait-queue/remove-ticket.js';
+import type { Ticket } from '../../core/wait-queue/ticket.js';
 import { get, txn } from '../../store/model/operations.js';
 import { type KeyValue, kvsOf } from '../../store/model/results.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';

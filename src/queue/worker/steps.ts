@@ -1,5 +1,5 @@
 import { checkJson } from '../../base/json.js';
-import type { ClientContext } from '../../hold/client-context.js';
+import type { ClientContext } from '../../core/context/client-context.js';
 import type { QueueContext } from '../model/context.js';
 import { maxBodyBytes } from '../model/enter.js';
 import { encode, type JobBody, type Step } from '../model/records.js';

@@ -1,4 +1,4 @@
-import type { Session } from '../../session/session.js';
+import type { Session } from '../../core/session/session.js';
 import type { Op } from '../../store/model/operations.js';
 import { maxRequestBytes } from '../model/batch.js';
 

@@ -1,6 +1,6 @@
-import type { ClientContext } from '../../hold/client-context.js';
-import { keepRecent } from '../../hold/per-connection.js';
-import type { Rate } from '../../hold/tokens/rate.js';
+import type { ClientContext } from '../../core/context/client-context.js';
+import { keepRecent } from '../../core/context/per-client.js';
+import type { Rate } from '../../core/tokens/rate.js';
 import type { QueueContext } from '../model/context.js';
 import type { WorkerProfile } from '../model/worker-profile.js';
 

@@ -1,6 +1,6 @@
-import type { Rule } from '../../line/rules.js';
-import { type TicketSpec, ticketSpec } from '../../line/ticket-spec.js';
-import { encodeTicket, type TicketFields } from '../../line/ticket-value.js';
+import type { Rule } from '../../core/wait-queue/rules.js';
+import { type TicketSpec, ticketSpec } from '../../core/wait-queue/ticket-spec.js';
+import { encodeTicket, type TicketFields } from '../../core/wait-queue/ticket-value.js';
 import type { QueueContext } from '../model/context.js';
 import { maxErrorLength, WorkerStats } from './worker-stats.js';
 

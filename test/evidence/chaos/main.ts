@@ -1,5 +1,5 @@
 // npm run chaos -- --workload mutex --nemesis 'a client killed,the leader killed' --seconds 30 --seed 7 --tier loopback
-import { checkTtl } from '../../../src/conclave.js';
+import { checkTtl } from '../../../src/client/conclave.js';
 import { argumentsOf, numberOf, oneOf, orUsage } from '../../project/arguments.js';
 import { holdsJudged, isBlind } from './judge.js';
 import { workloadNamed } from './loads.js';

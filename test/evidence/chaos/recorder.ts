@@ -2,7 +2,7 @@ import { EventEmitter } from 'node:events';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
 import { systemRuntime } from '../../../src/base/runtime.js';
-import { EtcdTransport } from '../../../src/etcd/transport.js';
+import { EtcdTransport } from '../../../src/transport/etcd/transport.js';
 import { Conclave, CompactedError, prefix } from '../../../src/index.js';
 import type { StoreEvent } from '../../../src/store/model/results.js';
 import { type Change, changeOf } from '../history/record.js';

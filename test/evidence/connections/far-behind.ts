@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
 import { systemRuntime } from '../../../src/base/runtime.js';
-import { EtcdTransport } from '../../../src/etcd/transport.js';
+import { EtcdTransport } from '../../../src/transport/etcd/transport.js';
 import { Conclave, connect } from '../../../src/index.js';
 import { Cluster } from '../../support/rig/cluster.js';
 import { type EtcdVersion, lacks, nameOf } from '../../support/rig/etcd-version.js';

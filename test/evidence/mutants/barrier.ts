@@ -186,7 +186,7 @@ export const barrierMutants: readonly Mutant[] = [
   },
   {
     name: 'barrier: close does not wait for a party that enters while it is in progress',
-    file: 'src/session/session.ts',
+    file: 'src/core/session/session.ts',
     find: '} while (this.#stopping.size > 0);',
     replace: '} while (this.#stopping.size < 0);',
     test: 'barrier-15',
@@ -258,7 +258,7 @@ export const barrierMutants: readonly Mutant[] = [
   },
   {
     name: 'barrier: every party in a process reads the whole wait queue',
-    file: 'src/barrier/barrier-line.ts',
+    file: 'src/barrier/barrier-wait-queue.ts',
     find: "isFirst ? 'line' : 'nothing'",
     replace: "'line'",
     test: 'barrier-29',
@@ -307,7 +307,7 @@ export const barrierMutants: readonly Mutant[] = [
   },
   {
     name: 'barrier: each party checks for unneeded keys',
-    file: 'src/barrier/barrier-line.ts',
+    file: 'src/barrier/barrier-wait-queue.ts',
     find: 'if (this.#group?.remover.isPlain(ticketKey)) return [];',
     replace: '',
     test: 'barrier-shared-requests',
@@ -775,7 +775,7 @@ export const barrierMutants: readonly Mutant[] = [
   },
   {
     name: 'barrier arrival: the marker of an id outlives its ticket',
-    file: 'src/barrier/barrier-line.ts',
+    file: 'src/barrier/barrier-wait-queue.ts',
     find: '...unmarkIfAny(spec.id, ticketKey), ',
     replace: '',
     test: 'barrier-id-cost',

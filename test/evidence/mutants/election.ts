@@ -152,7 +152,7 @@ export const electionMutants: readonly Mutant[] = [
   },
   {
     name: 'a ticket from a newer version fails a campaign',
-    file: 'src/line/ticket-value.ts',
+    file: 'src/core/wait-queue/ticket-value.ts',
     find: 'return readContent(kv);\n  } catch {\n    return undefined;',
     replace: 'return readContent(kv);\n  } catch (error) {\n    throw error;',
     test: 'election-33',
@@ -215,14 +215,14 @@ export const electionMutants: readonly Mutant[] = [
   },
   {
     name: 'a callback cannot list the candidates during close',
-    file: 'src/hold/acquirer.ts',
+    file: 'src/core/hold/acquirer.ts',
     find: 'if (!isHolder) connection.closing',
     replace: 'connection.closing',
     test: 'transfer-at-shutdown',
   },
   {
     name: 'a leader resigns while its callback is running',
-    file: 'src/hold/hold.ts',
+    file: 'src/core/hold/hold.ts',
     find: 'if (this.#defersRelease && !this.ended.aborted) {',
     replace: 'if (false) {',
     test: 'resign-in-lead',
@@ -230,7 +230,7 @@ export const electionMutants: readonly Mutant[] = [
   },
   {
     name: 'a transfer releases the leadership while its callback is running',
-    file: 'src/hold/hold.ts',
+    file: 'src/core/hold/hold.ts',
     find: 'this.#defersRelease = defersRelease;',
     replace: '',
     test: 'election-53',

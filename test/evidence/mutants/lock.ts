@@ -3,14 +3,14 @@ import type { Mutant } from './mutant.js';
 export const lockMutants: readonly Mutant[] = [
   {
     name: 'ticket names: a name that an operator may have read is reused',
-    file: 'src/line/line-kinds.ts',
+    file: 'src/core/wait-queue/kinds.ts',
     find: 'isReleasableByKey: true',
     replace: 'isReleasableByKey: false',
     test: 'names-seen',
   },
   {
     name: 'ticket names: a repeated release of a multi-lock deletes the messages of the next ticket',
-    file: 'src/line/ticket.ts',
+    file: 'src/core/wait-queue/ticket.ts',
     find: 'home?.key ?? key',
     replace: 'key',
     test: 'names-home',

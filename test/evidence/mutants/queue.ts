@@ -263,7 +263,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue: an outage counts as a crash',
-    file: 'src/session/session.ts',
+    file: 'src/core/session/session.ts',
     find: 'if (!wasStalled) void',
     replace: 'if (wasStalled) void',
     test: 'excuse-outage',
@@ -285,14 +285,14 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue: close does not wait for the excuse',
-    file: 'src/session/session.ts',
+    file: 'src/core/session/session.ts',
     find: 'if (lastWrites.length > 0)',
     replace: 'if (lastWrites.length < 0)',
     test: 'excuse-shutdown',
   },
   {
     name: 'queue: a blocked event loop is excused',
-    file: 'src/session/session.ts',
+    file: 'src/core/session/session.ts',
     find: 'if (!wasStalled) void',
     replace: 'void',
     test: 'excuse-stall',
@@ -341,7 +341,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue: an outage counts as a crash with a keep-alive thread',
-    file: 'src/session/session.ts',
+    file: 'src/core/session/session.ts',
     find: 'const wasStalled = this.#inThread',
     replace: 'const wasStalled = false',
     test: 'excuse-thread',
@@ -733,14 +733,14 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue: a change overtakes one that is being validated',
-    file: 'src/hold/write-in-order.ts',
+    file: 'src/core/commit/write-in-order.ts',
     find: 'return inTurn(connection, call, wait, async',
     replace: 'return inTurn(connection, { ...call, key: String(connection.runtime.id()) }, wait, async',
     test: 'change-order',
   },
   {
     name: 'queue: a validation that never settles keeps changes pending after close',
-    file: 'src/hold/write-in-order.ts',
+    file: 'src/core/commit/write-in-order.ts',
     find: 'wait.race(validating)',
     replace: 'validating',
     test: 'change-at-close',
@@ -984,7 +984,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue: close does not wait for the fill that a release starts',
-    file: 'src/hold/client-context.ts',
+    file: 'src/core/context/client-context.ts',
     find: 'sessionClosed.then(',
     replace: 'Promise.resolve().then(',
     test: 'fill-on-close',
@@ -1672,14 +1672,14 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'recipe queue: an enqueue overtakes an earlier one',
-    file: 'src/hold/write-in-order.ts',
+    file: 'src/core/commit/write-in-order.ts',
     find: 'callOrder.run(',
     replace: 'callOrder.runShared(',
     test: 'recipe-order',
   },
   {
     name: 'queue: each pending write waits for its own timeout',
-    file: 'src/hold/with-store-timeout.ts',
+    file: 'src/core/context/with-store-timeout.ts',
     find: 'await runTimed(connection, backlog, call, work)',
     replace: 'await runTimed(connection, backlog, call, work).finally(() => backlog.advance())',
     test: 'write-backlog',

@@ -1,5 +1,5 @@
 import type { Conclave } from '../../../src/index.js';
-import type { Session } from '../../../src/session/session.js';
+import type { Session } from '../../../src/core/session/session.js';
 import type { Peer, World } from '../../../src/testing/index.js';
 
 /** The tolerance for rounding and for a request in flight. */

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { LineReplica } from '../../../src/line/line-replica.js';
-import { LineView } from '../../../src/line/line-view.js';
+import { LineReplica } from '../../../src/core/wait-queue/replica.js';
+import { LineView } from '../../../src/core/wait-queue/view.js';
 import { ReadBatcher } from '../../../src/store/read/read-batcher.js';
 import { Store } from '../../../src/store/store.js';
 import { Random, World } from '../../../src/testing/index.js';

@@ -1,5 +1,5 @@
 import { Conclave } from '../../../src/index.js';
-import { relayOutbox } from '../../../src/outbox/index.js';
+import { relayOutbox } from '../../../src/integrations/outbox/index.js';
 
 /** A version of Conclave that simulated clients can run. */
 export interface Library {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { parseMetrics } from '../../ui/metrics-text.js';
+import { parseMetrics } from '../../dashboard/ui/metrics-text.js';
 import { fieldsOf, missingFrom } from './fields.js';
 import { current, type Package, type Release, releasesSince } from './released.js';
 import { OldStore } from './stored.js';

@@ -3,11 +3,11 @@ import { createRequire } from 'node:module';
 import { basename, join } from 'node:path';
 import { unpackRelease } from '../../../scripts/unpack-release.js';
 import type * as main from '../../../src/index.js';
-import type * as nodeCron from '../../../src/node-cron/index.js';
-import type * as otel from '../../../src/otel/index.js';
-import type * as outbox from '../../../src/outbox/index.js';
+import type * as nodeCron from '../../../src/integrations/node-cron/index.js';
+import type * as otel from '../../../src/integrations/otel/index.js';
+import type * as outbox from '../../../src/integrations/outbox/index.js';
 import type * as testing from '../../../src/testing/index.js';
-import type * as ui from '../../../src/ui/index.js';
+import type * as ui from '../../../src/dashboard/ui/index.js';
 import { manual } from '../documents.js';
 import { root } from '../program.js';
 

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { type Conclave, prefix, toText } from '../../../src/index.js';
-import type { OutboxRow } from '../../../src/outbox/index.js';
+import type { OutboxRow } from '../../../src/integrations/outbox/index.js';
 import { Client } from '../../support/rig/client.js';
 import { Cluster } from '../../support/rig/cluster.js';
 import { patience } from '../../support/rig/patience.js';

@@ -1,7 +1,7 @@
 import { propagation } from '@opentelemetry/api';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { type Delivery, prefix, type Queue, toText } from '../../../src/index.js';
-import type { OutboxRow } from '../../../src/outbox/index.js';
+import type { OutboxRow } from '../../../src/integrations/outbox/index.js';
 import { outcome } from '../../lock/observe.js';
 import { current, type Release, releasesSince } from './released.js';
 import { OldStore, storedBy } from './stored.js';

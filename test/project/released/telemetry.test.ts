@@ -2,7 +2,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { MeterProvider } from '@opentelemetry/sdk-metrics';
 import { NodeTracerProvider, type ReadableSpan } from '@opentelemetry/sdk-trace-node';
 import { expect, it } from 'vitest';
-import { Reader } from '../../otel/observed.js';
+import { Reader } from '../../integrations/otel/observed.js';
 import { missingFrom } from './fields.js';
 import { current, type Package, releasesSince } from './released.js';
 

@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 
 import { OutcomeUnknownError, UnavailableError, UnsupportedError } from '../../../src/base/errors.js';
 import { whenAborted } from '../../../src/base/when-aborted.js';
-import { Engine } from '../../../src/memory/engine.js';
-import { MemoryTransport } from '../../../src/memory/transport.js';
+import { Engine } from '../../../src/transport/memory/engine.js';
+import { MemoryTransport } from '../../../src/transport/memory/transport.js';
 import type {
   Access,
   AdminMethod,

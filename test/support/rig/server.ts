@@ -1,4 +1,4 @@
-import { DevServer } from '../../../src/server/dev-server.js';
+import { DevServer } from '../../../src/dev-server/dev-server.js';
 import { Cluster } from './cluster.js';
 
 export type Server = Pick<Cluster, 'endpoints' | 'dispose'> & AsyncDisposable;

@@ -1,5 +1,5 @@
 import { numberText } from '../../../base/format.js';
-import type { Problem, Symptom } from '../../../overview/views.js';
+import type { Problem, Symptom } from '../../../dashboard/overview/views.js';
 import { escapeControls } from '../../io/printing.js';
 import { hangingIndent, truncate } from './fit-text.js';
 

@@ -1,5 +1,5 @@
 import { counted, numberText, plural } from '../../../base/format.js';
-import type { Summary, View } from '../../../overview/views.js';
+import type { Summary, View } from '../../../dashboard/overview/views.js';
 import { ageOf, escapeControls, tableOf } from '../../io/printing.js';
 import { minWidth, truncate, wrap } from './fit-text.js';
 import { problemLines } from './problem-lines.js';

@@ -1,5 +1,5 @@
-import type { Overview } from '../../../overview/overview.js';
-import type { View } from '../../../overview/views.js';
+import type { Overview } from '../../../dashboard/overview/overview.js';
+import type { View } from '../../../dashboard/overview/views.js';
 import { type Command, command, type Context } from '../../command.js';
 import { exitStatus } from '../../failure.js';
 import { onlyNamespaces } from '../../args/option.js';
@@ -21,7 +21,7 @@ keyspace sees only the namespace given by --namespace. On a terminal, the report
   },
   statuses: { 1: 'a critical problem is blocking work (warnings exit with 0)' },
   async run(conclave, { options }, context) {
-    const { openOverview } = await import('../../../overview/open-overview.js');
+    const { openOverview } = await import('../../../dashboard/overview/open-overview.js');
     const namespaces = options.only;
     await using overview = openOverview(conclave, namespaces && { namespaces });
     return await (options.watch ? watch(overview, context) : printOnce(overview, context));

@@ -1,5 +1,12 @@
 import { exactDurationText, numberText } from '../../../base/format.js';
-import type { BarrierView, TopRows, LineView, Page, Summary, ResourceId } from '../../../overview/views.js';
+import type {
+  BarrierView,
+  TopRows,
+  LineView,
+  Page,
+  Summary,
+  ResourceId,
+} from '../../../dashboard/overview/views.js';
 import { wordFor } from '../kinds.js';
 import { ageOf } from '../../io/printing.js';
 

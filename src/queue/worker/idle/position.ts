@@ -1,6 +1,6 @@
 import { UnavailableError } from '../../../base/errors.js';
-import type { Line } from '../../../line/line.js';
-import type { Ticket } from '../../../line/ticket.js';
+import type { Line } from '../../../core/wait-queue/wait-queue.js';
+import type { Ticket } from '../../../core/wait-queue/ticket.js';
 import { get } from '../../../store/model/operations.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import type { QueueContext } from '../../model/context.js';

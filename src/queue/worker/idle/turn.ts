@@ -1,8 +1,8 @@
 import { toText } from '../../../base/bytes.js';
 import type { Timer } from '../../../base/runtime.js';
 import { raceSignal } from '../../../base/wait.js';
-import { contentOf } from '../../../line/ticket-value.js';
-import type { Ticket } from '../../../line/ticket.js';
+import { contentOf } from '../../../core/wait-queue/ticket-value.js';
+import type { Ticket } from '../../../core/wait-queue/ticket.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { type Change, PositionWatch } from './position-watch.js';
 import { type IdleContext, isAsleep, maxNeighbors, type Position, readPosition } from './position.js';

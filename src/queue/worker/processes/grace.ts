@@ -1,7 +1,7 @@
 import type { Timer } from '../../../base/runtime.js';
 import { whenAborted } from '../../../base/when-aborted.js';
-import { type ClientContext, defaultDrainTimeoutMs } from '../../../hold/client-context.js';
-import type { DrainOptions } from '../../../hold/drain.js';
+import { type ClientContext, defaultDrainTimeoutMs } from '../../../core/context/client-context.js';
+import type { DrainOptions } from '../../../core/context/drain.js';
 
 /**
  * The longest grace period after the drain of a shutdown. The client closes 5 s after that drain, and the job

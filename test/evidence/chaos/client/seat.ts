@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { Conclave, type Hold, isConclaveError } from '../../../../src/index.js';
 import type { Runtime } from '../../../../src/base/runtime.js';
-import { EtcdTransport } from '../../../../src/etcd/transport.js';
+import { EtcdTransport } from '../../../../src/transport/etcd/transport.js';
 import { Random } from '../../../../src/testing/random.js';
 import { type Paper, Scribe } from '../../workload/scribe.js';
 import type { Workload } from '../../workload/workload.js';

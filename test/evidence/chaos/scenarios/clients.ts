@@ -1,5 +1,5 @@
 import { systemRuntime } from '../../../../src/base/runtime.js';
-import { EtcdTransport } from '../../../../src/etcd/transport.js';
+import { EtcdTransport } from '../../../../src/transport/etcd/transport.js';
 import { Conclave, type ConclaveOptions } from '../../../../src/index.js';
 import { RecordingTransport } from '../../../support/rig/recording-transport.js';
 import { namespace } from '../stage.js';

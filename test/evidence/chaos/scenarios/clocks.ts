@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { EtcdTransport } from '../../../../src/etcd/transport.js';
+import { EtcdTransport } from '../../../../src/transport/etcd/transport.js';
 import { Conclave } from '../../../../src/index.js';
 import { Random } from '../../../../src/testing/random.js';
 import { Clock } from '../client/clock.js';

@@ -1,6 +1,6 @@
 import { toText } from '../../../../src/base/bytes.js';
 import { systemRuntime } from '../../../../src/base/runtime.js';
-import { EtcdTransport } from '../../../../src/etcd/transport.js';
+import { EtcdTransport } from '../../../../src/transport/etcd/transport.js';
 import { Conclave, type Delivery } from '../../../../src/index.js';
 import type { Op, TxnOp } from '../../../../src/store/model/operations.js';
 import { Random } from '../../../../src/testing/random.js';

@@ -1,5 +1,5 @@
 import type { BarrierEntry, WaitOptions } from '../../../../src/index.js';
-import { Primitives } from '../../../../src/primitives.js';
+import { Primitives } from '../../../../src/client/primitives.js';
 import { checkCallers } from '../../history/invariants/callers.js';
 import { patience } from '../patience.js';
 import type { Workload } from '../workload.js';

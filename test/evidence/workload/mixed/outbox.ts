@@ -1,6 +1,6 @@
 /** An outbox whose table is stored in etcd, so that it outlives crashes and appears in the history. */
 import { compare, get, prefix, put, remove } from '../../../../src/index.js';
-import type { OutboxRow } from '../../../../src/outbox/index.js';
+import type { OutboxRow } from '../../../../src/integrations/outbox/index.js';
 import type { Payload } from '../../history/jobs/payload.js';
 import type { Actor } from './actor.js';
 

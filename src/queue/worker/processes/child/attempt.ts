@@ -4,7 +4,7 @@ import { HoldLostError } from '../../../../base/errors.js';
 import { inOwnContext } from '../../../../base/in-own-context.js';
 import { systemRuntime } from '../../../../base/runtime.js';
 import { serializable, serializableResponse } from '../../../../base/serializable.js';
-import { isCausedByDrain } from '../../../../hold/drain.js';
+import { isCausedByDrain } from '../../../../core/context/drain.js';
 import type { Compare } from '../../../../store/model/operations.js';
 import type { Channel } from '../channel.js';
 import { packError } from '../packed-error.js';

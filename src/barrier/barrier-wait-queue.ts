@@ -1,0 +1,136 @@
+import type { Wait } from '../base/wait.js';
+import type { ClientContext } from '../core/context/client-context.js';
+import { Line, type LineSpec } from '../core/wait-queue/wait-queue.js';
+import { leaveLine } from '../core/wait-queue/remove-ticket.js';
+import { noOlderTicket } from '../core/wait-queue/rules.js';
+import type { Ticket, TicketRequest } from '../core/wait-queue/ticket.js';
+import { ticketSpec } from '../core/wait-queue/ticket-spec.js';
+import type { TicketFields } from '../core/wait-queue/ticket-value.js';
+import type { Session } from '../core/session/session.js';
+import type { Op } from '../store/model/operations.js';
+import type { BarrierKeys } from './barrier-keys.js';
+import type { Decision } from './decision.js';
+import { LocalParties } from './local-parties.js';
+import { type PartyId, unmarkIfAny } from './party-id.js';
+import { TicketRemover } from './ticket-remover.js';
+import { unneededKeys } from './unneeded-keys.js';
+
+export interface BarrierLineSpec<Result> extends Pick<LineSpec, 'opsToEnter' | 'reusesNames'> {
+  /** The key prefix of the tickets in this wait queue. */
+  readonly ticketPrefix: string;
+  readonly decision: Decision<Result>;
+  /** The id whose marker is deleted with the ticket. @default none */
+  readonly id?: PartyId | undefined;
+  /** See `TicketRequest`. @default false */
+  readonly isUnordered?: boolean;
+  /** Returns the operations to commit together with the deletion of a ticket. */
+  readonly opsToLeave: (ticketKey: string, line: Line) => readonly Op[];
+}
+
+interface Group {
+  readonly parties: LocalParties;
+  readonly remover: TicketRemover;
+  /** The number of parties between `request` and `end`. */
+  size: number;
+}
+
+/** The groups of each session, by wait queue and number of parties. A group exists while it has a party. */
+const groups = new WeakMap<Session, Map<string, Group>>();
+
+/**
+ * A barrier's wait queue, as used by one ticket. A barrier has one wait queue for all arriving parties, and
+ * each round has a separate wait queue for parties that are leaving.
+ */
+export class BarrierLine<Result> {
+  readonly #connection: ClientContext;
+  readonly #keys: BarrierKeys;
+  readonly #spec: BarrierLineSpec<Result>;
+  readonly #line: Line;
+  #group: Group | undefined;
+  #ticket: Ticket | undefined;
+  #leaveGroup: (() => void) | undefined;
+
+  constructor(connection: ClientContext, keys: BarrierKeys, spec: BarrierLineSpec<Result>) {
+    this.#connection = connection;
+    this.#keys = keys;
+    this.#spec = spec;
+    this.#line = new Line({
+      prefix: keys.prefix,
+      ticketPrefix: spec.ticketPrefix,
+      ...(spec.opsToEnter && { opsToEnter: spec.opsToEnter }),
+      title: keys.title,
+      reusesNames: spec.reusesNames ?? false,
+      opsToLeave: (ticketKey) => [...unmarkIfAny(spec.id, ticketKey), ...this.#opsToLeave(ticketKey)],
+    });
+  }
+
+  /**
+   * Builds the ticket request. The caller must call `end` afterward.
+   *
+   * @param fields the content of the ticket
+   */
+  request(session: Session, fields: TicketFields, { immediate }: Wait): TicketRequest {
+    const { title } = this.#keys;
+    // A party that cannot wait cannot rely on a view either, so it forms a group of its own.
+    const known = immediate ? new Map<string, Group>() : groupsOf(session);
+    const isFirst = this.#joinGroup(session, known, `${this.#spec.ticketPrefix} ${fields.parties ?? 0}`);
+    // The rule has no effect here, because a party continues only once the round's outcome (tripped or
+    // broken) is stored in etcd.
+    const spec = ticketSpec(noOlderTicket, fields);
+    // If each party listed the barrier, 1,000 parties in one process would read half a million tickets.
+    const reads = isFirst ? 'line' : 'nothing';
+    const { views } = this.#connection;
+    return { lines: [this.#line], title, session, spec, views, reads, isUnordered: this.#spec.isUnordered };
+  }
+
+  /** Waits until the parties have agreed on the round's outcome. See `LocalParties.until`. */
+  untilDecided(ticket: Ticket, wait: Wait): Promise<Result> {
+    const { key, createRevision, entries } = ticket;
+    const taken = entries[0]?.taken;
+    if (!this.#group || !taken) throw new TypeError('the ticket was not requested from this wait queue');
+    this.#ticket = ticket;
+    return this.#group.parties.until({ key, createRevision, taken }, this.#spec.decision, wait);
+  }
+
+  /** Removes the ticket like `leaveLine`, but more cheaply if many local parties finish together. */
+  remove(ticket: Ticket): Promise<void> {
+    return this.#group?.remover.remove(ticket) ?? leaveLine(ticket);
+  }
+
+  /** Marks this party as having stopped waiting. Idempotent. */
+  end(): void {
+    this.#leaveGroup?.();
+    this.#leaveGroup = undefined;
+  }
+
+  /** @returns whether this party is the only one in the group */
+  #joinGroup(session: Session, known: Map<string, Group>, id: string): boolean {
+    const { views } = this.#connection;
+    const spec = { session, views, keys: this.#keys, line: this.#line, decision: this.#spec.decision };
+    const group = known.get(id) ?? { parties: new LocalParties(spec), remover: new TicketRemover(), size: 0 };
+    known.set(id, group);
+    this.#group = group;
+    this.#leaveGroup = () => {
+      if (--group.size > 0) return;
+      known.delete(id);
+      group.parties.close();
+    };
+    return ++group.size === 1;
+  }
+
+  #opsToLeave(ticketKey: string): readonly Op[] {
+    if (this.#group?.remover.isPlain(ticketKey)) return [];
+    const seen = this.#group?.parties.barrier;
+    const barrier = seen && this.#ticket && seen.revision >= this.#ticket.createRevision ? seen : undefined;
+    return [
+      ...(barrier ? unneededKeys(this.#keys, barrier, ticketKey) : []),
+      ...this.#spec.opsToLeave(ticketKey, this.#line),
+    ];
+  }
+}
+
+function groupsOf(session: Session): Map<string, Group> {
+  const known = groups.get(session) ?? new Map<string, Group>();
+  groups.set(session, known);
+  return known;
+}

@@ -1,0 +1,241 @@
+import { addressText, normalizeAddresses } from '../base/addresses.js';
+import { report } from '../base/diagnostics.js';
+import { UnsupportedError } from '../base/errors.js';
+import { defaultNamespace } from '../base/keys.js';
+import { clockOriginMs, type Runtime, sharedClockMs, systemRuntime } from '../base/runtime.js';
+import { checkOptions, raceSignal } from '../base/wait.js';
+import { warn } from '../base/warnings.js';
+import { Conclave, type ConclaveOptions, type FoundationOptions } from './conclave.js';
+import type { EtcdTransportOptions } from '../transport/etcd/options.js';
+import { EtcdTransport } from '../transport/etcd/transport.js';
+import {
+  checkFirstAnswerOptions,
+  waitForFirstResponse,
+  type FirstAnswerOptions,
+  firstAnswerOptions,
+} from './first-response.js';
+import { Engine } from '../transport/memory/engine.js';
+import { type SharedEngine, sharedEngines } from '../transport/memory/shared-engines.js';
+import { MemoryTransport } from '../transport/memory/transport.js';
+import { maxStallOf } from '../core/session/keep-alive-options.js';
+import type { Transport } from '../store/transport.js';
+import type { Launcher } from './thread/launcher.js';
+
+export interface ConnectOptions
+  extends
+    ConclaveOptions,
+    FirstAnswerOptions,
+    Omit<EtcdTransportOptions, 'endpoints' | 'runtime' | 'dialTimeoutMs'> {
+  /**
+   * The endpoints of one cluster, as an array or a comma-separated string. Each is `http://host:port`,
+   * `https://host:port`, `unix:///path` or `unixs:///path`, as a string or a `URL`. A bare `host:port` uses
+   * `https` if `tls` is set, and `http` otherwise. Specify either `endpoints` or `etcd3`, not both.
+   */
+  readonly endpoints?: string | URL | readonly (string | URL)[];
+  /**
+   * Resolves without waiting for etcd, so that `conclave ui` can start during an outage and report it. Wrong
+   * credentials are then not detected until the first request.
+   *
+   * @internal
+   */
+  readonly skipFirstResponse?: boolean;
+}
+
+/** The options after each `URL` was converted to a string. */
+type TextOptions = ConnectOptions & Pick<EtcdTransportOptions, 'endpoints'>;
+
+const knownOptions = [
+  ...['endpoints', 'etcd3', 'username', 'password', 'tls', 'dialTimeoutMs'],
+  ...['namespace', 'sessionTtlMs', 'holder', 'keepAlive', 'maxStallMs', 'runtime'],
+  ...firstAnswerOptions,
+];
+const memoryScheme = 'memory:';
+const defaultDialTimeoutMs = 5_000;
+/**
+ * How many revisions the in-memory engine retains. They take a few megabytes. Acquiring and releasing a lock
+ * creates two revisions.
+ */
+const keptRevisions = 10_000;
+
+/**
+ * Connects to etcd and resolves once it responds. With `connectTimeoutMs: Infinity`, it waits indefinitely.
+ *
+ * The target can be:
+ *
+ * - `host:port`, `http://host:port[,host:port...]` or `https://...` for an etcd cluster.
+ * - `unix:///path` or `unixs://...` for a local etcd socket.
+ * - `memory:` for a private in-memory engine.
+ * - `memory:<name>` for an in-memory engine that is shared by name within this process, including with other
+ *   copies of this package. It exists as long as at least one Conclave is connected to it. Worker threads do
+ *   not share it: each thread gets its own engine, so two threads can hold the same lock.
+ *
+ * @throws TypeError, RangeError for invalid options, before any I/O
+ * @throws UnavailableError if no endpoint responds within `connectTimeoutMs`, or if the endpoints belong to
+ *   different clusters and none has a majority. The message lists the endpoints.
+ * @throws UnsupportedError if an incompatible version of this package in the same process shares
+ *   `memory:<name>`, or if `keepAlive: 'thread'` is used with `memory:` or where the thread cannot start,
+ *   such as in a bundle
+ * @throws AuthError for a wrong password, an untrusted certificate, or a role that does not cover the
+ *   namespace
+ */
+export function connect(target: string | URL | ConnectOptions): Promise<Conclave>;
+export async function connect(
+  target: string | URL | ConnectOptions,
+  ...ignored: unknown[]
+): Promise<Conclave> {
+  const options = optionsOf(target);
+  warnOfIgnored(ignored[0], options);
+  checkFirstAnswerOptions(options);
+  const runtime = options.runtime ?? systemRuntime;
+  const hasThread = maxStallOf(options) !== undefined;
+  if (hasThread && runtime !== systemRuntime)
+    throw new TypeError(
+      "keepAlive: 'thread' cannot be combined with runtime, because the thread uses the system clocks",
+    );
+  const [first, ...others] = normalizeAddresses(options.endpoints ?? []);
+  if (first?.startsWith(memoryScheme)) {
+    if (others.length > 0) throw new TypeError(`"${first}" cannot be combined with other endpoints`);
+    if (hasThread)
+      throw new UnsupportedError(
+        `keepAlive: 'thread' is not supported on "${first}", because the in-memory engine stalls with the main thread. ` +
+          'Omit the option, or connect to etcd or to `conclave dev`.',
+      );
+    return connectMemory(first, runtime, options);
+  }
+  return connectEtcd(runtime, options);
+}
+
+/** @throws TypeError */
+function optionsOf(target: string | URL | ConnectOptions | null): TextOptions {
+  const options = typeof target === 'string' || target instanceof URL ? { endpoints: target } : target;
+  if (typeof options !== 'object' || options === null)
+    throw new TypeError('connect requires an endpoint string, a URL or an options object');
+  // The internal option is not listed in the error message for an unknown option.
+  const internal = 'skipFirstResponse' in options ? ['skipFirstResponse'] : [];
+  checkOptions(options, [...knownOptions, ...internal], 'connect');
+  const given = [options.endpoints ?? []].flat();
+  if (given.every((each) => typeof each === 'string')) return options as TextOptions;
+  const endpoints = given.map(addressText);
+  if (endpoints.every((each) => typeof each === 'string')) return { ...options, endpoints };
+  throw new TypeError('endpoints must be a string, a URL or an array of them');
+}
+
+/**
+ * Warns that options passed as a second argument are ignored. Throwing would break applications that already
+ * pass them. Applying them could change the namespace, so that new replicas would use different keys than old
+ * ones.
+ */
+function warnOfIgnored(second: unknown, { namespace = defaultNamespace }: ConnectOptions): void {
+  if (typeof second !== 'object' || second === null) return;
+  const names = Object.keys(second).join(', ');
+  if (names === '') return;
+  const wanted = 'namespace' in second ? second.namespace : undefined;
+  const consequence =
+    typeof wanted === 'string' && wanted !== namespace
+      ? `, not ${JSON.stringify(wanted)}. It shares no locks or queues with clients in that namespace, so both ` +
+        'can hold a lock of the same name at once. Stop all clients that share them before you change it'
+      : '';
+  warn(
+    `connect takes one argument and ignores ${names} in the second. Use connect({ endpoints, ${names} }) instead. ` +
+      `This client uses the namespace ${JSON.stringify(namespace)}${consequence}.`,
+  );
+}
+
+async function connectEtcd(runtime: Runtime, options: TextOptions): Promise<Conclave> {
+  const dialTimeoutMs = options.dialTimeoutMs ?? defaultDialTimeoutMs;
+  const resolved = { ...options, runtime, dialTimeoutMs, keepsAlive: true };
+  if (options.keepAlive !== 'thread') return openConclave(new EtcdTransport(resolved), resolved);
+  // Loaded lazily because it uses `import.meta`, which is a syntax error under Jest.
+  const { Launcher } = await import('./thread/launcher.js').catch(throwThreadUnsupported);
+  const launcher = new Launcher(resolved, { report, clockOriginMs, sharedClockMs });
+  return openConclave(new EtcdTransport(launcher.options), resolved, launcher);
+}
+
+async function untilStarted({ started }: Launcher, signal: AbortSignal | undefined): Promise<void> {
+  const failure = await raceSignal(started, signal);
+  if (failure) throwThreadUnsupported(failure);
+}
+
+function throwThreadUnsupported(cause: unknown): never {
+  throw new UnsupportedError(
+    `keepAlive: 'thread' cannot start its thread: ${cause instanceof Error ? cause.message : String(cause)}. ` +
+      'It requires worker threads and the installed package files. Exclude conclave from your bundle ' +
+      '(esbuild: --external:conclave), and omit the option under Jest. Modules preloaded with node --require also run in the thread.',
+    { cause },
+  );
+}
+
+async function openConclave(
+  transport: Transport,
+  options: FoundationOptions &
+    FirstAnswerOptions &
+    Pick<ConnectOptions, 'skipFirstResponse'> & { readonly dialTimeoutMs: number },
+  launcher?: Launcher,
+): Promise<Conclave> {
+  const conclave = await createConclave(transport, {
+    ...options,
+    startThread: launcher?.start.bind(launcher),
+  });
+  try {
+    if (launcher) await untilStarted(launcher, options.signal);
+    if (!options.skipFirstResponse) await waitForFirstResponse(conclave, options);
+    return conclave;
+  } catch (error) {
+    await conclave.close();
+    throw error;
+  }
+}
+
+/** Creates the Conclave, and closes the transport if the options are invalid. */
+async function createConclave(transport: Transport, options: FoundationOptions): Promise<Conclave> {
+  try {
+    return Conclave.over(transport, options);
+  } catch (error) {
+    await transport.close();
+    throw error;
+  }
+}
+
+async function connectMemory(target: string, runtime: Runtime, options: ConnectOptions): Promise<Conclave> {
+  const name = target.slice(memoryScheme.length);
+  const engines = name === '' ? new Map<string, SharedEngine>() : sharedEngines();
+  const shared = engines.get(name) ?? { engine: new Engine({ runtime, keptRevisions }), users: 0 };
+  const transport = new MemoryTransport(shared.engine, [target]);
+  const releaseEngine = (): void => {
+    if (--shared.users > 0) return;
+    engines.delete(name);
+    shared.engine.close();
+  };
+  // Increment the user count as late as possible. Only `openConclave` can still fail, and it then closes the
+  // transport, which decrements the count.
+  shared.users++;
+  engines.set(name, shared);
+  const { dialTimeoutMs = defaultDialTimeoutMs, connectTimeoutMs = defaultDialTimeoutMs } = options;
+  const resolved = { ...options, runtime, dialTimeoutMs, connectTimeoutMs };
+  return openConclave(withEventLoopYields(transport, runtime, releaseEngine), resolved);
+}
+
+/**
+ * Wraps the transport of an in-memory engine so that it does not starve the event loop. `onClosed` is called
+ * once.
+ */
+function withEventLoopYields(transport: Transport, runtime: Runtime, onClosed: () => void): Transport {
+  let isClosed = false;
+  return {
+    endpoints: transport.endpoints,
+    unary: async (endpoint, method, request, options) => {
+      const turning = runtime.untilLoopTurns?.();
+      if (turning) await turning;
+      return transport.unary(endpoint, method, request, options);
+    },
+    watchStream: (endpoint, listener) => transport.watchStream(endpoint, listener),
+    keepAliveStream: (endpoint, listener) => transport.keepAliveStream(endpoint, listener),
+    reset: (endpoint) => transport.reset(endpoint),
+    close: async () => {
+      await transport.close();
+      if (isClosed) return;
+      isClosed = true;
+      onClosed();
+    },
+  };
+}

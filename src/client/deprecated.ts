@@ -1,0 +1,21 @@
+import type { BarrierEntry } from '../barrier/barrier-entry.js';
+import type { BarrierRound } from '../barrier/cyclic-barrier.js';
+import type { MemberList } from '../shared-state/membership/member-list.js';
+import type { JobEvent, QueueChange } from '../queue/read/job-events.js';
+
+/** Deprecated aliases, kept for backward compatibility. */
+
+/** @deprecated Use `MemberList`. */
+export type Roll<Value = string> = MemberList<Value>;
+
+/** @deprecated Use `BarrierRound`. */
+export type Trip = BarrierRound;
+
+/** @deprecated Use `BarrierEntry`. */
+export type Pass = BarrierEntry;
+
+/** @deprecated Use `JobEvent`. */
+export type JobHappening = JobEvent;
+
+/** @deprecated Use `QueueChange`. */
+export type QueueHappening = QueueChange;

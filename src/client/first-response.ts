@@ -1,0 +1,103 @@
+import { AuthError, UnavailableError } from '../base/errors.js';
+import { sessionKey } from '../base/keys.js';
+import type { Runtime } from '../base/runtime.js';
+import { checkTimeout } from '../base/wait.js';
+import type { Conclave } from './conclave.js';
+import { hasConflictingClusters } from '../store/request/rejections.js';
+import { TransportError } from '../store/transport.js';
+
+/** Options that control how `connect` waits for the first response from etcd. */
+export interface FirstAnswerOptions {
+  /**
+   * How long `connect` keeps retrying, in milliseconds. Use `Infinity` if the process may start before etcd
+   * does. A wrong password or certificate still fails immediately.
+   *
+   * @default `dialTimeoutMs`
+   */
+  readonly connectTimeoutMs?: number;
+  /**
+   * Aborts a pending `connect`, which then closes everything and rejects with the signal's reason. Has no
+   * effect once `connect` has resolved.
+   */
+  readonly signal?: AbortSignal | undefined;
+  /**
+   * Called with the current error each time `dialTimeoutMs` elapses without a response. Intended for logging.
+   */
+  readonly onUnavailable?: ((error: UnavailableError) => void) | undefined;
+}
+
+export const firstAnswerOptions: readonly (keyof FirstAnswerOptions)[] = [
+  'connectTimeoutMs',
+  'signal',
+  'onUnavailable',
+];
+
+/** Prevents a tiny `dialTimeoutMs` from calling `onUnavailable` in a tight loop. */
+const shortestAttemptMs = 1_000;
+
+/** @throws TypeError, RangeError */
+export function checkFirstAnswerOptions(options: FirstAnswerOptions): void {
+  const {
+    connectTimeoutMs,
+    signal,
+    onUnavailable,
+  }: { readonly [Name in keyof FirstAnswerOptions]: unknown } = options;
+  if (connectTimeoutMs !== undefined) checkTimeout(connectTimeoutMs as number, 'connectTimeoutMs');
+  if (signal !== undefined && !(signal instanceof AbortSignal))
+    throw new TypeError('connect: signal must be an AbortSignal');
+  if (onUnavailable !== undefined && typeof onUnavailable !== 'function')
+    throw new TypeError('onUnavailable must be a function');
+}
+
+/**
+ * Resolves once etcd responds and grants access to the namespace. The check is a linearizable read of a key
+ * that never exists.
+ *
+ * @throws UnavailableError that lists the endpoints; AuthError; the signal's reason
+ */
+export async function waitForFirstResponse(
+  { store, namespace }: Conclave,
+  options: FirstAnswerOptions & { readonly runtime: Runtime; readonly dialTimeoutMs: number },
+): Promise<void> {
+  const { runtime, dialTimeoutMs, connectTimeoutMs = dialTimeoutMs, signal, onUnavailable } = options;
+  const deadline = runtime.now() + connectTimeoutMs;
+  const attemptMs = Math.max(dialTimeoutMs, shortestAttemptMs);
+  for (;;) {
+    const leftMs = Math.max(0, deadline - runtime.now());
+    try {
+      const timeoutMs = Math.min(attemptMs, leftMs);
+      await store.get(sessionKey(namespace, 0n), { countOnly: true, timeoutMs, signal });
+      return;
+    } catch (error) {
+      signal?.throwIfAborted();
+      const failure = toConnectError(error, store.endpoints.join(', '));
+      if (leftMs <= attemptMs || !(failure instanceof UnavailableError)) throw failure;
+      onUnavailable?.(failure);
+    }
+  }
+}
+
+function toConnectError(error: unknown, where: string): unknown {
+  if (error instanceof AuthError)
+    return new AuthError(`cannot connect to ${where}: ${error.message}`, { cause: error });
+  if (!(error instanceof UnavailableError)) return error;
+  const reason = error.cause instanceof TransportError ? error.cause.detail : error.message;
+  const advice = hasConflictingClusters(error)
+    ? ' Use the endpoints of a single cluster.'
+    : `${schemeAdvice(reason)} Is etcd running there?`;
+  const text = `cannot connect to ${where}: ${reason}.${advice}`;
+  return new UnavailableError(text, { cause: error });
+}
+
+/** Returns a hint for errors that suggest a wrong address, such as when only one side uses TLS. */
+function schemeAdvice(reason: string): string {
+  if (
+    reason.includes('before secure TLS connection was established') ||
+    reason.includes('wrong version number')
+  )
+    return ' If the server does not use TLS, start the address with http://.';
+  if (reason.includes('closed the connection before the HTTP/2 handshake'))
+    return ' If the server uses TLS, start the address with https://.';
+  if (reason.includes('connect ENOENT')) return ' The socket file does not exist.';
+  return '';
+}

@@ -1,0 +1,107 @@
+import type { AbortOptions } from '../base/abort-options.js';
+import { toText } from '../base/bytes.js';
+import { CompactedError } from '../base/errors.js';
+import { checkOptions, checkSignal } from '../base/wait.js';
+import { decodeName, folderPrefix } from '../base/keys.js';
+import { prefix } from '../store/model/operations.js';
+import { type ScanPage, scanPage, type ScanPosition } from '../store/read/scan.js';
+import type { KeyValue } from '../store/model/results.js';
+import type { Store } from '../store/store.js';
+import type { ClientContext } from '../core/context/client-context.js';
+import { checkKind, lineAt, lineKinds, type LineKind } from '../core/wait-queue/kinds.js';
+import { readTicket, type TicketInfo } from '../core/wait-queue/ticket-value.js';
+
+const pageSize = 500;
+
+/** A lock, semaphore or election returned by `Conclave.list`. */
+export interface ListEntry {
+  readonly kind: LineKind;
+  readonly name: string;
+  /** The current holders. Both `holders` and `waiters` are in wait queue order. */
+  readonly holders: readonly TicketInfo[];
+  readonly waiters: readonly TicketInfo[];
+}
+
+export interface ListOptions extends AbortOptions {
+  /** Lists only this kind of primitive. @default all kinds */
+  readonly kind?: LineKind;
+}
+
+/** Lists all non-empty wait queues in a namespace. @throws TypeError for an unknown kind */
+export async function* listLines(
+  { namespace, store, closing }: ClientContext,
+  options: ListOptions,
+): AsyncGenerator<ListEntry, void, undefined> {
+  checkOptions(options, ['kind', 'signal'], 'list');
+  const signal = checkSignal(options, 'list');
+  const { kind } = options;
+  for (const each of kind ? [checkKind(kind)] : (Object.keys(lineKinds) as LineKind[])) {
+    for await (const line of linesOf(store, namespace, each, signal)) {
+      closing.throwIfAborted();
+      signal?.throwIfAborted();
+      yield line;
+    }
+  }
+}
+
+/**
+ * Lists the non-empty wait queues of one kind, ordered by name. Keys are read in pages, but each entry is
+ * complete.
+ */
+async function* linesOf(
+  store: Store,
+  namespace: string,
+  kind: LineKind,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<ListEntry, void, undefined> {
+  const start = folderPrefix(namespace, lineKinds[kind].folder);
+  for await (const [folder, kvs] of byFolder(keysBelow(store, start, signal), start)) {
+    const line = lineAt(kind, { prefix: `${start}${folder}/`, title: folder });
+    const { holders, waiters } = lineKinds[kind].divide(line.stateOf(0n, kvs));
+    if (holders.length + waiters.length === 0) continue; // an unused semaphore
+    yield {
+      kind,
+      name: decodeName(folder),
+      holders: holders.map(readTicket),
+      waiters: waiters.map(readTicket),
+    };
+  }
+}
+
+async function* byFolder(
+  kvs: AsyncIterable<KeyValue>,
+  start: string,
+): AsyncGenerator<readonly [folder: string, kvs: readonly KeyValue[]], void, undefined> {
+  let current: { folder: string; kvs: KeyValue[] } | undefined;
+  for await (const kv of kvs) {
+    const folder = toText(kv.key).slice(start.length).split('/')[0] ?? '';
+    if (current && current.folder !== folder) yield [current.folder, current.kvs];
+    if (current?.folder === folder) current.kvs.push(kv);
+    else current = { folder, kvs: [kv] };
+  }
+  if (current) yield [current.folder, current.kvs];
+}
+
+/**
+ * Reads all keys under a prefix in pages, at the revision of the first page. If that revision is compacted in
+ * the meantime, the remaining pages are read at the current revision.
+ */
+async function* keysBelow(
+  store: Store,
+  start: string,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<KeyValue, void, undefined> {
+  const keys = prefix(start);
+  let revision = 0n;
+  for (let next: ScanPosition | undefined = { from: keys.key }; next;) {
+    const position = next;
+    const page: ScanPage = await scanPage(store, keys, position, { pageSize, revision, signal }).catch(
+      (error: unknown) => {
+        if (!(error instanceof CompactedError)) throw error;
+        return scanPage(store, keys, position, { pageSize, signal });
+      },
+    );
+    yield* page.kvs;
+    ({ revision, next } = page);
+  }
+}

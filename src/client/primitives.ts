@@ -1,0 +1,296 @@
+import { warnOfIgnoredOptions } from '../base/ignored-options.js';
+import type { Json, NotJson } from '../base/json.js';
+import type { Place } from '../base/keys.js';
+import { checkOptions } from '../base/wait.js';
+import { atomicallyExactlyOnce } from '../core/commit/atomically-exactly-once.js';
+import { CyclicBarrier } from '../barrier/cyclic-barrier.js';
+import { DoubleBarrier } from '../barrier/double-barrier.js';
+import { Gate } from '../barrier/gate.js';
+import { CountDownLatch, type LatchOptions } from '../barrier/latch.js';
+import type { BarrierOptions } from '../barrier/options.js';
+import { LiveSettings } from '../shared-state/config/live-settings.js';
+import { LiveValue } from '../shared-state/config/live-value.js';
+import type { ConfigOptions, SettingsOptions } from '../shared-state/config/options.js';
+import { Counter } from '../shared-state/counter/counter.js';
+import { Ids, type IdsOptions } from '../shared-state/counter/ids.js';
+import { Election } from '../election/election.js';
+import { Mutex } from '../lock/mutex.js';
+import { MultiLock } from '../lock/multi-lock.js';
+import type { LockOptions, ReentrantOptions } from '../lock/options.js';
+import { RwLock } from '../lock/rw-lock.js';
+import { Semaphore, type SemaphoreOptions } from '../lock/semaphore.js';
+import { Group, type GroupOptions } from '../shared-state/membership/group.js';
+import { listQueues } from '../queue/read/list-queues.js';
+import { Queue } from '../queue/queue.js';
+import type { QueueOptions } from '../queue/model/options.js';
+import type { Rate } from '../core/tokens/rate.js';
+import { RateLimiter } from '../shared-state/rate/rate-limiter.js';
+import { RecipePriorityQueue } from '../queue/go/recipe-priority-queue.js';
+import { RecipeQueue } from '../queue/go/recipe-queue.js';
+import type { InferInput, InferOutput, StandardSchema } from '../base/schema.js';
+import type { AtomicOptions } from '../store/atomically/atomically.js';
+import type { Transaction } from '../store/atomically/staged.js';
+import type { ClientContext } from '../core/context/client-context.js';
+
+/**
+ * The factory methods for all primitives. They only construct objects; I/O starts when you call a method on
+ * the result.
+ */
+export abstract class Primitives {
+  /** @internal */
+  protected readonly connection: ClientContext;
+
+  /** @internal For primitives that have their own package entry point. */
+  static connectionOf(primitives: Primitives): ClientContext {
+    return primitives.connection;
+  }
+
+  protected constructor(connection: ClientContext) {
+    this.connection = connection;
+  }
+
+  /**
+   * Creates a fair distributed mutex. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for an invalid name or option
+   */
+  mutex(place: Place, options: LockOptions = {}): Mutex {
+    return new Mutex(this.connection, place, options);
+  }
+
+  /**
+   * Creates a fair read/write lock, which admits either many readers or one writer. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for an invalid name or option
+   */
+  rwLock(place: Place, options: ReentrantOptions = {}): RwLock {
+    return new RwLock(this.connection, place, options);
+  }
+
+  /**
+   * Creates a fair, weighted semaphore. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for an invalid name or limit
+   */
+  semaphore(place: Place, options: SemaphoreOptions = {}): Semaphore {
+    return new Semaphore(this.connection, place, options);
+  }
+
+  /**
+   * Creates a lock that acquires up to 60 mutexes atomically. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for invalid names or options
+   */
+  multiLock(places: readonly Place[], options: LockOptions = {}): MultiLock {
+    return new MultiLock(this.connection, places, options);
+  }
+
+  /**
+   * Creates a leader election. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for an invalid name
+   */
+  election(place: Place): Election;
+  election(place: Place, ignored?: unknown): Election {
+    warnOfIgnoredOptions(ignored, 'conclave.election');
+    return new Election(this.connection, place);
+  }
+
+  /**
+   * Creates a gate, which blocks all waiters while it is closed. With `{ path }`, the path is used as the
+   * key, as in etcd's Barrier recipe. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for an invalid name
+   */
+  gate(place: Place): Gate;
+  gate(place: Place, ignored?: unknown): Gate {
+    warnOfIgnoredOptions(ignored, 'conclave.gate');
+    return new Gate(this.connection, place);
+  }
+
+  /**
+   * Creates a barrier that all parties enter together and leave together. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for an invalid name or number of parties
+   */
+  doubleBarrier(place: Place, options: BarrierOptions): DoubleBarrier {
+    return new DoubleBarrier(this.connection, place, options);
+  }
+
+  /**
+   * Creates a reusable barrier at which the parties wait for each other in every round. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for an invalid name or number of parties
+   */
+  cyclicBarrier(place: Place, options: BarrierOptions): CyclicBarrier {
+    return new CyclicBarrier(this.connection, place, options);
+  }
+
+  /**
+   * Creates a countdown latch, which opens after `count` arrivals and stays open. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for an invalid name or count
+   */
+  latch(place: Place, options: LatchOptions): CountDownLatch {
+    return new CountDownLatch(this.connection, place, options);
+  }
+
+  /**
+   * Creates a membership group. Member values are validated by the schema, or are strings if there is no
+   * schema. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for an invalid name
+   */
+  group<Schema extends StandardSchema = StandardSchema<string>>(
+    name: string,
+    options: GroupOptions<Schema> = {},
+  ): Group<Schema> {
+    return new Group(this.connection, name, options);
+  }
+
+  /**
+   * Creates a live configuration value that is validated by a schema. With `{ path }`, the path is used as
+   * the key. Performs no I/O.
+   *
+   * @throws TypeError, RangeError, InvalidValueError for an invalid name, path or option
+   */
+  config<Schema extends StandardSchema>(
+    place: Place,
+    options: ConfigOptions<Schema, InferInput<Schema>> & { readonly schema: Schema },
+  ): LiveValue<InferOutput<Schema>, InferInput<Schema>>;
+  /** Creates a live configuration value without a schema. The `Value` type is not checked at runtime. */
+  config<Value extends Json<Value>>(place: Place, options?: { readonly fallback?: Value }): LiveValue<Value>;
+  /**
+   * @deprecated This type does not survive JSON serialization: a `Date` becomes a string, a `Map` becomes
+   *   `{}`, and an object loses its methods.
+   */
+  config<Value extends NotJson<Value>>(
+    place: Place,
+    options?: { readonly fallback?: Value },
+  ): LiveValue<Value>;
+  config(place: Place, options: ConfigOptions = {}): LiveValue<unknown> {
+    return new LiveValue(this.connection, place, options);
+  }
+
+  /**
+   * Creates a live tree of settings, with one key per setting, validated by a schema. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for an invalid name, path or option
+   */
+  settings<Schema extends StandardSchema>(
+    place: Place,
+    options: SettingsOptions<Schema> & { readonly schema: Schema },
+  ): LiveSettings<InferOutput<Schema>, InferInput<Schema>>;
+  /** Creates a live tree of settings without a schema. The `Value` type is not checked at runtime. */
+  settings<Value extends Json<Value>>(place: Place): LiveSettings<Value>;
+  /**
+   * @deprecated This type does not survive JSON serialization: a `Date` becomes a string, a `Map` becomes
+   *   `{}`, and an object loses its methods.
+   */
+  settings<Value extends NotJson<Value>>(place: Place): LiveSettings<Value>;
+  settings(place: Place, options: SettingsOptions = {}): LiveSettings<unknown> {
+    return new LiveSettings(this.connection, place, options);
+  }
+
+  /**
+   * Creates a distributed counter. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for an invalid name
+   */
+  counter(name: string): Counter;
+  counter(name: string, ignored?: unknown): Counter {
+    warnOfIgnoredOptions(ignored, 'conclave.counter');
+    return new Counter(this.connection, name);
+  }
+
+  /**
+   * Creates a rate limiter whose limit applies across all processes. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for an invalid name or rate
+   */
+  rateLimiter(name: string, rate: Rate): RateLimiter {
+    return new RateLimiter(this.connection, name, rate);
+  }
+
+  /**
+   * Creates a generator of unique integer IDs. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for an invalid name or option
+   */
+  ids(name: string, options: IdsOptions = {}): Ids {
+    return new Ids(this.connection, name, options);
+  }
+
+  /**
+   * Creates a job queue whose values are validated by a schema. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for an invalid name or option
+   */
+  queue<Schema extends StandardSchema>(
+    name: string,
+    options: QueueOptions<Schema> & { readonly schema: Schema },
+  ): Queue<Schema>;
+  /**
+   * Creates a job queue whose type is inferred from context, as in
+   * `const mails: Queue<Mail> = conclave.queue('mails')`.
+   */
+  queue<T, Schema extends StandardSchema>(
+    name: string,
+    options?: Omit<QueueOptions<Schema>, 'schema'>,
+  ): Queue<T>;
+  /** Creates a job queue without a schema. The `Value` type is not checked at runtime. */
+  queue<Value extends Json<Value>>(
+    name: string,
+    options?: Omit<QueueOptions, 'schema'>,
+  ): Queue<StandardSchema<Value>>;
+  /**
+   * @deprecated This type does not survive JSON serialization: a `Date` becomes a string, a `Map` becomes
+   *   `{}`, and an object loses its methods.
+   */
+  queue<Value extends NotJson<Value>>(
+    name: string,
+    options?: Omit<QueueOptions, 'schema'>,
+  ): Queue<StandardSchema<Value>>;
+  /**
+   * Creates an at-most-once queue that is compatible with Go's `recipes.Queue`. Performs no I/O.
+   *
+   * @throws TypeError for an invalid path
+   */
+  queue(place: { readonly path: string }, options?: { readonly prioritized?: false }): RecipeQueue;
+  /** Creates an at-most-once priority queue that is compatible with Go's `recipes.PriorityQueue`. */
+  queue(place: { readonly path: string }, options: { readonly prioritized: true }): RecipePriorityQueue;
+  queue(
+    place: Place,
+    options: QueueOptions & { readonly prioritized?: boolean } = {},
+  ): Queue | RecipeQueue | RecipePriorityQueue {
+    const { connection } = this;
+    if (typeof place === 'string') return new Queue(connection, place, options);
+    checkOptions(options, ['prioritized'], 'queue({ path })');
+    return options.prioritized
+      ? new RecipePriorityQueue(connection, place.path)
+      : new RecipeQueue(connection, place.path);
+  }
+
+  /**
+   * Lists the names of all job queues that have data in etcd. Reads one key per queue.
+   *
+   * @throws UnavailableError, ClosedError, AuthError
+   */
+  queues(): AsyncGenerator<string, void, undefined> {
+    return listQueues(this.connection);
+  }
+
+  /**
+   * Runs a transaction like `atomically(conclave.store, body)`, but commits it exactly once even if a
+   * response is lost. The transaction also writes a receipt, which is a key under the session's lease that
+   * shows whether the transaction was applied.
+   *
+   * @throws OutcomeUnknownError only if the outcome could not be determined in time, or if etcd is over quota
+   * @throws SessionLostError on a Conclave created by `withSession`
+   * @throws ConflictError, WaitTimeoutError, UnavailableError, InvalidRequestError, NotFoundError and any other
+   *   error that the `atomically` function throws
+   */
+  atomically<T>(body: (txn: Transaction) => T | Promise<T>, options: AtomicOptions = {}): Promise<T> {
+    return atomicallyExactlyOnce(this.connection, body, options);
+  }
+}

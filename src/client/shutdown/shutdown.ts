@@ -1,0 +1,92 @@
+import { Cancellation } from '../../base/cancellation.js';
+import { checkOptions, checkTimeout, raceSignal } from '../../base/wait.js';
+import { warn } from '../../base/warnings.js';
+import { type ClientContext, defaultDrainTimeoutMs } from '../../core/context/client-context.js';
+import { untilServersClose } from './servers.js';
+
+export interface ShutdownOptions {
+  /** How long running work may take to finish before it is aborted, in milliseconds. @default 10000 */
+  readonly drainTimeoutMs?: number;
+  /**
+   * Called when the drain starts, to stop the other sources of work. The client stays usable until the
+   * returned promise settles. If the result is a Node server, as with `() => server.close()`, the drain closes
+   * it and waits for its last connection. An array may contain several servers and promises.
+   */
+  readonly onDrain?: () => unknown;
+}
+
+export const shutdownOptions: readonly (keyof ShutdownOptions)[] = ['drainTimeoutMs', 'onDrain'];
+
+/** How long callbacks that were aborted at the drain timeout have to return and release their holds. */
+export const abortTimeoutMs = 5_000;
+
+/** @throws TypeError, RangeError */
+export function checkShutdownOptions(options: ShutdownOptions, what: string): void {
+  checkOptions(options, shutdownOptions, what);
+  const { drainTimeoutMs = defaultDrainTimeoutMs, onDrain } = options;
+  checkTimeout(drainTimeoutMs, `${what}: drainTimeoutMs`);
+  if (onDrain !== undefined && typeof onDrain !== 'function')
+    throw new TypeError(`${what}: onDrain must be a function, such as () => server.close()`);
+}
+
+/** The first stage of a shutdown, in which the client takes no new work but still serves all other calls. */
+export class ClientDrain {
+  readonly #connection: ClientContext;
+  #ended = new Cancellation();
+  #failure: { readonly error: unknown } | undefined;
+
+  constructor(connection: ClientContext) {
+    this.#connection = connection;
+  }
+
+  /** Starts the drain unless it has started, and makes it wait for `onDrain`. */
+  start(onDrain: ShutdownOptions['onDrain']): void {
+    this.#connection.startDrain();
+    if (!onDrain) return;
+    // It is too late to keep the client open, but the caller still relies on `onDrain` being awaited.
+    if (this.#ended.aborted) this.#ended = new Cancellation();
+    const run = async (): Promise<void> => untilServersClose(onDrain());
+    this.#connection.runCallback(run, 'onDrain').catch((error: unknown) => (this.#failure ??= { error }));
+  }
+
+  /**
+   * Calls `close` when no callback is running, or when the timeout of any caller has elapsed. The last check
+   * and the call share a turn, because a callback that started in between would be interrupted.
+   */
+  async finish(timeoutMs: number, close: () => Promise<void>): Promise<void> {
+    const connection = this.#connection;
+    const ended = this.#ended;
+    const timeOut = (): void => {
+      const running = connection.tasks.runningCallbacks();
+      if (running.length > 0 && !ended.aborted) warn(timeoutMessage(running, timeoutMs));
+      ended.abort(undefined);
+    };
+    const timer =
+      timeoutMs === Infinity ? undefined : connection.runtime.setTimer(timeoutMs, timeOut, { isLimit: true });
+    // Check only after waiting, because an `onDrain` may still be added in the turn of this call.
+    do await raceSignal(connection.tasks.untilCallbacksEnd(), ended).catch(() => {});
+    while (!ended.aborted && connection.tasks.runningCallbacks().length > 0);
+    timer?.cancel();
+    ended.abort(undefined);
+    return close();
+  }
+
+  /** @throws the first error of an `onDrain` */
+  throwIfFailed(): void {
+    if (this.#failure) throw this.#failure.error;
+  }
+}
+
+const maxListed = 5;
+
+function timeoutMessage(running: readonly string[], timeoutMs: number): string {
+  const titles = [...new Set(running)];
+  const more = titles.length > maxListed ? ` and ${titles.length - maxListed} more` : '';
+  return (
+    `shutdown: aborting work that did not finish within ${timeoutMs} ms: ${titles.slice(0, maxListed).join(', ')}${more}. ` +
+    'Raise drainTimeoutMs, or make long callbacks return when their `stopping` signal aborts.' +
+    (titles.includes('onDrain')
+      ? ' onDrain must not wait for open streams, or for close() or shutdown().'
+      : '')
+  );
+}

@@ -1,0 +1,130 @@
+import { constants } from 'node:os';
+import { inspect } from 'node:util';
+import type { Signal } from '../../base/cancellation.js';
+import { outsideCallbacks } from '../../base/outside-callbacks.js';
+import { sleep, systemRuntime } from '../../base/runtime.js';
+import { checkOptions, Wait } from '../../base/wait.js';
+import { warn } from '../../base/warnings.js';
+import { whenAborted } from '../../base/when-aborted.js';
+import { defaultDrainTimeoutMs } from '../../core/context/client-context.js';
+import { abortTimeoutMs, checkShutdownOptions, type ShutdownOptions, shutdownOptions } from './shutdown.js';
+
+export interface SignalShutdownOptions extends ShutdownOptions {
+  /** The signals that start the shutdown. @default SIGTERM, SIGINT and SIGUSR2, which nodemon sends */
+  readonly signals?: readonly `SIG${string}`[];
+  /**
+   * Called after the client has closed, to close what running work needed, such as a database pool. The
+   * process waits for it for up to `drainTimeoutMs`, but at least 5 s.
+   */
+  readonly afterClose?: () => unknown;
+}
+
+export const defaultSignals = ['SIGTERM', 'SIGINT', 'SIGUSR2'] as const;
+
+/** npm and other launchers forward the Ctrl+C that the terminal has already sent to the whole process group. */
+export const duplicateMs = 1_000;
+
+interface Registration {
+  readonly signals: readonly NodeJS.Signals[];
+  readonly timeoutMs: number;
+  /** Never rejects. */
+  readonly shutDown: () => Promise<void>;
+}
+
+/** All clients share one listener per signal, so that the process exits only after the last has closed. */
+const registrations = new Set<Registration>();
+const listening = new Set<NodeJS.Signals>();
+let signaledAt: number | undefined;
+
+/** Implements `Conclave.shutdownOnSignals`. @param closed unregisters the client when it aborts */
+export function shutdownOnSignals(
+  shutdown: (options: ShutdownOptions) => Promise<void>,
+  closed: Signal,
+  options: SignalShutdownOptions,
+): void {
+  checkOptions(options, [...shutdownOptions, 'signals', 'afterClose'], 'shutdownOnSignals');
+  const { signals, afterClose = () => {}, ...others } = options;
+  checkShutdownOptions(others, 'shutdownOnSignals');
+  const { drainTimeoutMs: timeoutMs = defaultDrainTimeoutMs } = others;
+  if (typeof afterClose !== 'function')
+    throw new TypeError('shutdownOnSignals: afterClose must be a function, such as () => pool.end()');
+  const shutDown = async (): Promise<void> => {
+    await shutdown(others).catch((error: unknown) => fail('onDrain', error));
+    await runAfterClose(afterClose, timeoutMs).catch((error: unknown) => fail('afterClose', error));
+  };
+  const registration = {
+    signals: signals === undefined ? defaultSignals : checkSignals(signals),
+    timeoutMs,
+    shutDown,
+  };
+  registrations.add(registration);
+  updateListeners();
+  whenAborted(closed, () => {
+    registrations.delete(registration);
+    if (signaledAt === undefined) updateListeners();
+  });
+}
+
+function checkSignals(signals: unknown): readonly NodeJS.Signals[] {
+  if (Array.isArray(signals) && signals.length > 0 && signals.every(canBeHandled)) return [...signals];
+  throw new TypeError(
+    `shutdownOnSignals: signals must be a list of signals that a process can handle, such as ['SIGTERM'], got ${inspect(signals)}`,
+  );
+}
+
+function canBeHandled(name: unknown): name is NodeJS.Signals {
+  if (typeof name !== 'string' || name === 'SIGKILL' || name === 'SIGSTOP') return false;
+  return Object.hasOwn(constants.signals, name);
+}
+
+function updateListeners(): void {
+  const wanted = new Set([...registrations].flatMap(({ signals }) => signals));
+  for (const signal of listening) {
+    if (wanted.has(signal)) continue;
+    listening.delete(signal);
+    process.off(signal, onSignal);
+  }
+  for (const signal of wanted) {
+    // Windows has no SIGUSR2.
+    if (listening.has(signal) || !canBeHandled(signal)) continue;
+    listening.add(signal);
+    // Prepend the listener, so that it can count `once` listeners before they are removed.
+    outsideCallbacks(() => process.prependListener(signal, onSignal));
+  }
+}
+
+function onSignal(signal: NodeJS.Signals): void {
+  const now = systemRuntime.now();
+  if (signaledAt !== undefined) {
+    if (now - signaledAt >= duplicateMs) process.exit(128 + constants.signals[signal]);
+    return;
+  }
+  signaledAt = now;
+  void shutDownAndExit({ isShared: process.listenerCount(signal) > 1 });
+}
+
+/** If the signal is shared, other code handles it too, and may need time for its own shutdown. */
+async function shutDownAndExit({ isShared }: { readonly isShared: boolean }): Promise<void> {
+  const clients = [...registrations];
+  const timeoutMs = Math.max(...clients.map((client) => client.timeoutMs));
+  // This timer does not keep the process alive, so the process exits as soon as the other code is done.
+  const others = isShared ? sleep(systemRuntime, timeoutMs, { background: true }) : undefined;
+  await Promise.all(clients.map(({ shutDown }) => shutDown()));
+  await others;
+  await sleep(systemRuntime, 0); // warnings are printed asynchronously
+  process.exit();
+}
+
+async function runAfterClose(afterClose: () => unknown, timeoutMs: number): Promise<void> {
+  const wait = Wait.start(systemRuntime, { timeoutMs: Math.max(timeoutMs, abortTimeoutMs) }, 'afterClose');
+  try {
+    await wait.race(Promise.resolve(afterClose()));
+  } finally {
+    wait.end();
+  }
+}
+
+function fail(hook: string, error: unknown): void {
+  warn(`shutdownOnSignals: ${hook} failed, so the process will exit with code 1`, inspect(error));
+  process.exitCode = 1;
+}

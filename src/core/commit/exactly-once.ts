@@ -1,0 +1,248 @@
+import { toText } from '../../base/bytes.js';
+import { isConclaveError, OutcomeUnknownError } from '../../base/errors.js';
+import { raceSignal, withGrace } from '../../base/wait.js';
+import { compare, type Compare, get, type Op, put, remove } from '../../store/model/operations.js';
+import { isSpaceExceeded } from '../../store/request/outcome.js';
+import { type KeyValue, kvsOf, type OpResult } from '../../store/model/results.js';
+import { fastBackoff, retry } from '../../store/request/retry.js';
+import type { ClientContext } from '../context/client-context.js';
+import { commitAndSettle, type SettledCommit } from '../session/commit-and-settle.js';
+import { withRoom } from '../session/lease-pool.js';
+import { readFinalValue } from '../session/read-final-value.js';
+import { type Receipt, staleSlot, type Witness } from '../session/receipts.js';
+import type { Session } from '../session/session.js';
+
+export interface ExactlyOnceParts extends Pick<SettledCommit<unknown>, 'withTurn' | 'unordered'> {
+  readonly if: readonly Compare[];
+  readonly then: readonly Op[];
+  /** The reads to run if the conditions fail. @default [] */
+  readonly else?: readonly Op[];
+}
+
+/**
+ * A transaction, or a function that builds one. The function receives a revision that etcd is certain to have
+ * reached if the conditions hold, and `Session.latestClaim`, whose revision needs a condition of its own.
+ */
+export type ExactlyOnceRequest =
+  ExactlyOnceParts | ((reached: bigint, latest: Witness | undefined) => ExactlyOnceParts);
+
+export type ExactlyOnceResult =
+  | {
+      readonly isDone: true;
+      /** The revision at which the transaction was applied. */
+      readonly revision: bigint;
+      /** The results of `then`. Undefined if the response was lost and only the receipt proves success. */
+      readonly responses: readonly OpResult[] | undefined;
+    }
+  | {
+      /** The conditions failed, and nothing was written. */
+      readonly isDone: false;
+      /** The revision at which the conditions failed. */
+      readonly revision: bigint;
+      /** The results of `else` at that revision. */
+      readonly responses: readonly OpResult[];
+    };
+
+/**
+ * Applies `then` in one transaction if the conditions hold when etcd receives it. The transaction is applied
+ * once or not at all. It also writes a receipt, which is a key that proves that it was applied. If the
+ * response is lost, this function reads the receipt to determine the outcome, even after the session has
+ * ended.
+ *
+ * @throws SessionLostError, UnavailableError, NotFoundError (another lease used in `then` is gone) or the
+ *   signal's reason (it aborted between attempts). In these cases, nothing was applied.
+ * @throws OutcomeUnknownError if the outcome cannot be determined. That happens if it is still unknown a few
+ *   seconds after the signal aborts, if the store is closed, if the revision at which the session ended has
+ *   been compacted, or if etcd is over quota.
+ */
+export async function commitExactlyOnce(
+  session: Session,
+  request: ExactlyOnceRequest,
+  signal: AbortSignal,
+): Promise<ExactlyOnceResult> {
+  return session.receipts.with<ExactlyOnceResult>((receipt) => {
+    const currentParts = (): ExactlyOnceParts => {
+      if (typeof request !== 'function') return request;
+      // The transaction succeeds only if the session's epoch and the receipt's revision are unchanged, so
+      // etcd has reached the higher of the two.
+      const { revision } = session.epoch;
+      return request(receipt.modRevision > revision ? receipt.modRevision : revision, session.latestClaim);
+    };
+    return retry(session.options.runtime, () => attempt(session, currentParts(), receipt, signal), {
+      signal,
+      backoff: fastBackoff,
+    });
+  });
+}
+
+/**
+ * Runs `commitExactlyOnce` under the current session, and retries under a new session if that one is lost
+ * first. `close` waits for pending calls, and new calls are rejected once `close` has started.
+ *
+ * @throws SessionLostError (only if the context is bound to a single session), UnavailableError (no session
+ *   can be opened) or ClosedError. In these cases, nothing was applied.
+ * @throws any other error that `commitExactlyOnce` throws
+ */
+export function commitExactlyOnceAcrossSessions(
+  connection: ClientContext,
+  request: ExactlyOnceRequest,
+  signal: AbortSignal,
+): Promise<ExactlyOnceResult> {
+  return connection.track(commitAcrossSessions(connection, request, signal));
+}
+
+async function commitAcrossSessions(
+  connection: ClientContext,
+  request: ExactlyOnceRequest,
+  signal: AbortSignal,
+): Promise<ExactlyOnceResult> {
+  for (;;) {
+    const session = await raceSignal(connection.session(), signal);
+    try {
+      return await withRoom(session, { keys: 1, signal }, (owner) =>
+        commitExactlyOnce(owner, request, signal),
+      );
+    } catch (error) {
+      // After a session loss, nothing was applied, and no duplicate request can be applied later.
+      if (!isConclaveError(error, 'SESSION_LOST')) throw error;
+    }
+  }
+}
+
+async function attempt(
+  session: Session,
+  parts: ExactlyOnceParts,
+  receipt: Receipt,
+  signal: AbortSignal,
+): Promise<ExactlyOnceResult | typeof staleSlot> {
+  const { runtime } = session.options;
+  signal.throwIfAborted();
+  return commitAndSettle<ExactlyOnceResult | typeof staleSlot>(session, {
+    probes: ['once.send', 'once.done'],
+    if: [compare.modRevision(receipt.key, '=', receipt.modRevision), ...parts.if],
+    then: [put(receipt.key, receipt.value, { lease: session.leaseId }), ...parts.then],
+    else: [get(receipt.key), ...(parts.else ?? [])],
+    namesOtherLeases: true,
+    withTurn: parts.withTurn,
+    unordered: parts.unordered,
+    done: ({ revision, responses }) => ({ isDone: true, revision, responses: responses.slice(1) }),
+    doneBefore: ({ responses }) => resultFromReceipt(receipt, kvsOf(responses.slice(0, 1))[0]),
+    refused: ({ revision, responses }) =>
+      isUnchanged(receipt, kvsOf(responses.slice(0, 1))[0])
+        ? { isDone: false, revision, responses: responses.slice(1) }
+        : staleSlot,
+    settle: async (error) => {
+      if (isSpaceExceeded(error)) return settleOverQuota(session, receipt, error);
+      // A caller that aborts still wants to know the outcome, so allow a grace period.
+      const grace = { signal, graceMs: session.requestTimeoutMs };
+      const kv = await withGrace(runtime, grace, (graceSignal) =>
+        settle(session, receipt, graceSignal),
+      ).catch((why: unknown) => {
+        throw stillUnknown(error, why);
+      });
+      return resultFromReceipt(receipt, kv);
+    },
+  });
+}
+
+/**
+ * Keys to delete atomically. One condition must compare the revision of a deleted key, so that a duplicate
+ * request has no effect.
+ */
+export interface Removal {
+  readonly if: readonly Compare[];
+  /** Deletes only, which may be nested in transactions. etcd rejects any put while it is over quota. */
+  readonly then: readonly Op[];
+}
+
+/**
+ * Deletes keys if the conditions hold. Among concurrent callers, exactly one gets true. This also works while
+ * etcd is over quota and cannot store a receipt.
+ *
+ * @throws the same errors as `commitExactlyOnceAcrossSessions`
+ */
+export async function removeAllExactlyOnce(
+  connection: ClientContext,
+  removal: Removal,
+  signal: AbortSignal,
+): Promise<boolean> {
+  try {
+    const { isDone } = await commitExactlyOnceAcrossSessions(connection, removal, signal);
+    return isDone;
+  } catch (error) {
+    if (!isSpaceExceeded(error)) throw error;
+    signal.throwIfAborted();
+    const { succeeded } = await connection.store.txn(removal, { signal }).catch((why: unknown) => {
+      if (!signal.aborted || why !== signal.reason) throw why;
+      throw new OutcomeUnknownError('the call ended while its delete was in flight', { cause: why });
+    });
+    return succeeded;
+  }
+}
+
+/** Deletes a key unless it was deleted or re-created since it was read. See `removeAllExactlyOnce`. */
+export function removeExactlyOnce(
+  connection: ClientContext,
+  { key, createRevision }: KeyValue,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const removal = { if: [compare.createRevision(key, '=', createRevision)], then: [remove(key)] };
+  return removeAllExactlyOnce(connection, removal, signal);
+}
+
+/** Returns a successful result if the stored receipt proves that the transaction was applied. */
+function resultFromReceipt({ value }: Receipt, kv: KeyValue | undefined): ExactlyOnceResult | undefined {
+  if (kv === undefined || toText(kv.value) !== value) return undefined;
+  return { isDone: true, revision: kv.modRevision, responses: undefined };
+}
+
+function isUnchanged({ modRevision }: Receipt, kv: KeyValue | undefined): boolean {
+  return (kv?.modRevision ?? 0n) === modRevision;
+}
+
+/**
+ * Reads the receipt at a point where no earlier request can still be applied.
+ *
+ * @throws if the receipt was deleted, which may have happened after the transaction was applied
+ */
+async function settle(
+  session: Session,
+  receipt: Receipt,
+  signal: AbortSignal,
+): Promise<KeyValue | undefined> {
+  const { key } = receipt;
+  try {
+    const { results } = await raceSignal(session.epoch.fenceThenRead([get(key)]), signal);
+    const kv = results[0]?.kvs[0];
+    if (!kv && !isUnchanged(receipt, kv)) throw new Error(`its receipt ${key} was deleted`);
+    return kv;
+  } catch (error) {
+    if (!session.signal.aborted) throw error;
+  }
+  return readFinalValue(session, key, signal);
+}
+
+/**
+ * Determines the outcome while etcd is over quota, when `fenceThenRead` cannot write either. No fence is
+ * needed, because etcd did respond. etcd applies the request that crosses the quota even though it reports an
+ * error, and in that case the receipt exists.
+ *
+ * @throws `error` if the receipt does not exist
+ */
+async function settleOverQuota(
+  session: Session,
+  receipt: Receipt,
+  error: OutcomeUnknownError,
+): Promise<ExactlyOnceResult> {
+  const { kvs } = await session.store.get(receipt.key).catch(() => ({ kvs: [] }));
+  const done = resultFromReceipt(receipt, kvs[0]);
+  if (!done) throw error;
+  return done;
+}
+
+function stillUnknown(error: OutcomeUnknownError, why: unknown): OutcomeUnknownError {
+  const reason = why instanceof Error ? why.message : String(why);
+  return new OutcomeUnknownError(`${error.message}; could not determine the outcome: ${reason}`, {
+    cause: error,
+  });
+}

@@ -1,0 +1,59 @@
+import type { Backlog } from '../../base/backlog.js';
+import type { CallOrder } from '../../base/call-order.js';
+import type { Wait } from '../../base/wait.js';
+import type { ClientContext } from '../context/client-context.js';
+import { type QueuedCall, type TimedWork, withBacklogTimeout } from '../context/with-store-timeout.js';
+
+export interface OrderedWrite extends QueuedCall {
+  /** @default the call order of the connection */
+  readonly callOrder?: CallOrder | undefined;
+}
+
+/** Runs the writes for one key sequentially, each with the timeout and errors of `withBacklogTimeout`. */
+export function writeInOrder<T>(
+  connection: ClientContext,
+  call: OrderedWrite,
+  write: TimedWork<T>,
+): Promise<T> {
+  return withBacklogTimeout(connection, call, (wait, backlog) =>
+    inTurn(connection, call, wait, () => write(wait, backlog)),
+  );
+}
+
+/**
+ * Like `writeInOrder`, even if an asynchronous schema validates the calls out of order. Validation starts
+ * immediately, so the caller may then mutate its value, and invalid input does not wait for earlier writes.
+ */
+export function writeValidatedInOrder<Input, Output>(
+  connection: ClientContext,
+  call: OrderedWrite & { readonly validate: () => Promise<Input> },
+  write: (input: Input, wait: Wait, backlog: Backlog) => Promise<Output>,
+): Promise<Output> {
+  return withBacklogTimeout(connection, call, (wait, backlog) => {
+    const validating = call.validate();
+    let isValid = false;
+    validating.then(
+      () => (isValid = true),
+      (error: unknown) => wait.ended.abort(error),
+    );
+    return inTurn(connection, call, wait, async () => {
+      wait.waitReason = '; the schema has not finished validating the value';
+      const input = await (isValid ? validating : backlog.runCallback(() => wait.race(validating)));
+      wait.waitReason = '';
+      return write(input, wait, backlog);
+    });
+  });
+}
+
+function inTurn<T>(
+  connection: ClientContext,
+  { key, callOrder = connection.callOrder }: OrderedWrite,
+  wait: Wait,
+  write: () => Promise<T>,
+): Promise<T> {
+  wait.waitReason = '; an earlier write to this key has not finished';
+  return callOrder.run(key, wait.ended, () => {
+    wait.waitReason = '';
+    return write();
+  });
+}

@@ -1,0 +1,99 @@
+import type { AbortOptions } from '../../base/abort-options.js';
+import { Backlog } from '../../base/backlog.js';
+import { OutcomeUnknownError, UnavailableError } from '../../base/errors.js';
+import { Wait } from '../../base/wait.js';
+import type { ClientContext } from './client-context.js';
+import { perConnection } from './per-client.js';
+
+interface TimedCall extends AbortOptions {
+  /** Describes the call in messages. */
+  readonly what: string;
+  /** See `Backlog.runCallback`. @default true */
+  readonly waitsForCallbacks?: boolean;
+}
+
+export interface QueuedCall extends TimedCall {
+  /** The etcd key or prefix whose calls wait for each other. */
+  readonly key: string;
+}
+
+/** The work of a call. It must stop when `wait` ends, except to determine the outcome of a write. */
+export type TimedWork<T> = (wait: Wait, backlog: Backlog) => Promise<T>;
+
+const backlogs = perConnection<Backlog>();
+
+/**
+ * Runs a non-blocking call. The store's timeout bounds the whole call, including all its requests and opening
+ * a session.
+ *
+ * @param what describes the call in messages
+ * @throws UnavailableError on timeout, or OutcomeUnknownError if `work` does not stop; ClosedError; the reason
+ *   of `signal`; any error from `work`, including the timeout of another wait that aborted it
+ */
+export function withStoreTimeout<T>(
+  connection: ClientContext,
+  what: string,
+  work: (wait: Wait) => Promise<T>,
+  signal?: AbortSignal,
+): Promise<T> {
+  return runTimed(connection, newBacklog(connection), { what, signal }, work);
+}
+
+/**
+ * Like `withStoreTimeout`, for a call whose `work` includes waiting for earlier calls, in a batcher or a
+ * `CallOrder`. The timeout restarts whenever a call with the same key succeeds. See `Backlog`.
+ */
+export function withBacklogTimeout<T>(
+  connection: ClientContext,
+  call: QueuedCall,
+  work: TimedWork<T>,
+): Promise<T> {
+  return backlogs(connection).use(
+    call.key,
+    () => newBacklog(connection),
+    async (backlog) => {
+      const result = await runTimed(connection, backlog, call, work);
+      backlog.advance();
+      return result;
+    },
+  );
+}
+
+/** Creates a backlog with the store's timeout. */
+export function newBacklog({ store }: ClientContext): Backlog {
+  return new Backlog(store.limitClock, store.timeoutMs);
+}
+
+async function runTimed<T>(
+  { runtime, closing }: ClientContext,
+  backlog: Backlog,
+  { what, signal, waitsForCallbacks = true }: TimedCall,
+  work: TimedWork<T>,
+): Promise<T> {
+  const wait = Wait.start(runtime, { signal }, what);
+  wait.abortOn(closing);
+  let remove = (): void => {};
+  try {
+    return await new Promise<T>((resolve, reject) => {
+      remove = backlog.add({
+        waitsForCallbacks,
+        onTimeout: () => wait.ended.abort(wait.timeout()),
+        onGraceElapsed: () => reject(outcomeUnknown(wait)),
+      });
+      work(wait, backlog).then(resolve, reject);
+    });
+  } catch (error) {
+    if (!wait.isOwnTimeout(error)) throw error;
+    const why = wait.describe() === '' ? ': etcd is not responding' : '';
+    throw new UnavailableError(`${error.message}${why}`, { cause: error });
+  } finally {
+    remove();
+    wait.end();
+  }
+}
+
+function outcomeUnknown(wait: Wait): OutcomeUnknownError {
+  const cause = wait.timeout();
+  const text = 'etcd is not responding, and the write may or may not be applied. Check before you repeat it.';
+  return new OutcomeUnknownError(`${cause.message}: ${text}`, { cause });
+}

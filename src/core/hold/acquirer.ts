@@ -1,0 +1,402 @@
+import { Activity, type LockFacts } from '../../base/activity.js';
+import { AlreadyHeldError, UnavailableError, WaitTimeoutError } from '../../base/errors.js';
+import { checkOptions, Wait, type WaitOptions } from '../../base/wait.js';
+import { whenAborted } from '../../base/when-aborted.js';
+import { prefix } from '../../store/model/operations.js';
+import type { ClientContext } from '../context/client-context.js';
+import type { TicketSpec } from '../wait-queue/ticket-spec.js';
+import { untilAdmitted } from '../wait-queue/admission.js';
+import { leaveLine, removeTicket, requeueTicket } from '../wait-queue/remove-ticket.js';
+import { Grant } from './grant.js';
+import type { Hold } from './hold.js';
+import type { Line, LineState } from '../wait-queue/wait-queue.js';
+import type { LineViews } from '../wait-queue/view.js';
+import { soloTurn, type LocalQueue, type LocalTurn, type LocalWait } from '../context/local-queue.js';
+import { describeBlockers, hintFor, inheritedContextHint, noResponse } from './wait-messages.js';
+import { untilLockDelaysPass } from './until-lock-delays-pass.js';
+import { heldInContext } from './held-in-context.js';
+import { withRoom } from '../session/lease-pool.js';
+import type { Session } from '../session/session.js';
+import { sessionForWait } from '../context/session-for-wait.js';
+import { takeTicket } from '../wait-queue/create-ticket.js';
+import { takeUnlessDelayed } from '../wait-queue/create-unless-delayed.js';
+import { type Blockers, readsOf, type TicketRequest, statesOf, type Ticket } from '../wait-queue/ticket.js';
+
+export interface AcquirerOptions {
+  readonly lines: readonly Line[];
+  /** Describes the primitive in messages, such as `mutex "orders/42"`. */
+  readonly title: string;
+  /** The attributes of the `wait` and `hold` activities. @default not reported, as for internal locks */
+  readonly lock?: Omit<LockFacts, 'namespace'>;
+  /**
+   * Makes contenders in this process queue locally, so that only those at the front of the local queue wait
+   * in etcd. Requires a single wait queue.
+   *
+   * @default every contender waits in etcd
+   */
+  readonly queuesLocally?: LocalWait;
+  /** The views used to watch the wait queues. @default the views of the client context */
+  readonly views?: LineViews;
+  /** Whether a callback can reacquire a lock that it holds. Undefined if the primitive has no such option. */
+  readonly isReentrant?: boolean | undefined;
+  /** Replaces the standard way to wait. @default waits until the spec's rule admits the ticket */
+  readonly admission?: Admission;
+}
+
+/**
+ * Waits until a ticket is admitted, or starts to exchange it for another ticket, with which the wait
+ * continues. If the exchange rejects, it must leave no ticket behind.
+ */
+export type Admission = (
+  ticket: Ticket,
+  wait: Wait,
+) => Promise<'admitted' | { readonly replacement: Promise<Ticket> }>;
+
+export type TryOptions = Pick<WaitOptions, 'signal'>;
+
+/** A hold of an enclosing callback that overlaps the requested wait queues. */
+interface EnclosingHold {
+  readonly ticket: Ticket;
+  /** True if the hold has the same names and the same mode as the request. */
+  readonly isSameRequest: boolean;
+  /** The grant to share. Set only if the lock is reentrant and the request is the same. */
+  readonly reentrantGrant: Grant | undefined;
+}
+
+/** Creates the `Hold` subclass that a primitive returns. */
+export type MakeHold<H extends Hold> = (grant: Grant) => H;
+
+/** Turns an acquire call into a hold. A failed attempt leaves nothing behind. */
+export class Acquirer {
+  readonly connection: ClientContext;
+  readonly #options: AcquirerOptions;
+  /** Describes the primitive and its key prefixes in messages. */
+  readonly #what: string;
+  readonly #lock: LockFacts | undefined;
+
+  constructor(connection: ClientContext, options: AcquirerOptions) {
+    this.connection = connection;
+    this.#options = options;
+    this.#lock = options.lock && { namespace: connection.namespace, ...options.lock };
+    this.#what = `${options.title} (${options.lines.map(({ prefix }) => prefix).join(', ')})`;
+  }
+
+  /**
+   * Joins the wait queue and waits until the ticket is admitted.
+   *
+   * On timeout, abort or session loss, the call rejects immediately with `WaitTimeoutError`, the signal's
+   * reason or `SessionLostError`. In the background, the ticket is then handed to the next local waiter or
+   * removed, no later than the end of the session. This also applies if the request that creates the ticket
+   * is still in flight.
+   */
+  acquire<H extends Hold>(spec: TicketSpec, options: WaitOptions, make: MakeHold<H>): Promise<H> {
+    return this.#reported(() => this.#acquire(spec, options, make));
+  }
+
+  /**
+   * Acquires without waiting for other holders and without queuing.
+   *
+   * @returns undefined if the lock is not immediately available
+   */
+  tryAcquire<H extends Hold>(
+    spec: TicketSpec,
+    options: TryOptions,
+    make: MakeHold<H>,
+  ): Promise<H | undefined> {
+    return this.#reported(() => this.#tryAcquire(spec, options, make));
+  }
+
+  #reported<H extends Hold | undefined>(acquire: () => Promise<H>): Promise<H> {
+    const lock = this.#lock;
+    const waiting =
+      lock && Activity.start('wait', this.connection.runtime, () => ({ ...lock, isGranted: false }));
+    const acquiring = acquire();
+    waiting?.endWith(acquiring, (hold) => (waiting.facts.isGranted = hold !== undefined));
+    return acquiring;
+  }
+
+  async #acquire<H extends Hold>(spec: TicketSpec, options: WaitOptions, make: MakeHold<H>): Promise<H> {
+    const wait = this.#startWait(options);
+    try {
+      const turning = this.connection.runtime.untilLoopTurns?.();
+      if (turning) await wait.race(turning);
+      const held = this.#enclosingHold(spec);
+      if (held?.reentrantGrant) return await this.#join(held.reentrantGrant, wait, make);
+      if (held) throw this.#alreadyHeld(held);
+      if (wait.immediate) {
+        const hold = await this.#tryAcquire(spec, { signal: options.signal }, make);
+        if (hold) return hold;
+        throw wait.timeout();
+      }
+      const session = await sessionForWait(this.connection, wait);
+      const turn = await this.#turn(session, spec, wait);
+      return await this.#grant(await this.#enter(session, spec, wait, turn), turn, wait, make);
+    } finally {
+      wait.end();
+    }
+  }
+
+  async #tryAcquire<H extends Hold>(
+    spec: TicketSpec,
+    options: TryOptions,
+    make: MakeHold<H>,
+  ): Promise<H | undefined> {
+    checkOptions(options, ['signal'], `${this.#options.title}: tryAcquire`);
+    const { signal } = options;
+    const wait = this.#startWait({ signal, timeoutMs: this.connection.store.timeoutMs });
+    try {
+      const turning = this.connection.runtime.untilLoopTurns?.(); // a local grant or rejection needs no I/O
+      if (turning) await wait.race(turning);
+      const held = this.#enclosingHold(spec);
+      if (held) return held.reentrantGrant && (await this.#join(held.reentrantGrant, wait, make));
+      const session = await wait.race(this.connection.session());
+      wait.abortOn(session.signal);
+      const queue = this.#queue(session);
+      const turn = queue ? await queue.tryToEnter(wait.ended) : soloTurn;
+      if (!turn) return undefined;
+      const ticket = await this.#tryEnter(session, spec, wait, turn);
+      if (ticket) return await this.#grant(ticket, turn, wait, make);
+      turn.foundTaken();
+      void turn.end();
+      return undefined;
+    } catch (error) {
+      if (signal?.aborted || !(error instanceof WaitTimeoutError)) throw error;
+      throw new UnavailableError(`${error.message}: etcd is not responding`, { cause: error });
+    } finally {
+      wait.end();
+    }
+  }
+
+  /**
+   * Acquires, runs `work` under the hold, and always releases afterward.
+   *
+   * @param options the options that `acquire` uses. They limit the wait until `work` starts.
+   */
+  async run<H extends Hold, T>(
+    acquire: () => Promise<H>,
+    work: (hold: H) => T | Promise<T>,
+    options: WaitOptions,
+  ): Promise<T> {
+    if (typeof work !== 'function') throw new TypeError('run requires a function');
+    const calledAt = this.connection.runtime.now();
+    const hold = await acquire();
+    // `close` stops holds asynchronously, and a callback must not start in the meantime.
+    const { closing } = this.connection;
+    if (closing.aborted) hold.interrupt(closing.reason);
+    const start = (callback: typeof work): Promise<T> =>
+      this.connection.runCallback(() => hold.runAndRelease(callback), hold.title);
+    if (hold.isHeld()) return start(work);
+    // The session has come into doubt since the grant, so the callback waits for a renewal.
+    const wait = Wait.resume(this.connection.runtime, options, this.#what, calledAt);
+    wait.waitReason = noResponse;
+    whenAborted(wait.ended, () => hold.interrupt(wait.ended.reason));
+    const running = start(() => {
+      wait.end();
+      return work(hold);
+    });
+    return wait.race(running).finally(() => wait.end());
+  }
+
+  /** Starts the timeout of a blocking call. @throws ClosedError, RangeError, the signal's reason */
+  #startWait(options: WaitOptions): Wait {
+    const wait = Wait.start(this.connection.runtime, options, this.#what);
+    wait.abortOn(this.connection.closing);
+    return wait;
+  }
+
+  #queue(session: Session): LocalQueue | undefined {
+    const { lines, queuesLocally } = this.#options;
+    const [line] = lines;
+    return queuesLocally && line && this.connection.queues.of(session, line.prefix, queuesLocally);
+  }
+
+  #turn(session: Session, spec: TicketSpec, wait: Wait): LocalTurn | Promise<LocalTurn> {
+    const queue = this.#queue(session);
+    if (!queue) return soloTurn;
+    wait.waitReason = '; another task in this process holds it or is waiting for it';
+    return queue.enter(wait.ended, (ticket) => ticket.serves(spec, this.#options.lines));
+  }
+
+  #request(session: Session, spec: TicketSpec): TicketRequest {
+    const { lines, title, views = this.connection.views } = this.#options;
+    const home = lines.length > 1 ? session.names.homeAmong(lines.map(({ prefix }) => prefix)) : undefined;
+    return { lines, home, title, session, spec, views, lock: this.#lock };
+  }
+
+  async #enter(session: Session, spec: TicketSpec, wait: Wait, turn: LocalTurn): Promise<Ticket> {
+    const admission: Admission = this.#options.admission ?? ((ticket) => untilRuleAdmits(ticket, wait, turn));
+    const options = { keys: this.#options.lines.length, signal: wait.ended, retriesUnavailable: true };
+    let taking = turn.ticket
+      ? Promise.resolve(turn.ticket)
+      : withRoom(session, options, (owner) => takeTicket(this.#request(owner, spec), options));
+    try {
+      while (true) {
+        wait.waitReason = noResponse;
+        const ticket = await wait.race(taking);
+        wait.waitReason = '';
+        const outcome = await admission(ticket, wait);
+        if (outcome === 'admitted') return ticket;
+        taking = outcome.replacement;
+      }
+    } catch (error) {
+      this.#abandon(session, leftoverTicket(taking, wait), turn);
+      throw error;
+    }
+  }
+
+  async #tryEnter(
+    session: Session,
+    spec: TicketSpec,
+    wait: Wait,
+    turn: LocalTurn,
+  ): Promise<Ticket | undefined> {
+    const room = { keys: this.#options.lines.length, signal: wait.ended };
+    const taking = withRoom(session, room, (owner) =>
+      takeUnlessDelayed(this.#request(owner, spec), wait.ended),
+    );
+    try {
+      return await wait.race(taking);
+    } catch (error) {
+      this.#abandon(session, leftoverTicket(taking, wait), turn);
+      throw error;
+    }
+  }
+
+  /**
+   * Creates a hold from an admitted ticket.
+   *
+   * @throws the wait's abort reason if the wait was aborted in the meantime. If `close` aborted it, `close`
+   *   has already signaled all holds to stop and would miss a hold created afterward
+   */
+  async #grant<H extends Hold>(ticket: Ticket, turn: LocalTurn, wait: Wait, make: MakeHold<H>): Promise<H> {
+    try {
+      if (ticket.entries.some(({ line }) => line.delay))
+        await wait.race(untilLockDelaysPass(ticket, wait, () => turn.blocked()));
+      if (!ticket.session.isValid()) wait.waitReason = noResponse;
+      // The session check and the abort check must run in the same tick in which the hold is registered.
+      while (!ticket.session.isValid()) await ticket.session.untilValid(wait.ended);
+      wait.ended.throwIfAborted();
+      let holding = turn;
+      const hold = make(new Grant(ticket, wait.waitedMs(), (held) => releaseTicket(held, holding)));
+      holding = turn.granted();
+      return hold;
+    } catch (error) {
+      this.#abandon(ticket.session, leftoverTicket(Promise.resolve(ticket), wait), turn);
+      throw error;
+    }
+  }
+
+  /**
+   * Adds a reentrant hold to a grant. The hold is created synchronously, so that the ticket cannot be
+   * released in between.
+   *
+   * @throws ClosedError
+   */
+  async #join<H extends Hold>(held: Grant, wait: Wait, make: MakeHold<H>): Promise<H> {
+    wait.ended.throwIfAborted();
+    const hold = make(held);
+    try {
+      await held.ticket.session.untilValid(wait.ended);
+      return hold;
+    } catch (error) {
+      await hold[Symbol.asyncDispose]();
+      throw error;
+    }
+  }
+
+  /** Ends the turn in the background, once it is known whether a ticket is left over. */
+  #abandon(session: Session, left: Promise<Ticket | undefined>, turn: LocalTurn): void {
+    turn.leaving();
+    session.runInBackground(left.then((ticket) => turn.end(ticket)));
+  }
+
+  /** Finds a hold of an enclosing callback on any of these wait queues. */
+  #enclosingHold(spec: TicketSpec): EnclosingHold | undefined {
+    const { lines, isReentrant } = this.#options;
+    const held = heldInContext
+      .around()
+      .find(({ grant }) => grant.ticket.isInAnyOf(this.connection.store, lines));
+    if (!held) return undefined;
+    const { ticket } = held.grant;
+    const isSame = held.spec === spec && ticket.entries.length === lines.length;
+    const isAll = lines.every((line) => ticket.isInAnyOf(this.connection.store, [line]));
+    const reentrantGrant = isReentrant === true && isSame && isAll ? held.grant : undefined;
+    return { ticket, isSameRequest: isSame && isAll, reentrantGrant };
+  }
+
+  #alreadyHeld({ ticket: { entries, createRevision }, isSameRequest }: EnclosingHold): AlreadyHeldError {
+    const { isReentrant, title, lines } = this.#options;
+    const shared = entries.find(({ line }) => lines.some(({ prefix }) => prefix === line.prefix));
+    const key = shared?.key ?? '';
+    const facts = { key, fencingToken: createRevision };
+    const hint = hintFor({ mayBeReentrant: isReentrant !== undefined, isSameRequest });
+    return new AlreadyHeldError(
+      `${title} is already held by the enclosing callback (key ${key}), so acquiring it again could deadlock. ${hint} ${inheritedContextHint}`,
+      facts,
+    );
+  }
+
+  /** Reads all wait queues at one revision, with a single linearizable read. */
+  async read(): Promise<readonly LineState[]> {
+    const { connection } = this;
+    const { lines } = this.#options;
+    // A callback that `close` is waiting for may need to know who is queued behind it.
+    const isHolder = heldInContext
+      .around()
+      .some(({ grant }) => grant.ticket.isInAnyOf(connection.store, lines));
+    if (!isHolder) connection.closing.throwIfAborted();
+    const [only, ...others] = lines;
+    if (only && !only.delay && others.length === 0) {
+      const { header, kvs } = await connection.store.get(prefix(only.prefix));
+      return [only.stateOf(header.revision, kvs)];
+    }
+    const { header, responses } = await connection.store.txn({ then: readsOf(lines) });
+    return statesOf(lines, { revision: header.revision, results: responses }).map(([, state]) => state);
+  }
+}
+
+function untilRuleAdmits(ticket: Ticket, wait: Wait, turn: LocalTurn): Promise<'admitted'> {
+  const onBlocked = (older: Blockers, line: Line): void => {
+    turn.blocked();
+    if (!wait.mayTimeOut) return;
+    const start = ticket.entries.length > 1 ? `; ${line.title} is` : ';';
+    wait.waitReason = describeBlockers(older, start, ticket.session.options.runtime.wallNow());
+  };
+  return untilAdmitted(ticket, wait.ended, onBlocked);
+}
+
+/**
+ * Returns the ticket that a failed attempt passes on to the next local waiter, even if the request that
+ * creates it is still in flight. If the attempt failed for any reason other than a timeout or abort, the
+ * ticket may be unusable and is removed instead.
+ */
+async function leftoverTicket(
+  taking: Promise<Ticket | undefined>,
+  { ended }: Wait,
+): Promise<Ticket | undefined> {
+  const hasGivenUp = ended.aborted;
+  const ticket = await taking.catch(() => undefined);
+  if (hasGivenUp || !ticket) return ticket;
+  await leaveLine(ticket);
+  return undefined;
+}
+
+/**
+ * Releases a ticket. If another task in this process is waiting, one transaction exchanges the ticket for a
+ * new one at the back of the wait queue. This is fair to other processes and cheaper than a separate release
+ * and acquire.
+ */
+async function releaseTicket(ticket: Ticket, turn: LocalTurn): Promise<boolean> {
+  let next: Ticket | undefined;
+  turn.leaving();
+  try {
+    const removal = await (turn.hasSuccessor(ticket) ? requeueTicket(ticket) : removeTicket(ticket));
+    next = removal.next;
+    return removal.existed;
+  } catch (error) {
+    ticket.session.runInBackground(leaveLine(ticket));
+    throw error;
+  } finally {
+    void turn.end(next);
+  }
+}

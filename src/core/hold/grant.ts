@@ -1,0 +1,109 @@
+import { withHeldSince } from '../wait-queue/ticket-value.js';
+import { Ticket } from '../wait-queue/ticket.js';
+import type { Note } from '../session/session-monitor.js';
+import { compare, put, txn, type TxnOp } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
+
+/** Releases a ticket. Resolves to true if the ticket still existed. */
+export type ReleaseTicket = (ticket: Ticket) => Promise<boolean>;
+
+/**
+ * How long a hold must last before `heldSince` is recorded. Most holds are shorter and do not justify the
+ * extra write.
+ */
+const heldSinceDelayMs = 5_000;
+
+/**
+ * An admitted ticket, which lives until the last hold on it is released.
+ *
+ * As a `Note`, it records on the ticket when the hold started. The ticket's creation time does not show that,
+ * because the ticket may have waited.
+ */
+export class Grant implements Note {
+  readonly ticket: Ticket;
+  /** How long the caller waited for the grant. */
+  readonly waitedMs: number;
+  /** When the hold started, in wall-clock milliseconds. */
+  readonly heldSince: number;
+  readonly #release: ReleaseTicket;
+  #holds = 0;
+  /** The result of an in-flight transaction that may replace this ticket. */
+  #replacing: Promise<Ticket | undefined> | undefined;
+  #isReplaced = false;
+  /** True once the ticket records `heldSince`. */
+  #isRecorded = false;
+
+  constructor(ticket: Ticket, waitedMs: number, release: ReleaseTicket) {
+    this.ticket = ticket;
+    this.waitedMs = waitedMs;
+    this.heldSince = ticket.session.options.runtime.wallNow();
+    this.#release = release;
+  }
+
+  get isDue(): boolean {
+    return (
+      !this.#isRecorded && this.ticket.session.options.runtime.wallNow() - this.heldSince >= heldSinceDelayMs
+    );
+  }
+
+  /**
+   * Builds the write that records `heldSince`. The write succeeds only if the ticket's mod revision is
+   * unchanged. Revisions never repeat, so it has no effect if it arrives twice, or after another write to the
+   * ticket.
+   */
+  writeOn(ticket: KeyValue): TxnOp | undefined {
+    const value = withHeldSince(ticket, this.heldSince);
+    this.#isRecorded = value === undefined;
+    if (value === undefined) return undefined;
+    const { key, modRevision } = ticket;
+    return txn({
+      if: [compare.modRevision(key, '=', modRevision)],
+      then: [put(key, value, { ignoreLease: true })],
+    });
+  }
+
+  /** True if more than one hold shares this grant. */
+  get isShared(): boolean {
+    return this.#holds > 1;
+  }
+
+  /** Adds a hold. */
+  join(): void {
+    this.#holds++;
+  }
+
+  /**
+   * Removes a hold. Removing the last hold releases the ticket, or its replacement if it was replaced in the
+   * meantime.
+   */
+  leave(): Promise<boolean> {
+    this.#holds--;
+    if (this.#holds > 0 || this.#isReplaced) return Promise.resolve(true);
+    if (!this.#replacing) return this.#release(this.ticket);
+    return this.#replacing.then((next) => {
+      if (next) this.ticket.session.messages.end(this.ticket.key);
+      return this.#release(next ?? this.ticket);
+    });
+  }
+
+  /**
+   * Registers a transaction that may replace this ticket. If the transaction creates a new ticket and
+   * `replacedBy` is never called, `leave` releases the new ticket.
+   *
+   * @returns the result of `taking`
+   */
+  async replacing<T>(taking: Promise<Ticket | T>): Promise<Ticket | T> {
+    this.#replacing = taking.then(
+      (taken) => (taken instanceof Ticket ? taken : undefined),
+      () => undefined,
+    );
+    return taking;
+  }
+
+  /** Creates the grant for a ticket that atomically replaced this one. */
+  replacedBy(ticket: Ticket): Grant {
+    this.#isReplaced = true;
+    this.ticket.session.messages.end(this.ticket.key);
+    return new Grant(ticket, 0, this.#release);
+  }
+}

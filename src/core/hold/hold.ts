@@ -1,0 +1,528 @@
+import { Activity, type Scope, within } from '../../base/activity.js';
+import { boundMethod } from '../../base/bound-method.js';
+import { Cancellation, type Signal } from '../../base/cancellation.js';
+import { report } from '../../base/diagnostics.js';
+import { HoldLostError, isConclaveError } from '../../base/errors.js';
+import { warnOfIgnoredOptions } from '../../base/ignored-options.js';
+import { type Compare, type Op } from '../../store/model/operations.js';
+import type { Answer, TxnResult } from '../../store/model/results.js';
+import { isSpaceExceeded } from '../../store/request/outcome.js';
+import type { StopSignals } from '../context/drain.js';
+import type { Grant } from './grant.js';
+import type { TicketSpec } from '../wait-queue/ticket-spec.js';
+import type { Link } from '../../base/linked-list.js';
+import { fencedOutError, inDoubtError, unknownCommitError } from './hold-errors.js';
+import type { Dependent } from '../session/session-monitor.js';
+import type { TicketMessages } from '../session/ticket-messages.js';
+import { enclosingCallbacks, type Task } from '../session/tasks.js';
+import { whenAborted } from '../../base/when-aborted.js';
+import type { Session } from '../session/session.js';
+import { type ContextGrant, heldInContext } from './held-in-context.js';
+
+interface CallbackOptions {
+  /** The signals of the long-running call that runs the callback. */
+  readonly stop?: StopSignals;
+  /** Makes `release` only signal the callback to stop. The hold is released when the callback returns. */
+  readonly defersRelease?: boolean;
+}
+
+/**
+ * A handle to an acquired lock, semaphore permit, leadership or job. It carries the fencing token, aborts
+ * `signal` if ownership is lost, and is released with `release()` or `await using`.
+ *
+ * Provided that clocks and etcd behave correctly, `signal` aborts and `isHeld()` returns false before etcd
+ * can grant the same resource to another process.
+ *
+ * A hold alone does not guarantee exclusive access at the moment of a write. The process may be paused
+ * between the check and the write, and a stalled etcd leader may expire a lease early. Only the system that
+ * receives the write can reject it. Guard writes to etcd with `guard()` or `commit()`, and make other
+ * databases track the highest `fencingToken` they have seen.
+ */
+export class Hold implements AsyncDisposable {
+  readonly key: string;
+  /**
+   * The fencing token, which is greater than the token of every earlier holder of the same resource. Tokens
+   * of different resources are not comparable.
+   */
+  readonly fencingToken: bigint;
+  /**
+   * Aborts when the work under this hold should stop:
+   *
+   * - With `HoldLostError` when the hold is lost or may be lost. The error's `cause` gives the reason.
+   * - When the application is asked to stop while it still has the hold. `close()` aborts it immediately with
+   *   `ClosedError`. `shutdown()` first lets running work finish.
+   *
+   * Pass it only to work that is safe to interrupt and repeat (a payment, for example, is not). A release
+   * aborts it only in the callback of a leader or a shard.
+   */
+  get signal(): AbortSignal {
+    return this.#stopped.signal;
+  }
+
+  /**
+   * Aborts when the work under this hold should start nothing new. That is when `signal` aborts, or earlier
+   * if running work is allowed to finish: when `shutdown()` starts, or when a call with `drain: true` is
+   * stopped. Check it between units of work, and pass `signal` to their requests.
+   *
+   * In a queue handler, call `stopping.throwIfAborted()`, because returning acknowledges the job.
+   */
+  get stopping(): AbortSignal {
+    if (!this.#stopping) {
+      const stopping = (this.#stopping = new Cancellation());
+      const abortOn = (cause: Signal): (() => void) => whenAborted(cause, () => stopping.abort(cause.reason));
+      abortOn(this.#stopped);
+      const source = this.#stopSignals?.stopping ?? this.session.options.stopping;
+      if (source) this.#whenFinished(abortOn(source)); // the source outlives the hold
+    }
+    return this.#stopping.signal;
+  }
+
+  /**
+   * Aborts when a client asks this holder to release through `Conclave.requestRelease`. The abort reason
+   * is a `ReleaseRequest` that contains the requester, the stated reason and the deadline. The hold stays
+   * valid, and the holder decides whether to release it.
+   */
+  get releaseRequested(): AbortSignal {
+    return this.#releaseRequest.signal;
+  }
+
+  /** The grant behind this hold. */
+  protected readonly grant: Grant;
+  readonly #messages: TicketMessages;
+  readonly #grantedAt: number;
+  readonly #stopped: Cancellation;
+  readonly #releaseRequest: Cancellation;
+  readonly #dependents: readonly Link<Dependent>[];
+  #state: 'held' | 'released' | 'lost' = 'held';
+  #loss: HoldLostError | undefined;
+  #releasing: Promise<void> | undefined;
+  /** The callback that is running under this hold, if any. */
+  #body: Promise<unknown> | undefined;
+  /** The callbacks that run under this hold or acquired it. `close` does not release it while they run. */
+  #owners: readonly Task[];
+  #defersRelease = false;
+  #stopSignals: StopSignals | undefined;
+  #stopping: Cancellation | undefined;
+  #ended: Cancellation | undefined;
+  /**
+   * Shared by all holds that replaced each other through upgrades and downgrades. They do not refer to each
+   * other, because a long-lived holder would keep the whole chain in memory.
+   */
+  #succession: { latest: Hold } | undefined;
+  /** The number of `commit` requests that have no response and may still be applied. */
+  #commitsInFlight = 0;
+  #activity: Activity<Scope> | undefined;
+
+  /**
+   * @internal Holds are created by the primitives.
+   * @param replaced the hold that this one replaces, which the caller must release next. Its `signal` and
+   *   `releaseRequested` also cover this hold, and its running callback continues under this hold.
+   */
+  constructor(grant: Grant, replaced?: Hold) {
+    const { ticket, waitedMs } = grant;
+    const { session } = ticket;
+    session.signal.throwIfAborted();
+    this.grant = grant;
+    this.key = ticket.key;
+    this.fencingToken = ticket.createRevision;
+    this.isHeld = boundMethod(this, 'isHeld');
+    this.assertHeld = boundMethod(this, 'assertHeld');
+    this.guard = boundMethod(this, 'guard');
+    this.commit = boundMethod(this, 'commit');
+    this.release = boundMethod(this, 'release');
+    this.#messages = ticket.messages;
+    this.#stopped = replaced ? replaced.#stopped : new Cancellation();
+    this.#releaseRequest = replaced ? replaced.#passOnTo(this) : ticket.messages.releaseRequest;
+    this.#grantedAt = session.options.runtime.now();
+    const { lock } = ticket.request;
+    // The library acquires its own holds in the async context of an arbitrary caller.
+    this.#owners = replaced ? replaced.#owners : lock ? enclosingCallbacks() : [];
+    this.#dependents = ticket.entries.map(({ key, line }) =>
+      session.remember({
+        key,
+        createRevision: this.fencingToken,
+        owners: () => this.#owners,
+        stop: (reason) => this.#stop(reason),
+        sessionLost: (error) => this.#lose(error),
+        keyGone: () => this.keyGone(key),
+        note: line.recordsHeldSince ? grant : undefined,
+      }),
+    );
+    grant.join();
+    session.options.runtime.probe('hold.granted');
+    report('conclave:acquired', () => ({ key: this.key, fencingToken: this.fencingToken, waitedMs }));
+    this.#activity =
+      lock &&
+      Activity.start('hold', session.options.runtime, () => ({
+        ...lock,
+        hold: this,
+        key: this.key,
+        fencingToken: this.fencingToken,
+      }));
+    if (this.#messages.forced) this.#lose(this.#messages.forced); // force-released before this hold was registered
+  }
+
+  /**
+   * Checks whether it is safe to continue, without a request to etcd. The check is conservative and uses the
+   * local clock: if the process was paused past the session's deadline, this aborts `signal` and returns
+   * false. It also returns false as soon as `release()` is called.
+   */
+  isHeld(): boolean {
+    this.#checkForLoss();
+    // Checking the session may reveal a loss that the keep-alive thread detected.
+    return this.#state === 'held' && this.grant.ticket.session.isValid() && !this.#loss;
+  }
+
+  /**
+   * Asserts that it is safe to continue.
+   *
+   * @throws HoldLostError if `isHeld()` returns false. If the error's `inDoubt` is true, the hold may recover,
+   *   and you still have to release it.
+   */
+  assertHeld(): void {
+    if (this.isHeld()) return;
+    throw this.#loss ?? this.#notHeld();
+  }
+
+  /**
+   * Returns conditions that fence a `store.txn` with this hold. Use them as `if: [...hold.guard()]`.
+   *
+   * etcd evaluates the conditions as true exactly as long as the hold's ticket (its key in etcd) exists,
+   * regardless of what this process believes. For a write lock, they also become false after a downgrade.
+   * Reentrant holds share one ticket, so their conditions stay true until the last of them is released.
+   *
+   * Like `isHeld`, this method checks the local clock and may abort `signal`.
+   */
+  guard(): Compare[] {
+    this.isHeld();
+    return [...this.conditions];
+  }
+
+  /**
+   * Runs the operations in one transaction, only if this hold's ticket still exists.
+   *
+   * @throws HoldLostError if the hold is known to be lost or released. No request was sent.
+   * @throws FencedOutError if etcd rejected the transaction because the hold is lost. Nothing was written.
+   * @throws OutcomeUnknownError if the response was lost. The transaction may still be applied, but not after
+   *   the ticket is gone or this hold is released.
+   * @throws UnavailableError if etcd is unreachable. Nothing was written.
+   */
+  commit<const Ops extends readonly Op[]>(ops: Ops): Promise<Answer<TxnResult<Ops, []>>>;
+  async commit<Ops extends readonly Op[]>(ops: Ops, ignored?: unknown): Promise<Answer<TxnResult<Ops, []>>> {
+    warnOfIgnoredOptions(ignored, 'hold.commit');
+    const response = await this.#commit(ops);
+    if (response) return response;
+    this.keyGone(this.grant.ticket.entries.map(({ key }) => key).join(' or '));
+    throw fencedOutError(this.#title(), this);
+  }
+
+  /**
+   * Releases the hold. Resolves when etcd confirms the release, or when the session expires, whichever comes
+   * first. Idempotent.
+   *
+   * While the callback of a leader or a shard is running, this method aborts `signal` and resolves. The hold
+   * is released when the callback returns, so that the callback never overlaps with the next holder.
+   *
+   * @throws HoldLostError if the hold was already lost, so the work under it may have overlapped with another
+   *   holder
+   * @throws AuthError if a permission was revoked. The ticket is removed when the permission is restored or
+   *   the session ends.
+   */
+  release(): Promise<void> {
+    if (this.#defersRelease && !this.ended.aborted) {
+      this.requestStop(new Error(`${this.#title()} is being released`));
+      return Promise.resolve();
+    }
+    this.#releasing ??= this.#release();
+    return this.#releasing;
+  }
+
+  /** Releases the hold. Never rejects, so it cannot mask an error thrown in the `await using` block. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.release().catch(() => {});
+  }
+
+  toJSON(): { key: string; fencingToken: string } {
+    return { key: this.key, fencingToken: String(this.fencingToken) };
+  }
+
+  /**
+   * Runs `work` under the hold, then releases it. Always waits for `work` to finish.
+   *
+   * @internal
+   * @throws the error thrown by `work`; HoldLostError if `work` succeeded but the hold was lost before it
+   *   finished
+   */
+  async runAndRelease<T>(work: (hold: this) => T | Promise<T>, options: CallbackOptions = {}): Promise<T> {
+    const { stop, defersRelease = false } = options;
+    const forget = stop && whenAborted(stop.ending, () => this.requestStop(stop.ending.reason));
+    // Other callbacks may have run since the grant, so the clock is checked in the tick that starts this one.
+    while (!this.isHeld() && this.#state === 'held' && !this.#stopped.aborted)
+      await this.session.untilValid(this.#stopped).catch(() => {});
+    if (stop?.stopping.aborted) this.requestStop(stop.stopping.reason);
+    // The hold was lost or signaled to stop before the callback started.
+    if (this.#stopped.aborted) {
+      forget?.();
+      await this[Symbol.asyncDispose]();
+      throw this.signal.reason;
+    }
+    this.assignToCallback();
+    this.#defersRelease = defersRelease;
+    this.#stopSignals = stop;
+    const body = heldInContext.run(
+      () => this.#latest().#granted(),
+      () => toPromise(() => within(this.#activity, () => work(this))),
+    );
+    this.#body = body;
+    try {
+      const result = await body;
+      await this.#endCallback().release();
+      return result;
+    } catch (error) {
+      await this.#endCallback()[Symbol.asyncDispose](); // Report the callback's error, not a release error.
+      throw error;
+    } finally {
+      forget?.();
+    }
+  }
+
+  /** Keeps `close` from releasing the hold while the calling callback runs. @internal */
+  assignToCallback(): void {
+    this.#owners = enclosingCallbacks();
+  }
+
+  /** Sets the activity in which the callback runs. The activity ends with the hold. @internal */
+  protected reportAs(activity: Activity<Scope>): void {
+    this.#activity = activity;
+    if (this.#loss) activity.fail(this.#loss);
+    if (this.#state !== 'held') activity.end();
+  }
+
+  /** Aborts together with `signal`, but is much cheaper to create. @internal */
+  get stopped(): Cancellation {
+    return this.#stopped;
+  }
+
+  /** Describes the held resource in messages. @internal */
+  get title(): string {
+    return this.grant.ticket.title;
+  }
+
+  /** The session that owns the ticket. @internal */
+  get session(): Session {
+    return this.grant.ticket.session;
+  }
+
+  /** Aborts `signal` without releasing the hold. Unlike `requestStop`, other classes can call it. @internal */
+  interrupt(reason: unknown): void {
+    this.requestStop(reason);
+  }
+
+  /** Aborts `signal` without releasing the hold. */
+  protected requestStop(reason: unknown): void {
+    this.#stopped.abort(reason);
+  }
+
+  /** The conditions that are true in etcd for as long as this hold is valid. */
+  protected get conditions(): readonly Compare[] {
+    return this.grant.ticket.guards();
+  }
+
+  /** True if `release` only asks a running callback to stop, and takes effect when the callback returns. */
+  protected get defersRelease(): boolean {
+    return this.#defersRelease;
+  }
+
+  /** Aborts when the hold is lost or released, but unlike `signal`, not when it is only asked to stop. */
+  protected get ended(): Cancellation {
+    this.#checkForLoss();
+    this.#ended ??= new Cancellation();
+    if (this.#state !== 'held') this.#signalEnd();
+    return this.#ended;
+  }
+
+  /** The spec with which this hold can be reacquired reentrantly. */
+  protected get spec(): TicketSpec | undefined {
+    return this.grant.ticket.request.spec;
+  }
+
+  /** Like `assertHeld`, but does not throw while the session is only in doubt. @throws HoldLostError */
+  protected assertActive(): void {
+    this.#checkForLoss();
+    if (this.#state !== 'held') throw this.#loss ?? this.#notHeld();
+  }
+
+  /**
+   * Waits until the session is no longer in doubt, or this hold has ended. Call it in a loop on `isHeld()`, so
+   * that the last check runs in the tick that relies on it.
+   *
+   * @internal
+   * @throws HoldLostError if the hold has already ended
+   */
+  async resolveDoubt(): Promise<void> {
+    this.assertActive();
+    await this.session.untilValid(this.ended).catch(() => {});
+  }
+
+  protected keyGone(key: string): void {
+    this.#lose(this.#messages.forced ?? new Error(`ticket ${key} was removed by another client`));
+  }
+
+  /** Returns the grant that code inside the callback holds. */
+  #granted(): ContextGrant | undefined {
+    this.#checkForLoss();
+    return this.#state === 'held' ? { grant: this.grant, spec: this.spec } : undefined;
+  }
+
+  /** Calls `listener` when this hold and all holds that replace it have ended. */
+  #whenFinished(listener: () => void): void {
+    const latest = this.#latest();
+    whenAborted(latest.ended, () => (latest === this.#latest() ? listener() : this.#whenFinished(listener)));
+  }
+
+  /** Returns this hold, or the latest hold that replaced it. */
+  #latest(): Hold {
+    return this.#succession?.latest ?? this;
+  }
+
+  /**
+   * Makes `next` the latest hold.
+   *
+   * @returns the source of its `releaseRequested`. A request that this hold has already received does not
+   *   apply to a new ticket.
+   */
+  #passOnTo(next: Hold): Cancellation {
+    next.#succession = this.#succession ??= { latest: next };
+    next.#succession.latest = next;
+    const [shared, own] = [this.#releaseRequest, next.#messages.releaseRequest];
+    if (shared.aborted) return own;
+    if (next.#messages !== this.#messages) whenAborted(own, () => shared.abort(own.reason));
+    return shared;
+  }
+
+  /**
+   * Commits with a comparison on the session's epoch (the mod revision of the session's key). A release can
+   * then invalidate in-flight commits by advancing the epoch, even if other holds keep the ticket alive.
+   *
+   * @returns undefined if the hold's guard failed
+   */
+  async #commit<const Ops extends readonly Op[]>(ops: Ops): Promise<Answer<TxnResult<Ops, []>> | undefined> {
+    const { session } = this.grant.ticket;
+    while (true) {
+      this.assertActive();
+      const epoch = session.epoch.guard();
+      this.#commitsInFlight++;
+      const response = await session.store
+        .txn({ if: [epoch, ...this.guard()], then: ops, else: [session.epoch.read] })
+        .catch((error: unknown) => {
+          if (!isConclaveError(error, 'OUTCOME_UNKNOWN') || isSpaceExceeded(error)) this.#commitsInFlight--;
+          throw unknownCommitError(error, this.#title());
+        });
+      this.#commitsInFlight--;
+      if (response.succeeded) return response;
+      const [self] = response.responses[0].kvs;
+      if (!session.epoch.observe(self, epoch) || self?.modRevision === epoch.operand) return undefined;
+    }
+  }
+
+  #unregister(): void {
+    for (const dependent of this.#dependents) this.grant.ticket.session.forget(dependent);
+  }
+
+  /** Records that the callback has finished. @returns the hold to release, which may have replaced this one */
+  #endCallback(): Hold {
+    this.#body = undefined;
+    this.#defersRelease = false;
+    return this.#latest();
+  }
+
+  async #release(): Promise<void> {
+    this.#checkForLoss();
+    if (this.#state === 'lost') throw this.#loss;
+    this.#state = 'released';
+    this.#signalEnd();
+    const { session } = this.grant.ticket;
+    session.options.runtime.probe('hold.release');
+    try {
+      // Only a shared ticket needs this fence, because deleting an unshared ticket already makes in-flight
+      // commits fail. The fence may fail if the session ends, but that deletes the ticket too.
+      if (this.#commitsInFlight > 0 && this.grant.isShared)
+        await session.epoch.fenceThenRead([]).catch(() => {});
+      if (await this.grant.leave()) {
+        report('conclave:released', () => this.#facts());
+        return;
+      }
+      const text = `${this.#title()} was lost before it was released: its ticket no longer existed`;
+      throw new HoldLostError(text, this);
+    } catch (error) {
+      this.#activity?.fail(error);
+      throw error;
+    } finally {
+      this.#unregister();
+      this.#activity?.end();
+    }
+  }
+
+  async #stop(reason: Error): Promise<void> {
+    if (!this.#stopSignals?.outlastsClose) this.requestStop(reason);
+    if (this.#body) await this.#body.catch(() => {});
+    else await Promise.race([this.session.options.tasks?.untilUnused(this.#owners), this.#untilReleased()]);
+    await this.#latest()[Symbol.asyncDispose]();
+  }
+
+  /** Stays pending if the hold is lost, because the code under it may still be running. */
+  #untilReleased(): Promise<void> {
+    return new Promise((resolve) => this.#whenFinished(() => this.#latest().#loss ?? resolve()));
+  }
+
+  /**
+   * Detects a loss that has not been reported yet. The deadline may have passed, or the session's signal may
+   * still be notifying other listeners.
+   */
+  #checkForLoss(): void {
+    const { session } = this.grant.ticket;
+    if (!session.isAlive()) this.#lose(session.signal.reason as Error);
+  }
+
+  #lose(cause: Error): void {
+    if (this.#state !== 'held') return;
+    this.#state = 'lost';
+    this.#loss = new HoldLostError(`${this.#title()} was lost: ${cause.message}`, this, { cause });
+    this.#unregister();
+    this.#stopped.abort(this.#loss);
+    this.#signalEnd();
+    report('conclave:lost', () => ({ ...this.#facts(), error: cause }));
+    this.#activity?.fail(this.#loss).end();
+    // Let local waiters proceed, and remove the remaining keys of a multi-lock.
+    this.grant.ticket.isLost = true;
+    void this.grant.leave().catch(() => {});
+  }
+
+  #signalEnd(): void {
+    const { reason } = this.#stopped;
+    this.#ended?.abort(this.#loss ?? (isConclaveError(reason, 'CLOSED') ? reason : this.#notHeld()));
+  }
+
+  #notHeld(): HoldLostError {
+    if (this.#state === 'held') return inDoubtError(this.#title(), this);
+    return new HoldLostError(`${this.#title()} is not safe to use: it has been released`, this);
+  }
+
+  #facts(): { readonly key: string; readonly fencingToken: bigint; readonly heldMs: number } {
+    const { key, fencingToken } = this;
+    return { key, fencingToken, heldMs: this.grant.ticket.session.options.runtime.now() - this.#grantedAt };
+  }
+
+  #title(): string {
+    return `hold on ${this.grant.ticket.title} (${this.key}, token ${this.fencingToken})`;
+  }
+}
+
+/** Turns a synchronous throw into a rejection. An `async` wrapper would create three more promises. */
+function toPromise<T>(work: () => T | Promise<T>): Promise<T> {
+  try {
+    return Promise.resolve(work());
+  } catch (error) {
+    return Promise.reject(error);
+  }
+}

@@ -1,0 +1,224 @@
+import { abortableWrites, type AbortOptions } from '../../base/abort-options.js';
+import { toText } from '../../base/bytes.js';
+import { checkInt64 } from '../../base/numbers.js';
+import { isConclaveError, UnsupportedError } from '../../base/errors.js';
+import { messageKey, type Place, sessionKey, ticketNameIn } from '../../base/keys.js';
+import { checkOptions, checkSharedTimeout, checkSignal, type Wait } from '../../base/wait.js';
+import { compare, type Op, prefix, put, remove } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
+import { withStoreTimeout } from '../context/with-store-timeout.js';
+import type { ClientContext } from '../context/client-context.js';
+import type { Line, LineState } from '../wait-queue/wait-queue.js';
+import { checkKind, type LineKind, lineKinds, lineOf } from '../wait-queue/kinds.js';
+import { commitExactlyOnce } from '../commit/exactly-once.js';
+import { findSessionKey } from '../session/find-session.js';
+import { withRoom } from '../session/lease-pool.js';
+import { encodeMessage, type ReleaseMessage } from '../session/release-message.js';
+import { readContent, readTicket, type TicketInfo } from '../wait-queue/ticket-value.js';
+
+export interface RequestReleaseOptions extends AbortOptions {
+  /** The reason for the request, which is passed to the holder. @default 'no reason given' */
+  readonly reason?: string;
+  /**
+   * How soon the holder should release, in milliseconds. This is advisory: it is passed to the holder, and
+   * nothing happens when it elapses.
+   *
+   * @default no deadline
+   */
+  readonly deadlineMs?: number;
+}
+
+export interface ForceReleaseOptions extends AbortOptions {
+  /** The reason for the force-release, which is passed to the ticket's owner. @default 'no reason given' */
+  readonly reason?: string;
+  /**
+   * The key of the ticket to remove, as returned by `inspect` and `list`. It may belong to a waiter.
+   *
+   * @default the oldest ticket
+   */
+  readonly ticket?: string;
+  /**
+   * Removes the ticket only if it has this fencing token, as returned by `inspect` and `list`. The key alone
+   * can be ambiguous, because a process may reuse the key of a ticket that it released within one second.
+   *
+   * @default any token
+   */
+  readonly fencingToken?: bigint;
+}
+
+/** Implements `Conclave.requestRelease`. */
+export async function requestRelease(
+  connection: ClientContext,
+  kind: LineKind,
+  place: Place,
+  options: RequestReleaseOptions,
+): Promise<TicketInfo[]> {
+  const line = lineOf(connection.namespace, checkKind(kind), place);
+  const what = `${line.title}: requestRelease`;
+  checkOptions(options, ['reason', 'deadlineMs', 'signal'], what);
+  const message = messageOf(connection, checkReason(options.reason, what), options.deadlineMs);
+  const signal = checkSignal(options, what);
+  let isAskingSeveral = false;
+  const askHolders = async (wait: Wait): Promise<TicketInfo[]> => {
+    const { holders } = lineKinds[kind].divide(await readLine(connection, { line, kind, place }, wait));
+    const recipients = holders.map((kv) => ({ kv, at: sessionKeyOf(kv) }));
+    for (const { kv, at } of recipients) if (!at) throw foreignTicketError(kv, line);
+    isAskingSeveral = holders.length > 1; // one transaction each, of which any may be applied
+    const delivered = await Promise.all(
+      recipients.map(({ kv, at = '' }) => {
+        const ask = { key: messageKey(at, 'ask', ticketNameIn(toText(kv.key))), message };
+        return commitIfTicketExists(connection, kv, [], ask, wait);
+      }),
+    );
+    // Holders that released in the meantime were not asked.
+    return holders.filter((_, i) => delivered[i]).map(readTicket);
+  };
+  return abortableWrites(
+    { signal, what },
+    () => isAskingSeveral,
+    () => withStoreTimeout(connection, what, askHolders, signal),
+  );
+}
+
+/** Implements `Conclave.forceRelease`. */
+export async function forceRelease(
+  connection: ClientContext,
+  kind: LineKind,
+  place: Place,
+  options: ForceReleaseOptions,
+): Promise<TicketInfo | undefined> {
+  const line = lineOf(connection.namespace, checkKind(kind), place);
+  const what = `${line.title}: forceRelease`;
+  checkOptions(options, ['reason', 'ticket', 'fencingToken', 'signal'], what);
+  const message = messageOf(connection, checkReason(options.reason, what));
+  const { ticket, fencingToken } = options;
+  if (ticket !== undefined) checkTicket(ticket, line, what);
+  if (fencingToken !== undefined) checkInt64(fencingToken, `${what}: fencingToken`);
+  const revoke = async (wait: Wait): Promise<TicketInfo | undefined> => {
+    const { tickets } = await readLine(connection, { line, kind, place }, wait);
+    const target = ticket === undefined ? tickets[0] : tickets.find(({ key }) => toText(key) === ticket);
+    if (!target || (fencingToken ?? target.createRevision) !== target.createRevision) return undefined;
+    return (await revokeTicket(connection, target, message, wait)) ? readTicket(target) : undefined;
+  };
+  return withStoreTimeout(connection, what, revoke, checkSignal(options, what));
+}
+
+/** Removes a ticket and notifies its owner of the loss. @returns false if the ticket was already gone */
+export async function revokeTicket(
+  connection: ClientContext,
+  ticket: KeyValue,
+  message: ReleaseMessage,
+  wait: Wait,
+): Promise<boolean> {
+  const key = toText(ticket.key);
+  const name = ticketNameIn(key);
+  const revoke = (at?: string): Promise<boolean> => {
+    const removals = [key, ...(at ? [messageKey(at, 'ask', name)] : [])].map((each) => remove(each));
+    const mark = at ? { key: messageKey(at, 'forced', name), message } : undefined;
+    return commitIfTicketExists(connection, ticket, removals, mark, wait);
+  };
+  const stated = sessionKeyOf(ticket);
+  if (stated) return revoke(stated);
+  const { store, namespace } = connection;
+  const found = await findSessionKey(store, ticket, { namespace, signal: wait.signal });
+  return revoke(found).catch((error: unknown) => {
+    // Permission for the path is enough to remove a candidate. Its periodic resync then detects the loss.
+    if (found && isConclaveError(error, 'AUTH')) return revoke();
+    throw error;
+  });
+}
+
+interface TicketNotice {
+  readonly key: string;
+  readonly message: ReleaseMessage;
+}
+
+/**
+ * Applies the removals and writes the notice in one transaction, exactly once, if the ticket still exists.
+ * Create revisions never repeat, so a duplicate request cannot affect another ticket.
+ *
+ * @returns true if the transaction was applied
+ */
+async function commitIfTicketExists(
+  connection: ClientContext,
+  { key, createRevision }: KeyValue,
+  removals: readonly Op[],
+  notice: TicketNotice | undefined,
+  wait: Wait,
+): Promise<boolean> {
+  const session = await wait.race(connection.session());
+  const puts = notice
+    ? // Use our own lease, so that an unread message is cleaned up when our session ends.
+      [put(notice.key, encodeMessage(notice.message), { lease: session.leaseId })]
+    : [];
+  const exists = compare.createRevision(key, '=', createRevision);
+  const request = { if: [exists], then: [...removals, ...puts] };
+  const { isDone } = await withRoom(session, { keys: 1, signal: wait.ended }, (owner) =>
+    commitExactlyOnce(owner, request, wait.signal),
+  ).catch((error: unknown) => {
+    if (!isConclaveError(error, 'NOT_FOUND')) throw error;
+    session.gone(); // the missing lease is the one of the notice
+    throw session.signal.reason;
+  });
+  return isDone;
+}
+
+interface Target {
+  readonly line: Line;
+  readonly kind: LineKind;
+  readonly place: Place;
+}
+
+async function readLine(
+  { store }: ClientContext,
+  { line, kind, place }: Target,
+  { signal }: Wait,
+): Promise<LineState> {
+  const { header, kvs } = await store.get(prefix(line.prefix), { signal });
+  // In a `{ path }` election, the value is user data. It must not be parsed as a ticket, even if it looks
+  // like one.
+  const isRaw = kind === 'election' && typeof place !== 'string';
+  return line.stateOf(header.revision, isRaw ? kvs.map((kv) => ({ ...kv, value: noValue })) : kvs);
+}
+
+const noValue = new Uint8Array();
+
+/**
+ * Returns the key of the session that owns a ticket, under which messages to it are stored. Undefined for
+ * other kinds of clients, and for the candidates of a `{ path }` election.
+ */
+function sessionKeyOf(ticket: KeyValue): string | undefined {
+  const ns = readContent(ticket)?.holder?.ns;
+  return ns === undefined ? undefined : sessionKey(ns, ticket.lease);
+}
+
+export function messageOf(
+  { options, runtime }: ClientContext,
+  reason: string,
+  deadlineMs: number = Infinity,
+): ReleaseMessage {
+  const isFinite = checkSharedTimeout(deadlineMs, 'deadlineMs') !== Infinity;
+  return { by: options.holder, reason, at: runtime.wallNow(), ...(isFinite && { deadlineMs }) };
+}
+
+/** @throws TypeError */
+export function checkReason(reason: string | undefined, what: string): string {
+  if (reason === undefined) return 'no reason given';
+  if (typeof reason === 'string' && reason.trim() !== '') return reason;
+  throw new TypeError(`${what}: reason must be a non-empty string, or be omitted`);
+}
+
+/** @throws TypeError unless the key could be a ticket in this wait queue */
+function checkTicket(ticket: string, line: Line, what: string): void {
+  const start = line.keyOf('');
+  if (typeof ticket === 'string' && ticket.startsWith(start) && ticket.length > start.length) return;
+  throw new TypeError(
+    `${what}: ticket must be a key that starts with ${start}, got ${JSON.stringify(ticket)}`,
+  );
+}
+
+function foreignTicketError({ key }: KeyValue, line: Line): UnsupportedError {
+  return new UnsupportedError(
+    `${line.title}: ticket ${toText(key)} belongs to another program, which cannot receive release requests. Use forceRelease to remove it.`,
+  );
+}

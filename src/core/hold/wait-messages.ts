@@ -1,0 +1,33 @@
+import { isoTime } from '../../base/runtime.js';
+import type { Blockers } from '../wait-queue/ticket.js';
+import { describeTicket } from '../wait-queue/ticket-value.js';
+
+/** The wait reason while a request is in flight. Wait reasons are appended to timeout messages. */
+
+export const noResponse = '; etcd has not responded yet';
+
+/** Describes the tickets ahead of a waiter. @param start the prefix, such as `; mutex "a" is` */
+export function describeBlockers({ oldest, others }: Blockers, start: string, wallNow: number): string {
+  const held = `${start} held by ${describeTicket(oldest)}`;
+  if (others === 0) return held;
+  // Waiters are not notified of changes further ahead, so this information may be stale.
+  if (others === undefined) return `${held} (seen at ${isoTime(wallNow)}), with other waiters ahead`;
+  return `${held}, with ${others} more ahead`;
+}
+
+/**
+ * Returns the advice for an `AlreadyHeldError`. `reentrant` helps only if the names and the mode are the
+ * same.
+ */
+export function hintFor(request: {
+  readonly mayBeReentrant: boolean;
+  readonly isSameRequest: boolean;
+}): string {
+  if (!request.mayBeReentrant) return 'Reuse that hold.';
+  if (request.isSameRequest) return 'Reuse that hold, or create the lock with { reentrant: true }.';
+  return 'That hold was acquired with different names or in a different mode.';
+}
+
+/** The advice for an `AlreadyHeldError` whose caller is not really part of the callback. */
+export const inheritedContextHint =
+  "If this call only inherited that callback's async context, for example through a shared task queue, wrap the task in AsyncResource.bind() when you submit it, or wrap this call in ignoreEnclosingHolds().";

@@ -1,0 +1,185 @@
+import { isConclaveError } from '../../base/errors.js';
+import { inOwnContext } from '../../base/in-own-context.js';
+import { sleep } from '../../base/runtime.js';
+import { checkTimeout, raceSignal, Wait } from '../../base/wait.js';
+import { warn } from '../../base/warnings.js';
+import type { ClientContext } from '../context/client-context.js';
+import { checkDrainOptions, Drain, isCausedByDrain } from '../context/drain.js';
+import type { Hold } from './hold.js';
+import { isTransient } from '../context/is-transient.js';
+import { backoffMs } from '../../store/request/retry.js';
+
+/** Options for methods that run a callback whenever a resource is held. */
+export interface WheneverHeldOptions {
+  /** Stops the loop when it aborts. @default runs until the Conclave is closed */
+  readonly signal?: AbortSignal | undefined;
+  /**
+   * Whether the callback may finish its current work when the call is stopped by `signal`, `shutdown` or
+   * `close`. With true, `hold.stopping` aborts, and `hold.signal` aborts only after `drainTimeoutMs`, so the
+   * callback must watch `stopping`. With false, both abort immediately.
+   *
+   * @default false
+   */
+  readonly drain?: boolean;
+  /**
+   * How long to wait for the callback to finish after the call is stopped, in milliseconds.
+   *
+   * @default 10000, or the limit of `Conclave.shutdown` if that stops the call
+   */
+  readonly drainTimeoutMs?: number;
+  /** The minimum delay before acquiring again after the callback returns, in milliseconds. @default 1000 */
+  readonly pauseMs?: number;
+  /**
+   * Called when the callback throws. The callback is then retried with exponential backoff, which doubles
+   * with each consecutive error up to one minute. Without `onError`, the method that runs the callback (such
+   * as `lead`) rejects with the error.
+   */
+  readonly onError?: (error: unknown) => void;
+}
+
+export interface WheneverHeldParts<H extends Hold> {
+  /** Describes the call in messages. */
+  readonly title: string;
+  readonly acquire: (signal: AbortSignal) => Promise<H>;
+  readonly work: (hold: H) => unknown;
+  /**
+   * Marks additional acquire errors as not retryable.
+   *
+   * @default only permanent errors, such as a revoked permission, are final
+   */
+  readonly isFinal?: (error: unknown) => boolean;
+  /** If true, the call waits for a callback beyond `drainTimeoutMs`, until `close` finishes. @default false */
+  readonly awaitsCallback?: boolean;
+  /** If true, the call keeps running during a shutdown, until the client closes. @default false */
+  readonly outlastsDrain?: boolean;
+}
+
+const maxBackoffMs = 60_000;
+/** The initial backoff after a failed attempt. */
+const minBackoffMs = 100;
+
+/** How one period of holding ended. */
+type HoldOutcome = 'done' | 'lost' | { readonly error: unknown };
+
+/** @throws TypeError, RangeError */
+export function checkWheneverHeld(work: unknown, options: WheneverHeldOptions, what: string): void {
+  const { pauseMs, onError } = options;
+  checkDrainOptions(options, what);
+  if (pauseMs !== undefined) checkTimeout(pauseMs, 'pauseMs');
+  if (typeof work !== 'function') throw new TypeError(`${what} requires a function`);
+  if (onError !== undefined && typeof onError !== 'function')
+    throw new TypeError('onError must be a function');
+}
+
+/**
+ * Runs `work` whenever the resource is held, until `signal` aborts. Acquires again after a loss and after
+ * `work` returns. It never runs `work` concurrently with itself, and releases only after `work` has finished.
+ *
+ * When `signal` aborts or a shutdown starts, `work` is signaled to stop while the hold is still valid. The
+ * promise resolves when `work` finishes or `drainTimeoutMs` elapses. If `work` is still running at that point,
+ * the hold is released when it finishes.
+ *
+ * @throws the error thrown by `work`, unless `onError` is set; ClosedError; AuthError; SessionLostError if
+ *   the context is bound to a single session; any error that `isFinal` matches
+ */
+export async function wheneverHeld<H extends Hold>(
+  connection: ClientContext,
+  parts: WheneverHeldParts<H>,
+  options: WheneverHeldOptions,
+): Promise<void> {
+  const { title, acquire, isFinal = () => false } = parts;
+  const { signal, pauseMs = 1_000, onError } = options;
+  const clientStop = parts.outlastsDrain ? connection.closing : connection.stopping;
+  connection.closing.throwIfAborted();
+  if (signal?.aborted || clientStop.aborted) return;
+  const { runtime } = connection;
+  const lifetime = Wait.start(runtime, { signal }, title);
+  lifetime.abortOn(clientStop);
+  const drain = new Drain(connection, lifetime.signal, { ...options, callbacks: 'endless' });
+  /** The number of consecutive errors. */
+  let failures = 0;
+  const backOff = (shortestMs: number): Promise<void> => {
+    const maxMs = Math.max(maxBackoffMs, shortestMs);
+    const delayMs = backoffMs(runtime, failures++, { minMs: shortestMs, maxMs, jitter: 'quarter' });
+    return sleep(runtime, delayMs, { signal: lifetime.signal });
+  };
+  try {
+    while (true) {
+      const hold = await acquire(lifetime.signal).catch((error: unknown) => {
+        lifetime.signal.throwIfAborted();
+        // CONFLICT means that another client removed the ticket. The next attempt creates a new one.
+        if (isFinal(error) || !isTransient(connection, error, 'CONFLICT')) throw error;
+      });
+      const outcome = hold && (await runWhileHeld(connection, hold, parts, drain));
+      if (outcome === 'done') {
+        failures = 0;
+        await sleep(runtime, pauseMs, { signal: lifetime.signal });
+      } else if (typeof outcome === 'object') {
+        if (!onError) throw outcome.error;
+        inOwnContext(() => onError(outcome.error));
+        await backOff(Math.max(pauseMs, minBackoffMs));
+      } else {
+        if (outcome === 'lost') failures = 0;
+        await backOff(minBackoffMs);
+      }
+    }
+  } catch (error) {
+    if (!connection.isShutdown(error) && (!signal?.aborted || error !== signal.reason)) throw error;
+  } finally {
+    lifetime.end();
+  }
+}
+
+/** Runs the callback for one period of holding. Never rejects. */
+async function runWhileHeld<H extends Hold>(
+  connection: ClientContext,
+  hold: H,
+  { title, work, awaitsCallback, outlastsDrain }: WheneverHeldParts<H>,
+  drain: Drain,
+): Promise<HoldOutcome> {
+  let outcome: HoldOutcome = 'done';
+  const callback = (): unknown => inOwnContext(() => work(hold));
+  const finished = connection
+    .runCallback(
+      () => hold.runAndRelease(callback, { stop: drain, defersRelease: true }),
+      outlastsDrain ? undefined : title,
+    )
+    .catch((error: unknown) => {
+      const isDraining = drain.outlastsClose || connection.isShutdown(drain.stopping.reason);
+      const isExpected =
+        isCausedByStop(error, hold) || (isDraining && isCausedByDrain(error, drain.stopping));
+      // The loop continues, but nothing else would reveal that a healthy hold was given up.
+      if (isExpected && isConclaveError(error, 'HOLD_LOST') && error.inDoubt)
+        warn(
+          `${title}: released ${hold.key}, because assertHeld() threw while the session was only in doubt. ` +
+            'To keep the hold, catch errors whose inDoubt is true, and check again later.',
+        );
+      outcome = isExpected ? 'lost' : { error };
+    });
+  try {
+    await raceSignal(finished, drain.stopping);
+  } catch {
+    // A callback that outlasts the drain releases its hold when it returns.
+    await drain.wait(finished);
+    if (awaitsCallback) await raceSignal(finished, connection.closed).catch(() => {});
+  }
+  return outcome;
+}
+
+/**
+ * Checks whether the callback threw because it was signaled to stop or because it detected the loss of the
+ * hold.
+ */
+function isCausedByStop(error: unknown, { key, signal }: Hold): boolean {
+  // The loss of a different lock, acquired inside the callback, is an ordinary error.
+  const isLoss = isConclaveError(error, 'HOLD_LOST', 'FENCED_OUT');
+  if (isLoss && error.key === key) return true;
+  if (!signal.aborted) return false;
+  const { reason } = signal as { reason: unknown };
+  if (error === reason) return true;
+  if (!(error instanceof Error)) return false;
+  if (error.name === 'AbortError') return true;
+  // The same loss, as reported by something else that uses the session.
+  const cause = reason instanceof Error ? reason.cause : undefined;
+  return cause !== undefined && (error === cause || error.cause === cause);
+}

@@ -1,0 +1,118 @@
+import { isConclaveError, type OutcomeUnknownError } from '../../base/errors.js';
+import type { Probe } from '../../base/probes.js';
+import type { Compare, KeyRange, Op } from '../../store/model/operations.js';
+import { kvsOf, type OpResult } from '../../store/model/results.js';
+import type { Apart } from '../../store/request/group-commit.js';
+import { tryAgain } from '../../store/request/retry.js';
+import type { Session } from './session.js';
+
+/** etcd's response to a transaction. */
+export interface CommitResponse {
+  readonly revision: bigint;
+  /** The results of `then` if the comparisons succeeded, and of `else` otherwise. */
+  readonly responses: readonly OpResult[];
+}
+
+/**
+ * A transaction that writes a key whose presence later proves that the transaction was applied: a ticket (a
+ * key in a wait queue), a job claim, or a receipt (see `Receipts`).
+ */
+export interface SettledCommit<Result> {
+  /** The probes to fire before the request is sent and after the response arrives. */
+  readonly probes: readonly [sending: Probe, responded: Probe];
+  readonly if: readonly Compare[];
+  readonly then: readonly Op[];
+  /** The reads to run if the comparisons fail. */
+  readonly else: readonly Op[];
+  /** Key ranges that no other transaction may read or write at the same revision. @default [] */
+  readonly apart?: Apart;
+  /** Passed to `Store.commit`. @default false */
+  readonly withTurn?: boolean | undefined;
+  /** Passed to `Store.commit`. @default none */
+  readonly unordered?: KeyRange | undefined;
+  /** Whether `then` refers to leases other than the session's lease. @default false */
+  readonly namesOtherLeases?: boolean;
+  /**
+   * Builds the result of a successful transaction. If it throws, the caller is responsible for undoing the
+   * writes.
+   */
+  readonly done: (response: CommitResponse) => Result;
+  /**
+   * Checks the results of `else` for an earlier duplicate of this request that was applied, and returns its
+   * result.
+   *
+   * @default no check
+   */
+  readonly doneBefore?: (response: CommitResponse) => Result | undefined;
+  /**
+   * Called when the comparisons failed and this request wrote nothing.
+   *
+   * @returns undefined to retry
+   */
+  readonly refused: (response: CommitResponse) => Result | undefined | Promise<Result | undefined>;
+  /**
+   * Determines the outcome when the response is lost. It must use `Epoch.fenceThenRead`, after which no
+   * duplicate of the request can be applied.
+   *
+   * @returns undefined if the transaction was not applied and can be retried
+   */
+  readonly settle: (error: OutcomeUnknownError) => Promise<Result | undefined>;
+}
+
+/**
+ * Sends a transaction once, guarded by the session's epoch (see `Epoch`), and determines its outcome before
+ * returning. No duplicate request still in flight can take effect afterward. All tickets, claims and receipts
+ * are written through this function.
+ *
+ * Call it inside `retry`.
+ *
+ * @throws `tryAgain` if the epoch has advanced, or the request was not applied and never will be
+ * @throws SessionLostError; the error that etcd rejected the request with; any error from `settle`
+ */
+export async function commitAndSettle<Result>(
+  session: Session,
+  commit: SettledCommit<Result>,
+): Promise<Result> {
+  const { runtime } = session.options;
+  const { apart, withTurn, unordered } = commit;
+  const [sending, responded] = commit.probes;
+  session.assertAlive();
+  runtime.probe(sending);
+  const epoch = session.epoch.guard();
+  try {
+    const response = await session.store.commit(
+      {
+        kind: 'txn',
+        if: [epoch, ...commit.if],
+        then: commit.then,
+        else: [session.epoch.read, ...commit.else],
+      },
+      { timeoutMs: session.requestTimeoutMs, apart, withTurn, unordered },
+    );
+    runtime.probe(responded);
+    const { revision } = response.header;
+    if (response.succeeded) return commit.done({ revision, responses: response.responses });
+    const [self, ...responses] = response.responses;
+    const refusal = { revision, responses };
+    const before = commit.doneBefore?.(refusal);
+    if (before !== undefined) return before;
+    const [sessionKv] = self ? kvsOf([self]) : [];
+    if (!session.epoch.observe(sessionKv, epoch)) throw session.signal.reason;
+    session.assertAlive(); // if the cluster was replaced, the comparisons failed for unrelated reasons
+    const result = sessionKv?.modRevision === epoch.operand ? await commit.refused(refusal) : undefined;
+    if (result !== undefined) return result;
+  } catch (error) {
+    if (isConclaveError(error, 'OUTCOME_UNKNOWN')) {
+      const settled = await commit.settle(error);
+      if (settled !== undefined) return settled;
+      throw tryAgain;
+    }
+    if (isConclaveError(error, 'NOT_FOUND')) {
+      if (commit.namesOtherLeases) await session.confirm();
+      else session.gone();
+    }
+    session.assertAlive();
+    throw error;
+  }
+  throw tryAgain;
+}

@@ -1,0 +1,189 @@
+import { Cancellation, type Signal } from '../../base/cancellation.js';
+import { raceSignal } from '../../base/wait.js';
+import { isAdmittedImmediately, untilLineAdmits } from '../wait-queue/admission.js';
+import { Line, type LineState, unread } from '../wait-queue/wait-queue.js';
+import { leaveLine } from '../wait-queue/remove-ticket.js';
+import { totalWeight, withinTotal } from '../wait-queue/rules.js';
+import type { WaitListener } from '../wait-queue/session-waiters.js';
+import { type TakeOptions, takeTicket, takeTicketIf } from '../wait-queue/create-ticket.js';
+import { Ticket, type TicketRequest } from '../wait-queue/ticket.js';
+import { ticketSpec } from '../wait-queue/ticket-spec.js';
+import { withRoom } from '../session/lease-pool.js';
+import type { ClientContext } from '../context/client-context.js';
+import { BlockLeases } from './block-leases.js';
+import { KeptTicket } from './kept-ticket.js';
+import { OverdueTickets } from './overdue-tickets.js';
+import type { Rate } from './rate.js';
+
+export interface TokenLineSpec {
+  /** The prefix of the ticket keys. */
+  readonly prefix: string;
+  /** Describes the rate limit in messages. */
+  readonly title: string;
+}
+
+interface BlockSize {
+  readonly weight: number;
+  readonly minWeight: number;
+}
+
+/**
+ * The wait queue of a rate limit. Each ticket is a block of tokens, and its weight is their number. The
+ * weights of the admitted tickets add up to at most `max`.
+ */
+export class TokenLine {
+  readonly #connection: ClientContext;
+  readonly #line: Line;
+  readonly #max: number;
+  readonly #perMs: number;
+  /** Written to each ticket for the dashboard. */
+  readonly #rate: Rate;
+  readonly #leases: BlockLeases;
+  readonly #overdue: OverdueTickets;
+  /** The free tokens at the last revision that this process saw. Only a newer ticket can reduce them. */
+  #known: { readonly revision: bigint; readonly free: number };
+  /** One window after a ticket last had to wait. */
+  #saturatedUntil = -Infinity;
+
+  constructor(connection: ClientContext, { max, perMs }: Rate, { prefix, title }: TokenLineSpec) {
+    this.#connection = connection;
+    this.#line = new Line({ prefix, title, reusesNames: true });
+    this.#max = max;
+    this.#perMs = perMs;
+    this.#rate = { max, perMs };
+    this.#leases = new BlockLeases(connection.store, perMs);
+    this.#overdue = new OverdueTickets(connection.store);
+    this.#known = { revision: unread.revision, free: max };
+  }
+
+  /**
+   * The number of tokens that were neither reserved nor requested when this process last saw the wait queue.
+   */
+  get free(): number {
+    return this.#known.free;
+  }
+
+  /** True if a ticket of this process had to wait within the last window. */
+  get isSaturated(): boolean {
+    return this.#connection.runtime.now() < this.#saturatedUntil;
+  }
+
+  /** The number of granted blocks when this process last saw the wait queue. */
+  get blockCount(): number {
+    return this.#overdue.size;
+  }
+
+  /** Updates `free`, after removing any overdue tickets. */
+  async refresh(): Promise<void> {
+    do this.#observe(await this.#connection.views.readCurrent(this.#line));
+    while (await this.#overdue.remove());
+  }
+
+  /**
+   * Waits for a block of `weight` tokens. If fewer are free but at least `minWeight`, takes those instead.
+   *
+   * @param onQueued called when the ticket has been created
+   */
+  async take({ weight, minWeight }: BlockSize, signal: Signal, onQueued: () => void): Promise<KeptTicket> {
+    const options = { signal, retriesUnavailable: true };
+    const ticket = await this.#withRequest(weight, options, (request) => takeTicket(request, options));
+    const room = this.#roomFor(ticket);
+    // Under sustained demand, tokens return piece by piece, and taking each piece would fragment the blocks.
+    if (room < weight && room >= Math.max(minWeight, this.isSaturated ? weight / 2 : 0)) {
+      await leaveLine(ticket);
+      return this.take({ weight: room, minWeight }, signal, onQueued);
+    }
+    onQueued();
+    try {
+      await this.#untilAdmitted(ticket, signal);
+    } catch (error) {
+      ticket.session.runInBackground(leaveLine(ticket));
+      throw error;
+    }
+    return KeptTicket.keep(this.#connection, ticket, {
+      weight,
+      rate: this.#rate,
+      leases: this.#leases,
+      signal,
+    });
+  }
+
+  /**
+   * Takes a block of at most `free` tokens without waiting, and updates `free`.
+   *
+   * @param strategy `if unchanged` writes nothing if another ticket was created since `free` was updated.
+   *   `regardless` creates the ticket, and removes it if it does not fit
+   * @returns undefined if another ticket prevented it
+   */
+  async tryTake(
+    weight: number,
+    strategy: 'if unchanged' | 'regardless',
+    signal: Signal,
+  ): Promise<KeptTicket | undefined> {
+    const conditions = strategy === 'regardless' ? [] : [this.#line.hasNoTicketAfter(this.#known.revision)];
+    const taken = await this.#withRequest(weight, { signal }, (request) =>
+      takeTicketIf({ ...request, reads: 'line' }, { signal, if: conditions }),
+    );
+    if (!(taken instanceof Ticket)) {
+      for (const [, state] of taken) this.#observe(state);
+      return undefined;
+    }
+    for (const { taken: state } of taken.entries) this.#observe(state);
+    if (!signal.aborted && isAdmittedImmediately(taken))
+      return KeptTicket.keep(this.#connection, taken, {
+        weight,
+        rate: this.#rate,
+        leases: this.#leases,
+        signal,
+      });
+    await leaveLine(taken);
+    return undefined;
+  }
+
+  /** Calls `create` with a request for a ticket, on a session whose lease has room for it. */
+  async #withRequest<T>(
+    weight: number,
+    options: TakeOptions,
+    create: (request: TicketRequest) => Promise<T>,
+  ): Promise<T> {
+    const spec = ticketSpec(withinTotal(this.#max), { weight, rate: this.#rate });
+    const request = { lines: [this.#line], title: this.#line.title, spec, views: this.#connection.views };
+    const session = await raceSignal(this.#connection.session(), options.signal);
+    return withRoom(session, { ...options, keys: 1 }, (owner) => create({ ...request, session: owner }));
+  }
+
+  /**
+   * Returns the tokens that older tickets leave free, or 0 if the wait queue was not read with the ticket.
+   */
+  #roomFor({ entries: [entry], createRevision }: Ticket): number {
+    if (!entry || entry.taken.revision < createRevision) return 0;
+    return (
+      this.#max - totalWeight(entry.taken.tickets.filter((each) => each.createRevision < createRevision))
+    );
+  }
+
+  /** Waits for admission, and in the meantime removes the tickets that become overdue. */
+  async #untilAdmitted(ticket: Ticket, signal: Signal): Promise<void> {
+    if (isAdmittedImmediately(ticket)) return;
+    let removing: Cancellation | undefined;
+    const onState: WaitListener['onState'] = (state, mode) => {
+      if (!this.#observe(state) && removing && mode === 'watching') return;
+      removing?.abort(undefined);
+      // On standby, this process would not see that a ticket has already been removed.
+      removing = mode === 'watching' ? new Cancellation() : undefined;
+      if (removing) void this.#overdue.keepRemoving(removing);
+    };
+    try {
+      await untilLineAdmits(ticket, signal, { onBlocked: () => {}, onState });
+    } finally {
+      this.#saturatedUntil = this.#connection.runtime.now() + this.#perMs;
+      removing?.abort(undefined);
+    }
+  }
+
+  /** @returns the result of `OverdueTickets.observe` */
+  #observe({ revision, tickets }: LineState): boolean {
+    this.#known = { revision, free: Math.max(0, this.#max - totalWeight(tickets)) };
+    return this.#overdue.observe(tickets);
+  }
+}

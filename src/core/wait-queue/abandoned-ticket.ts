@@ -1,0 +1,49 @@
+import { isConclaveError } from '../../base/errors.js';
+import { messageKey, ticketNameIn } from '../../base/keys.js';
+import { compare, remove, txn } from '../../store/model/operations.js';
+import { type BackoffPolicy, isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
+import type { TicketRequest } from './ticket.js';
+
+/** The backoff grows long, because a user who never had the permission is denied until the session ends. */
+const deniedBackoff: BackoffPolicy = { minMs: 20, maxMs: 5_000, jitter: 'half' };
+
+/**
+ * Removes a ticket that may or may not have been created, and that no caller owns. Resolves once etcd
+ * responds or the session ends, and never rejects. If etcd rejects the removal, it is retried for the rest of
+ * the session, because the ticket would block its wait queue until then. Nothing waits for those retries, not
+ * even `close`.
+ *
+ * No request that creates the ticket may still be able to take effect. The ticket's name is never reused, so
+ * a key with that name can only be this ticket, and a delayed duplicate of the removal has no effect.
+ */
+export async function removeAbandoned(
+  { session, lines }: TicketRequest,
+  keys: readonly string[],
+): Promise<void> {
+  const { store, signal, options } = session;
+  const removals = keys.map((key, i) =>
+    txn({
+      if: [compare.createRevision(key, '>', 0n)],
+      then: [remove(key), ...(lines[i]?.opsToLeave(key) ?? [])],
+    }),
+  );
+  const name = ticketNameIn(keys[0] ?? '');
+  const then = [
+    ...removals,
+    ...(['ask', 'forced'] as const).map((kind) => remove(messageKey(session.key, kind, name))),
+  ];
+  const attempt = (): Promise<unknown> =>
+    store.commitAlone({ then }, { timeoutMs: session.requestTimeoutMs, signal });
+  try {
+    const removal = retry(options.runtime, attempt, { signal, shouldRetry: isUnavailableOrUnknown });
+    await session.revived.ignoreDuring(keys, removal);
+  } catch {
+    const removal = retry(options.runtime, attempt, {
+      signal,
+      backoff: deniedBackoff,
+      isBackground: true,
+      shouldRetry: (error) => !isConclaveError(error, 'CLOSED'),
+    });
+    session.revived.ignoreDuring(keys, removal).catch(() => {});
+  }
+}

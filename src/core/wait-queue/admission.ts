@@ -1,0 +1,62 @@
+import type { Signal } from '../../base/cancellation.js';
+import { Registry } from '../../base/registry.js';
+import type { Session } from '../session/session.js';
+import { SessionWaiters, type WaitListener } from './session-waiters.js';
+import type { OnBlocked, Ticket } from './ticket.js';
+import { untilFirst } from './until-first.js';
+import { evaluate } from './verdict.js';
+
+/** The waiters of each session, by their rule and wait queue. */
+const registries = new WeakMap<Session, Registry<SessionWaiters>>();
+
+/**
+ * Checks whether the rule admits a ticket, based on what the transaction that created it read.
+ *
+ * @throws ConflictError if the ticket can never be admitted
+ */
+export function isAdmittedImmediately(ticket: Ticket): boolean {
+  if (ticket.entries.every(({ isFirst }) => isFirst)) return true;
+  const verdict = evaluate(ticket, ticket.entries[0]?.taken, () => {});
+  if (typeof verdict === 'object') throw verdict.error;
+  return verdict === 'admitted';
+}
+
+/**
+ * Resolves when the rule admits a ticket in all its wait queues. The rule must be evaluated on the state at a
+ * single revision. That state must contain the ticket and must not be older than the ticket's create
+ * revision.
+ *
+ * @param onBlocked called with the tickets ahead, initially and after each observed change
+ * @throws SessionLostError as soon as the session ends, regardless of the holder; ConflictError if another
+ *   client removed the ticket or it can never be admitted; AuthError
+ */
+export function untilAdmitted(ticket: Ticket, signal: Signal, onBlocked: OnBlocked): Promise<'admitted'> {
+  if (ticket.request.spec.watches === 'predecessor') return untilFirst(ticket, signal, onBlocked);
+  return untilLineAdmits(ticket, signal, { onBlocked });
+}
+
+/** Like `untilAdmitted`, for a ticket whose rule depends on more than its predecessor. */
+export async function untilLineAdmits(
+  ticket: Ticket,
+  signal: Signal,
+  listener: WaitListener,
+): Promise<'admitted'> {
+  const { request, session, entries } = ticket;
+  const [entry, ...others] = entries;
+  if (!entry || others.length > 0)
+    throw new TypeError('a ticket in several wait queues must watch its predecessors');
+  let verdict = evaluate(ticket, entry.taken, listener.onBlocked);
+  if (verdict === 'blocked') {
+    session.options.runtime.probe('ticket.waiting');
+    const registry = registries.get(session) ?? new Registry<SessionWaiters>();
+    registries.set(session, registry);
+    verdict = await registry.use(
+      `${request.spec.rule.id ?? ''} ${entry.line.prefix}`,
+      () => new SessionWaiters(request, entry.line),
+      (waiters) => waiters.verdictOn(ticket, signal, listener),
+    );
+  }
+  if (verdict === 'gone') return ticket.explainGone(signal);
+  if (typeof verdict === 'object') throw verdict.error;
+  return 'admitted';
+}

@@ -1,0 +1,36 @@
+import type { KeyValue } from '../../store/model/results.js';
+
+/**
+ * Remembers when this process first saw the marker of each crashed holder, so that a caller that gives up and
+ * retries does not restart the lock delay. It has one entry for each wait queue whose holder crashed.
+ */
+export class LockDelayClock {
+  readonly #seen = new Map<string, FirstSeen>();
+
+  /** Returns the monotonic time at which the marker of this crash was first seen. */
+  since(key: string, marker: KeyValue, now: number): number {
+    const crash = crashOf(marker);
+    const earlier = this.#seen.get(key);
+    if (earlier?.crash === crash) return earlier.at;
+    this.#seen.set(key, { crash, at: now });
+    return now;
+  }
+
+  /** Drops the entry after the marker has been overwritten or deleted. */
+  forget(key: string): void {
+    this.#seen.delete(key);
+  }
+}
+
+interface FirstSeen {
+  readonly crash: string;
+  readonly at: number;
+}
+
+/**
+ * Identifies the write with which the holder set the marker. A holder writes it without a lease, and the only
+ * write that can follow before the next holder's is the one that attaches a lease.
+ */
+function crashOf({ createRevision, version, lease }: KeyValue): string {
+  return `${createRevision} ${lease === 0n ? version : version - 1n}`;
+}

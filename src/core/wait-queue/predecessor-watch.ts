@@ -1,0 +1,139 @@
+import { equalBytes } from '../../base/bytes.js';
+import type { Signal } from '../../base/cancellation.js';
+import type { Link } from '../../base/linked-list.js';
+import { whenAborted } from '../../base/when-aborted.js';
+import { get } from '../../store/model/operations.js';
+import { type DeletionListener, DeletionWatch } from './deletion-watch.js';
+import type { Line } from './wait-queue.js';
+import type { ResyncRead, PeriodicResync, Resyncable } from './resync.js';
+import type { Ticket } from './ticket.js';
+
+/** Identifies the ticket ahead. The key alone is not enough, because a later ticket may reuse it. */
+export interface Predecessor {
+  readonly line: Line;
+  readonly key: Uint8Array;
+  readonly createRevision: bigint;
+}
+
+interface Watched {
+  readonly ticket: Predecessor;
+  readonly watch: DeletionWatch;
+}
+
+interface Waiting {
+  /** The revision up to which the caller already knows the state. */
+  readonly revision: bigint;
+  readonly resolve: (changedAt: bigint) => void;
+  readonly reject: (reason: unknown) => void;
+}
+
+/**
+ * Watches the predecessors of a waiting ticket until they are removed. It keeps little state, because
+ * thousands may exist at a time.
+ */
+export class PredecessorWatch implements Resyncable, DeletionListener {
+  readonly ticket: Ticket;
+  readonly #resync: PeriodicResync;
+  readonly #link: Link<Resyncable>;
+  #watches: readonly Watched[] = [];
+  /** A revision at which the waiter must recheck, regardless of its predecessors. */
+  #recheckAt = 0n;
+  #failure: { readonly reason: unknown } | undefined;
+  #waiting: Waiting | undefined;
+
+  /** @param signal must belong to one call; aborts the wait with its reason */
+  constructor(ticket: Ticket, signal: Signal) {
+    this.ticket = ticket;
+    this.#resync = ticket.request.views.resync;
+    this.#link = this.#resync.add(this);
+    whenAborted(signal, () => this.fail(signal.reason));
+  }
+
+  /**
+   * Watches exactly these tickets, which existed at `revision`. Resolves when the caller should recheck,
+   * because all of them may be gone or because its own ticket may be gone.
+   *
+   * @returns a revision that reflects the change
+   * @throws AuthError or ClosedError if the watch fails permanently; the signal's reason
+   */
+  untilGone(tickets: readonly Predecessor[], revision: bigint): Promise<bigint> {
+    const before = this.#watches;
+    this.#watches = tickets.map(
+      (ticket) => before.find((each) => isSame(each.ticket, ticket)) ?? this.#watch(ticket, revision),
+    );
+    for (const each of before) if (!this.#watches.includes(each)) each.watch.end();
+    return new Promise((resolve, reject) => {
+      this.#waiting = { revision, resolve, reject };
+      this.wake();
+    });
+  }
+
+  #watch(ticket: Predecessor, seenAt: bigint): Watched {
+    const { request, session } = this.ticket;
+    const idle = request.views.idleWatches.take(ticket.line, ticket.key);
+    if (idle) idle.listener = this;
+    return { ticket, watch: idle ?? new DeletionWatch(session.store, ticket.key, seenAt, this) };
+  }
+
+  /** Settles the pending wait if the watched tickets may have changed. */
+  wake(): void {
+    if (!this.#waiting) return;
+    const { revision, resolve, reject } = this.#waiting;
+    const changes = this.#watches.map(({ watch }) => watch.changedAt);
+    if (this.#failure) reject(this.#failure.reason);
+    else if (this.#recheckAt > revision) resolve(this.#recheckAt);
+    else if (changes.every((at) => at > revision))
+      resolve(changes.reduce((latest, at) => (at > latest ? at : latest)));
+  }
+
+  recheck(revision: bigint): void {
+    if (revision > this.#recheckAt) this.#recheckAt = revision;
+    this.wake();
+  }
+
+  fail(reason: unknown): void {
+    this.#failure ??= { reason };
+    this.wake();
+  }
+
+  /**
+   * Reads the watched tickets and also the waiter's own ticket, so that its removal is detected eventually.
+   */
+  resyncRead(): ResyncRead {
+    const { createRevision, entries } = this.ticket;
+    const watches = this.#watches; // the watched tickets may change before the response arrives
+    const tickets = [
+      ...entries.map(({ key }) => ({ key, createRevision })),
+      ...watches.map(({ ticket }) => ticket),
+    ];
+    return {
+      reads: tickets.map(({ key }) => get(key, { keysOnly: true })),
+      keyCount: tickets.length,
+      onResult: (revision, results) => {
+        const exists = (ticket: { readonly createRevision: bigint }, i: number): boolean =>
+          results[i]?.kvs[0]?.createRevision === ticket.createRevision;
+        if (!tickets.every(exists)) this.recheck(revision);
+        else for (const { watch } of watches) watch.confirmExistsAt(revision);
+      },
+    };
+  }
+
+  /**
+   * Leaves the watches open for this client's next ticket. Call it only once the ticket is admitted. The
+   * events that `confirmExistsAt` skipped are then about tickets that no later ticket can wait for.
+   */
+  keepWatches(): void {
+    const { idleWatches } = this.ticket.request.views;
+    for (const { ticket, watch } of this.#watches) idleWatches.keep(ticket.line, watch);
+    this.#watches = [];
+  }
+
+  end(): void {
+    for (const { watch } of this.#watches) watch.end();
+    this.#resync.remove(this.#link);
+  }
+}
+
+function isSame(a: Predecessor, b: Predecessor): boolean {
+  return a.createRevision === b.createRevision && equalBytes(a.key, b.key);
+}

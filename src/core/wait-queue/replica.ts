@@ -1,0 +1,83 @@
+import { type KeyText, keyText } from '../../store/model/key-text.js';
+import type { KeyValue, StoreEvent } from '../../store/model/results.js';
+import { compareTickets, type Line, type LineState } from './wait-queue.js';
+
+/** The keys of a wait queue at one revision. Tickets stay sorted, so an event costs one binary search. */
+export class LineReplica {
+  readonly #line: Line;
+  readonly #tickets: KeyValue[];
+  readonly #ticketsByKey: Map<KeyText, KeyValue>;
+  readonly #settings: Map<KeyText, KeyValue>;
+  #revision: bigint;
+  #snapshot: LineState;
+  /** The events since the last snapshot. */
+  #events: StoreEvent[] = [];
+
+  /** @param base may come from another `Line` with the same range but a different ticket prefix */
+  constructor(line: Line, base: LineState) {
+    const state = line.stateOf(base.revision, [...base.tickets, ...base.settings]);
+    this.#line = line;
+    this.#tickets = [...state.tickets];
+    this.#ticketsByKey = byKey(state.tickets);
+    this.#settings = byKey(state.settings);
+    this.#revision = state.revision;
+    this.#snapshot = state;
+  }
+
+  get revision(): bigint {
+    return this.#revision;
+  }
+
+  get keyCount(): number {
+    return this.#tickets.length + this.#settings.size;
+  }
+
+  /** An immutable snapshot. It is the same object until the next call of `apply`. */
+  get state(): LineState {
+    if (this.#snapshot.revision === this.#revision) return this.#snapshot;
+    this.#snapshot = {
+      revision: this.#revision,
+      tickets: [...this.#tickets],
+      settings: [...this.#settings.values()],
+      changes: { since: this.#snapshot.revision, events: this.#events },
+    };
+    this.#events = [];
+    return this.#snapshot;
+  }
+
+  /** Applies the events of the next revision that changed the wait queue. */
+  apply(revision: bigint, events: readonly StoreEvent[]): void {
+    for (const event of events) {
+      this.#events.push(event);
+      const key = keyText(event.kv.key);
+      const next = event.type === 'delete' ? undefined : event.kv;
+      if (this.#line.isTicket(event.kv)) this.#setTicket(key, next);
+      else if (next) this.#settings.set(key, next);
+      else this.#settings.delete(key);
+    }
+    this.#revision = revision;
+  }
+
+  #setTicket(key: KeyText, next: KeyValue | undefined): void {
+    const previous = this.#ticketsByKey.get(key);
+    if (previous) this.#tickets.splice(this.#countOlder(previous), 1);
+    if (!next) return void this.#ticketsByKey.delete(key);
+    this.#ticketsByKey.set(key, next);
+    this.#tickets.splice(this.#countOlder(next), 0, next);
+  }
+
+  #countOlder(ticket: KeyValue): number {
+    let [count, end] = [0, this.#tickets.length];
+    while (count < end) {
+      const middle = (count + end) >>> 1;
+      const found = this.#tickets[middle];
+      if (found && compareTickets(found, ticket) < 0) count = middle + 1;
+      else end = middle;
+    }
+    return count;
+  }
+}
+
+function byKey(kvs: readonly KeyValue[]): Map<KeyText, KeyValue> {
+  return new Map(kvs.map((kv) => [keyText(kv.key), kv]));
+}

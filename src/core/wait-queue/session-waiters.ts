@@ -1,0 +1,241 @@
+import { Cancellation, type Signal } from '../../base/cancellation.js';
+import { sleep } from '../../base/runtime.js';
+import { raceSignal } from '../../base/wait.js';
+import type { KeyValue } from '../../store/model/results.js';
+import { Front, minSessionsAhead } from './front.js';
+import { type Line, type LineState, maxShortLineKeys, positionOf, unread } from './wait-queue.js';
+import { markTickets, standBy } from './standby.js';
+import type { OnBlocked, Ticket, TicketRequest } from './ticket.js';
+import { contentOf } from './ticket-value.js';
+import { evaluate, type Verdict } from './verdict.js';
+
+/** How long stalled sessions can keep the sessions behind them on standby. */
+const stallCheckMs = 1_000;
+
+type WaitMode = 'watching' | 'standby';
+
+export interface WaitListener {
+  readonly onBlocked: OnBlocked;
+  /** Receives each observed state. On standby, the next state may not arrive until the periodic resync. */
+  readonly onState?: (state: LineState, mode: WaitMode) => void;
+}
+
+interface Waiter extends WaitListener {
+  readonly ticket: Ticket;
+  readonly resolve: (verdict: Verdict) => void;
+  /** The first known position of the ticket, and when this session saw it. */
+  joined?: { readonly position: number; readonly at: number };
+}
+
+interface Subscription {
+  /** The keys that the session watches on standby. Empty while it watches the whole wait queue. */
+  readonly watched: readonly KeyValue[];
+  readonly ended: Cancellation;
+}
+
+/**
+ * The waiting tickets of one session that share a wait queue and a rule. They watch the whole wait queue while
+ * the oldest of them is near the `Front`, and stand by otherwise. That choice affects only when the session
+ * sees a state. A verdict always comes from the rule.
+ */
+export class SessionWaiters {
+  readonly #request: TicketRequest;
+  readonly #line: Line;
+  readonly #waiters = new Set<Waiter>();
+  #state: LineState = unread;
+  #subscription: Subscription | undefined;
+  /** The last revision at which the front was crowded. Sessions may stand by behind any ticket that old. */
+  #crowdedAt = 0n;
+  /** The create revisions of the tickets that this session is marking. */
+  readonly #marking = new Set<bigint>();
+  #stallChecks: Cancellation | undefined;
+
+  constructor(request: TicketRequest, line: Line) {
+    this.#request = request;
+    this.#line = line;
+  }
+
+  /**
+   * Resolves when the ticket is no longer blocked.
+   *
+   * @throws the signal's reason
+   */
+  async verdictOn(ticket: Ticket, signal: Signal, listener: WaitListener): Promise<Verdict> {
+    signal.throwIfAborted();
+    let resolve: Waiter['resolve'] = () => {};
+    const verdict = new Promise<Verdict>((settle) => (resolve = settle));
+    const waiter = { ...listener, ticket, resolve };
+    this.#waiters.add(waiter);
+    ticket.messages.onForced = () => this.#update();
+    try {
+      if (!this.#advance(ticket.entries[0]?.taken ?? unread)) this.#update([waiter]);
+      return await raceSignal(verdict, signal);
+    } finally {
+      ticket.messages.onForced = undefined;
+      if (this.#waiters.delete(waiter)) this.#update([], [waiter]);
+      if (this.#waiters.size === 0) {
+        this.#stallChecks?.abort(undefined);
+        this.#stallChecks = undefined;
+      }
+    }
+  }
+
+  /** @returns false if the state is not new */
+  #advance(state: LineState): boolean {
+    if (state.revision <= this.#state.revision) return false;
+    this.#state = state;
+    this.#update([...this.#waiters]);
+    return true;
+  }
+
+  /**
+   * Acts on a change of the state or of the waiters.
+   *
+   * @param due the waiters that have not been evaluated on the current state
+   * @param aborted the waiters that stopped waiting without a verdict
+   */
+  #update(due: readonly Waiter[] = [], aborted: readonly Waiter[] = []): void {
+    const state = this.#state;
+    const finished = [...aborted, ...due.filter((waiter) => this.#decide(waiter))];
+    const front =
+      this.#crowdedAt > 0n || hasManySessions(state) ? new Front(this.#request.spec.rule, state) : undefined;
+    if (front?.isCrowded) this.#crowdedAt = state.revision;
+    if (front) for (const waiter of finished) this.#passOn(front, waiter);
+    const watched = front ? this.#standbyKeys(front) : [];
+    if (front && watched.length > 0) this.#mark(front.overdueMarks());
+    this.#report(watched.length > 0 ? 'standby' : 'watching');
+    this.#subscribe(watched);
+    if (this.#crowdedAt > 0n && this.#waiters.size > 0 && !this.#stallChecks)
+      void this.#checkForStalls((this.#stallChecks = new Cancellation()));
+  }
+
+  /**
+   * Writes the marks that stalled sessions did not. On standby that takes a read, and one session can do it for
+   * all ahead of it. The last session therefore reads at every check, the one before at every second check, etc.
+   */
+  async #checkForStalls(signal: Signal): Promise<void> {
+    const { session, spec, views } = this.#request;
+    // These reads do not advance the state, which would end the standby several positions early.
+    let read = unread;
+    const front = (): Front =>
+      new Front(spec.rule, read.revision > this.#state.revision ? read : this.#state);
+    for (let skipped = 0; ;) {
+      await sleep(session.options.runtime, stallCheckMs, { signal, background: true }).catch(() => {});
+      if (signal.aborted) return;
+      if (this.#subscription?.watched.length) {
+        if (skipped++ < front().checkersAfter(session.leaseId)) continue;
+        skipped = 0;
+        read = await views.readCurrent(this.#line).catch(() => read);
+      }
+      const missing = front().toMarkFrom(0);
+      this.#mark(missing.filter(({ createRevision }) => createRevision <= this.#crowdedAt));
+    }
+  }
+
+  #report(mode: WaitMode): void {
+    const [oldest] = this.#state.tickets;
+    if (!oldest) return;
+    for (const { onState, onBlocked } of this.#waiters) {
+      onState?.(this.#state, mode);
+      if (mode === 'standby') onBlocked({ oldest, others: undefined }, this.#line); // a count would go stale
+    }
+  }
+
+  /** @returns true if the waiter got its verdict */
+  #decide(waiter: Waiter): boolean {
+    const verdict = evaluate(waiter.ticket, this.#state, waiter.onBlocked);
+    if (!waiter.joined && this.#state.revision >= waiter.ticket.createRevision)
+      waiter.joined = { position: this.#positionOf(waiter.ticket), at: this.#now() };
+    if (verdict === 'blocked') return false;
+    waiter.resolve(verdict);
+    return this.#waiters.delete(waiter);
+  }
+
+  /** Wakes the next sessions in place of a waiter that has finished. */
+  #passOn(front: Front, { ticket, joined }: Waiter): void {
+    const position = this.#positionOf(ticket);
+    if (!joined || position < 0 || ticket.createRevision > this.#crowdedAt) return;
+    const ticketsPerMs = (joined.position - position) / Math.max(1, this.#now() - joined.at);
+    this.#mark(front.toMarkFrom(position, ticketsPerMs));
+  }
+
+  #now(): number {
+    return this.#request.session.options.runtime.now();
+  }
+
+  #mark(tickets: readonly KeyValue[]): void {
+    const { session } = this.#request;
+    const fresh = tickets.filter(({ createRevision }) => !this.#marking.has(createRevision));
+    if (fresh.length === 0) return;
+    for (const { createRevision } of fresh) this.#marking.add(createRevision);
+    session.runInBackground(markTickets(session, fresh).then(() => this.#marking.clear()));
+  }
+
+  /** Returns the keys to watch on standby, or none if the session must watch the whole wait queue. */
+  #standbyKeys(front: Front): readonly KeyValue[] {
+    const waiting = [...this.#waiters].map(({ ticket }) => ticket);
+    if (waiting.length === 0 || waiting.some(({ messages }) => messages.forced)) return [];
+    const positions = waiting.map((ticket) => this.#positionOf(ticket));
+    const predecessor = front.predecessorOf(Math.min(...positions));
+    if (!predecessor) return [];
+    // A lower limit can reject a ticket anywhere in the wait queue, unless it requests only one permit.
+    const { tickets, settings } = this.#state;
+    const isWeighted = positions.some((at) => tickets[at] && contentOf(tickets[at])?.weight !== 1);
+    return isWeighted ? [predecessor, ...settings] : [predecessor];
+  }
+
+  /** Returns -1 if the ticket is gone, or is newer than the state. */
+  #positionOf({ key, createRevision }: Ticket): number {
+    return positionOf(this.#state.tickets, key, createRevision);
+  }
+
+  #subscribe(watched: readonly KeyValue[]): void {
+    const current = this.#subscription;
+    const isNeeded = this.#waiters.size > 0;
+    if (isNeeded && current && areSameVersions(current.watched, watched)) return;
+    current?.ended.abort(undefined);
+    const next = (this.#subscription = isNeeded ? { watched, ended: new Cancellation() } : undefined);
+    if (!next) return;
+    (watched.length > 0 ? this.#standBy(next) : this.#watch(next)).catch((error: unknown) => {
+      if (next.ended.aborted) return;
+      this.#subscription = undefined;
+      for (const { resolve } of this.#waiters) resolve({ error });
+      this.#waiters.clear();
+    });
+  }
+
+  async #standBy({ watched, ended }: Subscription): Promise<void> {
+    const onResync = (state: LineState): void => void this.#advance(state);
+    await standBy(this.#request, { line: this.#line, state: this.#state, watched, onResync }, ended);
+    if (!ended.aborted) this.#subscribe([]);
+  }
+
+  async #watch({ ended }: Subscription): Promise<void> {
+    const view = this.#request.views.view(this.#line);
+    const onState = (state: LineState): boolean => {
+      this.#advance(state);
+      return false;
+    };
+    try {
+      await view.until(this.#state, onState, ended);
+    } finally {
+      if (!this.#mayViewLinger()) view.closeIfIdle();
+    }
+  }
+
+  /** An idle view saves this session's next tickets a listing, but receives the events of all sessions. */
+  #mayViewLinger(): boolean {
+    const { tickets } = this.#state;
+    const own = tickets.filter(({ lease }) => lease === this.#request.session.leaseId);
+    return own.length > maxShortLineKeys || !hasManySessions(this.#state);
+  }
+}
+
+function hasManySessions({ tickets }: LineState): boolean {
+  const leases = new Set<bigint>();
+  return tickets.some(({ lease }) => leases.add(lease).size >= minSessionsAhead);
+}
+
+function areSameVersions(a: readonly KeyValue[], b: readonly KeyValue[]): boolean {
+  return a.length === b.length && a.every(({ modRevision }, i) => modRevision === b[i]?.modRevision);
+}

@@ -1,0 +1,218 @@
+import { toText } from '../../base/bytes.js';
+import { checkFormat } from '../../base/json.js';
+import { isoTime, isTime } from '../../base/runtime.js';
+import { serializable } from '../../base/serializable.js';
+import { describeHolder, type Holder, isHolder } from '../session/holder.js';
+import type { KeyValue } from '../../store/model/results.js';
+
+/** Information about a ticket, which is the key that represents a holder or waiter in etcd. */
+export interface TicketInfo {
+  readonly key: string;
+  /**
+   * The ticket's create revision. It determines the position in the wait queue, and is the fencing token of
+   * the hold.
+   */
+  readonly fencingToken: bigint;
+  /** The owner of the ticket. Absent for tickets created by other kinds of clients (Go, etcdctl). */
+  readonly holder?: Holder;
+  /** When the ticket was created, in ISO 8601 format, according to its owner's wall clock. */
+  readonly since?: string;
+  /**
+   * When the hold started, in ISO 8601 format, according to the holder's wall clock. It is recorded only
+   * after the hold has lasted a while (at most 20 s with the default TTL). Absent before then, for waiters,
+   * and for holders that run an older version of Conclave.
+   */
+  readonly heldSince?: string;
+  /** For a read/write lock, the requested mode. */
+  readonly mode?: 'read' | 'write';
+  /** For a semaphore, the number of permits requested. */
+  readonly permits?: number;
+}
+
+/**
+ * The format version of tickets. Clients of different versions can share wait queues during a rolling deploy
+ * as long as it is the same.
+ */
+const version = 1;
+
+/** The optional fields of a ticket's value. Each kind of wait queue uses its own subset. */
+export interface TicketFields {
+  /** When the hold started, in wall-clock milliseconds. */
+  readonly heldSince?: number;
+  /** For a read/write lock, the requested mode. */
+  readonly mode?: 'read' | 'write';
+  /** For a semaphore, the number of permits. */
+  readonly weight?: number;
+  /** The id of the rule by which the owner waits. The owner then wakes the waiters behind it (see `Front`). */
+  readonly rule?: string | undefined;
+  /** For a rate limiter, the time after this write at which any client may remove the ticket. */
+  readonly keepMs?: number;
+  /** For a rate limiter, the rate that the ticket's owner enforces. It is informational. */
+  readonly rate?: { readonly max: number; readonly perMs: number };
+  /** For an election, the candidate's value. */
+  readonly value?: string;
+  /** For an election, the candidate's priority. Other candidates yield to a higher priority. */
+  readonly priority?: number;
+  /** For an election, the key of the ticket to which the leader is transferring leadership. */
+  readonly transferTo?: string;
+  /** For an election, true if the leader will set `isSuccessor` on the ticket named by `transferTo`. */
+  readonly confirmsTransfer?: boolean;
+  /** For an election, true if the leader has transferred leadership to this candidate. */
+  readonly isSuccessor?: boolean;
+  /** For a candidate that has yielded, the create revision of its first ticket, in decimal. */
+  readonly joined?: string | undefined;
+  /** For a job, the progress reported by its worker. */
+  readonly progress?: unknown;
+  /** For a job, an idle worker or a `maxRunning` permit, the owner's `WorkerProfile`. */
+  readonly worker?: unknown;
+  /** For an idle worker, true if it acts as a backup, which older releases do not. */
+  readonly backup?: boolean;
+  /** For a barrier, the number of parties that must arrive. */
+  readonly parties?: number;
+  /** For a double barrier, the ticket with which the leaving party entered. */
+  readonly entered?: string;
+}
+
+export function encodeTicket(holder: Holder, wallNow: number, fields: TicketFields = {}): string {
+  return JSON.stringify({ v: version, holder, since: wallNow, ...fields });
+}
+
+/**
+ * Returns the ticket's value with `heldSince` added, or undefined if it is already set or this is not a
+ * Conclave ticket.
+ */
+export function withHeldSince(kv: KeyValue, heldSince: number): string | undefined {
+  const content = contentOf(kv);
+  if (!content || content.heldSince !== undefined) return undefined;
+  return withFields(kv, { heldSince });
+}
+
+/** Returns the value of a Conclave ticket with some fields replaced. Unknown fields are preserved. */
+export function withFields(kv: KeyValue, fields: TicketFields): string {
+  return JSON.stringify({ ...(JSON.parse(toText(kv.value)) as object), ...fields });
+}
+
+/** Caches parsed values, because a ticket is read repeatedly while others wait behind it. */
+const contents = new WeakMap<KeyValue, Content | undefined>();
+
+/**
+ * Parses a ticket's value. Returns undefined if it is not a Conclave ticket.
+ *
+ * @throws ConflictError if it was written by a newer version of Conclave
+ */
+export function readContent(kv: KeyValue): Content | undefined {
+  if (!contents.has(kv)) contents.set(kv, parse(kv.value));
+  const content = contents.get(kv);
+  if (content) checkFormat(kv.key, content.v, version);
+  return content;
+}
+
+/** Like `readContent`, but returns undefined for a ticket written by a newer version. */
+export function contentOf(kv: KeyValue): Content | undefined {
+  try {
+    return readContent(kv);
+  } catch {
+    return undefined;
+  }
+}
+
+/** @throws ConflictError if the ticket was written by a newer version of Conclave */
+export function readTicket(kv: KeyValue): TicketInfo {
+  const info = { key: toText(kv.key), fencingToken: kv.createRevision };
+  const content = readContent(kv);
+  if (!content) return serializable(info);
+  const { holder, since, heldSince, mode, weight } = content;
+  return serializable({
+    ...info,
+    ...(holder && { holder }),
+    ...(since !== undefined && { since: isoTime(since) }),
+    ...(heldSince !== undefined && { heldSince: isoTime(heldSince) }),
+    ...(mode !== undefined && { mode }),
+    ...(weight !== undefined && { permits: weight }),
+  });
+}
+
+/** Caches descriptions, because every waiter describes the holder after every change. */
+const descriptions = new WeakMap<KeyValue, string>();
+
+/** Describes a ticket for use in messages. Never throws. */
+export function describeTicket(kv: KeyValue): string {
+  const description = descriptions.get(kv) ?? describe(kv);
+  descriptions.set(kv, description);
+  return description;
+}
+
+function describe(kv: KeyValue): string {
+  const content = parse(kv.value);
+  const owner = content?.holder ? describeHolder(content.holder) : 'another program';
+  const since = content?.since === undefined ? '' : ` since ${isoTime(content.since)}`;
+  return `${owner}${since}, token ${kv.createRevision}`;
+}
+
+interface Content extends TicketFields {
+  readonly v: number;
+  readonly holder?: Holder;
+  readonly since?: number;
+}
+
+/**
+ * Returns undefined for anything that is not a Conclave ticket. Ignores unknown fields, and known fields with
+ * invalid values.
+ */
+function parse(bytes: Uint8Array): Content | undefined {
+  try {
+    const content: unknown = JSON.parse(toText(bytes));
+    if (typeof content !== 'object' || content === null) return undefined;
+    const { v, holder, since, heldSince, mode, weight, rule, keepMs, progress, parties, entered, backup } =
+      content as Fields;
+    if (typeof v !== 'number') return undefined;
+    return {
+      v,
+      ...(isHolder(holder) && { holder }),
+      ...(isTime(since) && { since }),
+      ...(isTime(heldSince) && { heldSince }),
+      ...((mode === 'read' || mode === 'write') && { mode }),
+      ...(typeof weight === 'number' && weight >= 1 && { weight }),
+      ...(typeof rule === 'string' && { rule }),
+      ...(typeof keepMs === 'number' && keepMs >= 0 && { keepMs }),
+      ...electionFields(content),
+      ...(progress !== undefined && { progress }),
+      ...diagnosticFields(content),
+      ...(backup === true && { backup }),
+      ...(typeof parties === 'number' && { parties }),
+      ...(typeof entered === 'string' && { entered }),
+    };
+  } catch {
+    return undefined;
+  }
+}
+
+function electionFields(fields: Fields): TicketFields {
+  const { value, priority, transferTo, confirmsTransfer, isSuccessor, joined } = fields;
+  return {
+    ...(typeof value === 'string' && { value }),
+    ...(typeof priority === 'number' && { priority }),
+    ...(typeof transferTo === 'string' && { transferTo }),
+    ...(confirmsTransfer === true && { confirmsTransfer }),
+    ...(isSuccessor === true && { isSuccessor }),
+    ...(typeof joined === 'string' && /^\d+$/.test(joined) && { joined }),
+  };
+}
+
+function diagnosticFields({ worker, rate: stored }: Fields): TicketFields {
+  const rate = rateIn(stored);
+  return {
+    ...(worker !== undefined && { worker }),
+    ...(rate && { rate }),
+  };
+}
+
+/** Returns undefined unless the stored value is a valid rate. */
+export function rateIn(stored: unknown): TicketFields['rate'] {
+  const { max, perMs } = (stored ?? {}) as { readonly max?: unknown; readonly perMs?: unknown };
+  return typeof max === 'number' && typeof perMs === 'number' && max > 0 && perMs > 0
+    ? { max, perMs }
+    : undefined;
+}
+
+type Fields = Partial<Record<keyof Content, unknown>>;

@@ -1,0 +1,248 @@
+import type { LockFacts } from '../../base/activity.js';
+import { toText } from '../../base/bytes.js';
+import type { Signal } from '../../base/cancellation.js';
+import { messageKey, ticketNameIn } from '../../base/keys.js';
+import { raceSignal } from '../../base/wait.js';
+import {
+  compare,
+  type Compare,
+  type GetOp,
+  remove,
+  type RemoveOp,
+  txn,
+  type TxnOp,
+} from '../../store/model/operations.js';
+import { type KeyValue, kvsOf, type OpResult } from '../../store/model/results.js';
+import type { Store } from '../../store/store.js';
+import { isSameIntent, type TicketSpec } from './ticket-spec.js';
+import { type Line, type LineState } from './wait-queue.js';
+import type { LineViews } from './view.js';
+import type { TicketMessages } from '../session/ticket-messages.js';
+import type { Session } from '../session/session.js';
+
+/** A request for one ticket that joins each of the given wait queues. */
+export interface TicketRequest {
+  /** The wait queues to join. Their key ranges must not overlap. */
+  readonly lines: readonly Line[];
+  /** The prefix of the wait queue whose ticket names are reused. @default the first wait queue */
+  readonly home?: string | undefined;
+  /** Describes the primitive in messages, such as `mutex "orders/42"`. */
+  readonly title: string;
+  readonly spec: TicketSpec;
+  readonly session: Session;
+  readonly views: LineViews;
+  /**
+   * What to read when the ticket is created. `place` reads only whether the ticket is first, and leaves the
+   * rest to a view. `short line` reads the wait queue only if it has few keys, and requires a single wait
+   * queue without a lock-delay. `predecessor` reads the ticket ahead. `nothing` leaves everything to a view.
+   *
+   * @default `place` if the spec watches its predecessor. Otherwise `line`, or `short line` if the client
+   *   already has a view of the wait queue or is listing it
+   */
+  readonly reads?: 'line' | 'short line' | 'place' | 'predecessor' | 'nothing';
+  /**
+   * If true, the order of the tickets does not matter, so several may be created in one batch and share a
+   * create revision. Such a ticket has no fencing token. @default false
+   */
+  readonly isUnordered?: boolean | undefined;
+  /** The attributes of the `hold` activity. @default holds are not reported as activities */
+  readonly lock?: LockFacts | undefined;
+}
+
+/**
+ * If a ticket that is releasable by key existed for this long, an operator may have seen it. Its name is not
+ * reused, because `forceRelease` with that key would remove the next ticket.
+ */
+const nameReuseLimitMs = 1_000;
+
+/** The results of `readsOf` for some wait queues, at one revision. */
+export interface LineReads {
+  readonly revision: bigint;
+  readonly results: readonly OpResult[];
+}
+
+/** The tickets ahead of a ticket in one of its wait queues. */
+export interface Blockers {
+  readonly oldest: KeyValue;
+  /** The number of tickets ahead besides `oldest`. Undefined if there are some but they were not counted. */
+  readonly others: number | undefined;
+}
+
+export type OnBlocked = (older: Blockers, line: Line) => void;
+
+/** A ticket's entry in one of its wait queues. */
+export interface TicketEntry {
+  readonly line: Line;
+  readonly key: string;
+  /**
+   * The wait queue as read by the transaction that created the ticket. If that transaction did not read the
+   * whole wait queue, this has revision 0n and no tickets.
+   */
+  readonly taken: LineState;
+  /** True if that transaction showed that no ticket is ahead. */
+  readonly isFirst: boolean;
+  /** The tickets ahead, if that transaction read them without listing the wait queue. */
+  readonly ahead?: { readonly predecessor: KeyValue; readonly oldest: KeyValue };
+}
+
+/**
+ * A position in one or more wait queues. It consists of one key per wait queue, all created by one
+ * transaction under the session's lease. Their create revision is both the position and the fencing token.
+ */
+export class Ticket {
+  readonly request: TicketRequest;
+  readonly session: Session;
+  /** The ticket's key in its first wait queue. */
+  readonly key: string;
+  readonly entries: readonly TicketEntry[];
+  readonly createRevision: bigint;
+  /** The messages that other clients have sent about this ticket. */
+  readonly messages: TicketMessages;
+  /** True if the request that created the ticket got a response, so no duplicate of it can be in flight. */
+  readonly #gotResponse: boolean;
+  readonly #takenAt: number;
+  #isGone = false;
+  /** True if the hold on this ticket was lost. Removing the ticket then leaves its lock-delay markers. */
+  isLost = false;
+
+  /**
+   * Finds the ticket in read results by any one of its keys. If another of its keys was removed, that is
+   * detected while waiting.
+   *
+   * @param gotResponse true if the results come from the transaction that created the ticket
+   */
+  static fromReads(
+    seen: LineReads,
+    request: TicketRequest,
+    keys: readonly string[],
+    gotResponse = false,
+  ): Ticket | undefined {
+    const mine = kvsOf(seen.results).find(({ key }) => keys.includes(toText(key)));
+    if (!mine) return undefined;
+    const entries = statesOf(request.lines, seen).map(([line, taken], i): TicketEntry => {
+      return { line, taken, key: keys[i] ?? '', isFirst: false };
+    });
+    return new Ticket(request, entries, mine.createRevision, gotResponse);
+  }
+
+  constructor(
+    request: TicketRequest,
+    entries: readonly TicketEntry[],
+    createRevision: bigint,
+    gotResponse: boolean,
+  ) {
+    this.request = request;
+    this.session = request.session;
+    this.key = entries[0]?.key ?? '';
+    this.entries = entries;
+    this.createRevision = createRevision;
+    this.messages = request.session.messages.created(this.key, createRevision, entries.length);
+    for (const { key } of entries) request.session.revived.recordLocation(key);
+    this.#gotResponse = gotResponse;
+    this.#takenAt = request.session.options.runtime.now();
+  }
+
+  /** Describes the ticket's primitive in messages. */
+  get title(): string {
+    return this.request.title;
+  }
+
+  /** Checks whether the ticket is in at least one of these wait queues. */
+  isInAnyOf(store: Store, lines: readonly Line[]): boolean {
+    if (this.session.store !== store) return false;
+    return this.entries.some((entry) => lines.some(({ prefix }) => prefix === entry.line.prefix));
+  }
+
+  /** Checks whether this ticket can be handed over to a request with `spec` for the same wait queues. */
+  serves(spec: TicketSpec, lines: readonly Line[]): boolean {
+    const areSame = lines.every(({ delay }, i) => delay?.delayMs === this.request.lines[i]?.delay?.delayMs);
+    return areSame && isSameIntent(spec, this.request.spec);
+  }
+
+  /**
+   * True if the ticket had to wait. Others may then be waiting behind it, so its release is
+   * latency-sensitive.
+   */
+  get isContended(): boolean {
+    return this.request.spec.watches === 'predecessor' && this.entries.some(({ isFirst }) => !isFirst);
+  }
+
+  /**
+   * Returns conditions that are true in etcd exactly as long as this ticket exists in all its wait queues.
+   */
+  guards(): readonly Compare[] {
+    return this.entries.map(({ key }) => compare.createRevision(key, '=', this.createRevision));
+  }
+
+  /**
+   * Returns the operation that deletes a release request for this ticket. Every transaction that removes the
+   * ticket includes this operation, and no new release request can be written once the ticket is gone.
+   */
+  removeRequest(): RemoveOp {
+    return remove(messageKey(this.session.key, 'ask', ticketNameIn(this.key)));
+  }
+
+  /**
+   * Returns the operation that deletes all messages about a removed ticket, unless a newer ticket has reused
+   * its name.
+   */
+  removeMessages(): TxnOp {
+    const { session, key, createRevision } = this;
+    const home = this.entries.find(({ line }) => line.prefix === this.request.home);
+    const isLast = compare.createRevision(home?.key ?? key, '<', createRevision + 1n);
+    const forced = remove(messageKey(session.key, 'forced', ticketNameIn(key)));
+    return txn({ if: [isLast], then: [this.removeRequest(), forced] });
+  }
+
+  /**
+   * Records that the ticket was removed, and frees its name for reuse if that is safe. This must be
+   * idempotent, because the name may soon belong to another ticket.
+   *
+   * @param isSettled true if no duplicate of the removal request can be in flight
+   */
+  markRemoved(isSettled: boolean): void {
+    if (this.#isGone) return;
+    this.#isGone = true;
+    const { names, messages } = this.session;
+    messages.end(this.key);
+    const { lines } = this.request;
+    const line = namePoolOf(this.request);
+    const ageMs = this.session.options.runtime.now() - this.#takenAt;
+    const mayHaveBeenSeen = ageMs >= nameReuseLimitMs && lines.some((each) => each.isReleasableByKey);
+    if (line === undefined || !isSettled || !this.#gotResponse || mayHaveBeenSeen) return;
+    names.recycle(line, ticketNameIn(this.key));
+  }
+
+  /**
+   * Throws the error that explains why the ticket is missing.
+   *
+   * @throws SessionLostError if the session was lost; otherwise an error that describes who removed the
+   *   ticket, if known; the signal's reason
+   */
+  async explainGone(signal: Signal): Promise<never> {
+    await raceSignal(this.session.confirm(), signal);
+    this.session.assertAlive();
+    throw this.messages.goneError(this.key);
+  }
+}
+
+/** Returns the prefix of the wait queue whose ticket names the request reuses, if it reuses any. */
+export function namePoolOf({ lines, home }: TicketRequest): string | undefined {
+  return lines.every(({ reusesNames }) => reusesNames) ? (home ?? lines[0]?.prefix) : undefined;
+}
+
+export function readsOf(lines: readonly Line[]): readonly GetOp[] {
+  return lines.flatMap((line) => line.reads());
+}
+
+export function statesOf(
+  lines: readonly Line[],
+  { revision, results }: LineReads,
+): readonly (readonly [Line, LineState])[] {
+  let next = 0;
+  return lines.map((line) => {
+    const first = next;
+    next += line.reads().length;
+    return [line, line.stateOf(revision, kvsOf(results.slice(first, next)))];
+  });
+}

@@ -1,0 +1,164 @@
+import type { Signal } from '../../base/cancellation.js';
+import { UnavailableError } from '../../base/errors.js';
+import { raceSignal } from '../../base/wait.js';
+import { get, type GetOp } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
+import type { Reading } from '../../store/read/read-batcher.js';
+import { fastBackoff, isUnavailable, retry } from '../../store/request/retry.js';
+import type { Line } from './wait-queue.js';
+import { type Predecessor, PredecessorWatch } from './predecessor-watch.js';
+import type { Blockers, OnBlocked, TicketEntry, Ticket } from './ticket.js';
+
+/**
+ * The longest wait queue in which an admitted ticket keeps its watch. The next take then reads its
+ * predecessor, and etcd sorts the wait queue for that while it blocks all other writes.
+ */
+const maxTicketsToSort = 64;
+
+/**
+ * Resolves when the ticket is first in all its wait queues.
+ *
+ * In each wait queue, this function watches the immediate predecessor. When that ticket is removed, it
+ * re-reads the wait queues, because the predecessor may have given up while older tickets remain. Only such a
+ * read can admit the ticket, because it is taken at one revision and confirms that the ticket still exists in
+ * all its wait queues.
+ *
+ * @throws the same errors as `untilAdmitted`
+ */
+export async function untilFirst(ticket: Ticket, signal: Signal, onBlocked: OnBlocked): Promise<'admitted'> {
+  const { createRevision, messages, session } = ticket;
+  let blocked: readonly TicketEntry[] = ticket.entries.filter(({ isFirst }) => !isFirst);
+  if (blocked.length === 0) return 'admitted';
+  session.options.runtime.probe('ticket.waiting');
+  const predecessors = new PredecessorWatch(ticket, signal);
+  messages.onForced = (revision) => predecessors.recheck(revision);
+  try {
+    let changedAt = createRevision;
+    const taken = messages.forced ? undefined : aheadAtCreation(ticket, onBlocked);
+    if (taken) changedAt = await predecessors.untilGone([taken], createRevision);
+    while (true) {
+      await untilLoopTurns(ticket, signal);
+      const ahead = await checkAhead(ticket, { blocked, atLeast: changedAt, onBlocked }, signal);
+      if (!ahead || messages.forced) return await ticket.explainGone(signal);
+      ({ blocked } = ahead);
+      if (blocked.length === 0) {
+        if (ticket.entries.length === 1 && ahead.ticketCount <= maxTicketsToSort) predecessors.keepWatches();
+        return 'admitted';
+      }
+      await untilLoopTurns(ticket, signal);
+      changedAt = ahead.isReported
+        ? await predecessors.untilGone(ahead.before, ahead.revision)
+        : ahead.revision;
+    }
+  } finally {
+    messages.onForced = undefined;
+    predecessors.end();
+  }
+}
+
+/**
+ * Postpones a waiter's next step if this event loop turn is already long. The responses for thousands of
+ * waiters can arrive together.
+ */
+function untilLoopTurns({ session }: Ticket, signal: Signal): Promise<void> | undefined {
+  const turning = session.options.runtime.untilLoopTurns?.();
+  return turning && raceSignal(turning, signal);
+}
+
+/** Reports the holder and returns the predecessor, if the transaction that created the ticket read them. */
+function aheadAtCreation({ entries: [entry] }: Ticket, onBlocked: OnBlocked): Predecessor | undefined {
+  if (!entry?.ahead) return undefined;
+  const { predecessor, oldest } = entry.ahead;
+  onBlocked(blockersOf(predecessor, oldest), entry.line);
+  return predecessorIn(entry.line, predecessor);
+}
+
+function blockersOf(predecessor: KeyValue, oldest: KeyValue): Blockers {
+  return { oldest, others: oldest.createRevision === predecessor.createRevision ? 0 : undefined };
+}
+
+/** Copies the key, because a view into the response would keep the whole buffer in memory. */
+function predecessorIn(line: Line, { key, createRevision }: KeyValue): Predecessor {
+  return { line, key: key.slice(), createRevision };
+}
+
+interface CheckOptions {
+  /** The entries that had, or may have had, older tickets at the last check. */
+  readonly blocked: readonly TicketEntry[];
+  readonly atLeast: bigint;
+  readonly onBlocked: OnBlocked;
+}
+
+/** The state kept while waiting. */
+interface Ahead {
+  readonly revision: bigint;
+  /** The entries that still have older tickets. */
+  readonly blocked: readonly TicketEntry[];
+  /** The immediate predecessor of each blocked entry. */
+  readonly before: readonly Predecessor[];
+  /** The length of the first wait queue that was blocked before this check. */
+  readonly ticketCount: number;
+  /**
+   * False if a different wait queue has become the first blocked one, so its holder has yet to be read and
+   * reported.
+   */
+  readonly isReported: boolean;
+}
+
+/** @returns undefined if the ticket is missing from one of its wait queues */
+async function checkAhead(
+  ticket: Ticket,
+  { blocked, atLeast, onBlocked }: CheckOptions,
+  signal: Signal,
+): Promise<Ahead | undefined> {
+  const { createRevision, entries } = ticket;
+  const reads = [
+    ...entries.map(({ key }) => get(key, { keysOnly: true })),
+    ...blocked.map(({ line }) => line.findsBefore(createRevision)),
+    ...blocked.slice(0, 1).map(({ line }) => line.findsOldest()),
+  ];
+  const { revision, results } = await readAtLeast(ticket, reads, atLeast, signal);
+  const found = results.map(({ kvs }) => kvs[0]);
+  if (!entries.every((_, i) => found[i]?.createRevision === createRevision)) return undefined;
+  const before = found.slice(entries.length, -1);
+  const [predecessor] = before;
+  const [next] = blocked;
+  const oldest = found.at(-1);
+  const isReported = predecessor !== undefined && oldest !== undefined && next !== undefined;
+  if (isReported) onBlocked(blockersOf(predecessor, oldest), next.line);
+  return {
+    revision,
+    blocked: blocked.filter((_, i) => before[i]),
+    before: blocked.flatMap(({ line }, i) => (before[i] ? [predecessorIn(line, before[i])] : [])),
+    ticketCount: results.at(-1)?.count ?? 0,
+    isReported,
+  };
+}
+
+/**
+ * Runs the reads at one revision. Retries until that revision is at least
+ * `atLeast` or the signal aborts.
+ *
+ * @throws AuthError
+ */
+async function readAtLeast(
+  { session, request }: Ticket,
+  reads: readonly GetOp[],
+  atLeast: bigint,
+  signal: Signal,
+): Promise<Reading> {
+  const attempt = async (): Promise<Reading> => {
+    const { revision, results } = await raceSignal(request.views.reads.read(reads), signal);
+    // Some etcd versions serve stale reads (3.4.20 to 3.4.41).
+    if (revision < atLeast)
+      throw new UnavailableError(
+        `stale read: etcd responded at revision ${revision}, expected at least ${atLeast}`,
+      );
+    return { revision, results };
+  };
+  return retry(session.options.runtime, attempt, {
+    signal,
+    backoff: fastBackoff,
+    shouldRetry: isUnavailable,
+  });
+}

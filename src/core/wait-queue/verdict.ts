@@ -1,0 +1,26 @@
+import { type LineState, positionOf } from './wait-queue.js';
+import { isAdmitted } from './rules.js';
+import type { OnBlocked, Ticket } from './ticket.js';
+
+export type Verdict = 'blocked' | 'admitted' | 'gone' | { readonly error: unknown };
+
+/** Evaluates a ticket's rule on one state of its wait queue. */
+export function evaluate(ticket: Ticket, state: LineState | undefined, onBlocked: OnBlocked): Verdict {
+  const { createRevision, key, request } = ticket;
+  // A state that predates this ticket says nothing about it.
+  if (!state || state.revision < createRevision) return 'blocked';
+  const { rule } = request.spec;
+  const position = positionOf(state.tickets, key, createRevision);
+  const mine = state.tickets[position];
+  if (!mine) return 'gone';
+  const older = state.tickets.slice(0, position);
+  try {
+    if (isAdmitted(rule, older, mine, state.settings)) return 'admitted';
+  } catch (error) {
+    return { error };
+  }
+  const [oldest] = older;
+  const [line] = request.lines;
+  if (oldest && line) onBlocked({ oldest, others: older.length - 1 }, line);
+  return 'blocked';
+}

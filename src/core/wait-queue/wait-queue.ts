@@ -1,0 +1,287 @@
+import { compareBytes, toBytes, toText } from '../../base/bytes.js';
+import {
+  compare,
+  type Compare,
+  get,
+  type GetOp,
+  type KeyRange,
+  type Op,
+  prefix,
+  prefixEnd,
+  type PutOp,
+  toRange,
+} from '../../store/model/operations.js';
+import type { KeyValue, StoreEvent } from '../../store/model/results.js';
+import type { LockDelay } from './lock-delay.js';
+import { isAdmitted, type Rule, type RuleBySettings } from './rules.js';
+
+/** A snapshot of a wait queue at one revision. */
+export interface LineState {
+  readonly revision: bigint;
+  /** The tickets, oldest first. They are sorted by create revision, then by key. */
+  readonly tickets: readonly KeyValue[];
+  /** Other keys stored with the wait queue, such as a semaphore's limit. */
+  readonly settings: readonly KeyValue[];
+  /** All events after revision `since`, in order. Absent if the state comes from a read. */
+  readonly changes?: { readonly since: bigint; readonly events: readonly StoreEvent[] };
+}
+
+/** A wait queue with at most this many keys is cheap enough for every participant to list. */
+export const maxShortLineKeys = 16;
+
+/** Stands in for a wait queue that has not been read. It is older than every real state. */
+export const unread: LineState = { revision: 0n, tickets: [], settings: [] };
+
+export interface LineSpec {
+  /** The prefix of all keys of the wait queue. Its view watches this prefix. */
+  readonly prefix: string;
+  /** Describes the primitive in messages, such as `mutex "orders/42"`. */
+  readonly title: string;
+  /** The prefix of the ticket keys. @default `prefix` */
+  readonly ticketPrefix?: string;
+  /** Returns the operations that create a ticket. @default the put alone */
+  readonly opsToEnter?: (ticket: PutOp) => readonly Op[];
+  /**
+   * Returns extra operations to run when a ticket is removed. They must work while etcd is over quota.
+   *
+   * @default none
+   */
+  readonly opsToLeave?: (ticketKey: string) => readonly Op[];
+  /**
+   * If true, the prefix is the only key of the wait queue, and longer keys that start with it are unrelated.
+   * @default false
+   */
+  readonly isOneKey?: boolean;
+  /**
+   * Explains why no ticket was created even though the transaction succeeded. @default a ticket is always
+   * created
+   */
+  readonly rejection?: (state: LineState) => Error | undefined;
+  /** Delays the next holder after a crash. @default no delay */
+  readonly delay?: LockDelay | undefined;
+  /**
+   * Allows ticket names to be reused, however long a ticket existed. This is safe only if every request that
+   * refers to a ticket also compares one of its revisions. See `TicketNames`.
+   *
+   * @default false
+   */
+  readonly reusesNames?: boolean;
+  /**
+   * True if operators can list the tickets and pass a key to `forceRelease`. This limits `reusesNames` to
+   * tickets that were too short-lived for that.
+   *
+   * @default false
+   */
+  readonly isReleasableByKey?: boolean;
+  /**
+   * If true, a long-running holder records on its ticket when the hold started, for operators to see.
+   * @default false
+   */
+  readonly recordsHeldSince?: boolean;
+}
+
+/**
+ * A wait queue: tickets ordered by create revision under one etcd prefix. Every blocking primitive consists
+ * of tickets in a wait queue and an admission rule.
+ *
+ * This is an immutable value that builds the parts of transactions on the wait queue.
+ */
+export class Line {
+  readonly prefix: string;
+  readonly title: string;
+  readonly delay: LockDelay | undefined;
+  readonly reusesNames: boolean;
+  readonly isReleasableByKey: boolean;
+  readonly recordsHeldSince: boolean;
+  readonly #ticketPrefix: string;
+  readonly #isOneKey: boolean;
+  readonly #opsToEnter: LineSpec['opsToEnter'];
+  readonly #opsToLeave: LineSpec['opsToLeave'];
+  readonly #rejection: LineSpec['rejection'];
+
+  constructor(spec: LineSpec) {
+    this.prefix = spec.prefix;
+    this.title = spec.title;
+    this.delay = spec.delay;
+    this.reusesNames = spec.reusesNames ?? false;
+    this.isReleasableByKey = spec.isReleasableByKey ?? false;
+    this.recordsHeldSince = spec.recordsHeldSince ?? false;
+    this.#ticketPrefix = spec.ticketPrefix ?? spec.prefix;
+    this.#isOneKey = spec.isOneKey ?? false;
+    this.#opsToEnter = spec.opsToEnter;
+    this.#opsToLeave = spec.opsToLeave;
+    this.#rejection = spec.rejection;
+  }
+
+  /**
+   * The range of all keys of the wait queue. Like all byte arrays here, it is computed on demand to save
+   * memory, because thousands of waiters may each have their own `Line`.
+   */
+  get range(): KeyRange {
+    return this.#isOneKey ? toRange(this.prefix) : prefix(this.prefix);
+  }
+
+  /** The range of the tickets. It excludes the prefix itself, which may be the key of a gate. */
+  get #tickets(): Required<KeyRange> {
+    return { key: toBytes(`${this.#ticketPrefix}\0`), end: prefixEnd(toBytes(this.#ticketPrefix)) };
+  }
+
+  /** Returns the key of the ticket with this name. */
+  keyOf(ticketName: string): string {
+    return this.#ticketPrefix + ticketName;
+  }
+
+  /**
+   * Returns reads of the whole wait queue, so that the request that creates a ticket also reveals its
+   * position.
+   */
+  reads(): readonly GetOp[] {
+    return [get(this.range), ...(this.delay ? [this.delay.read()] : [])];
+  }
+
+  /** Returns reads that count the tickets, which is much cheaper than listing them. */
+  counts(): readonly GetOp[] {
+    return [{ ...counting, range: this.#tickets }, ...(this.delay ? [this.delay.read()] : [])];
+  }
+
+  /** Returns reads that fetch this ticket and the oldest ticket. */
+  finds(ticketKey: string): readonly GetOp[] {
+    return [get(ticketKey), this.findsOldest(), ...(this.delay ? [this.delay.read()] : [])];
+  }
+
+  findsOldest(): GetOp {
+    return get(this.#tickets, { limit: 1, sort: ['create', 'ascend'] });
+  }
+
+  /** Returns a read of the `limit` newest tickets, newest first. Its `count` is the number of all tickets. */
+  findsNewest(limit: number): GetOp {
+    return get(this.#tickets, { limit, keysOnly: true, sort: ['create', 'descend'] });
+  }
+
+  /** Returns a read of the newest ticket that is older than `createRevision`. */
+  findsBefore(createRevision: bigint): GetOp {
+    const older = { maxCreateRevision: createRevision - 1n };
+    return get(this.#tickets, { ...older, limit: 1, sort: ['create', 'descend'] });
+  }
+
+  /**
+   * Returns reads of the ticket with this create revision and of the `limit` nearest keys on each side, with
+   * the values of the newer ones. The `count` of each result is the number of all tickets, because etcd counts
+   * before it filters.
+   */
+  findsAround(createRevision: bigint, limit: number): readonly GetOp[] {
+    const older = { maxCreateRevision: createRevision, limit: limit + 1, keysOnly: true };
+    const younger = { minCreateRevision: createRevision + 1n, limit };
+    return [
+      get(this.#tickets, { ...older, sort: ['create', 'descend'] }),
+      get(this.#tickets, { ...younger, sort: ['create', 'ascend'] }),
+    ];
+  }
+
+  opsToEnter(ticket: PutOp): readonly Op[] {
+    const entering = this.#opsToEnter?.(ticket) ?? [ticket];
+    return this.delay ? [...entering, this.delay.mark(this.#tickets, ticket.key)] : entering;
+  }
+
+  rejection(state: LineState): Error | undefined {
+    return this.#rejection?.(state);
+  }
+
+  /**
+   * Returns the operations to run together with the removal of a ticket. They must work while etcd is over
+   * quota.
+   */
+  opsToLeave(ticketKey: string): readonly Op[] {
+    const leaving = this.#opsToLeave?.(ticketKey) ?? [];
+    return this.delay ? [...leaving, this.delay.unmark(ticketKey)] : leaving;
+  }
+
+  /** Returns conditions that are true if the wait queue is empty and has no lock-delay marker. */
+  isFree(): readonly Compare[] {
+    return [compare.createRevision(this.#tickets, '=', 0n), ...(this.delay ? [this.delay.isUnmarked()] : [])];
+  }
+
+  /** Returns a condition that is true if no existing ticket was created after `revision`. */
+  hasNoTicketAfter(revision: bigint): Compare {
+    return compare.createRevision(this.#tickets, '<', revision + 1n);
+  }
+
+  /** Returns conditions that are true if the wait queue contains no other ticket. */
+  isOnly(ticketKey: string): readonly Compare[] {
+    const { key, end } = this.#tickets;
+    const mine = Buffer.from(ticketKey);
+    const next = new Uint8Array([...mine, 0]);
+    return [
+      compare.createRevision({ key, end: mine }, '=', 0n),
+      compare.createRevision({ key: next, end }, '=', 0n),
+    ];
+  }
+
+  /**
+   * Checks whether a new ticket with this value would be admitted immediately, if no other ticket is created
+   * first.
+   */
+  wouldAdmit(rule: Rule | RuleBySettings, value: Uint8Array, state: LineState): boolean {
+    if (this.delay?.markerIn(state.settings)) return false;
+    const next = state.revision + 1n;
+    const mine = {
+      key: this.#tickets.key,
+      value,
+      createRevision: next,
+      modRevision: next,
+      version: 1n,
+      lease: 0n,
+    };
+    return isAdmitted(rule, state.tickets, mine, state.settings);
+  }
+
+  isTicket({ key }: KeyValue): boolean {
+    return isIn(this.#tickets, key);
+  }
+
+  /** Builds a snapshot from the keys in a response. */
+  stateOf(revision: bigint, kvs: readonly KeyValue[]): LineState {
+    const range = this.#tickets;
+    const tickets: KeyValue[] = [];
+    const settings: KeyValue[] = [];
+    for (const kv of kvs) (isIn(range, kv.key) ? tickets : settings).push(kv);
+    return { revision, tickets: tickets.sort(compareTickets), settings };
+  }
+}
+
+function isIn(range: Required<KeyRange>, key: Uint8Array): boolean {
+  return compareBytes(key, range.key) >= 0 && compareBytes(key, range.end) < 0;
+}
+
+/** A template for reads that only count keys. `counts` replaces the placeholder range. */
+const counting: GetOp = get('tickets', { countOnly: true });
+
+/**
+ * Compares tickets in wait queue order. Two tickets share a revision only if another client created both in
+ * one transaction.
+ */
+export function compareTickets(a: KeyValue, b: KeyValue): number {
+  if (a.createRevision === b.createRevision) return compareBytes(a.key, b.key);
+  return a.createRevision < b.createRevision ? -1 : 1;
+}
+
+/**
+ * Returns the position of a ticket in its wait queue (0 for the oldest), or -1 if it is absent. Uses binary
+ * search, because thousands of waiters may call it after every change.
+ *
+ * @param tickets must be sorted
+ */
+export function positionOf(tickets: readonly KeyValue[], key: string, createRevision: bigint): number {
+  let [position, end] = [0, tickets.length];
+  while (position < end) {
+    const middle = (position + end) >>> 1;
+    const found = tickets[middle];
+    if (found && found.createRevision < createRevision) position = middle + 1;
+    else end = middle;
+  }
+  for (; tickets[position]?.createRevision === createRevision; position++) {
+    const ticket = tickets[position];
+    if (ticket && toText(ticket.key) === key) return position;
+  }
+  return -1;
+}

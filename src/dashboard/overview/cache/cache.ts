@@ -1,0 +1,221 @@
+import { ClosedError, isConclaveError } from '../../../base/errors.js';
+import { sessionKey } from '../../../base/keys.js';
+import { isoTime, type Runtime, sleep, type Timer } from '../../../base/runtime.js';
+import { raceSignal, settledWithin } from '../../../base/wait.js';
+import type { Store } from '../../../store/store.js';
+import { FirstSeen } from '../first-seen.js';
+import { readEtcdState, unknownEtcd } from '../etcd-members.js';
+import type { Histories } from '../queues/history.js';
+import { type Snapshot, snapshotOf } from '../snapshot.js';
+import { predecodeLines } from '../resources/wait-queues.js';
+import { Namespaces, type Scope } from './namespaces.js';
+
+/** The polling intervals for the data that is not watched. */
+const countEveryMs = 1_000;
+const indexEveryMs = 2_000;
+const discoverEveryMs = 5_000;
+const membersEveryMs = 10_000;
+/** A slow etcd is polled less often, so that each kind of poll takes at most this share of the time. */
+export const maxDutyCycle = 0.05;
+const healthCheckEveryMs = 1_000;
+const healthCheckTimeoutMs = 3_000;
+/** Readers wait this long for the initial load. They then get partial data, and a problem that says so. */
+const initialLoadMs = 20_000;
+/** The minimum interval between snapshots. */
+const notifyEveryMs = 250;
+
+/** The contents of etcd, kept current until `close`. All readers share one cache. */
+export class Cache {
+  readonly #store: Store;
+  readonly #runtime: Runtime;
+  readonly #closing = new AbortController();
+  readonly #namespaces: Namespaces;
+  readonly #histories: Histories;
+  /** A key that never exists. */
+  readonly #healthCheckKey: string;
+  readonly #listeners = new Set<() => void>();
+  readonly #firstSeen = new FirstSeen();
+  #isLoaded = false;
+  #etcd = unknownEtcd;
+  #revision = 0n;
+  #respondedAt: number;
+  /** The reason why the latest health check failed. */
+  #error: string | undefined;
+  #snapshot: Snapshot | undefined;
+  #notifiedAt = -Infinity;
+  #notification: Timer | undefined;
+
+  /** @param histories receives the job counts, and outlives the cache */
+  static open(store: Store, scope: Scope, histories: Histories): Cache {
+    const cache = new Cache(store, scope, histories);
+    void cache.#start();
+    return cache;
+  }
+
+  private constructor(store: Store, scope: Scope, histories: Histories) {
+    this.#store = store;
+    this.#runtime = store.runtime;
+    this.#histories = histories;
+    this.#namespaces = new Namespaces(store, scope, {
+      onChange: () => this.#changed(),
+      signal: this.#closing.signal,
+    });
+    this.#healthCheckKey = sessionKey(scope.namespaces?.[0] ?? scope.own, 0n);
+    this.#respondedAt = this.#runtime.wallNow();
+  }
+
+  /**
+   * Waits for the initial load unless etcd is unavailable, because partial data would show held locks as free.
+   *
+   * @throws AuthError if the user may read nothing; ClosedError
+   */
+  async snapshot(): Promise<Snapshot> {
+    const { signal } = this.#closing;
+    while (!this.#isLoaded && this.#error === undefined) await this.#nextChange(signal);
+    signal.throwIfAborted();
+    this.#namespaces.throwIfDenied();
+    if (this.#snapshot) return this.#snapshot;
+    // The first call starts the turn's clock. The second yields if creating the snapshot used up the turn, so
+    // that the caller builds its view in a separate block.
+    void this.#runtime.untilLoopTurns?.();
+    const snapshot = (this.#snapshot = this.#createSnapshot());
+    await this.#runtime.untilLoopTurns?.();
+    return snapshot;
+  }
+
+  /** Resolves when a newer snapshot is available or the cache is closed. @throws the signal's reason */
+  async outdated(snapshot: Snapshot, signal: AbortSignal): Promise<void> {
+    if (snapshot === this.#snapshot) await this.#nextChange(signal);
+  }
+
+  close(reason: Error = new ClosedError('the overview is closed')): void {
+    this.#closing.abort(reason);
+    this.#notify();
+  }
+
+  /** Never rejects. */
+  async #start(): Promise<void> {
+    const { signal } = this.#closing;
+    const members = this.#repeat(async () => {
+      this.#etcd = await readEtcdState(this.#store, this.#etcd);
+      return membersEveryMs;
+    });
+    await this.#repeat(() => this.#checkHealth().then(() => healthCheckEveryMs));
+    while (this.#error !== undefined && !signal.aborted) await this.#nextChange(signal).catch(() => {});
+    const all = Promise.all([members, this.#startPolling()]);
+    await settledWithin(this.#runtime, raceSignal(all, signal), initialLoadMs);
+    this.#isLoaded = true;
+    this.#notify();
+  }
+
+  /** Resolves when everything has been read once. */
+  async #startPolling(): Promise<void> {
+    await this.#repeat(this.#paced(discoverEveryMs, () => this.#namespaces.discover()));
+    await this.#repeat(this.#paced(countEveryMs, () => this.#countJobs()));
+    await this.#repeat(this.#paced(indexEveryMs, () => this.#namespaces.indexDeadLetters()));
+    await this.#namespaces.ready();
+    // A wait queue that cannot be decoded fails the snapshot instead, where the error reaches the caller.
+    for (const { cache } of this.#namespaces.shown)
+      await predecodeLines(cache, this.#runtime).catch(() => {});
+  }
+
+  async #countJobs(): Promise<void> {
+    await this.#namespaces.countJobs();
+    const queues = this.#namespaces.shown.flatMap((namespace) => namespace.queues);
+    this.#histories.record(queues, this.#runtime.wallNow());
+  }
+
+  /**
+   * Runs `work` until the cache closes, and resolves after the first run.
+   *
+   * @param work returns the delay before its next run, and never rejects
+   */
+  #repeat(work: () => Promise<number>): Promise<void> {
+    const { signal } = this.#closing;
+    return new Promise((resolve) => {
+      const run = async (): Promise<void> => {
+        while (!signal.aborted) {
+          const delayMs = await work();
+          this.#changed();
+          resolve();
+          await sleep(this.#runtime, delayMs, { background: true, signal }).catch(() => {});
+        }
+        resolve();
+      };
+      void run();
+    });
+  }
+
+  /**
+   * Skips `work` while etcd is unavailable. It counts as slow only after two slow runs, so that no long delay
+   * follows an outage.
+   */
+  #paced(everyMs: number, work: () => Promise<void>): () => Promise<number> {
+    let tookMs = 0;
+    return async () => {
+      const [previousMs, startedAt] = [tookMs, this.#runtime.now()];
+      if (this.#error === undefined) await work();
+      tookMs = this.#runtime.now() - startedAt;
+      return Math.max(everyMs, Math.min(previousMs, tookMs) / maxDutyCycle);
+    };
+  }
+
+  async #checkHealth(): Promise<void> {
+    const options = { countOnly: true, timeoutMs: healthCheckTimeoutMs, signal: this.#closing.signal };
+    try {
+      this.#revision = (await this.#store.get(this.#healthCheckKey, options)).header.revision;
+    } catch (error) {
+      if (isConclaveError(error, 'CLOSED')) {
+        this.close(error);
+        return;
+      }
+      // An authorization error also shows that etcd is reachable.
+      if (!isConclaveError(error, 'AUTH')) {
+        this.#error = error instanceof Error ? error.message : String(error);
+        return;
+      }
+    }
+    this.#error = undefined;
+    this.#respondedAt = this.#runtime.wallNow();
+  }
+
+  async #nextChange(signal: AbortSignal): Promise<void> {
+    let listener = (): void => {};
+    const change = new Promise<void>((resolve) => this.#listeners.add((listener = resolve)));
+    await raceSignal(change, signal).finally(() => this.#listeners.delete(listener));
+  }
+
+  #changed(): void {
+    if (this.#closing.signal.aborted || this.#notification) return;
+    const waitMs = this.#notifiedAt + notifyEveryMs - this.#runtime.now();
+    // A caller that waits for the first snapshot may have nothing else that keeps the process alive.
+    const background = this.#isLoaded;
+    if (waitMs <= 0) this.#notify();
+    else this.#notification = this.#runtime.setTimer(waitMs, () => this.#notify(), { background });
+  }
+
+  #notify(): void {
+    this.#notification?.cancel();
+    this.#notification = undefined;
+    this.#snapshot = undefined;
+    this.#notifiedAt = this.#runtime.now();
+    for (const listener of this.#listeners) listener();
+  }
+
+  #createSnapshot(): Snapshot {
+    return snapshotOf({
+      now: this.#runtime.wallNow(),
+      revision: this.#revision,
+      store: {
+        isAnswering: this.#error === undefined,
+        asOf: isoTime(this.#respondedAt),
+        ...(this.#error !== undefined && { error: this.#error }),
+        endpoints: this.#store.endpoints,
+        ...this.#etcd,
+      },
+      namespaces: this.#namespaces.shown,
+      unread: this.#namespaces.unread,
+      firstSeen: this.#firstSeen,
+    });
+  }
+}

@@ -1,0 +1,164 @@
+import { toText } from '../../../base/bytes.js';
+import { isConclaveError } from '../../../base/errors.js';
+import { sleep } from '../../../base/runtime.js';
+import { keyText, type KeyText } from '../../../store/model/key-text.js';
+import { prefix } from '../../../store/model/operations.js';
+import type { KeyValue, StoreEvent } from '../../../store/model/results.js';
+import { mirrorChanges, type RangeState } from '../../../store/read/mirror.js';
+import { type ScanPage, scanPage, type ScanPosition } from '../../../store/read/scan.js';
+import type { Store } from '../../../store/store.js';
+
+/** The key prefixes of a namespace that are read in full and watched. Queues are counted instead. */
+export const folders = [
+  'lock',
+  'rw',
+  'semaphore',
+  'election',
+  'gate',
+  'group',
+  'shards',
+  'session',
+  'cyclic-barrier',
+  'double-barrier',
+  'latch',
+  'rate',
+] as const;
+export type Folder = (typeof folders)[number];
+
+/** Limits the time for which one response blocks the event loop. */
+const keysPerRead = 1_000;
+const retryMs = 1_000;
+/** A permission may be granted later. */
+const retryDeniedMs = 30_000;
+
+export interface WatchContext {
+  /** Called after each change. */
+  readonly onChange: () => void;
+  /** Stops all reads and watches. */
+  readonly signal: AbortSignal;
+}
+
+/** The keys of one resource. Each change creates a new entry, so decoded values can be cached by entry. */
+export interface Entry {
+  readonly kvs: Map<KeyText, KeyValue>;
+}
+
+/** The keys of a namespace, except for its queues, kept current by one watch per folder. */
+export class NamespaceCache {
+  readonly name: string;
+  /** The entries of each folder, by encoded name. */
+  readonly folders: Readonly<Record<Folder, ReadonlyMap<string, Entry>>>;
+  /** Resolves when each folder has been read once, or access to it was denied. Never rejects. */
+  readonly ready: Promise<void>;
+  /** Whether `ready` has resolved. */
+  isReady = false;
+  /** The reason why a folder is missing or outdated. */
+  readonly failures: Map<Folder, unknown> = new Map();
+  readonly #store: Store;
+  readonly #startedAt: number;
+  readonly #folders: Record<Folder, Map<string, Entry>>;
+  readonly #onChange: () => void;
+
+  constructor(store: Store, name: string, { onChange, signal }: WatchContext) {
+    this.#store = store;
+    this.#startedAt = store.runtime.now();
+    this.name = name;
+    this.#onChange = onChange;
+    this.#folders = Object.fromEntries(folders.map((folder) => [folder, new Map()])) as typeof this.folders &
+      Record<Folder, Map<string, Entry>>;
+    this.folders = this.#folders;
+    this.ready = Promise.all(folders.map((folder) => this.#watch(folder, signal))).then(() => {
+      this.isReady = true;
+      onChange();
+    });
+  }
+
+  get isEmpty(): boolean {
+    return folders.every((folder) => this.#folders[folder].size === 0);
+  }
+
+  /** Whether the first read is overdue. */
+  get isLate(): boolean {
+    return !this.isReady && this.#store.runtime.now() - this.#startedAt >= this.#store.timeoutMs;
+  }
+
+  /** Keeps a folder current. Resolves after the first read, or when access is denied. */
+  #watch(folder: Folder, signal: AbortSignal): Promise<void> {
+    return new Promise((resolve) => {
+      const notify = (): void => {
+        this.#onChange();
+        resolve();
+      };
+      const run = async (): Promise<void> => {
+        while (!signal.aborted) {
+          const error = await this.#mirror(folder, { onChange: notify, signal }).catch(
+            (cause: unknown) => cause,
+          );
+          const isDenied = isConclaveError(error, 'AUTH');
+          if (isDenied) this.#folders[folder].clear(); // data that may no longer be read is not shown
+          this.failures.set(folder, error);
+          if (isDenied) notify();
+          await sleep(this.#store.runtime, isDenied ? retryDeniedMs : retryMs, { background: true, signal });
+        }
+      };
+      run().then(resolve, () => resolve());
+    });
+  }
+
+  /** Runs until it throws. After the first read, it outlasts outages. */
+  async #mirror(folder: Folder, { onChange, signal }: WatchContext): Promise<void> {
+    const start = `${this.name}/${folder}/`;
+    const entries = new Map<string, Entry>();
+    const known = await readByPages(this.#store, start, {
+      signal,
+      onPage: (kvs) => addAll(entries, start, kvs),
+    });
+    this.#folders[folder] = entries;
+    this.failures.delete(folder);
+    onChange();
+    for await (const { events, kvs } of mirrorChanges(this.#store, prefix(start), { signal, known })) {
+      if (events) for (const event of events) apply(entries, start, event);
+      else {
+        entries.clear();
+        addAll(entries, start, kvs.values());
+      }
+      onChange();
+    }
+  }
+}
+
+function addAll(entries: Map<string, Entry>, start: string, kvs: Iterable<KeyValue>): void {
+  for (const kv of kvs) apply(entries, start, { type: 'put', kv });
+}
+
+function apply(entries: Map<string, Entry>, start: string, { type, kv }: StoreEvent): void {
+  const name = toText(kv.key).slice(start.length).split('/', 1)[0] ?? '';
+  const kvs = entries.get(name)?.kvs ?? new Map<KeyText, KeyValue>();
+  if (type === 'put') kvs.set(keyText(kv.key), kv);
+  else kvs.delete(keyText(kv.key));
+  if (kvs.size === 0) entries.delete(name);
+  else entries.set(name, { kvs });
+}
+
+/**
+ * Reads all keys at the revision of the first page. `onPage` processes each page as it arrives, so that the
+ * work does not block the event loop all at once.
+ *
+ * @throws the same errors as `Store.get`
+ */
+async function readByPages(
+  store: Store,
+  start: string,
+  { signal, onPage }: { readonly signal: AbortSignal; readonly onPage: (kvs: readonly KeyValue[]) => void },
+): Promise<RangeState> {
+  const all = prefix(start);
+  const kvs: KeyValue[] = [];
+  let revision = 0n;
+  for (let position: ScanPosition | undefined = { from: all.key }; position;) {
+    const page: ScanPage = await scanPage(store, all, position, { pageSize: keysPerRead, signal, revision });
+    ({ revision, next: position } = page);
+    kvs.push(...page.kvs);
+    onPage(page.kvs);
+  }
+  return { revision, kvs };
+}

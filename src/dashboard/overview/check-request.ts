@@ -1,0 +1,74 @@
+import { checkNamespace, encodeName } from '../../base/keys.js';
+import { checkOptions } from '../../base/wait.js';
+import type { ProcessId, QueueRequest, ResourceId, ResourceKind, ViewRequest } from './views.js';
+
+interface Shape {
+  /** The fields besides `view`. */
+  readonly fields: readonly string[];
+  /** The allowed values of `thing.kind`. */
+  readonly kinds?: readonly ResourceKind[];
+}
+
+const list: Shape = { fields: ['namespace', 'search', 'after'] };
+const shapes: Readonly<Record<ViewRequest['view'], Shape>> = {
+  home: { fields: ['namespace', 'search', 'history'] },
+  ...{ locks: list, elections: list, queues: list, groups: list, gates: list },
+  ...{ barriers: list, rateLimiters: list, processes: list },
+  line: { fields: ['thing'], kinds: ['mutex', 'rwLock', 'semaphore', 'election'] },
+  queue: { fields: ['thing', 'state', 'after', 'order', 'errorGroup', 'history'], kinds: ['queue'] },
+  job: { fields: ['thing', 'id'], kinds: ['queue'] },
+  group: { fields: ['thing'], kinds: ['group'] },
+  barrier: { fields: ['thing'], kinds: ['cyclicBarrier', 'doubleBarrier', 'latch'] },
+  rateLimiter: { fields: ['thing'], kinds: ['rateLimiter'] },
+  process: { fields: ['process'] },
+};
+
+const states: readonly QueueRequest['state'][] = [
+  ...(['ready', 'grouped', 'delayed', 'held', 'running'] as const),
+  ...(['dead', 'completed', 'auto'] as const),
+];
+
+/** Validates a request, which may be arbitrary JSON. @throws TypeError, RangeError */
+export function checkRequest(request: ViewRequest): void {
+  const fields = (request as Readonly<Record<string, unknown>> | null) ?? {};
+  const { view } = fields;
+  if (typeof view !== 'string' || !Object.hasOwn(shapes, view))
+    throw new RangeError(`view must be one of ${Object.keys(shapes).join(', ')}`);
+  const shape = shapes[request.view];
+  checkOptions(request, ['view', ...shape.fields], `the ${view} view`);
+  for (const name of ['search', 'after', 'errorGroup'])
+    if (fields[name] !== undefined && typeof fields[name] !== 'string')
+      throw new TypeError(`${name} must be a string`);
+  if (fields['namespace'] !== undefined) checkNamespace(fields['namespace'] as string);
+  checkChoice(fields['state'], 'state', states);
+  checkChoice(fields['order'], 'order', ['newest']);
+  checkChoice(fields['history'], 'history', [true, false]);
+  if (shape.kinds) checkResource(fields['thing'], shape.kinds);
+  if (request.view === 'job') checkJobId(request.id);
+  if (request.view === 'process') checkProcess(request.process);
+}
+
+function checkChoice(value: unknown, name: string, choices: readonly unknown[]): void {
+  if (value !== undefined && !choices.includes(value))
+    throw new RangeError(`${name} must be one of ${choices.join(', ')}`);
+}
+
+function checkResource(value: unknown, kinds: readonly ResourceKind[]): void {
+  if (typeof value !== 'object' || value === null)
+    throw new TypeError('thing must be { namespace, kind, name }');
+  const { namespace, kind, name } = value as ResourceId;
+  checkNamespace(namespace);
+  encodeName(name);
+  if (!kinds.includes(kind)) throw new RangeError(`thing.kind must be ${kinds.join(' or ')}`);
+}
+
+function checkJobId(id: unknown): void {
+  if (typeof id !== 'string') throw new TypeError('id must be a string');
+  encodeName(id);
+}
+
+function checkProcess(value: unknown): void {
+  const { name, host, pid } = (value ?? {}) as Partial<Record<keyof ProcessId, unknown>>;
+  if (typeof name !== 'string' || typeof host !== 'string' || typeof pid !== 'number')
+    throw new TypeError('process must be { name, host, pid }, with a numeric pid');
+}

@@ -1,0 +1,118 @@
+import { counted, durationText, exactDurationText, numberText } from '../../../base/format.js';
+import type { WorkerProfile } from '../../../queue/model/worker-profile.js';
+import type { QueueState } from '../queues/queue-state.js';
+import { idOf } from '../resource-id.js';
+import type { RateView, ResourceId } from '../views.js';
+import { ageText, type Finding, longBacklogMs } from './finding.js';
+import { blockageBy, resourceText, type Waits, waitsAfter } from './waits.js';
+
+/** Reports the limit that has kept jobs waiting for a long time, although the queue's handlers are healthy. */
+export function checkCapacity(queue: QueueState, waits: Waits): Finding | undefined {
+  const { name, jobs, countedAt, oldestSince = countedAt } = queue;
+  const ageMs = countedAt - oldestSince;
+  if (jobs.ready === 0 || ageMs < longBacklogMs) return undefined;
+  const backlog = `queue ${name} has ${counted(jobs.ready, 'waiting job')} (oldest: ${ageText(ageMs)})`;
+  const limits = limitsOf(queue);
+  const { text, ...limit } =
+    rateLimit(queue, limits) ??
+    contention(queue, waits) ??
+    runningLimit(queue, limits) ??
+    workerLimit(queue, limits);
+  return { ...limit, severity: 'warning', about: queue, ageMs, text: `${backlog}${text}` };
+}
+
+/** The part of the finding that depends on the limit. `text` continues the description of the backlog. */
+type Limit = Omit<Finding, 'severity' | 'about' | 'ageMs'>;
+
+/** The limits that the workers report. */
+interface Limits {
+  readonly rate: RateView | undefined;
+  readonly maxRunning: number;
+  /** The total concurrency, or NaN if a worker does not report it. */
+  readonly slots: number;
+}
+
+function limitsOf({ activity }: QueueState): Limits {
+  const profiles = activity.workers.map(({ profile }): WorkerProfile => profile ?? {});
+  return {
+    rate: profiles.find((profile) => profile.rate)?.rate,
+    maxRunning: Math.max(0, ...profiles.map((profile) => profile.maxRunning ?? 0)) || Infinity,
+    slots: profiles.reduce((sum, { concurrency = NaN }) => sum + concurrency, 0) || NaN,
+  };
+}
+
+function rateLimit(queue: QueueState, { rate, maxRunning, slots }: Limits): Limit | undefined {
+  const { jobs, durations, activity } = queue;
+  // Every worker with a rate has a token ticket for a moment, so tickets decide only if the figures are missing.
+  const possiblePerMs = Math.min(slots, maxRunning) / (durations?.usualMs ?? NaN);
+  const applies =
+    rate && possiblePerMs > 0 ? rate.max / rate.perMs < possiblePerMs : activity.isWaitingForTokens;
+  if (!applies) return undefined;
+  return {
+    ...{ cause: 'rate-limited', title: 'Rate-limited' },
+    text: rate
+      ? `, which take about ${durationText((jobs.ready * rate.perMs) / rate.max, 1)} at its rate of ${rateText(rate)}`
+      : ', and its workers are waiting for their rate limit',
+    advice: 'Raise the rate option of the workers, or enqueue fewer jobs. More workers would not help.',
+  };
+}
+
+/** Finds a resource for which at least half of the workers have started to wait during their current jobs. */
+function contention({ activity: { workers } }: QueueState, waits: Waits): Limit | undefined {
+  const waiting = new Map<ResourceId, number>();
+  for (const {
+    holder,
+    claims: [oldest],
+  } of workers) {
+    const [wait] = holder && oldest ? waitsAfter(waits, holder, oldest.revision) : [];
+    if (wait) waiting.set(wait.resource, (waiting.get(wait.resource) ?? 0) + 1);
+  }
+  const [resource] = [...waiting].find(([, count]) => 2 * count >= workers.length) ?? [];
+  if (!resource) return undefined;
+  return {
+    ...{ ...blockageBy(resource), resources: [resource], causedBy: idOf(resource) },
+    text: `, and its handlers are probably taking turns at ${resourceText(resource)}`,
+    advice: `Make the handlers wait less for ${resourceText(resource)}. More workers would wait too.`,
+  };
+}
+
+function runningLimit({ activity }: QueueState, { maxRunning, slots }: Limits): Limit | undefined {
+  if (!(slots >= maxRunning || activity.claimCount >= maxRunning || activity.permits > maxRunning))
+    return undefined;
+  return {
+    ...{ cause: 'max-running', title: 'At maxRunning' },
+    text: `, and is at its limit of ${counted(maxRunning, 'running job')}`,
+    advice: 'Raise maxRunning, or make the jobs faster. More workers would not help.',
+  };
+}
+
+function workerLimit({ activity: { workers, claimCount }, perMinute }: QueueState, { slots }: Limits): Limit {
+  if (claimCount > 0 || (perMinute?.ended ?? 0) > 0) {
+    const running =
+      slots > 0
+        ? `${numberText(Math.min(claimCount, slots))} of ${counted(slots, 'slot')} in use`
+        : counted(claimCount, 'running job');
+    return {
+      ...{ cause: 'workers-busy', title: 'All workers busy' },
+      text: `, and its workers are busy (${running})`,
+      advice: 'Start more workers or raise their concurrency, or make the jobs faster.',
+    };
+  }
+  return workers.length > 0
+    ? {
+        ...{ cause: 'no-worker', title: 'Workers not claiming jobs' },
+        text: ', which its idle workers do not claim',
+        advice: 'Check the workers for errors and for a blocked event loop.',
+      }
+    : {
+        ...{ cause: 'no-worker', title: 'Probably no worker', text: ', and no worker is running or idle' },
+        advice: 'Start workers for this queue, or find out why they stopped.',
+      };
+}
+
+/** Formats a rate, such as `2 per hour` or `5 per 10 s`. */
+export function rateText({ max, perMs }: RateView): string {
+  return `${numberText(max)} per ${periods[perMs] ?? exactDurationText(perMs)}`;
+}
+
+const periods: Readonly<Record<number, string>> = { 1_000: 'second', 60_000: 'minute', 3_600_000: 'hour' };

@@ -1,0 +1,96 @@
+import { counted, numberText, plural } from '../../../base/format.js';
+import type { WorkerProfile } from '../../../queue/model/worker-profile.js';
+import { groupByPattern, shortError } from '../queues/error-groups.js';
+import type { QueueState } from '../queues/queue-state.js';
+import { idOf } from '../resource-id.js';
+import { type Finding, listText, longBacklogMs } from './finding.js';
+
+/** A job is failing repeatedly after this many failed attempts. */
+const repeatedFailures = 3;
+/** All jobs are failing after this many consecutive failed attempts, and at least two per slot. */
+const minFailureStreak = 5;
+
+const failingAdvice = 'Fix the cause of this error. More workers would only fail faster.';
+
+/** Reports repeated failures, jobs that depend on a dead letter, and dead letters. */
+export function checkFailures(queue: QueueState): readonly Finding[] {
+  const failing = checkFailureStreaks(queue) ?? checkRetries(queue);
+  const consequences = [checkDeadDependencies(queue), checkDeadLetters(queue)];
+  return [
+    ...(failing ? [failing] : []),
+    ...consequences.flatMap((finding) => (finding ? { ...finding, causedBy: failingCondition(queue) } : [])),
+  ];
+}
+
+function failingCondition(queue: QueueState): string {
+  return `failing ${idOf(queue)}`;
+}
+
+function checkFailureStreaks(queue: QueueState): Finding | undefined {
+  const { jobs, activity, deadLetters, countedAt } = queue;
+  const profiles = activity.workers.map(({ profile }) => profile);
+  // A worker that has not finished an attempt yet is no evidence either way, but an older release may be healthy.
+  const isHealthy = (profile: WorkerProfile | undefined): boolean =>
+    !profile || (profile.usualMs !== undefined && !profile.failureStreak);
+  if (queue.hasRecovered || profiles.some(isHealthy)) return undefined;
+  const streak = profiles.reduce((sum, profile) => sum + (profile?.failureStreak ?? 0), 0);
+  // One brief outage, or one failed batch, fails an attempt in every slot.
+  const slots = profiles.reduce((sum, profile) => sum + (profile?.concurrency ?? 1), 0);
+  if (streak < Math.max(minFailureStreak, 2 * slots)) return undefined;
+  const hasJustDied = jobs.dead > 0 && countedAt - (deadLetters.summaries[0]?.diedAt ?? 0) < longBacklogMs;
+  if (!hasJustDied && jobs.ready + jobs.running + activity.retries.jobs.length === 0) return undefined;
+  const error = profiles.find((profile) => profile?.lastError)?.lastError;
+  return {
+    ...{ cause: 'failing', about: queue, ageMs: 0, severity: 'critical', title: 'All jobs are failing' },
+    text: `the last ${numberText(streak)} attempts in queue ${queue.name} failed${error === undefined ? '' : `, last with ${shortError(error)}`}`,
+    advice: failingAdvice,
+    explains: [failingCondition(queue)],
+  };
+}
+
+function checkRetries(queue: QueueState): Finding | undefined {
+  const { retries } = queue.activity;
+  // With occasional random failures, most of the jobs in backoff have failed only once or twice.
+  const repeated = retries.jobs.filter(({ failures }) => failures >= repeatedFailures);
+  const [commonest] = groupByPattern(repeated);
+  if (!commonest || repeated.length * 2 < retries.jobs.length) return undefined;
+  const [first] = commonest;
+  const failures = Math.min(...commonest.map((job) => job.failures));
+  const jobs =
+    commonest.length === 1 && !retries.isSample
+      ? `job ${first.id}`
+      : `${retries.isSample ? 'at least ' : ''}${counted(commonest.length, 'job')}`;
+  return {
+    ...{ cause: 'failing', about: queue, ageMs: 0, severity: 'warning', title: 'Failing repeatedly' },
+    advice: failingAdvice,
+    text: `${jobs} of queue ${queue.name} failed ${failures} times${commonest.length > 1 ? ' or more' : ''}, last with ${first.error}`,
+  };
+}
+
+function checkDeadDependencies(queue: QueueState): Finding | undefined {
+  const { blocked, summaries } = queue.deadLetters;
+  if (!blocked || queue.jobs.dead === 0 || queue.jobs.held === 0) return undefined;
+  const { ids, deadIds } = blocked;
+  const error = summaries.find(({ id }) => id === deadIds[0])?.error;
+  const [jobs, dead] = [listText(ids), listText(deadIds)];
+  return {
+    ...{ cause: 'dead-dependency', about: queue, ageMs: 0, severity: 'warning' },
+    title: 'Blocked by a dead dependency',
+    text: `${plural(ids.length, 'job')} ${jobs} of queue ${queue.name} ${plural(ids.length, 'waits', 'wait')} for the dead-letter ${plural(deadIds.length, 'job')} ${dead}${error === undefined ? '' : ` (${error})`}`,
+    advice: `Fix the error and retry ${dead}, or cancel the ${plural(ids.length, 'job')} that ${plural(ids.length, 'depends', 'depend')} on ${plural(deadIds.length, 'it', 'them')}.`,
+  };
+}
+
+function checkDeadLetters(queue: QueueState): Finding | undefined {
+  const { dead, held } = queue.jobs;
+  const { groups, summaries, blocked } = queue.deadLetters;
+  if (dead === 0 || (held > 0 && blocked?.deadIds.length === dead)) return undefined;
+  const [largest] = groups;
+  const sample = summaries.length < dead ? ` in a sample of ${numberText(summaries.length)}` : '';
+  const share = largest && largest.count < dead ? `, ${numberText(largest.count)}${sample}` : '';
+  return {
+    ...{ cause: 'dead-letters', about: queue, ageMs: -1, severity: 'warning', title: 'Dead letters' },
+    text: `${counted(dead, 'dead-letter job')} in queue ${queue.name}${largest ? `${share} with ${largest.error}` : ''}`,
+    advice: 'Check the errors and fix the cause, then retry or drop the jobs.',
+  };
+}

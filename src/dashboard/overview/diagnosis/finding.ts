@@ -1,0 +1,44 @@
+import { durationText } from '../../../base/format.js';
+import { contentOf } from '../../../core/wait-queue/ticket-value.js';
+import type { KeyValue } from '../../../store/model/results.js';
+import type { Problem, Symptom } from '../views.js';
+
+/** How long a lock, barrier or gate may block a process before that is reported. */
+export const longWaitMs = 60_000;
+/** How long a job may wait for capacity, or a call for a rate limiter, before that is reported. */
+export const longBacklogMs = 300_000;
+/** Processes restart and hand over work, so shorter gaps are not reported. */
+export const handoverMs = 15_000;
+
+/** The result of one check. `rootCauses` turns findings into problems. */
+export interface Finding
+  extends
+    Omit<Symptom, 'resources' | 'processes'>,
+    Partial<Pick<Symptom, 'resources' | 'processes'>>,
+    Pick<Problem, 'severity' | 'advice'> {
+  /** How long it has lasted. Among equally severe problems, the older one is listed first. */
+  readonly ageMs: number;
+  /** The conditions that this finding reports, by which others can refer to it. */
+  readonly explains?: readonly string[];
+  /** The condition that causes it. If no finding explains that condition, this finding is a root cause. */
+  readonly causedBy?: string | undefined;
+}
+
+/** Returns the name of a ticket's owner. */
+export function nameOf(ticket: KeyValue): string {
+  const content = contentOf(ticket);
+  return content?.holder?.name ?? (content ? 'an unnamed process' : 'another program');
+}
+
+/** Formats an age coarsely, so that the text of a problem does not change every second. */
+export function ageText(ms: number): string {
+  return ms < 10_000 ? 'a few seconds' : durationText(ms - (ms % 10_000), 1);
+}
+
+/** Formats distinct names, such as `a, b and 3 more`. */
+export function listText(names: readonly string[], limit: number = 2): string {
+  const distinct = [...new Set(names)];
+  const shown =
+    distinct.length > limit + 1 ? [...distinct.slice(0, limit), `${distinct.length - limit} more`] : distinct;
+  return shown.length < 2 ? shown.join('') : `${shown.slice(0, -1).join(', ')} and ${shown.at(-1) ?? ''}`;
+}

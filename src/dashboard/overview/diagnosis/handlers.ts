@@ -1,0 +1,92 @@
+import { counted, durationText, numberText, plural } from '../../../base/format.js';
+import { maxTickets } from '../queues/activity.js';
+import { backlogOf, type QueueState } from '../queues/queue-state.js';
+import { idOf } from '../resource-id.js';
+import { holdersOf } from '../resources/tickets.js';
+import { ageText, type Finding, listText, longBacklogMs, nameOf } from './finding.js';
+import type { StalledJob } from './stalled-jobs.js';
+import { blockageBy, resourceText, type Wait } from './waits.js';
+
+type Jobs = readonly [StalledJob, ...StalledJob[]];
+
+/** Returns the condition that the handlers of a queue are hung. */
+export function hungCondition(queue: QueueState): string {
+  return `hung ${idOf(queue)}`;
+}
+
+/**
+ * Reports the hung handlers of a queue, and the handlers that are blocked by each resource.
+ *
+ * @param stalled the stalled jobs of this queue, oldest first
+ */
+export function checkHandlers(queue: QueueState, stalled: readonly StalledJob[], now: number): Finding[] {
+  const byResource = new Map<string | undefined, Jobs>();
+  for (const job of stalled) {
+    const id = job.wait && idOf(job.wait.resource);
+    byResource.set(id, [...(byResource.get(id) ?? []), job] as readonly StalledJob[] as Jobs);
+  }
+  const { claimCount } = queue.activity;
+  const isStuck =
+    backlogOf(queue) > 0 && queue.idleWorkers === 0 && stalled.length >= Math.min(claimCount, maxTickets);
+  return [...byResource.values()].flatMap((jobs) => {
+    const [{ wait }] = jobs;
+    return (wait ? blocked(jobs, wait, { isStuck, now }) : hung(jobs, { isStuck, now })) ?? [];
+  });
+}
+
+interface Situation {
+  /** Whether jobs are waiting, and all handlers are stalled. */
+  readonly isStuck: boolean;
+  readonly now: number;
+}
+
+function hung(jobs: Jobs, { isStuck, now }: Situation): Finding | undefined {
+  const [{ queue, activeAt }] = jobs;
+  const { durations } = queue;
+  // Without a duration to compare with, a long job is reported only if it delays others.
+  if (!durations && backlogOf(queue) === 0) return undefined;
+  const ageMs = now - activeAt;
+  const workers = listText(jobs.map(({ holder }) => holder.name));
+  const comparison = durations
+    ? `jobs usually take ${usualText(durations.usualMs)}`
+    : 'no completed job to compare with';
+  return {
+    ...{ cause: 'hung-handlers', about: queue, ageMs, explains: [hungCondition(queue)] },
+    severity: durations && isStuck ? 'critical' : 'warning',
+    title: durations ? 'Hung handlers' : 'Handlers probably hung',
+    text: `${jobsText(jobs)} of queue ${queue.name} ${plural(jobs.length, 'has', 'have')} made no progress on ${workers} for ${ageText(ageMs)} (${comparison})${backlogText(queue)}`,
+    advice: `Find out what the handler awaits, then restart ${workers}. Set timeoutMs to stop hung jobs, or call progress() in long ones.`,
+    processes: jobs.map(({ holder }) => holder),
+  };
+}
+
+function blocked(jobs: Jobs, wait: Wait, { isStuck, now }: Situation): Finding | undefined {
+  const [{ queue }] = jobs;
+  const { resource, holders, since } = wait;
+  const { cause, title } = blockageBy(resource);
+  const ageMs = now - since;
+  if (cause === 'rate-limited' && ageMs < longBacklogMs) return undefined;
+  const heldBy = holders.length === 0 ? '' : `, held by ${listText(holders.map(nameOf))}`;
+  return {
+    ...{ cause, title, about: queue, ageMs, causedBy: idOf(resource), resources: [resource] },
+    severity: isStuck && ageMs >= longBacklogMs && cause !== 'rate-limited' ? 'critical' : 'warning',
+    text: `${jobsText(jobs)} of queue ${queue.name} on ${listText(jobs.map(({ holder }) => holder.name))} ${plural(jobs.length, 'is', 'are')} probably waiting for ${resourceText(resource)}${heldBy}${backlogText(queue)}`,
+    advice: `Find out why ${wait.process.name} has been waiting for ${resourceText(resource)} for ${ageText(ageMs)}. More workers would wait too.`,
+    processes: [...jobs.map(({ holder }) => holder), ...holdersOf(holders.slice(0, 3))],
+  };
+}
+
+function jobsText(jobs: Jobs): string {
+  const [{ id, queue }] = jobs;
+  if (jobs.length === 1) return `job ${id}`;
+  return `${queue.activity.claimCount > maxTickets ? 'at least ' : ''}${numberText(jobs.length)} jobs`;
+}
+
+function backlogText(queue: QueueState): string {
+  const backlog = backlogOf(queue);
+  return backlog === 0 ? '' : `; ${counted(backlog, 'more job is', 'more jobs are')} waiting`;
+}
+
+function usualText(ms: number): string {
+  return ms < 1_000 ? 'less than 1 s' : durationText(ms, 1);
+}

@@ -1,0 +1,173 @@
+import { counted } from '../../../base/format.js';
+import { contentOf } from '../../../core/wait-queue/ticket-value.js';
+import type { KeyValue } from '../../../store/model/results.js';
+import { idOf, isSame, processKey } from '../resource-id.js';
+import type { WaitQueue } from '../resources/wait-queues.js';
+import { holderOf, holdersOf, leaseOf, sinceOf } from '../resources/tickets.js';
+import type { ResourceId } from '../views.js';
+import { ageText, type Finding, listText, longWaitMs, nameOf } from './finding.js';
+import { hungCondition } from './handlers.js';
+import type { StalledJob } from './stalled-jobs.js';
+import type { AgedCycle } from './wait-cycles.js';
+import { resourceText, type Waits, waitsAfter } from './waits.js';
+
+/** What the processes are doing besides holding locks. */
+export interface LockContext {
+  readonly cycles: readonly AgedCycle[];
+  readonly waits: Waits;
+  readonly stalled: readonly StalledJob[];
+  readonly now: number;
+}
+
+/** `LockContext`, with the oldest hung job of each process by `processKey`. */
+interface Activities extends Pick<LockContext, 'waits' | 'now'> {
+  readonly hung: ReadonlyMap<string, StalledJob>;
+}
+
+/** Reports deadlocks, and the locks that have been waited for a long time. */
+export function checkLocks(lines: readonly WaitQueue[], context: LockContext): readonly Finding[] {
+  const inCycles = new Map<string, Set<string>>();
+  for (const { links, leases } of context.cycles)
+    for (const id of links.map(({ thing }) => idOf(thing)))
+      inCycles.set(id, new Set([...(inCycles.get(id) ?? []), ...leases]));
+  const { waits, stalled, now } = context;
+  const hung = new Map(
+    stalled.toReversed().flatMap((job) => (job.wait ? [] : [[processKey(job.holder), job]])),
+  );
+  const findings = context.cycles.map(deadlockFinding);
+  for (const line of lines) {
+    // A standby candidate is meant to wait for months.
+    if (line.kind === 'election' || waitMsOf(line.waiters, now) < longWaitMs) continue;
+    const deadlocked = inCycles.size > 0 ? inCycles.get(idOf(line)) : undefined;
+    if (!deadlocked) {
+      findings.push(waitFinding(line, line.waiters, { waits, hung, now }));
+      continue;
+    }
+    const bystanders = line.waiters.filter((ticket) => !deadlocked.has(leaseOf(ticket)));
+    if (waitMsOf(bystanders, now) < longWaitMs) continue;
+    const finding = waitFinding(line, bystanders, { waits: new Map(), hung: new Map(), now });
+    findings.push({ ...finding, explains: [], causedBy: idOf(line) });
+  }
+  return findings;
+}
+
+function waitMsOf([first]: readonly KeyValue[], now: number): number {
+  return now - ((first && sinceOf(first)) ?? now);
+}
+
+/** A cycle does not prove a deadlock, because one task of each process may hold while another waits. */
+function deadlockFinding({ links, ageMs }: AgedCycle, index: number, all: readonly AgedCycle[]): Finding {
+  const resources = links.map(({ thing }) => thing);
+  const steps = links.map(({ holder, lease, thing }, i) => {
+    const wanted = resources[(i + 1) % links.length] ?? thing;
+    return `${holder?.name ?? lease} holds ${thing.name} and waits for ${wanted.name}`;
+  });
+  const [about] = resources;
+  const earlier = all.slice(0, index).flatMap((cycle) => cycle.links);
+  const shared = resources.find((resource) => earlier.some(({ thing }) => isSame(thing, resource)));
+  const likelihood = ageMs < longWaitMs ? 'Possible' : 'Probable';
+  return {
+    ...{ cause: 'deadlock', title: `${likelihood} deadlock`, ageMs, resources, ...(about && { about }) },
+    ...{ explains: resources.map(idOf), causedBy: shared && idOf(shared) },
+    severity: ageMs < longWaitMs ? 'warning' : 'critical',
+    text: `${steps.join('; ')} (${likelihood.toLowerCase()} deadlock of ${links.length} processes, for ${ageText(ageMs)})`,
+    advice:
+      'Terminate one process or force-release its lock. To prevent this, acquire locks in a fixed order or use multiLock().',
+    processes: links.flatMap(({ holder }) => holder ?? []),
+  };
+}
+
+/** Thousands of locks can have a finding, so it is built without object spreads, which are slow. */
+function waitFinding(line: WaitQueue, waiters: readonly KeyValue[], activities: Activities): Finding {
+  const ageMs = waitMsOf(waiters, activities.now);
+  const first = waiters.slice(0, 1);
+  const behind = waiters.length > 1 ? ` (${counted(waiters.length - 1, 'more waiter')})` : '';
+  const {
+    severity = 'warning',
+    title,
+    text,
+    advice,
+    causedBy,
+    resources = [],
+  } = describeHolders(line, activities);
+  return {
+    cause: 'lock-wait',
+    about: line,
+    severity,
+    title,
+    text: `${first.map(nameOf).join()} has been waiting ${ageText(ageMs)} for ${resourceText(line)}${behind}, ${text}`,
+    advice,
+    ageMs,
+    explains: [idOf(line)],
+    causedBy,
+    resources,
+    processes: holdersOf(line.holders.slice(0, 3).concat(first)),
+  };
+}
+
+/** @returns the part of the finding that depends on the holders. `text` continues the description of the wait */
+function describeHolders(
+  line: WaitQueue,
+  activities: Activities,
+): Pick<Finding, 'title' | 'text' | 'advice' | 'causedBy' | 'resources'> &
+  Partial<Pick<Finding, 'severity'>> {
+  const [holder, ...others] = line.holders;
+  if (!holder)
+    return {
+      title: 'No holder',
+      text: 'which has no holder',
+      advice: 'Check the first waiter. It may be requesting more permits than the limit.',
+    };
+  const names = others.length === 0 ? nameOf(holder) : listText(line.holders.map(nameOf));
+  // Several holders have held the lock for different times.
+  const heldSince = others.length === 0 ? contentOf(holder)?.heldSince : undefined;
+  const heldBy = line.kind === 'semaphore' ? 'whose permits are held by' : 'held by';
+  const held = `${heldBy} ${names}${heldSince === undefined ? '' : ` for ${ageText(activities.now - heldSince)}`}`;
+  if (holder.lease === 0n)
+    return {
+      severity: 'critical',
+      title: 'Holder without a lease',
+      text: `${held}. The holder's key has no lease and will never expire`,
+      advice: 'If no process is using the lock, force-release it.',
+    };
+  // Any holder that is still working may release the lock.
+  const blocker = others.every((each) => blockerOf(each, line, activities))
+    ? blockerOf(holder, line, activities)
+    : undefined;
+  return {
+    title: line.kind === 'semaphore' ? 'No free permit' : 'Long wait for a lock',
+    text: blocker ? `${heldBy} ${names}, ${blocker.text}` : held,
+    advice:
+      line.kind === 'semaphore'
+        ? 'Check that the holders release their permits, or raise the limit with resize().'
+        : `Check on ${names}. Request a release, or force-release the lock if its holder hangs.`,
+    causedBy: blocker?.condition,
+    resources: blocker ? [blocker.resource] : [],
+  };
+}
+
+/** Finds what probably keeps a holder from releasing: a later wait of its process, or an earlier hung job. */
+function blockerOf(
+  hold: KeyValue,
+  line: WaitQueue,
+  { waits, hung, now }: Activities,
+): { readonly condition: string; readonly resource: ResourceId; readonly text: string } | undefined {
+  const process = holderOf(hold);
+  if (!process) return undefined;
+  for (const { since, resource } of waitsAfter(waits, process, hold.createRevision)) {
+    if (now - since < longWaitMs) break; // later waits are shorter still
+    if (!isSame(resource, line))
+      return {
+        condition: idOf(resource),
+        resource,
+        text: `probably while it waits for ${resourceText(resource)}`,
+      };
+  }
+  const job = hung.get(processKey(process));
+  if (!job || job.revision > hold.createRevision) return undefined;
+  return {
+    condition: hungCondition(job.queue),
+    resource: job.queue,
+    text: `probably in job ${job.id} of queue ${job.queue.name}`,
+  };
+}

@@ -1,0 +1,88 @@
+import { countWhile } from '../../../barrier/ticket-list.js';
+import type { Holder } from '../../../core/session/holder.js';
+import type { KeyValue } from '../../../store/model/results.js';
+import { processKey } from '../resource-id.js';
+import type { Barrier } from '../resources/barriers.js';
+import type { WaitQueue } from '../resources/wait-queues.js';
+import type { RateLimiter } from '../resources/rate-limiters.js';
+import { holderOf, sinceOf } from '../resources/tickets.js';
+import type { ProcessId, ResourceId, Symptom } from '../views.js';
+
+/** The resources for which a process can be seen waiting. A latch and a gate have no keys for their waiters. */
+export interface Blockers {
+  readonly lines: readonly WaitQueue[];
+  readonly barriers: readonly Barrier[];
+  readonly rateLimiters: readonly RateLimiter[];
+}
+
+/** Some task of a process is waiting for a resource. etcd does not show which task. */
+export interface Wait {
+  readonly resource: ResourceId;
+  readonly process: Holder;
+  readonly since: number;
+  /** The create revision of the ticket, which orders the wait among the other keys of the process. */
+  readonly revision: bigint;
+  /** The tickets of a lock's holders. */
+  readonly holders: readonly KeyValue[];
+}
+
+/** The waits of each process, by `processKey`, oldest first. */
+export type Waits = ReadonlyMap<string, readonly Wait[]>;
+
+/** Indexes all waits. Standing by in an election is no wait. */
+export function waitsByProcess({ lines, barriers, rateLimiters }: Blockers): Waits {
+  const byProcess = new Map<string, Wait[]>();
+  const add = (
+    resource: ResourceId,
+    tickets: readonly KeyValue[],
+    holders: readonly KeyValue[] = [],
+  ): void => {
+    for (const ticket of tickets) {
+      const [process, since] = [holderOf(ticket), sinceOf(ticket)];
+      if (!process || since === undefined) continue;
+      const key = processKey(process);
+      const waits = byProcess.get(key) ?? [];
+      waits.push({ resource, process, since, revision: ticket.createRevision, holders });
+      byProcess.set(key, waits);
+    }
+  };
+  for (const line of lines)
+    if (line.waiters.length > 0 && line.kind !== 'election') add(line, line.waiters, line.holders);
+  for (const barrier of barriers)
+    if (barrier.kind !== 'latch' && barrier.phase !== 'inside') add(barrier, barrier.parties);
+  for (const limiter of rateLimiters) add(limiter, limiter.waiters);
+  for (const waits of byProcess.values()) waits.sort((a, b) => Number(a.revision - b.revision));
+  return byProcess;
+}
+
+/** Yields the waits that a process started after a revision, oldest first. */
+export function* waitsAfter(
+  waits: Waits,
+  process: ProcessId,
+  revision: bigint,
+): Generator<Wait, void, undefined> {
+  const own = waits.get(processKey(process)) ?? [];
+  for (let i = countWhile(own, (wait) => wait.revision <= revision); i < own.length; i++) {
+    const wait = own[i];
+    if (wait) yield wait;
+  }
+}
+
+/** Returns the cause and title for handlers that wait for a resource. */
+export function blockageBy({ kind }: ResourceId): Pick<Symptom, 'cause' | 'title'> {
+  if (kind === 'rateLimiter') return { cause: 'rate-limited', title: 'Probably rate-limited' };
+  return kind === 'cyclicBarrier' || kind === 'doubleBarrier'
+    ? { cause: 'blocked-by-barrier', title: 'Probably blocked by a barrier' }
+    : { cause: 'blocked-by-lock', title: 'Probably blocked by a lock' };
+}
+
+/** Describes a resource for a message, such as `lock orders/42`. */
+export function resourceText({ kind, name }: ResourceId): string {
+  return `${nouns[kind]} ${name}`;
+}
+
+const nouns: Readonly<Record<ResourceId['kind'], string>> = {
+  ...{ mutex: 'lock', rwLock: 'lock', semaphore: 'semaphore', election: 'election' },
+  ...{ cyclicBarrier: 'barrier', doubleBarrier: 'barrier', latch: 'latch', gate: 'gate' },
+  ...{ queue: 'queue', group: 'group', rateLimiter: 'rate limiter' },
+};

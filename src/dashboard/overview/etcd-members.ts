@@ -1,0 +1,92 @@
+import { isConclaveError } from '../../base/errors.js';
+import { isDenied } from '../../store/request/rejections.js';
+import { statusDeniedMs } from '../../store/storage-monitor.js';
+import type { Store } from '../../store/store.js';
+import type { EtcdMemberView, StoreView } from './views.js';
+
+/** The status of the etcd members. There are none in memory, or if the user may not request it. */
+export type EtcdState = Pick<StoreView, 'members' | 'memberCount' | 'alarms'>;
+
+/** The status at one endpoint. It has no id if the endpoint is unreachable or in another cluster. */
+type MemberStatus = Omit<EtcdMemberView, 'name'> & { readonly id?: bigint };
+
+const timeoutMs = 2_000;
+
+/** When each client may request the status again, after etcd denied it. The alarms remain readable. */
+const deniedUntil = new WeakMap<Store, number>();
+
+export const unknownEtcd: EtcdState = { members: [], alarms: [] };
+
+/**
+ * Queries only the configured endpoints, because the addresses that members advertise may be unreachable from
+ * here. Never rejects.
+ *
+ * @param before the previous state. An unreachable member keeps its name, which is also the label of its metrics
+ */
+export async function readEtcdState(store: Store, before: EtcdState): Promise<EtcdState> {
+  let statuses = await readAll(store);
+  if (statuses.length === 0 && !isStatusDenied(store)) return unknownEtcd;
+  const [list, raised] = await Promise.all([
+    store.cluster.list({ linearizable: false, timeoutMs }).catch(() => undefined),
+    store.maintenance.alarms({ timeoutMs }).catch(() => undefined),
+  ]);
+  // The first call loads the client for administration, which on a busy machine takes all of its time.
+  if (list && before === unknownEtcd && statuses.some(({ id }) => id === undefined))
+    statuses = await readAll(store);
+  const named = (list?.members ?? []).filter(({ name }) => name !== '');
+  const members = new Map<string, EtcdMemberView>(); // several endpoints may reach one member
+  for (const { id, ...status } of statuses) {
+    const { address } = status;
+    const known =
+      named.find((member) => member.id === id) ??
+      before.members.find((member) => member.address === address) ??
+      named.find(({ clientUrls }) => clientUrls.includes(address));
+    const name = known?.name ?? address;
+    if (members.get(name)?.error === undefined) members.set(name, { name, ...status });
+  }
+  return {
+    ...before, // a failed request leaves its part unchanged
+    members: [...members.values()],
+    ...(list && { memberCount: list.members.length }),
+    ...(raised && { alarms: [...new Set(raised.alarms.map(({ type }) => type))] }),
+  };
+}
+
+function isStatusDenied(store: Store): boolean {
+  const until = deniedUntil.get(store);
+  return until !== undefined && store.runtime.now() < until;
+}
+
+async function readAll(store: Store): Promise<readonly MemberStatus[]> {
+  if (isStatusDenied(store)) return [];
+  const statuses = await Promise.all(store.endpoints.map((endpoint) => readStatus(store, endpoint)));
+  return statuses.filter((status) => status !== undefined);
+}
+
+/** @returns undefined if the backend has no status, or the user may not request it */
+async function readStatus(store: Store, address: string): Promise<MemberStatus | undefined> {
+  try {
+    // `errors` is omitted, because it repeats the alarms of the whole cluster.
+    const { header, leader, version, dbSizeBytes, dbSizeQuotaBytes } = await store.maintenance.status({
+      endpoint: address,
+      timeoutMs,
+    });
+    if (store.identity.isOther(header.clusterId)) {
+      const error = `belongs to another cluster (${header.clusterId.toString(16)})`;
+      return { address, isLeader: false, version, error };
+    }
+    return {
+      id: header.memberId,
+      address,
+      isLeader: header.memberId === leader,
+      version,
+      databaseBytes: Number(dbSizeBytes),
+      ...(dbSizeQuotaBytes !== undefined && { quotaBytes: Number(dbSizeQuotaBytes) }),
+      ...(leader === 0n && { error: 'no leader' }),
+    };
+  } catch (error) {
+    if (isDenied(error)) deniedUntil.set(store, store.runtime.now() + statusDeniedMs);
+    if (!isConclaveError(error, 'UNAVAILABLE')) return undefined;
+    return { address, isLeader: false, error: 'unreachable' };
+  }
+}

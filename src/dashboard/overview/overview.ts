@@ -1,0 +1,29 @@
+import type { Conclave } from '../../client/conclave.js';
+import type { View, ViewRequest } from './views.js';
+
+export interface OverviewOptions {
+  /** The only namespaces that are read. Views of other namespaces are empty. @default all readable ones */
+  readonly namespaces?: readonly string[];
+}
+
+/**
+ * A read model of all namespaces in etcd. One cache, kept current by watches, serves all readers. Nothing is
+ * read or watched while it is not in use.
+ */
+export interface Overview extends AsyncDisposable {
+  /**
+   * Returns a view. While etcd is unavailable, it has the last known state, and `summary.store` reports that.
+   *
+   * @throws TypeError or RangeError for an invalid request; AuthError; ClosedError
+   */
+  read(request: ViewRequest): Promise<View>;
+  /**
+   * Yields a view, and then each change of it, at most four times per second. Continues while etcd is
+   * unavailable, and ends when the signal aborts or the overview closes.
+   *
+   * @throws the same errors as `read`
+   */
+  watch(request: ViewRequest, signal: AbortSignal): AsyncIterable<View>;
+}
+
+export type OpenOverview = (conclave: Conclave, options?: OverviewOptions) => Overview;

@@ -1,0 +1,148 @@
+import { toText } from '../../../base/bytes.js';
+import { exactDurationText } from '../../../base/format.js';
+import type { Conclave } from '../../../client/conclave.js';
+import { QueueLayout } from '../../../queue/model/keys.js';
+import { outcomeAt } from '../../../queue/model/location.js';
+import { letterIn } from '../../../queue/read/dead-letter.js';
+import { type ListedJob, listJobs } from '../../../queue/read/jobs.js';
+import type { Schedule } from '../../../queue/schedule/schedule.js';
+import { get, prefix } from '../../../store/model/operations.js';
+import type { KeyValue } from '../../../store/model/results.js';
+import { type DatedKey, maxScannedKeys, newestFirst, newestKeys } from '../queues/newest-keys.js';
+import type { QueueState } from '../queues/queue-state.js';
+import { readInBatches } from '../queues/read-in-batches.js';
+import type { JobView, ListedState, Page, QueueRequest, ScheduleView } from '../views.js';
+import { JobValueCache } from './job-value-cache.js';
+import { deadLetterView, jobView, outcomeView, timeField, unlessNewerVersion } from './job-views.js';
+import type { PageReader } from './page-cache.js';
+
+const jobsPerPage = 20;
+/** Matches the cursor of a list that is ordered by time: a mod revision and a key. */
+const timeCursor = /^(\d{1,19}) (.+)$/s;
+
+export interface JobListRequest extends Pick<QueueRequest, 'after' | 'order' | 'errorGroup'> {
+  readonly queue: QueueState;
+  readonly state: ListedState;
+}
+
+type Jobs = Omit<Page<JobView>, 'count'>;
+
+/** The part of a queue's page that is read on demand. A field is undefined if a newer version wrote its data. */
+export interface JobList {
+  readonly schedules: readonly ScheduleView[] | undefined;
+  readonly jobs: Jobs | undefined;
+  readonly completedCount: number;
+  /** Set if `jobs` lists dead letters by time. */
+  readonly order?: 'newest';
+}
+
+/** Reads one page of the jobs of a queue. A refresh transfers only the values that have changed. */
+export class JobListReader implements PageReader<JobListRequest, JobList> {
+  readonly #conclave: Conclave;
+  readonly #values = new JobValueCache();
+
+  constructor(conclave: Conclave) {
+    this.#conclave = conclave;
+  }
+
+  /** @throws the same errors as `Queue.jobs`; RangeError for an `after` of another list */
+  async read(request: JobListRequest): Promise<JobList> {
+    const { namespace, name } = request.queue;
+    const layout = new QueueLayout(namespace, name);
+    await using client = this.#conclave.inNamespace(namespace);
+    const [schedules, jobs, { count }] = await Promise.all([
+      client.queue(name).schedules().catch(unlessNewerVersion),
+      this.#jobs(layout, request).catch(unlessNewerVersion),
+      client.store.get(prefix(layout.results), { countOnly: true }),
+    ]);
+    return {
+      schedules: schedules?.map(scheduleView),
+      jobs,
+      completedCount: count,
+      ...(listsDeadLettersByTime(request) && { order: 'newest' }),
+    };
+  }
+
+  async #jobs(layout: QueueLayout, request: JobListRequest): Promise<Jobs> {
+    const { queue, state, after, errorGroup } = request;
+    if (state === 'completed')
+      return this.#page(await this.#newestOutcomes(layout, queue), after, (kv) => outcomeView(outcomeAt(kv)));
+    if (listsDeadLettersByTime(request)) {
+      const { keys, summaries } = queue.deadLetters;
+      const listed =
+        errorGroup === undefined ? keys : summaries.filter(({ pattern }) => pattern === errorGroup);
+      return this.#page(listed, after, (kv) => deadLetterView(letterIn(kv)));
+    }
+    const options = { state, after, limit: jobsPerPage };
+    const { jobs, next } = await listJobs(this.#conclave.store, layout, options, (...args) =>
+      this.#values.read(...args),
+    );
+    return { rows: jobs.flatMap(rowsOf), ...(next !== undefined && { next }) };
+  }
+
+  /** The scan may not cover all outcomes, so the jobs that were seen finishing are looked up as well. */
+  async #newestOutcomes(layout: QueueLayout, { recentlyFinished }: QueueState): Promise<readonly DatedKey[]> {
+    const { store } = this.#conclave;
+    const scanned = await newestKeys(store, layout.results);
+    const unscanned = new Set(
+      recentlyFinished.map((body) => layout.results + toText(body).slice(layout.jobs.length)),
+    );
+    for (const { key } of scanned) unscanned.delete(key);
+    const found = await readInBatches(
+      store,
+      [...unscanned].map((key) => get(key, { keysOnly: true })),
+    );
+    const recent = found
+      .flatMap(({ kvs }) => kvs)
+      .map(({ key, modRevision }) => ({ key: toText(key), modRevision }));
+    return [...recent, ...scanned].sort(newestFirst);
+  }
+
+  /** @param keys newest first. Keys that have been deleted since are skipped */
+  async #page(
+    keys: readonly DatedKey[],
+    after: string | undefined,
+    rowOf: (kv: KeyValue) => JobView,
+  ): Promise<Jobs> {
+    const cursor = after === undefined ? undefined : parseCursor(after);
+    const rest = cursor ? keys.filter((key) => newestFirst(key, cursor) > 0) : keys;
+    const reads = rest.slice(0, jobsPerPage).map(({ key }) => [get(key)]);
+    const values = await this.#values.read(this.#conclave.store, reads);
+    const last = values.length < rest.length ? rest[values.length - 1] : undefined;
+    return {
+      rows: values.flatMap(([kv]) => (kv ? rowOf(kv) : [])),
+      ...(last && { next: `${last.modRevision} ${last.key}` }),
+    };
+  }
+}
+
+/**
+ * The list by id reaches all jobs, so it replaces the list by time if there are too many to order, or if they
+ * have not been ordered yet.
+ */
+function listsDeadLettersByTime({ queue, state, after, order, errorGroup }: JobListRequest): boolean {
+  if (state !== 'dead') return false;
+  if (errorGroup !== undefined) return true;
+  if (order !== 'newest') return false;
+  // A later page keeps the order of its cursor.
+  if (after !== undefined) return timeCursor.test(after);
+  return queue.jobs.dead <= maxScannedKeys && queue.deadLetters.keys.length > 0;
+}
+
+function parseCursor(after: string): DatedKey {
+  const [, revision, key] = timeCursor.exec(after) ?? [];
+  if (revision === undefined || key === undefined)
+    throw new RangeError('after must be the `next` value of a previous page of the same list');
+  return { key, modRevision: BigInt(revision) };
+}
+
+function rowsOf(job: ListedJob): readonly JobView[] {
+  if (job.state === 'completed' || job.state === 'cancelled') return [];
+  return [job.state === 'dead' ? deadLetterView(job) : jobView(job)];
+}
+
+function scheduleView({ name, cron, timeZone, everyMs, next }: Schedule): ScheduleView {
+  const timing =
+    cron === undefined ? `every ${exactDurationText(everyMs ?? 0)}` : [cron, timeZone].join(', ');
+  return { name, timing, ...timeField('next', next) };
+}

@@ -1,0 +1,76 @@
+import { isConclaveError } from '../../../base/errors.js';
+import { errorDetailLines } from '../../../base/format.js';
+import { toDate } from '../../../base/runtime.js';
+import type { FailedAttempt } from '../../../queue/model/attempts.js';
+import type { OutcomeLocation } from '../../../queue/model/location.js';
+import type { DeadLetter } from '../../../queue/read/dead-letter.js';
+import type { JobInfo } from '../../../queue/read/job-info.js';
+import type { JobView } from '../views.js';
+
+/** The length to which values are truncated in a list. */
+const maxListedLength = 2_000;
+
+export function jobView(job: JobInfo, maxLength: number = maxListedLength): JobView {
+  const { id, state, value, priority, group, enqueuedAt, runAt, after, running } = job;
+  const { attempts, failures, crashes, errors, nextRun } = job;
+  return {
+    ...{ id, state, value: jsonOf(value, maxLength), priority, attempts, failures, crashes },
+    ...(group !== undefined && { group }),
+    ...timeField('enqueuedAt', enqueuedAt),
+    ...timeField('runAt', runAt),
+    ...(after && { after }),
+    ...(nextRun && { nextValue: jsonOf(nextRun.value, maxLength) }),
+    errors: errors.map(errorView),
+    ...(running?.holder && { worker: running.holder }),
+    ...(running?.since !== undefined && { runningSince: running.since }),
+    ...(running?.progress !== undefined && { progress: jsonOf(running.progress) }),
+  };
+}
+
+export function deadLetterView(letter: DeadLetter, maxLength: number = maxListedLength): JobView {
+  const { id, value, reason, error, errors, attempts, enqueuedAt, diedAt } = letter;
+  const known = errors.length > 0 ? errors.map(errorView) : [{ attempt: attempts, error: error ?? reason }];
+  return {
+    ...{ id, state: 'dead', value: jsonOf(value, maxLength), priority: 0 },
+    ...{ attempts, failures: attempts, crashes: 0, errors: known },
+    ...timeField('enqueuedAt', enqueuedAt),
+    ...timeField('diedAt', diedAt),
+  };
+}
+
+/** The value and the attempts of a finished job are not retained. */
+export function outcomeView(outcome: OutcomeLocation, maxLength: number = maxListedLength): JobView {
+  const { id, state, result, finishedAt = 0 } = outcome;
+  return {
+    ...{ id, state, value: '', priority: 0, attempts: 0, failures: 0, crashes: 0, errors: [] },
+    ...(result !== undefined && { result: jsonOf(result, maxLength) }),
+    ...timeField('finishedAt', toDate(finishedAt)),
+  };
+}
+
+function errorView(failure: FailedAttempt): JobView['errors'][number] {
+  const { attempt, failedAt, error = 'no reason given' } = failure;
+  const details = errorDetailLines(failure).join('\n');
+  return { attempt, ...timeField('at', failedAt), error, ...(details !== '' && { details }) };
+}
+
+/** Omits an invalid time, and the Unix epoch, which stands for an unreadable one. */
+export function timeField<Name extends string>(
+  name: Name,
+  time: Date | undefined,
+): { readonly [N in Name]?: string } {
+  const at = time?.getTime() ?? 0;
+  return at > 0 ? ({ [name]: time?.toISOString() } as { readonly [N in Name]?: string }) : {};
+}
+
+export function jsonOf(value: unknown, maxLength: number = maxListedLength): string {
+  const text = JSON.stringify(value) as string | undefined;
+  if (text === undefined || text.length <= maxLength) return text ?? '';
+  return `${text.slice(0, maxLength)}…`;
+}
+
+/** Handles the error of reading data that a newer version wrote. */
+export function unlessNewerVersion(error: unknown): undefined {
+  if (isConclaveError(error, 'CONFLICT')) return undefined;
+  throw error;
+}

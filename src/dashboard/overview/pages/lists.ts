@@ -1,0 +1,164 @@
+import type { KeyValue } from '../../../store/model/results.js';
+import { compareIds, compareStrings, idOf, processKey } from '../resource-id.js';
+import { barrierView } from '../resources/barriers.js';
+import { lineView } from '../resources/wait-queues.js';
+import { rateLimiterView } from '../resources/rate-limiters.js';
+import { holderOf } from '../resources/tickets.js';
+import type { Snapshot } from '../snapshot.js';
+import type { ListName, ListRequest, ListRows, Page, ResourceId, TopRows } from '../views.js';
+import { processesIn } from './processes.js';
+import { maxInRow, queueView, withProblem } from './rows.js';
+
+const rowsPerPage = 100;
+const maxTopRows = 20;
+const ranks = { critical: 0, warning: 1, none: 2 } as const;
+
+/** The items of a list that match a request, in order. Only the items that are shown become rows. */
+interface Matches<Item, Row> {
+  readonly items: readonly Item[];
+  readonly rowOf: (item: Item) => Row;
+  /** Among the top rows, a lower rank and then a greater size come first. */
+  readonly rankOf: (item: Item) => number;
+  readonly sizeOf: (item: Item) => number;
+  readonly cursorOf: (item: Item) => string;
+  /** Returns a function that checks whether an item follows a cursor. */
+  readonly follows: (cursor: string) => (item: Item) => boolean;
+}
+
+type Select = <Item, Row>(matches: Matches<Item, Row>) => Page<Row>;
+type Lists = { readonly [Name in ListName]: () => Page<ListRows[Name]> };
+
+/** Returns a page of a list, ordered by namespace and name. @throws RangeError for an invalid `after` */
+export function listPage<Name extends ListName>(
+  snapshot: Snapshot,
+  name: Name,
+  request: ListRequest,
+): Page<ListRows[Name]> {
+  const { after } = request;
+  return listsOf(snapshot, request, ({ items, rowOf, cursorOf, follows }) => {
+    const start = after === undefined ? 0 : items.findIndex(follows(after));
+    const page = start < 0 ? [] : items.slice(start, start + rowsPerPage);
+    const last = page.at(-1);
+    const next = last !== undefined && last !== items.at(-1) && { next: cursorOf(last) };
+    return { rows: page.map(rowOf), count: items.length, ...next };
+  })[name]();
+}
+
+/** Returns the most important rows of each list. */
+export function topRows(snapshot: Snapshot, request: ListRequest): TopRows {
+  const lists = listsOf(snapshot, request, ({ items, rowOf, rankOf, sizeOf }) => {
+    const ranked = items
+      .map((item) => ({ item, rank: rankOf(item), size: sizeOf(item) }))
+      .sort((a, b) => a.rank - b.rank || b.size - a.size); // stable, so ties stay in name order
+    return { rows: ranked.slice(0, maxTopRows).map(({ item }) => rowOf(item)), count: items.length };
+  });
+  return {
+    ...{ locks: lists.locks(), elections: lists.elections(), queues: lists.queues() },
+    ...{ groups: lists.groups(), gates: lists.gates(), barriers: lists.barriers() },
+    ...{ rateLimiters: lists.rateLimiters(), processes: lists.processes() },
+  };
+}
+
+/** How to search and show one kind of resource. */
+interface Traits<Item, Row> {
+  /** Returns the names of the processes that the search also matches. */
+  readonly namesOf: (item: Item) => readonly (string | undefined)[];
+  readonly sizeOf: (item: Item) => number;
+  readonly rowOf: (item: Item) => Row;
+}
+
+function listsOf(snapshot: Snapshot, { namespace, search = '' }: ListRequest, select: Select): Lists {
+  const wanted = search.trim().toLowerCase();
+  const matches = (name: string | undefined): boolean => name?.toLowerCase().includes(wanted) ?? false;
+  const resources = <Item extends ResourceId, Row extends ResourceId>(
+    all: readonly Item[],
+    { namesOf, sizeOf, rowOf }: Traits<Item, Row>,
+  ): Page<Row> =>
+    select({
+      items: all.filter(
+        (item) =>
+          (namespace === undefined || item.namespace === namespace) &&
+          (wanted === '' || matches(item.name) || namesOf(item).some(matches)),
+      ),
+      rowOf: (item) => withProblem(snapshot, rowOf(item)),
+      rankOf: (item) => ranks[snapshot.severityOf(item) ?? 'none'],
+      ...{ sizeOf, cursorOf: idOf, follows: followsResource },
+    });
+  const lines = (isElection: boolean): Page<ListRows['locks']> =>
+    resources(
+      snapshot.lines.filter(({ kind }) => (kind === 'election') === isElection),
+      {
+        namesOf: ({ holders, waiters }) => namesIn([...holders, ...waiters]),
+        sizeOf: ({ waiters }) => waiters.length,
+        rowOf: (line) => lineView(line, maxInRow),
+      },
+    );
+  return {
+    locks: () => lines(false),
+    elections: () => lines(true),
+    queues: () =>
+      resources(snapshot.queues, {
+        namesOf: ({ paused, activity }) => [
+          paused && holderOf(paused)?.name,
+          ...activity.workers.map(({ holder }) => holder?.name),
+        ],
+        sizeOf: ({ jobs }) => Object.values(jobs).reduce((sum, count) => sum + count, 0),
+        rowOf: (queue) => ({
+          ...queueView(queue),
+          causes: [...new Set(snapshot.problemsOf(queue).map(({ cause }) => cause))],
+        }),
+      }),
+    groups: () =>
+      resources(snapshot.groups, {
+        namesOf: ({ members }) => members.flatMap(({ id, holder }) => [id, holder?.name]),
+        sizeOf: ({ memberCount }) => memberCount,
+        rowOf: (group) => ({ ...group, members: group.members.slice(0, maxInRow) }),
+      }),
+    gates: () =>
+      resources(snapshot.gates, {
+        namesOf: ({ closedBy }) => [closedBy?.name],
+        sizeOf: () => 0,
+        rowOf: (gate) => gate,
+      }),
+    barriers: () =>
+      resources(snapshot.barriers, {
+        namesOf: ({ parties }) => namesIn(parties),
+        sizeOf: ({ phase, parties }) => (phase === 'open' ? -1 : parties.length),
+        rowOf: (barrier) => barrierView(barrier, maxInRow),
+      }),
+    rateLimiters: () =>
+      resources(snapshot.rateLimiters, {
+        namesOf: ({ waiters }) => namesIn(waiters),
+        sizeOf: ({ waiters }) => waiters.length,
+        rowOf: (limiter) => rateLimiterView(limiter, maxInRow),
+      }),
+    processes: () =>
+      select({
+        items: processesIn(snapshot).filter(
+          ({ name, host, namespaces }) =>
+            (namespace === undefined || namespaces.includes(namespace)) && (matches(name) || matches(host)),
+        ),
+        rowOf: (process) => process,
+        rankOf: ({ waitCount }) => -waitCount,
+        sizeOf: ({ holdCount, jobCount }) => holdCount + jobCount,
+        cursorOf: processKey,
+        follows: (cursor) => (process) => compareStrings(processKey(process), cursor) > 0,
+      }),
+  };
+}
+
+function namesIn(tickets: readonly KeyValue[]): readonly (string | undefined)[] {
+  return tickets.map((ticket) => holderOf(ticket)?.name);
+}
+
+function followsResource(cursor: string): (item: ResourceId) => boolean {
+  try {
+    const [namespace, name, kind] = JSON.parse(cursor) as unknown[];
+    const last = { namespace, name, kind } as ResourceId;
+    if (Object.values(last).every((part) => typeof part === 'string'))
+      return (item) => compareIds(item, last) > 0;
+  } catch {
+    // Rejected below, like any other invalid cursor.
+  }
+  throw new RangeError('after must be the `next` value of a previous page');
+}

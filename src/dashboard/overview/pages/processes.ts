@@ -1,0 +1,93 @@
+import { isoTime } from '../../../base/runtime.js';
+import type { KeyValue } from '../../../store/model/results.js';
+import { problemOf } from '../diagnosis/root-causes.js';
+import type { Wait } from '../diagnosis/waits.js';
+import { compareStrings, isSameProcess, processKey, resourceOf } from '../resource-id.js';
+import { holdersOf, ticketView } from '../resources/tickets.js';
+import type { Snapshot } from '../snapshot.js';
+import type { ProcessDetails, ProcessId, ProcessView, WaitView } from '../views.js';
+import { maxInRow, maxOnPage } from './rows.js';
+
+/** Lists the processes that have a session, ordered by `processKey`. */
+export function processesIn({ holders, lines, queues, waits }: Snapshot): readonly ProcessView[] {
+  const byKey = new Map<
+    string,
+    ProcessId & { namespaces: Set<string>; holdCount: number; jobCount: number }
+  >();
+  const byLease = new Map(
+    [...holders].map(([lease, { name, host, pid, ns }]) => {
+      const key = processKey({ name, host, pid });
+      const process = byKey.get(key) ?? { name, host, pid, namespaces: new Set(), holdCount: 0, jobCount: 0 };
+      byKey.set(key, process);
+      process.namespaces.add(ns);
+      return [lease, process];
+    }),
+  );
+  const count = (keys: readonly { readonly lease: bigint }[], field: 'holdCount' | 'jobCount'): void => {
+    for (const { lease } of keys) {
+      const process = byLease.get(lease);
+      if (process) process[field]++;
+    }
+  };
+  for (const line of lines) count(line.holders, 'holdCount');
+  for (const { activity } of queues) count(activity.claims, 'jobCount');
+  return [...byKey]
+    .sort(([a], [b]) => compareStrings(a, b))
+    .map(([key, process]) => ({
+      ...{ ...process, namespaces: [...process.namespaces].sort() },
+      waitCount: waits.get(key)?.length ?? 0,
+    }));
+}
+
+/** Returns what a process holds, waits for and runs. */
+export function processDetails(snapshot: Snapshot, { name, host, pid }: ProcessId): ProcessDetails {
+  const id = { name, host, pid };
+  const { lines, queues, groups, rootCauses } = snapshot;
+  const isOwner = (process: ProcessId | undefined): boolean => isSameProcess(process, id);
+  const leases = new Set(
+    [...snapshot.holders].filter(([, holder]) => isOwner(holder)).map(([lease]) => lease),
+  );
+  const isOwn = ({ lease }: Pick<KeyValue, 'lease'>): boolean => leases.has(lease);
+  const holds = lines
+    .flatMap((line) => line.holders.filter(isOwn).map((ticket) => ({ line, ticket })))
+    .sort((a, b) => b.line.waiters.length - a.line.waiters.length);
+  const claims = queues
+    .flatMap((queue) => queue.activity.claims.filter(isOwn).map((claim) => ({ queue, ...claim })))
+    .sort((a, b) => Number(a.revision - b.revision));
+  const roles = [
+    ...queues.filter(({ activity }) => activity.workers.some(({ holder }) => isOwner(holder))),
+    ...groups.filter(({ members }) => members.some(({ holder }) => isOwner(holder))),
+    ...lines.filter(({ kind, waiters }) => kind === 'election' && waiters.some(isOwn)),
+  ];
+  const waits = snapshot.waits.get(processKey(id)) ?? [];
+  return {
+    ...{ ...id, namespaces: processesIn(snapshot).find(isOwner)?.namespaces ?? [] },
+    ...{ holdCount: holds.length, waitCount: waits.length, jobCount: claims.length },
+    holds: holds.slice(0, maxOnPage).map(({ line, ticket }) => ({
+      resource: resourceOf(line),
+      ticket: ticketView(line.kind, ticket),
+      waiterCount: line.waiters.length,
+    })),
+    waits: waits.slice(0, maxOnPage).map((wait) => waitView(snapshot, wait)),
+    jobs: claims.slice(0, maxOnPage).map((claim) => ({
+      ...{ queue: resourceOf(claim.queue), id: claim.id },
+      ...(claim.details && { since: isoTime(claim.details.since) }),
+    })),
+    roles: roles.slice(0, maxOnPage).map(resourceOf),
+    problems: rootCauses
+      .filter(({ finding, consequences }) =>
+        [finding, ...consequences].some(({ processes }) => processes?.some(isOwner)),
+      )
+      .slice(0, maxOnPage)
+      .map((root) => problemOf(root)),
+  };
+}
+
+export function waitView({ problemsOf }: Snapshot, { resource, since, holders }: Wait): WaitView {
+  const [problem] = problemsOf(resource);
+  return {
+    ...{ resource: resourceOf(resource), since: isoTime(since) },
+    holders: holdersOf(holders.slice(0, maxInRow)).map(({ name, host, pid }) => ({ name, host, pid })),
+    ...(problem && { problem }),
+  };
+}

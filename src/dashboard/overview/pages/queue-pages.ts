@@ -1,0 +1,192 @@
+import { encodeName } from '../../../base/keys.js';
+import { isoTime } from '../../../base/runtime.js';
+import type { Conclave } from '../../../client/conclave.js';
+import type { Worker } from '../queues/activity.js';
+import { backlogOf, type QueueState } from '../queues/queue-state.js';
+import { idOf, isSame, resourceOf } from '../resource-id.js';
+import type { Snapshot } from '../snapshot.js';
+import type {
+  Cause,
+  JobLink,
+  ListedState,
+  ListRequest,
+  Problem,
+  QueueRequest,
+  ResourceId,
+  View,
+  WorkerView,
+} from '../views.js';
+import { type JobPage, JobReader, type JobRequest } from './job-details.js';
+import { readJobLinks } from './job-links.js';
+import { type JobList, JobListReader, type JobListRequest } from './job-list.js';
+import { PageCache, type PageReader } from './page-cache.js';
+import { waitView } from './processes.js';
+import { emptyQueueView, maxOnPage, queueView, withProblem } from './rows.js';
+
+const maxErrorGroups = 20;
+/** The number of queues in which a job id is looked up. */
+const maxSearchedQueues = 500;
+
+/** The state whose jobs show each cause best. */
+const statesByCause: Partial<Record<Cause, readonly ListedState[]>> = {
+  'hung-handlers': ['running'],
+  'blocked-by-lock': ['running'],
+  'blocked-by-barrier': ['running'],
+  'dead-dependency': ['dead'],
+  'dead-letters': ['dead'],
+  failing: ['delayed', 'dead'],
+};
+const usualStates = ['ready', 'running', 'grouped', 'delayed', 'held', 'dead'] as const;
+
+/**
+ * Builds the views that read jobs from etcd. Only queues in the snapshot are read, so no request reaches
+ * beyond the namespaces that are shown.
+ */
+export class QueuePages {
+  readonly #lists: PageCache<JobListRequest, JobList>;
+  readonly #jobs: PageCache<JobRequest, JobPage>;
+  readonly #searches: PageCache<readonly JobRequest[], readonly JobLink[]>;
+
+  constructor(conclave: Conclave, closing: AbortSignal) {
+    const { store } = conclave;
+    const search: PageReader<readonly JobRequest[], JobLink[]> = {
+      read: (jobs) => readJobLinks(store, jobs),
+    };
+    this.#lists = new PageCache(store.runtime, () => new JobListReader(conclave));
+    this.#jobs = new PageCache(store.runtime, () => new JobReader(store, closing));
+    this.#searches = new PageCache(store.runtime, () => search);
+  }
+
+  /** @throws AuthError; RangeError for an `after` of another list */
+  async queue(snapshot: Snapshot, request: QueueRequest): Promise<View & { readonly view: 'queue' }> {
+    const { thing, after, order, errorGroup } = request;
+    // A cursor belongs to one state, which is the default unless the request names it.
+    const wanted = (request.state === 'auto' && after !== undefined ? undefined : request.state) ?? 'ready';
+    const queue = snapshot.queues.find((each) => isSame(each, thing));
+    const diagnosed = snapshot.problemsOf(thing);
+    const readList = async (state: ListedState): Promise<JobList | undefined> => {
+      const id = JSON.stringify([
+        idOf(thing),
+        state,
+        after,
+        ...(state === 'dead' ? [order, errorGroup] : []),
+      ]);
+      return queue && read(this.#lists, snapshot, { id, input: { ...request, queue, state } });
+    };
+    let state = wanted === 'auto' ? ((queue && relevantState(queue, diagnosed)) ?? 'completed') : wanted;
+    const list = await readList(state);
+    if (wanted === 'auto' && state === 'completed' && !list?.completedCount) state = 'ready';
+    const { schedules = [], jobs = { rows: [] }, completedCount = 0 } = list ?? {};
+    const problems =
+      list && !(list.jobs && list.schedules)
+        ? [...diagnosed, newerVersion(thing, list.jobs ? 'the schedules' : 'the jobs')]
+        : diagnosed;
+    const view = queue ? queueView(queue) : emptyQueueView(thing);
+    const { groups = [], summaries = [] } = queue?.deadLetters ?? {};
+    const counts = { ...view.jobs, completed: completedCount };
+    const isFiltered = state === 'dead' && errorGroup !== undefined;
+    const count = isFiltered ? (groups.find(({ id }) => id === errorGroup)?.count ?? 0) : counts[state];
+    return {
+      ...{ view: 'queue', summary: snapshot.summary, problems, schedules, state, completedCount },
+      queue: { ...view, ...(problems[0] && { problem: problems[0] }) },
+      workers: (queue?.activity.workers ?? []).slice(0, maxOnPage).map(workerView),
+      jobs: { ...jobs, count },
+      ...((queue ? !list?.jobs : mayBeMissing(snapshot, thing)) && { isUnread: true }),
+      ...(list?.order && { order: list.order }),
+      errorGroups: groups.slice(0, maxErrorGroups),
+      groupedCount: summaries.length,
+    };
+  }
+
+  /** @throws AuthError */
+  async job(snapshot: Snapshot, resource: ResourceId, id: string): Promise<View> {
+    const queue = snapshot.queues.find((each) => isSame(each, resource));
+    const input = { queue: resourceOf(resource), id };
+    const page = queue && (await read(this.#jobs, snapshot, { id: JSON.stringify(input), input }));
+    const { job, isUnreadable } = page ?? {};
+    const view = withProblem(snapshot, queue ? queueView(queue) : emptyQueueView(resource));
+    const stalled = snapshot.stalled.find((each) => each.queue === queue && each.id === id);
+    const blockedBy = job?.state === 'running' && stalled?.wait && waitView(snapshot, stalled.wait);
+    return {
+      ...{ view: 'job', summary: snapshot.summary, id },
+      queue: { ...view, ...(isUnreadable && { problem: newerVersion(resource, `job ${id}`) }) },
+      ...((queue ? !page || isUnreadable : mayBeMissing(snapshot, resource)) && { isUnread: true }),
+      ...(job && { job: { ...job, ...(blockedBy && { blockedBy }) } }),
+    };
+  }
+
+  /** Finds the jobs whose id is exactly the search term. @throws AuthError */
+  async search(snapshot: Snapshot, { namespace, search = '' }: ListRequest): Promise<readonly JobLink[]> {
+    const id = search.trim();
+    if (!isValidId(id)) return [];
+    const input = snapshot.queues
+      .filter((queue) => namespace === undefined || queue.namespace === namespace)
+      .slice(0, maxSearchedQueues)
+      .map((queue) => ({ queue, id }));
+    const jobs = await read(this.#searches, snapshot, { id: JSON.stringify([namespace, id]), input });
+    return jobs?.filter(({ state }) => state !== 'unknown') ?? [];
+  }
+}
+
+/** Does not wait for etcd while it is known to be unavailable. */
+async function read<Input, Page>(
+  cache: PageCache<Input, Page>,
+  { summary }: Snapshot,
+  { id, input }: { readonly id: string; readonly input: Input },
+): Promise<Page | undefined> {
+  return summary.store.isAnswering ? cache.read(id, input) : cache.last(id);
+}
+
+/** Returns whether a queue can exist although it is not in the snapshot. */
+function mayBeMissing({ unread }: Snapshot, queue: ResourceId): boolean {
+  return unread.some(
+    ({ namespace = queue.namespace, includesQueues }) => includesQueues && namespace === queue.namespace,
+  );
+}
+
+/** Returns the state that shows the queue's problem, or else the first state that has jobs. */
+function relevantState(queue: QueueState, [problem]: readonly Problem[]): ListedState | undefined {
+  const states = [...((problem && statesByCause[problem.cause]) ?? []), ...usualStates];
+  // Without a backlog, a job that is running now has probably finished before its page is shown.
+  const isBrief = backlogOf(queue) === 0 && (queue.durations?.usualMs ?? Infinity) < 1_000 && !problem;
+  return states.find(
+    (state) => state !== 'completed' && queue.jobs[state] > 0 && !(isBrief && state === 'running'),
+  );
+}
+
+function workerView({ holder, claims, profile = {} }: Worker): WorkerView {
+  const { concurrency, maxRunning, rate, usualMs } = profile;
+  const since = claims[0]?.details?.since;
+  return {
+    ...(holder && { holder }),
+    running: claims.length,
+    ...(since !== undefined && { runningSince: isoTime(since) }),
+    ...(concurrency !== undefined && { concurrency }),
+    ...(maxRunning !== undefined && { maxRunning }),
+    ...(rate && { rate }),
+    ...(usualMs !== undefined && { usualMs }),
+  };
+}
+
+function newerVersion(queue: ResourceId, what: string): Problem {
+  return {
+    ...{
+      cause: 'unreadable',
+      title: 'Written by a newer version',
+      severity: 'warning',
+      about: resourceOf(queue),
+    },
+    text: `cannot show ${what} of queue ${queue.name}, because a newer version of Conclave wrote the data`,
+    advice: 'Upgrade the dashboard to that version.',
+    ...{ resources: [], processes: [], consequences: [], consequenceCount: 0 },
+  };
+}
+
+function isValidId(id: string): boolean {
+  try {
+    encodeName(id);
+    return true;
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,248 @@
+import { toText } from '../../../base/bytes.js';
+import { isTime } from '../../../base/runtime.js';
+import { contentOf } from '../../../core/wait-queue/ticket-value.js';
+import type { QueueLayout } from '../../../queue/model/keys.js';
+import { runningAt, waitingAt } from '../../../queue/model/location.js';
+import { type WorkerProfile, workerProfileIn } from '../../../queue/model/worker-profile.js';
+import type { Holder } from '../../../core/session/holder.js';
+import { get, type GetOp, prefix } from '../../../store/model/operations.js';
+import type { GetResult, KeyValue } from '../../../store/model/results.js';
+import { FirstSeen } from '../first-seen.js';
+import { processKey } from '../resource-id.js';
+import { isWaitingForTokens } from '../resources/rate-limiters.js';
+import { holderOf, leaseOf, sinceOf } from '../resources/tickets.js';
+import { patternOf, shortError } from './error-groups.js';
+import { VersionCache, versionId } from './version-cache.js';
+
+/** Each running job has two keys. Beyond this many keys, jobs are only counted. */
+const maxActiveKeys = 2_000;
+/** The number of tickets that are listed of each kind, and of long-running jobs that are checked. */
+export const maxTickets = 100;
+/** The number of delayed jobs whose attempt history is read. */
+const maxRetries = 20;
+/** Younger jobs cannot count as stalled, so their steps do not matter. */
+const minStepCheckAgeMs = 30_000;
+
+/** A running job whose worker is alive. */
+export interface Claim {
+  readonly id: string;
+  readonly lease: bigint;
+  readonly revision: bigint;
+  /** Known only for the oldest `maxTickets` claims. Times are wall-clock milliseconds. */
+  readonly details?: {
+    readonly holder: Holder;
+    /** The start of the attempt. */
+    readonly since: number;
+    /** The time of the claim, or of the latest progress report or step. */
+    readonly activeAt: number;
+  };
+}
+
+/** A process that works on the queue. */
+export interface Worker {
+  readonly key: string;
+  readonly holder: Holder | undefined;
+  /** Oldest first. */
+  readonly claims: readonly Claim[];
+  /** Undefined for older releases. */
+  readonly profile: WorkerProfile | undefined;
+  /** The revision at which the profile was written. */
+  readonly revision: bigint;
+}
+
+/** A job that is waiting for another attempt. */
+export interface Retry {
+  readonly id: string;
+  readonly failures: number;
+  readonly error: string;
+  readonly pattern: string;
+}
+
+/** What the workers of a queue are doing, at one revision. */
+export interface Activity {
+  readonly runningCount: number;
+  readonly claimCount: number;
+  /** Oldest first. */
+  readonly claims: readonly Claim[];
+  readonly workers: readonly Worker[];
+  /** The number of calls that hold or wait for a `maxRunning` permit. */
+  readonly permits: number;
+  readonly isWaitingForTokens: boolean;
+  /** The failed jobs among the first delayed jobs. `isSample` means that there are more delayed jobs. */
+  readonly retries: { readonly jobs: readonly Retry[]; readonly isSample: boolean };
+}
+
+/** Reads the activity of a queue from tickets and attempt histories. It never reads the value of a job. */
+export class ActivityReader {
+  readonly #layout: QueueLayout;
+  readonly #values = new VersionCache((kv) => kv);
+  /** The revision of the previous read. A claim that is newer may be short-lived, and is not read yet. */
+  #revision: bigint | undefined;
+  /** When each step and each write of a claim was first seen. */
+  readonly #writes = new FirstSeen();
+
+  constructor(layout: QueueLayout) {
+    this.#layout = layout;
+  }
+
+  /** Returns the reads that list the keys. */
+  reads(): readonly GetOp[] {
+    const { active, waiting, permits, rate, delayed } = this.#layout;
+    const list = (start: string, limit: number): GetOp => get(prefix(start), { limit, keysOnly: true });
+    return [
+      list(active, maxActiveKeys),
+      ...[waiting, permits, rate].map((start) => list(start, maxTickets)),
+      list(delayed, maxRetries),
+    ];
+  }
+
+  /**
+   * @param results the responses to `reads`
+   * @returns the reads of the values that are not cached, and the function that takes their responses
+   */
+  prepare(
+    results: readonly GetResult[],
+    revision: bigint,
+    now: number,
+  ): { readonly reads: readonly GetOp[]; readonly finish: (responses: readonly GetResult[]) => Activity } {
+    const [active = [], idle = [], permits = [], rate = [], delayed = []] = results.map(({ kvs }) => kvs);
+    const { claims, runningCount } = claimKeysIn(this.#layout, active);
+    const previous = this.#revision ?? revision;
+    const checked = claims.slice(0, maxTickets).filter(({ claim }) => claim.createRevision <= previous);
+    // The ticket that a session wrote last has its latest profile.
+    const tickets = [...claims.map(({ claim }) => claim), ...idle, ...permits].sort(byLastWrite);
+    const newest = [...new Map(tickets.map((kv) => [kv.lease, kv])).values()].slice(0, maxTickets);
+    // A progress report overwrites the time in the claim, and then only the record has the start of the attempt.
+    const records = checked.flatMap(({ claim, record }) => (claim.version > 1n && record) || []);
+    const wanted = new Set([...checked.map(({ claim }) => claim), ...records, ...newest, ...delayed]);
+    const missing = this.#values.retain([...wanted]);
+    const old = checked.filter(
+      ({ claim }) => now - (sinceOf(this.#values.get(claim) ?? claim) ?? 0) >= minStepCheckAgeMs,
+    );
+    const reads = [
+      ...missing.map(({ key }) => get(key, { revision })),
+      ...old.map(({ bodyKey }) => get(bodyKey, { revision, keysOnly: true })),
+    ];
+    const finish = (responses: readonly GetResult[]): Activity => {
+      const found = responses.map(({ kvs }) => kvs[0]);
+      for (const kv of found.splice(0, missing.length)) if (kv) this.#values.add(kv);
+      const bodies = new Map(old.map((keys, i) => [keys, found[i]]));
+      this.#writes.startRound(now);
+      const all = claims.map((keys) => this.#claimOf(keys, bodies.get(keys)));
+      const { count = 0, more = false } = results[0] ?? {};
+      const running = more ? Math.ceil(count / 2) : runningCount;
+      this.#revision = revision;
+      return {
+        ...{ runningCount: running, claimCount: count - running, claims: all },
+        workers: workersOf(this.#valuesOf(newest), all),
+        permits: results[2]?.count ?? 0,
+        isWaitingForTokens: rate.some(isWaitingForTokens),
+        retries: {
+          jobs: this.#valuesOf(delayed).flatMap((kv) => retryIn(this.#layout, kv) ?? []),
+          isSample: results[4]?.more ?? false,
+        },
+      };
+    };
+    return { reads, finish };
+  }
+
+  #valuesOf(keys: readonly KeyValue[]): readonly KeyValue[] {
+    return keys.flatMap((key) => this.#values.get(key) ?? []);
+  }
+
+  /** @param body the key of the job's body, if it was read */
+  #claimOf({ id, claim, record }: ClaimKeys, body: KeyValue | undefined): Claim {
+    const listed = { id, lease: claim.lease, revision: claim.createRevision };
+    // A write that the dashboard saw happen is recent, even if the worker's clock is behind.
+    const seenAt = this.#writes.since(versionId(claim));
+    const writtenAt = seenAt === this.#writes.startedAt ? 0 : seenAt;
+    const ticket = this.#values.get(claim);
+    const { holder, since } = (ticket && contentOf(ticket)) ?? {};
+    if (!holder || since === undefined) return listed;
+    // A step rewrites the body.
+    const steppedAt =
+      body && body.modRevision > claim.createRevision ? this.#writes.since(versionId(body)) : since;
+    const startedAt = startIn(record && this.#values.get(record)) ?? since;
+    return {
+      ...listed,
+      details: { holder, since: startedAt, activeAt: Math.max(since, writtenAt, steppedAt) },
+    };
+  }
+}
+
+/** The keys of a claimed job, without their values. */
+interface ClaimKeys {
+  readonly id: string;
+  readonly claim: KeyValue;
+  readonly record: KeyValue | undefined;
+  readonly bodyKey: string;
+}
+
+/** @returns the claims, oldest first, and the number of running jobs, including those that lost their worker */
+function claimKeysIn(
+  layout: QueueLayout,
+  active: readonly KeyValue[],
+): { readonly claims: readonly ClaimKeys[]; readonly runningCount: number } {
+  const records = new Map<string, KeyValue>();
+  const claims: ClaimKeys[] = [];
+  for (const kv of active) {
+    const key = toText(kv.key);
+    const { id = '', role } = layout.parse(key) ?? {};
+    // The record of a job sorts before its claim.
+    if (role === 'running') records.set(id, kv);
+    else
+      claims.push({
+        id,
+        claim: kv,
+        record: records.get(id),
+        bodyKey: layout.relatedTo(key.slice(0, key.lastIndexOf('/'))).body,
+      });
+  }
+  claims.sort((a, b) => Number(a.claim.createRevision - b.claim.createRevision));
+  return { claims, runningCount: records.size };
+}
+
+function byLastWrite(a: KeyValue, b: KeyValue): number {
+  return Number(a.modRevision - b.modRevision);
+}
+
+/** @param tickets the newest ticket of each lease. A process can have several leases */
+function workersOf(tickets: readonly KeyValue[], claims: readonly Claim[]): readonly Worker[] {
+  const byLease = new Map<bigint, Claim[]>(tickets.map(({ lease }) => [lease, []]));
+  for (const claim of claims) byLease.get(claim.lease)?.push(claim);
+  const workers = new Map<string, Worker>();
+  for (const ticket of tickets.toSorted(byLastWrite)) {
+    const holder = holderOf(ticket);
+    const key = holder ? processKey(holder) : leaseOf(ticket);
+    const own = [...(workers.get(key)?.claims ?? []), ...(byLease.get(ticket.lease) ?? [])];
+    own.sort((a, b) => Number(a.revision - b.revision));
+    workers.set(key, {
+      key,
+      holder,
+      claims: own,
+      profile: workerProfileIn(ticket),
+      revision: ticket.modRevision,
+    });
+  }
+  return [...workers.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
+}
+
+function startIn(record: KeyValue | undefined): number | undefined {
+  try {
+    const since = record && runningAt(record, undefined).record.since;
+    return isTime(since) ? since : undefined;
+  } catch {
+    return undefined; // a newer version wrote it
+  }
+}
+
+function retryIn(layout: QueueLayout, kv: KeyValue): Retry | undefined {
+  try {
+    const job = waitingAt(layout, toText(kv.key), kv);
+    if (!job || !(job.record.failures > 0)) return undefined;
+    const error = shortError(job.record.error);
+    return { id: job.id, failures: job.record.failures, error, pattern: patternOf(error) };
+  } catch {
+    return undefined; // a newer version wrote it
+  }
+}

@@ -1,0 +1,88 @@
+import { toBytes } from '../../../base/bytes.js';
+import { isoTime } from '../../../base/runtime.js';
+import type { QueueLayout } from '../../../queue/model/keys.js';
+import { letterIn } from '../../../queue/read/dead-letter.js';
+import type { KeyValue } from '../../../store/model/results.js';
+import type { Store } from '../../../store/store.js';
+import type { ErrorGroup } from '../views.js';
+import { type BlockedJobs, blockedJobsIn, HeldJobs } from './held-jobs.js';
+import { groupByPattern, patternOf, shortError } from './error-groups.js';
+import { type DatedKey, newestKeys } from './newest-keys.js';
+import { VersionCache } from './version-cache.js';
+
+/** The number of dead letters that are read, once each, and grouped by error: the newest of those listed. */
+const maxSummaries = 1_000;
+/** The keys are listed when their number changes, and this often in case one has replaced another. */
+const relistMs = 30_000;
+
+/** What is cached of a dead letter. */
+interface Summary {
+  readonly id: string;
+  readonly error: string;
+  readonly pattern: string;
+  /** Undefined if the dead letter is unreadable. */
+  readonly diedAt: number | undefined;
+}
+
+/** The dead letters of a queue, newest first. */
+export interface DeadLetters {
+  readonly keys: readonly DatedKey[];
+  readonly summaries: readonly (Summary & DatedKey)[];
+  /** The groups of `summaries`, largest first. */
+  readonly groups: readonly ErrorGroup[];
+  readonly blocked: BlockedJobs | undefined;
+}
+
+export const noDeadLetters: DeadLetters = { keys: [], summaries: [], groups: [], blocked: undefined };
+
+/** Orders the dead letters of a queue by time, groups them by error, and finds the jobs that they block. */
+export class DeadLetterIndex {
+  current: DeadLetters = noDeadLetters;
+  readonly #store: Store;
+  readonly #layout: QueueLayout;
+  readonly #summaries = new VersionCache(summaryOf);
+  readonly #held: HeldJobs;
+  #listed = { count: 0, at: -Infinity };
+
+  constructor(store: Store, layout: QueueLayout) {
+    this.#store = store;
+    this.#layout = layout;
+    this.#held = new HeldJobs(store, layout);
+  }
+
+  /** @param counts the latest job counts @throws the same errors as `Store.txn` */
+  async refresh({ dead, held }: { dead: number; held: number }, signal: AbortSignal): Promise<void> {
+    const now = this.#store.runtime.now();
+    const isStale = dead !== this.#listed.count || (dead > 0 && now - this.#listed.at >= relistMs);
+    const keys = isStale ? await newestKeys(this.#store, this.#layout.dead, signal) : this.current.keys;
+    const isComplete = this.current.summaries.length === Math.min(keys.length, maxSummaries);
+    const summarized = isStale || !isComplete ? await this.#summarize(keys, signal) : this.current;
+    const dependents = dead > 0 && held > 0 ? await this.#held.read(signal) : [];
+    this.current = { ...summarized, keys, blocked: blockedJobsIn(dependents, keys) };
+    if (isStale) this.#listed = { count: dead, at: now };
+  }
+
+  async #summarize(
+    keys: readonly DatedKey[],
+    signal: AbortSignal,
+  ): Promise<Pick<DeadLetters, 'summaries' | 'groups'>> {
+    const newest = keys.slice(0, maxSummaries).map((dated) => ({ ...dated, key: toBytes(dated.key), dated }));
+    await this.#summaries.load(this.#store, newest, signal);
+    const summaries = newest.flatMap((version) => {
+      const summary = this.#summaries.get(version);
+      return summary ? [{ ...summary, ...version.dated }] : [];
+    });
+    const groups = groupByPattern(summaries).map((group) => {
+      const [{ pattern, error, diedAt }] = group;
+      const newestAt = diedAt === undefined ? {} : { newestAt: isoTime(diedAt) };
+      return { id: pattern, error, count: group.length, ...newestAt };
+    });
+    return { summaries, groups };
+  }
+}
+
+function summaryOf(kv: KeyValue): Summary {
+  const { id, reason, error: stored, diedAt } = letterIn(kv);
+  const error = shortError(stored ?? reason);
+  return { id, error, pattern: patternOf(error), diedAt: diedAt.getTime() || undefined };
+}

@@ -1,0 +1,166 @@
+import { toBytes, toText } from '../../../base/bytes.js';
+import { isConclaveError } from '../../../base/errors.js';
+import { decodeName } from '../../../base/keys.js';
+import { whenAborted } from '../../../base/when-aborted.js';
+import { get, type KeyRange, prefix, prefixEnd, range } from '../../../store/model/operations.js';
+import { readTogether } from '../../../store/read/read-together.js';
+import type { Store } from '../../../store/store.js';
+import type { Watch } from '../../../store/watch/watch.js';
+import { isValidName } from '../resources/decode-entries.js';
+import { ObservedQueue } from './observed-queue.js';
+import type { QueueState } from './queue-state.js';
+import { Rates } from './rates.js';
+import { readInBatches } from './read-in-batches.js';
+
+/** A queue is counted at one revision, with 25 of the 128 operations that a transaction may have. */
+const queuesPerRead = 4;
+/** The number of keys that the search for queues reads at a time. */
+const keysPerRead = 200;
+/** The maximum number of queues whose finishing jobs are watched. Further queues have no rates. */
+const maxWatched = 200;
+
+type Task = 'discover' | 'count' | 'index';
+
+/** Finds the queues of one namespace, and keeps their state current. */
+export class NamespaceQueues {
+  readonly #store: Store;
+  readonly #start: string;
+  readonly #namespace: string;
+  readonly #signal: AbortSignal;
+  /** By key prefix. */
+  readonly #queues = new Map<string, ObservedQueue>();
+  readonly #watches = new Map<ObservedQueue, Watch>();
+  readonly #failures = new Map<Task, unknown>();
+
+  /** @param signal stops all reads and watches */
+  constructor(store: Store, namespace: string, signal: AbortSignal) {
+    this.#store = store;
+    this.#namespace = namespace;
+    this.#start = `${namespace}/queue/`;
+    this.#signal = signal;
+    whenAborted(signal, () => this.#forget(this.#queues.values()));
+  }
+
+  get states(): readonly QueueState[] {
+    return [...this.#queues.values()].flatMap(({ state }) => state ?? []);
+  }
+
+  /** The reason why `states` is incomplete or outdated, if it is. */
+  get failure(): unknown {
+    return this.#failures.get('discover') ?? this.#failures.get('count') ?? this.#failures.get('index');
+  }
+
+  /** Finds new queues in the gaps between the known ones, and forgets deleted queues. Never rejects. */
+  discover(): Promise<void> {
+    return this.#attempt('discover', async () => {
+      for (let gaps = this.#gaps(); gaps.length > 0;) gaps = await this.#search(gaps);
+      const empty = [...this.#queues.values()].filter(({ state }) => state && isEmpty(state));
+      const reads = empty.map(({ layout }) => get(prefix(layout.prefix), { countOnly: true }));
+      const left = await readInBatches(this.#store, reads, this.#signal);
+      this.#forget(empty.filter((_, i) => left[i]?.count === 0));
+    });
+  }
+
+  /** Never rejects. */
+  count(): Promise<void> {
+    return this.#attempt('count', async () => {
+      const queues = [...this.#queues.values()];
+      for (const queue of queues) this.#watchFinishingJobs(queue);
+      while (queues.length > 0) await this.#count(queues.splice(0, queuesPerRead));
+    });
+  }
+
+  /** Never rejects. */
+  indexDeadLetters(): Promise<void> {
+    return this.#attempt('index', async () => {
+      for (const queue of [...this.#queues.values()]) await queue.indexDeadLetters(this.#signal);
+    });
+  }
+
+  async #attempt(task: Task, work: () => Promise<void>): Promise<void> {
+    try {
+      await work();
+      this.#failures.delete(task);
+    } catch (error) {
+      this.#failures.set(task, error);
+      if (isConclaveError(error, 'AUTH')) this.#forget(this.#queues.values());
+    }
+  }
+
+  async #count(queues: readonly ObservedQueue[]): Promise<void> {
+    const reads = queues.map((queue) => queue.reads());
+    const { revision, results } = await readTogether(this.#store, reads.flat(), { signal: this.#signal });
+    const first = [...results];
+    const pending = queues.map((queue, i) => queue.prepare(first.splice(0, reads[i]?.length ?? 0), revision));
+    const moreReads = pending.flatMap((count) => count.reads);
+    const second = await readInBatches(this.#store, moreReads, this.#signal);
+    for (const count of pending) count.finish(second.splice(0, count.reads.length));
+  }
+
+  /** Returns the gaps in key order, which differs from name order: `mails-eu/` sorts before `mails/`. */
+  #gaps(): readonly KeyRange[] {
+    const known = [...this.#queues.keys()].sort();
+    return [this.#start, ...known.map(endOf)].map((from, i) => range(from, known[i] ?? endOf(this.#start)));
+  }
+
+  /** @returns the parts of the gaps that are left to search */
+  async #search(gaps: readonly KeyRange[]): Promise<readonly KeyRange[]> {
+    const reads = gaps.map((gap) => get(gap, { limit: keysPerRead, keysOnly: true }));
+    const results = await readInBatches(this.#store, reads, this.#signal);
+    this.#signal.throwIfAborted();
+    return gaps.flatMap((gap, i) => {
+      let rest = gap.key;
+      for (const { key } of results[i]?.kvs ?? []) {
+        const found = this.#add(toText(key));
+        rest = found === undefined ? new Uint8Array([...key, 0]) : endOf(found);
+      }
+      return results[i]?.more ? [{ ...gap, key: rest }] : [];
+    });
+  }
+
+  /** @returns the prefix of the queue that the key belongs to, if any */
+  #add(key: string): string | undefined {
+    const [name = '', below] = key.slice(this.#start.length).split('/', 2);
+    if (below === undefined || !isValidName(name)) return undefined;
+    const start = `${this.#start}${name}/`;
+    if (!this.#queues.has(start))
+      this.#queues.set(start, new ObservedQueue(this.#store, this.#namespace, decodeName(name)));
+    return start;
+  }
+
+  #forget(queues: Iterable<ObservedQueue>): void {
+    for (const queue of queues) {
+      this.#watches.get(queue)?.cancel();
+      this.#watches.delete(queue);
+      this.#queues.delete(queue.layout.prefix);
+    }
+  }
+
+  /** Watches the deletion of job bodies, which sends no values. After a compaction, the next count restarts it. */
+  #watchFinishingJobs(queue: ObservedQueue): void {
+    if (this.#watches.has(queue) || this.#watches.size >= maxWatched) return;
+    const watch = this.#store.listen(
+      prefix(queue.layout.jobs),
+      { exclude: ['put'] },
+      {
+        created: () => (queue.rates = new Rates()),
+        events: (_, events) => queue.rates?.onFinished(events.map(({ kv }) => kv.key)),
+        ended: () => {
+          queue.rates = undefined;
+          this.#watches.delete(queue);
+        },
+      },
+    );
+    this.#watches.set(queue, watch);
+  }
+}
+
+function endOf(start: string): Uint8Array {
+  return prefixEnd(toBytes(start));
+}
+
+function isEmpty({ jobs, idleWorkers, maintainers, schedules, paused }: QueueState): boolean {
+  return (
+    !paused && [...Object.values(jobs), idleWorkers, maintainers, schedules].every((count) => count === 0)
+  );
+}

@@ -1,0 +1,160 @@
+import { QueueLayout } from '../../../queue/model/keys.js';
+import { bodyIn } from '../../../queue/model/records.js';
+import { countReads, countsIn } from '../../../queue/read/counts.js';
+import { get, type GetOp, prefix } from '../../../store/model/operations.js';
+import type { GetResult, KeyValue } from '../../../store/model/results.js';
+import type { Store } from '../../../store/store.js';
+import { ActivityReader } from './activity.js';
+import { BacklogAges } from './backlog-ages.js';
+import { DeadLetterIndex } from './dead-letter-index.js';
+import { type Interval, maxIntervalMs, type QueueState } from './queue-state.js';
+import type { Rates } from './rates.js';
+import { WorkerStatistics } from './worker-statistics.js';
+
+/** The ready job that has waited longest. */
+interface Oldest {
+  readonly key: string;
+  readonly since: number;
+  readonly enqueuedAt: number;
+}
+
+/** The totals at a count, from which the next `Interval` is computed. */
+interface Totals {
+  readonly at: number;
+  readonly dead: number;
+  readonly rates: Rates | undefined;
+  readonly finished: number;
+}
+
+/** The second phase of a count: more reads, and the function that takes their responses. */
+export interface PendingCount {
+  readonly reads: readonly GetOp[];
+  readonly finish: (responses: readonly GetResult[]) => void;
+}
+
+/** Observes one queue. etcd counts its jobs, and sends the value of only the oldest one, once. */
+export class ObservedQueue {
+  readonly layout: QueueLayout;
+  /** Undefined while the queue's finishing jobs are not watched. */
+  rates: Rates | undefined;
+  /** Undefined before the first count. */
+  state: QueueState | undefined;
+  readonly #store: Store;
+  readonly #namespace: string;
+  readonly #ages = new BacklogAges();
+  readonly #statistics = new WorkerStatistics();
+  readonly #activity: ActivityReader;
+  readonly #deadLetters: DeadLetterIndex;
+  #oldest: Oldest | undefined;
+  #unattendedSince: number | undefined;
+  #totals: Totals | undefined;
+
+  /** @throws RangeError for an invalid name */
+  constructor(store: Store, namespace: string, name: string) {
+    this.layout = new QueueLayout(namespace, name);
+    this.#store = store;
+    this.#namespace = namespace;
+    this.#activity = new ActivityReader(this.layout);
+    this.#deadLetters = new DeadLetterIndex(store, this.layout);
+  }
+
+  /** Returns the reads of the first phase of a count. */
+  reads(): readonly GetOp[] {
+    const { layout } = this;
+    const counted = [layout.jobs, layout.maintenance, layout.legacyMaintenance, layout.schedules];
+    return [
+      ...counted.map((start) => get(prefix(start), { countOnly: true })),
+      get(layout.paused),
+      ...countReads(layout),
+      ...this.#activity.reads(),
+    ];
+  }
+
+  /** @param results the responses to `reads`, at `revision` */
+  prepare(results: readonly GetResult[], revision: bigint): PendingCount {
+    const { layout } = this;
+    const now = this.#store.runtime.wallNow();
+    const [all, maintainers, legacyMaintainers, schedules, pause, ...rest] = results;
+    const counts = countsIn(layout, rest.splice(0, countReads(layout).length));
+    const activity = this.#activity.prepare(rest, revision, now);
+    const [oldest] = counts.firstReady.toSorted((a, b) =>
+      layout.arrivalIn(a) < layout.arrivalIn(b) ? -1 : 1,
+    );
+    // In a busy queue the job may have finished since, so its body is read at the same revision.
+    const isNew = oldest !== undefined && oldest !== this.#oldest?.key;
+    const bodyReads = isNew ? [get(layout.relatedTo(oldest).body, { revision })] : [];
+    const finish = (responses: readonly GetResult[]): void => {
+      const seenAt = this.#ages.observe(oldest && layout.arrivalIn(oldest), revision, now);
+      if (isNew) this.#oldest = oldestOf(oldest, responses[0]?.kvs[0], seenAt);
+      else if (oldest === undefined) this.#oldest = undefined;
+      const current = activity.finish(responses.slice(bodyReads.length));
+      const { ready, grouped, delayed, held, dead } = counts.jobs;
+      const paused = pause?.kvs[0];
+      const isUnattended = ready > 0 && current.workers.length === 0 && !paused;
+      this.#unattendedSince = isUnattended ? (this.#unattendedSince ?? now) : undefined;
+      const interval = this.#intervalUntil(now, dead, this.#statistics.observe(current.workers, now));
+      this.state = {
+        ...{ namespace: this.#namespace, kind: 'queue', name: layout.name, paused, interval, countedAt: now },
+        jobs: { ready, grouped, delayed, held, running: current.runningCount, dead },
+        idleWorkers: counts.workers,
+        maintainers: (maintainers?.count ?? 0) + (legacyMaintainers?.count ?? 0),
+        schedules: schedules?.count ?? 0,
+        oldestSince: this.#oldest?.since,
+        oldestEnqueuedAt: this.#oldest?.enqueuedAt,
+        due: counts.due,
+        perMinute: this.rates?.sample(this.#store.runtime.now(), all?.count ?? 0),
+        unattendedMs: now - (this.#unattendedSince ?? now),
+        activity: current,
+        durations: this.#statistics.durations,
+        hasRecovered: hasRecovered(this.state, interval, dead),
+        deadLetters: this.#deadLetters.current,
+        recentlyFinished: this.rates?.recent ?? [],
+      };
+    };
+    return { reads: [...bodyReads, ...activity.reads], finish };
+  }
+
+  /** @throws the same errors as `Store.txn` */
+  async indexDeadLetters(signal: AbortSignal): Promise<void> {
+    if (!this.state) return;
+    await this.#deadLetters.refresh(this.state.jobs, signal);
+    this.state = { ...this.state, deadLetters: this.#deadLetters.current };
+  }
+
+  /** @param reported the failed attempts that the workers reported. Older releases report none */
+  #intervalUntil(now: number, dead: number, reported: number): Interval | undefined {
+    const { rates } = this;
+    const previous = this.#totals;
+    this.#totals = { at: now, dead, rates, finished: rates?.finished ?? 0 };
+    if (!previous || now <= previous.at || now - previous.at > maxIntervalMs) return undefined;
+    const died = Math.max(0, dead - previous.dead);
+    const finished = rates && rates.finished - (rates === previous.rates ? previous.finished : 0);
+    return {
+      ...{ from: previous.at, to: now },
+      completed: finished === undefined ? undefined : Math.max(0, finished - died),
+      failed: Math.max(reported, died),
+    };
+  }
+}
+
+/** While jobs are being dead-lettered, some count as completed, because the watch runs ahead of the count. */
+function hasRecovered(
+  previous: QueueState | undefined,
+  interval: Interval | undefined,
+  dead: number,
+): boolean {
+  if (!previous || dead > previous.jobs.dead) return false;
+  return Boolean(interval?.completed) || (previous.hasRecovered && !interval?.failed);
+}
+
+/** A job that was not enqueued directly at its key has been ready since `seenAt`. */
+function oldestOf(key: string, kv: KeyValue | undefined, seenAt: number): Oldest {
+  try {
+    const { place, enqueuedAt = NaN } = bodyIn(kv) ?? {};
+    if (enqueuedAt > 0 && enqueuedAt < seenAt)
+      return { key, enqueuedAt, since: place === key ? enqueuedAt : seenAt };
+  } catch {
+    // A newer version wrote it.
+  }
+  return { key, enqueuedAt: seenAt, since: seenAt };
+}

@@ -1,0 +1,53 @@
+import type { KeyValue } from '../../../store/model/results.js';
+import type { QueueView, ResourceId } from '../views.js';
+import type { Activity } from './activity.js';
+import type { DeadLetters } from './dead-letter-index.js';
+import type { Durations } from './worker-statistics.js';
+
+/** What is known about a queue. Times are wall-clock milliseconds since the Unix epoch. */
+export interface QueueState extends ResourceId {
+  readonly kind: 'queue';
+  /** When it was read. Ages are measured up to this time, because a slow etcd is polled rarely. */
+  readonly countedAt: number;
+  readonly jobs: QueueView['jobs'];
+  /** The number of processes that are waiting for a job. */
+  readonly idleWorkers: number;
+  /** The number of live processes that can run maintenance, because they have claimed or scheduled a job. */
+  readonly maintainers: number;
+  readonly schedules: number;
+  readonly paused: KeyValue | undefined;
+  /** When the oldest ready job became ready. */
+  readonly oldestSince: number | undefined;
+  /** When that job was enqueued, which is earlier if it was delayed or retried. */
+  readonly oldestEnqueuedAt: number | undefined;
+  /** When the first delayed job is due. */
+  readonly due: number | undefined;
+  readonly perMinute: QueueView['perMinute'];
+  /** For how long every count has found ready jobs and no worker. */
+  readonly unattendedMs: number;
+  readonly activity: Activity;
+  readonly durations: Durations | undefined;
+  /** Whether a job was seen completing after the last failure, which the workers may not have reported yet. */
+  readonly hasRecovered: boolean;
+  readonly deadLetters: DeadLetters;
+  /** The body keys of the jobs that finished last. */
+  readonly recentlyFinished: readonly Uint8Array[];
+  /** What happened since the previous count. Undefined for the first count. */
+  readonly interval: Interval | undefined;
+}
+
+export interface Interval {
+  readonly from: number;
+  readonly to: number;
+  /** Undefined if the queue is not watched. */
+  readonly completed: number | undefined;
+  readonly failed: number;
+}
+
+/** A longer time between two counts is an outage, and is left as a gap in the charts. */
+export const maxIntervalMs = 60_000;
+
+/** Returns the number of jobs that only need a worker, or a slot in their group. */
+export function backlogOf({ jobs }: Pick<QueueState, 'jobs'>): number {
+  return jobs.ready + jobs.grouped;
+}

@@ -1,0 +1,82 @@
+import { decodeName } from '../../../base/keys.js';
+import type { Runtime } from '../../../base/runtime.js';
+import { lineAt, type LineKind, lineKinds } from '../../../core/wait-queue/kinds.js';
+import { limitIn } from '../../../core/wait-queue/rules.js';
+import { contentOf } from '../../../core/wait-queue/ticket-value.js';
+import type { KeyValue } from '../../../store/model/results.js';
+import type { Entry, NamespaceCache } from '../cache/namespace-cache.js';
+import type { LineView, ResourceId, TicketView } from '../views.js';
+import { ticketView, weightOf } from './tickets.js';
+
+/** The wait queue of a lock or an election, divided into holders and waiters. */
+export interface WaitQueue extends ResourceId {
+  readonly kind: LineKind;
+  readonly holders: readonly KeyValue[];
+  readonly waiters: readonly KeyValue[];
+  readonly limit: number | undefined;
+}
+
+const kinds = Object.keys(lineKinds) as readonly LineKind[];
+
+const decoded = new WeakMap<Entry, WaitQueue>();
+
+/** Returns the locks and elections of a namespace that have a holder or a waiter. */
+export function linesIn(cache: NamespaceCache): readonly WaitQueue[] {
+  return [...decodeLines(cache)];
+}
+
+/**
+ * Decodes all wait queues and their tickets ahead of use, and yields to the event loop in between. Otherwise the
+ * first snapshot and the first search would each decode thousands of them in one block.
+ */
+export async function predecodeLines(cache: NamespaceCache, runtime: Runtime): Promise<void> {
+  for (const { holders, waiters } of decodeLines(cache)) {
+    for (const ticket of [...holders, ...waiters]) contentOf(ticket);
+    const turn = runtime.untilLoopTurns?.();
+    if (turn) await turn;
+  }
+}
+
+function* decodeLines({ name: namespace, folders }: NamespaceCache): Generator<WaitQueue, void, undefined> {
+  for (const kind of kinds) {
+    const { folder } = lineKinds[kind] as { readonly folder: 'lock' | 'rw' | 'semaphore' | 'election' };
+    for (const [name, entry] of folders[folder]) {
+      let line = decoded.get(entry);
+      if (!line) decoded.set(entry, (line = divide(namespace, kind, name, entry)));
+      if (line.holders.length + line.waiters.length > 0) yield line; // an unused semaphore has a key
+    }
+  }
+}
+
+function divide(namespace: string, kind: LineKind, name: string, { kvs }: Entry): WaitQueue {
+  const { folder, divide: byRule } = lineKinds[kind];
+  const line = lineAt(kind, { prefix: `${namespace}/${folder}/${name}/`, title: name });
+  const state = line.stateOf(0n, [...kvs.values()]);
+  const limit = kind === 'semaphore' ? limitIn(state.settings) : undefined;
+  return { namespace, kind, name: decodeName(name), limit, ...byRule(state) };
+}
+
+/**
+ * @param maxTickets the number of holders, and of waiters, to show
+ * @param leases sessions of which one ticket is shown regardless of its position
+ */
+export function lineView(
+  { holders, waiters, limit, ...resource }: WaitQueue,
+  maxTickets: number,
+  leases: readonly bigint[] = [],
+): LineView {
+  const show = (tickets: readonly KeyValue[]): readonly TicketView[] => {
+    const missing = new Set(leases);
+    return tickets
+      .filter(({ lease }, i) => missing.delete(lease) || i < maxTickets)
+      .map((ticket) => ticketView(resource.kind, ticket));
+  };
+  return {
+    ...resource,
+    holders: show(holders),
+    holderCount: holders.length,
+    waiters: show(waiters),
+    waiterCount: waiters.length,
+    ...(limit !== undefined && { limit, used: weightOf(holders) }),
+  };
+}

@@ -1,0 +1,99 @@
+import { fromIsoTime, isoTime } from '../../base/runtime.js';
+import type { Holder } from '../../core/session/holder.js';
+import type { NamespaceCache } from './cache/namespace-cache.js';
+import { diagnose, type FullDiagnosis, type Resources } from './diagnosis/diagnose.js';
+import { checkEtcd, type Unread, unreadFinding } from './diagnosis/etcd.js';
+import { problemOf, type RootCause } from './diagnosis/root-causes.js';
+import type { FirstSeen } from './first-seen.js';
+import type { QueueState } from './queues/queue-state.js';
+import { compareIds } from './resource-id.js';
+import { barriersIn } from './resources/barriers.js';
+import { gatesIn, groupsIn } from './resources/groups.js';
+import { linesIn } from './resources/wait-queues.js';
+import { rateLimitersIn } from './resources/rate-limiters.js';
+import { Sessions } from './resources/sessions.js';
+import { causeCounts, externalProblemCounts, namespaceView } from './totals.js';
+import type { ResourceId, StoreView, Summary } from './views.js';
+
+const maxProblems = 50;
+/** The slots reserved for etcd problems, which can explain the other problems or make them unreliable. */
+const reservedForEtcd = 10;
+
+export interface NamespaceState {
+  readonly cache: NamespaceCache;
+  readonly queues: readonly QueueState[];
+}
+
+/** The contents of the cache at one moment. */
+export interface CacheState {
+  readonly now: number;
+  readonly revision: bigint;
+  readonly store: StoreView;
+  readonly namespaces: readonly NamespaceState[];
+  readonly unread: readonly Unread[];
+  readonly firstSeen: FirstSeen;
+}
+
+/** The decoded and diagnosed contents of etcd, from which all views are built. Lists are in `compareIds` order. */
+export interface Snapshot extends Resources, FullDiagnosis {
+  readonly summary: Summary;
+  readonly unread: readonly Unread[];
+  /** The owner of each session lease. */
+  readonly holders: ReadonlyMap<bigint, Holder>;
+}
+
+export function snapshotOf(state: CacheState): Snapshot {
+  const { revision, store, namespaces, unread, firstSeen } = state;
+  const parts = namespaces.map(({ cache, queues }) => {
+    const sessions = new Sessions(cache);
+    const lines = linesIn(cache).map((line) => sessions.attribute(line));
+    return {
+      ...{ name: cache.name, sessions, lines, queues, groups: groupsIn(cache), gates: gatesIn(cache) },
+      ...{ barriers: barriersIn(cache), rateLimiters: rateLimitersIn(cache) },
+    };
+  });
+  const all = <Row extends ResourceId>(rowsOf: (part: Resources) => readonly Row[]): readonly Row[] =>
+    parts.flatMap(rowsOf).sort(compareIds);
+  const resources: Resources = {
+    lines: all(({ lines }) => lines),
+    queues: all(({ queues }) => queues),
+    groups: all(({ groups }) => groups),
+    gates: all(({ gates }) => gates),
+    barriers: all(({ barriers }) => barriers),
+    rateLimiters: all(({ rateLimiters }) => rateLimiters),
+  };
+  const etcd = [...checkEtcd(store, state.now), ...(store.isAnswering ? unread.map(unreadFinding) : [])];
+  // During an outage nothing ages, because it is unknown whether it is still true.
+  const now = store.isAnswering ? state.now : fromIsoTime(store.asOf);
+  const diagnosis = diagnose(resources, etcd, { firstSeen, now });
+  const { rootCauses } = diagnosis;
+  const external = externalProblemCounts(rootCauses);
+  return {
+    ...resources,
+    ...diagnosis,
+    unread,
+    holders: new Map(parts.flatMap(({ sessions }) => [...sessions.holders])),
+    summary: {
+      ...{ at: isoTime(state.now), revision: String(revision), store },
+      namespaces: parts.map((part) => {
+        const externalProblems = external.get(part.name);
+        return {
+          ...namespaceView(part.name, part, part.sessions.count),
+          ...(externalProblems && { externalProblems }),
+        };
+      }),
+      problems: listed(rootCauses).map((root) => problemOf(root)),
+      problemCount: rootCauses.length,
+      criticalCount: rootCauses.filter(({ severity }) => severity === 'critical').length,
+      causes: causeCounts(rootCauses),
+      allowsChanges: false,
+    },
+  };
+}
+
+function listed(rootCauses: readonly RootCause[]): readonly RootCause[] {
+  const ofEtcd = rootCauses.filter(({ finding }) => finding.about === undefined);
+  const kept = new Set(ofEtcd.slice(0, reservedForEtcd));
+  for (const root of rootCauses) if (kept.size < maxProblems) kept.add(root);
+  return rootCauses.filter((root) => kept.has(root));
+}

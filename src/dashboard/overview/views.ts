@@ -1,0 +1,539 @@
+import type { LineKind } from '../../core/wait-queue/kinds.js';
+import type { Holder } from '../../core/session/holder.js';
+
+// What `conclave ui` shows and `conclave status` prints, as plain JSON data. Times are in ISO 8601 format, by
+// the clock of the process that wrote them. Revisions and fencing tokens are strings of decimal digits. The
+// field names are public, including `thing`, `circles` and `isAnswering`.
+
+export type BarrierKind = 'cyclicBarrier' | 'doubleBarrier' | 'latch';
+
+/** The kind of resource that a row or a problem refers to. */
+export type ResourceKind = LineKind | BarrierKind | 'queue' | 'group' | 'gate' | 'rateLimiter';
+
+/** Identifies the resource that a row or a problem refers to. */
+export interface ResourceId {
+  readonly namespace: string;
+  readonly kind: ResourceKind;
+  readonly name: string;
+}
+
+/** Identifies a process across its sessions and namespaces. A `Holder` is one. */
+export type ProcessId = Pick<Holder, 'name' | 'host' | 'pid'>;
+
+/** The kinds of problem. They are also the values of the `cause` label of the metrics. */
+export type Cause =
+  | 'deadlock'
+  | 'lock-wait'
+  | 'missing-parties'
+  | 'closed-gate'
+  | 'unowned-shards'
+  | 'no-worker'
+  | 'workers-busy'
+  | 'hung-handlers'
+  | 'blocked-by-lock'
+  | 'blocked-by-barrier'
+  | 'rate-limited'
+  | 'max-running'
+  | 'paused'
+  | 'dead-dependency'
+  | 'failing'
+  | 'dead-letters'
+  | 'etcd-quota'
+  | 'etcd-health'
+  | 'unreadable';
+
+/** One observation that needs attention. */
+export interface Symptom {
+  readonly cause: Cause;
+  /** Absent if it concerns etcd. */
+  readonly about?: ResourceId;
+  /** A label of a few words that does not repeat the name in `about`, such as "No worker". */
+  readonly title: string;
+  /**
+   * One self-contained sentence with names and ages, such as "queue mails was paused by ops 3 m ago and has
+   * 1,204 waiting jobs".
+   */
+  readonly text: string;
+  /** Other resources that `text` names, such as the locks of a deadlock. */
+  readonly resources: readonly ResourceId[];
+  /** The processes that `text` names. */
+  readonly processes: readonly ProcessId[];
+}
+
+/** A root cause, with the symptoms that follow from it. */
+export interface Problem extends Symptom {
+  /** `critical` means that work is blocked, and `warning` that it may be. */
+  readonly severity: 'critical' | 'warning';
+  /** What to do about it. */
+  readonly advice: string;
+  /** At most 10, queues first. `consequenceCount` counts all. */
+  readonly consequences: readonly Symptom[];
+  readonly consequenceCount: number;
+  /** The namespaces that it affects besides that of `about`. Absent if there are none. */
+  readonly otherNamespaces?: readonly string[];
+  /** Set only in the `problem` of a row whose problem is a consequence. `advice` is then for the root cause. */
+  readonly rootCause?: Symptom;
+}
+
+/** A holder or waiter. */
+export interface TicketView {
+  readonly key: string;
+  readonly fencingToken: string;
+  /** Absent for other kinds of clients (Go, etcdctl). */
+  readonly holder?: Holder;
+  /** The lease of its session, as in the key `<ns>/session/<lease>`. */
+  readonly lease?: string;
+  /** When it joined the wait queue. */
+  readonly since?: string;
+  /** When a holder acquired the lock, if that is known. */
+  readonly heldSince?: string;
+  readonly mode?: 'read' | 'write';
+  /** The permits of a semaphore, or the tokens of a rate limiter. */
+  readonly permits?: number;
+  /** The value of a candidate in an election. */
+  readonly value?: string;
+}
+
+/** A lock or an election. */
+export interface LineView extends ResourceId {
+  readonly kind: LineKind;
+  /** The first holders and waiters, in order. `holderCount` and `waiterCount` count all. */
+  readonly holders: readonly TicketView[];
+  readonly holderCount: number;
+  readonly waiters: readonly TicketView[];
+  readonly waiterCount: number;
+  /** The number of permits of a semaphore. */
+  readonly limit?: number;
+  /** The number of permits that are held. */
+  readonly used?: number;
+  readonly problem?: Problem;
+}
+
+/** The states that `QueueView.jobs` counts. */
+export type CountedState = 'ready' | 'grouped' | 'delayed' | 'held' | 'running' | 'dead';
+/** The states whose jobs can be listed. */
+export type ListedState = CountedState | 'completed';
+
+export interface QueueView extends ResourceId {
+  readonly kind: 'queue';
+  readonly jobs: Readonly<Record<CountedState, number>>;
+  /** The number of idle processes that are waiting for a job. */
+  readonly workers: number;
+  /** The number of worker processes, idle or busy. */
+  readonly processes: number;
+  /** The number of running jobs whose worker is alive. */
+  readonly claims: number;
+  readonly isPaused: boolean;
+  readonly pausedBy?: Holder;
+  readonly pausedSince?: string;
+  /**
+   * When the oldest ready job was enqueued. After a delay or a retry, when the job was first seen ready.
+   */
+  readonly oldestSince?: string;
+  /** The number of jobs in the last minute. Absent until the queue has been observed for 10 s. */
+  readonly perMinute?: { readonly enqueued: number; readonly ended: number };
+  /** The most urgent of its problems. */
+  readonly problem?: Problem;
+  /** The distinct causes of all its problems. Present only in lists. */
+  readonly causes?: readonly Cause[];
+}
+
+export interface RateView {
+  readonly max: number;
+  readonly perMs: number;
+}
+
+/** A process that works on a queue. Older releases do not report the optional figures. */
+export interface WorkerView {
+  readonly holder?: Holder;
+  readonly running: number;
+  /** When its oldest running job started. */
+  readonly runningSince?: string;
+  readonly concurrency?: number;
+  readonly maxRunning?: number;
+  readonly rate?: RateView;
+  /** The usual duration of its jobs. */
+  readonly usualMs?: number;
+}
+
+export interface JobView {
+  readonly id: string;
+  readonly state: ListedState | 'cancelled';
+  /** The value as JSON, truncated to about 2,000 characters. Empty for a completed or canceled job. */
+  readonly value: string;
+  readonly priority: number;
+  readonly group?: string;
+  readonly enqueuedAt?: string;
+  readonly runAt?: string;
+  /** When the job was dead-lettered. */
+  readonly diedAt?: string;
+  /** When the job was completed or canceled. */
+  readonly finishedAt?: string;
+  /** The result of a completed job, in the same form as `value`. */
+  readonly result?: string;
+  /** The ids of its dependencies. */
+  readonly after?: readonly string[];
+  readonly attempts: number;
+  readonly failures: number;
+  readonly crashes: number;
+  readonly errors: readonly {
+    readonly attempt: number;
+    readonly at?: string;
+    readonly error: string;
+    /** The error's code, causes and stack frames, one per line. */
+    readonly details?: string;
+  }[];
+  /** The value of the pending next run, in the same form as `value`. */
+  readonly nextValue?: string;
+  /** The worker of a running job. */
+  readonly worker?: Holder;
+  readonly runningSince?: string;
+  readonly progress?: string;
+}
+
+/** A job on its own page, where `value` and `result` are truncated to about 100,000 characters. */
+export interface JobDetails extends JobView {
+  /** Why a dead-letter job died. */
+  readonly reason?: 'failed' | 'crashed' | 'expired' | 'unreadable';
+  /** The first 100 completed steps, with their results as JSON. `stepCount` counts all. */
+  readonly steps: readonly { readonly name: string; readonly result: string }[];
+  readonly stepCount: number;
+  /** The first 100 jobs of `after`. */
+  readonly dependencies: readonly JobLink[];
+  /** The first 100 jobs that are waiting for this one. */
+  readonly dependents: readonly JobLink[];
+  /** The number of such jobs among the first 1,000 held jobs of the queue. */
+  readonly dependentCount: number;
+  /** The lock, barrier or rate limiter for which the handler is probably waiting. */
+  readonly blockedBy?: WaitView;
+}
+
+/** Refers to a job. `ended` means completed or canceled, and `unknown` that nothing is stored for the id. */
+export interface JobLink {
+  readonly queue: ResourceId;
+  readonly id: string;
+  readonly state: 'waiting' | 'running' | 'dead' | 'ended' | 'unknown';
+}
+
+/** The dead letters of a queue whose errors differ only in numbers and ids. */
+export interface ErrorGroup {
+  /** The value to pass as `errorGroup`. */
+  readonly id: string;
+  /** The error of the newest one. */
+  readonly error: string;
+  readonly count: number;
+  readonly newestAt?: string;
+}
+
+/** Chart data. Point `i` covers `stepMs` from `start + i * stepMs`, and is null if it was not observed. */
+export interface History {
+  readonly start: string;
+  readonly stepMs: number;
+  /** Jobs per minute that finished without being dead-lettered. */
+  readonly completed: readonly (number | null)[];
+  /** Failed attempts per minute. */
+  readonly failed: readonly (number | null)[];
+  /** The number of ready and grouped jobs. */
+  readonly backlog: readonly (number | null)[];
+}
+
+export interface ScheduleView {
+  readonly name: string;
+  /** Such as "0 3 * * *, Europe/Berlin" or "every 5 m". */
+  readonly timing: string;
+  readonly next?: string;
+}
+
+export interface GroupView extends ResourceId {
+  readonly kind: 'group';
+  readonly members: readonly {
+    readonly id: string;
+    readonly value: string;
+    readonly holder?: Holder;
+    readonly since?: string;
+    /** The shards that the member owns. */
+    readonly shards: readonly number[];
+  }[];
+  readonly memberCount: number;
+  readonly shardCount?: number;
+  /** The shards that have no owner. */
+  readonly orphanShards?: readonly number[];
+  readonly problem?: Problem;
+}
+
+/** A closed gate. An open gate has no key. */
+export interface GateView extends ResourceId {
+  readonly kind: 'gate';
+  readonly closedBy?: Holder;
+  readonly since?: string;
+  readonly problem?: Problem;
+}
+
+/** A barrier that has parties, or a latch. */
+export interface BarrierView extends ResourceId {
+  readonly kind: BarrierKind;
+  /**
+   * `arriving`: it is waiting for parties. `inside`: all parties have entered a double barrier. `leaving`: some
+   * of them are waiting for the others to leave. `open`: a latch has all its arrivals.
+   */
+  readonly phase: 'arriving' | 'inside' | 'leaving' | 'open';
+  /** The number of parties that have reached this phase, and the number that it requires. */
+  readonly arrived: number;
+  readonly required?: number;
+  /** When the first of them arrived. */
+  readonly since?: string;
+  /** The first of them: 5 in a list, and 100 on the barrier's page. `id` is the id of a latch arrival. */
+  readonly parties: readonly { readonly holder?: Holder; readonly since?: string; readonly id?: string }[];
+  readonly problem?: Problem;
+}
+
+/** A rate limiter that has issued tokens in the current window, or has waiters. */
+export interface RateLimiterView extends ResourceId {
+  readonly kind: 'rateLimiter';
+  /** Absent if only older releases use it. */
+  readonly rate?: RateView;
+  /** The number of tokens that are reserved or were used in the current window. */
+  readonly used: number;
+  /** The first waiters: 5 in a list, and 100 on the limiter's page. */
+  readonly waiters: readonly TicketView[];
+  readonly waiterCount: number;
+  readonly problem?: Problem;
+}
+
+/** A process that has a session. */
+export interface ProcessView extends ProcessId {
+  readonly namespaces: readonly string[];
+  /** The number of its locks and leaderships, of its waits, and of its running jobs. */
+  readonly holdCount: number;
+  readonly waitCount: number;
+  readonly jobCount: number;
+}
+
+/** A wait for a lock, a barrier or a rate limiter. */
+export interface WaitView {
+  readonly resource: ResourceId;
+  readonly since?: string;
+  /** The first 5 holders of a lock. */
+  readonly holders: readonly ProcessId[];
+  readonly problem?: Problem;
+}
+
+/** A process on its own page. Each list has at most 100 entries. */
+export interface ProcessDetails extends ProcessView {
+  /** Locks and leaderships, those with the most waiters first. */
+  readonly holds: readonly {
+    readonly resource: ResourceId;
+    readonly ticket: TicketView;
+    readonly waiterCount: number;
+  }[];
+  readonly waits: readonly WaitView[];
+  /** Its running jobs, oldest first. `since` is known only for the oldest ones. */
+  readonly jobs: readonly { readonly queue: ResourceId; readonly id: string; readonly since?: string }[];
+  /** The queues that it works on, the groups it has joined, and the elections in which it stands by. */
+  readonly roles: readonly ResourceId[];
+  /** The problems that name it. */
+  readonly problems: readonly Problem[];
+}
+
+/** Processes that wait for each other. Each holds the lock for which the previous one waits. */
+export interface WaitCycle {
+  readonly links: readonly { readonly thing: ResourceId; readonly holder?: Holder; readonly lease: string }[];
+}
+
+export interface EtcdMemberView {
+  readonly name: string;
+  readonly address: string;
+  readonly isLeader: boolean;
+  readonly version?: string;
+  readonly databaseBytes?: number;
+  /** The limit on `databaseBytes`, which is negative if it is disabled. Omitted before etcd 3.6. */
+  readonly quotaBytes?: number;
+  /** Why the member is unhealthy. */
+  readonly error?: string;
+}
+
+export interface StoreView {
+  /** Whether etcd responded to the latest health check. If it did not, all other data is from `asOf`. */
+  readonly isAnswering: boolean;
+  readonly asOf: string;
+  readonly error?: string;
+  readonly endpoints: readonly string[];
+  /** Empty if the backend has no members, as in memory. */
+  readonly members: readonly EtcdMemberView[];
+  /** The size of the cluster. `members` has only the members at `endpoints`. */
+  readonly memberCount?: number;
+  readonly alarms: readonly string[];
+}
+
+/** The totals of one kind of lock, or of the elections, in a namespace. */
+export interface LineCounts {
+  readonly kind: LineKind;
+  readonly holders: number;
+  readonly waiters: number;
+  /** When the longest wait started. Absent if there is no waiter, or if the time is unknown. */
+  readonly oldestSince?: string;
+}
+
+export interface NamespaceView {
+  readonly name: string;
+  /** The totals of each kind that is in use. */
+  readonly lines?: readonly LineCounts[];
+  /** The number of shards without an owner. */
+  readonly orphanShards?: number;
+  readonly closedGates?: number;
+  readonly locks: number;
+  readonly elections: number;
+  readonly waiters: number;
+  readonly queues: number;
+  /** The number of unfinished jobs. */
+  readonly jobs: number;
+  readonly dead: number;
+  readonly members: number;
+  readonly sessions: number;
+  /** The number of barriers and latches. */
+  readonly barriers: number;
+  readonly rateLimiters: number;
+  /** The number of root causes in other namespaces that affect this one. Absent if there are none. */
+  readonly externalProblems?: Readonly<Record<Problem['severity'], number>>;
+}
+
+/** The number of problems with one cause and severity in one namespace, which is absent for etcd. */
+export interface CauseCount {
+  readonly namespace?: string;
+  readonly cause: Cause;
+  readonly severity: Problem['severity'];
+  readonly count: number;
+}
+
+/** The part that every view contains. */
+export interface Summary {
+  /** The current time on the dashboard's server, from which ages are computed. */
+  readonly at: string;
+  readonly revision: string;
+  readonly store: StoreView;
+  readonly namespaces: readonly NamespaceView[];
+  /** Up to 50 root causes: those of etcd and the most urgent others, by urgency. The counts cover all. */
+  readonly problems: readonly Problem[];
+  readonly problemCount: number;
+  readonly criticalCount: number;
+  readonly causes: readonly CauseCount[];
+  /** Whether the page may offer actions. */
+  readonly allowsChanges: boolean;
+}
+
+/** One page of a list. Pass `next` as `after` to get the next page. */
+export interface Page<Row> {
+  readonly rows: readonly Row[];
+  /** The number of rows in the whole list. */
+  readonly count: number;
+  readonly next?: string;
+}
+
+/** The row type of each list. */
+export interface ListRows {
+  readonly locks: LineView;
+  readonly elections: LineView;
+  readonly queues: QueueView;
+  readonly groups: GroupView;
+  readonly gates: GateView;
+  readonly barriers: BarrierView;
+  readonly rateLimiters: RateLimiterView;
+  readonly processes: ProcessView;
+}
+
+export type ListName = keyof ListRows;
+
+export interface ListRequest {
+  readonly namespace?: string;
+  /** Matches the names of resources and of their holders and waiters. */
+  readonly search?: string;
+  readonly after?: string;
+}
+
+export interface QueueRequest {
+  readonly view: 'queue';
+  readonly thing: ResourceId;
+  /** `auto` selects the state that explains the queue's problem, or else the first that has jobs. @default 'ready' */
+  readonly state?: ListedState | 'auto';
+  readonly after?: string;
+  /**
+   * Lists dead letters by time instead of by id, unless there are more than 20,000 or they are not
+   * indexed yet. Completed jobs are always listed newest first.
+   */
+  readonly order?: 'newest';
+  /** Lists only the dead letters of one `ErrorGroup`, newest first. */
+  readonly errorGroup?: string;
+  readonly history?: boolean;
+}
+
+export type ViewRequest =
+  | ({ readonly view: 'home'; readonly history?: boolean } & Omit<ListRequest, 'after'>)
+  | ({ readonly view: ListName } & ListRequest)
+  | { readonly view: 'line' | 'group' | 'barrier' | 'rateLimiter'; readonly thing: ResourceId }
+  | QueueRequest
+  | { readonly view: 'job'; readonly thing: ResourceId; readonly id: string }
+  | { readonly view: 'process'; readonly process: ProcessId };
+
+/** The response to a request with the same `view`. */
+export type View = { readonly summary: Summary } & (
+  | {
+      readonly view: 'home';
+      readonly circles: readonly WaitCycle[];
+      readonly first: TopRows;
+      /** The jobs whose id is exactly `search`. Absent without `search`. */
+      readonly jobs?: readonly JobLink[];
+      /** The sum of the queues in the requested namespace, if `history` was requested. */
+      readonly history?: History;
+    }
+  | { [Name in ListName]: { readonly view: Name; readonly page: Page<ListRows[Name]> } }[ListName]
+  | {
+      readonly view: 'line';
+      /** It has the first 100 holders and waiters, and none if the lock is not in use. */
+      readonly line: LineView;
+      /** The locks for which its holders wait, and the locks that its waiters hold. */
+      readonly blockedBy: readonly LineView[];
+      readonly circles: readonly WaitCycle[];
+    }
+  | {
+      readonly view: 'queue';
+      readonly queue: QueueView;
+      /** All of its problems, most urgent first. */
+      readonly problems: readonly Problem[];
+      readonly schedules: readonly ScheduleView[];
+      /** The first 100. */
+      readonly workers: readonly WorkerView[];
+      /** The state of `jobs`. */
+      readonly state: ListedState;
+      readonly jobs: Page<JobView>;
+      /** Set if `jobs` has no rows because they could not be read. */
+      readonly isUnread?: true;
+      /** Set if `jobs` lists dead letters by time. */
+      readonly order?: 'newest';
+      /** The number of retained outcomes of completed jobs, and of jobs canceled while running. */
+      readonly completedCount: number;
+      /** The 20 largest groups among the `groupedCount` dead letters that have been read. */
+      readonly errorGroups: readonly ErrorGroup[];
+      readonly groupedCount: number;
+      readonly history?: History;
+    }
+  | {
+      readonly view: 'job';
+      readonly queue: QueueView;
+      readonly id: string;
+      /** Absent if nothing is stored for the id, or if the job could not be read, which sets `isUnread`. */
+      readonly job?: JobDetails;
+      readonly isUnread?: true;
+    }
+  | { readonly view: 'group'; readonly group: GroupView }
+  /** `barrier` and `rateLimiter` are absent if the resource is not in use. */
+  | { readonly view: 'barrier'; readonly barrier?: BarrierView }
+  | { readonly view: 'rateLimiter'; readonly rateLimiter?: RateLimiterView }
+  /** A process that has no session has no `namespaces`. */
+  | { readonly view: 'process'; readonly process: ProcessDetails }
+);
+
+/**
+ * The 20 most important rows of each list that match the request: rows with a problem, then rows with the
+ * most waiters or jobs, then by name. `next` is absent.
+ */
+export type TopRows = { readonly [Name in ListName]: Page<ListRows[Name]> };

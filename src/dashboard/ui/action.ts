@@ -1,0 +1,43 @@
+import type { LineKind } from '../../core/wait-queue/kinds.js';
+
+/** The kinds of resource that an action can refer to. */
+export type TargetKind = LineKind | 'queue' | 'group' | 'gate';
+
+/** Identifies the resource that an action changes. */
+export interface Target {
+  readonly namespace: string;
+  readonly kind: TargetKind;
+  readonly name: string;
+}
+
+/** A change that a user requests from the dashboard. Actions are accepted only if `allowChanges` is set. */
+export type Action =
+  /** Sends a release request to all holders. */
+  | { readonly do: 'ask'; readonly thing: Target; readonly reason: string }
+  /** Force-releases the ticket with exactly this key and fencing token. */
+  | {
+      readonly do: 'force';
+      readonly thing: Target;
+      readonly reason: string;
+      readonly key: string;
+      readonly fencingToken: string;
+    }
+  | { readonly do: 'pause' | 'resume'; readonly thing: Target }
+  /**
+   * Acts on one job: `retry` or `drop` a dead-letter job, `run` a delayed job immediately, or `cancel` an
+   * unfinished job.
+   */
+  | {
+      readonly do: 'retry' | 'drop' | 'run' | 'cancel';
+      readonly thing: Target;
+      readonly id: string;
+      /**
+       * Set if the action is not about one job. With `'all'`, `retry` and `drop` act on all dead-letter jobs
+       * of the queue, and `id` is `'*'`. With `'schedule'`, `cancel` deletes the schedule whose name is `id`.
+       * A `beforeChange` that rejects a verb therefore also rejects these actions. One that decides by `id`
+       * must check this field.
+       */
+      readonly scope?: 'all' | 'schedule';
+    }
+  /** Opens a gate. */
+  | { readonly do: 'open'; readonly thing: Target };

@@ -1,0 +1,64 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { Readable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { systemRuntime, type Timer } from '../../base/runtime.js';
+import { whenAborted } from '../../base/when-aborted.js';
+import { closeSignalOf } from './event-stream.js';
+import { errorResponse } from './responses.js';
+
+/**
+ * How long a client has to read the rest of a closed event stream. Without a limit, a client that has stopped
+ * reading would keep its connection open, and the HTTP server could not close.
+ */
+const flushTimeoutMs = 1_000;
+
+export type Handler = (request: Request) => Promise<Response>;
+
+/** A request with the fields of Express, which strips the mount path from `url` and may parse the body. */
+type Incoming = IncomingMessage & { readonly originalUrl?: string; readonly body?: unknown };
+
+/** Adapts a Fetch API handler to `node:http`. */
+export function nodeListener(handle: Handler): (incoming: IncomingMessage, outgoing: ServerResponse) => void {
+  const respond = async (incoming: Incoming): Promise<Response> => handle(requestOf(incoming));
+  return (incoming, outgoing) => {
+    respond(incoming)
+      .catch(errorResponse)
+      .then((response) => send(response, outgoing))
+      .catch(() => outgoing.destroy()); // The client has disconnected.
+  };
+}
+
+function requestOf(incoming: Incoming): Request {
+  const { method = 'GET', url = '/', originalUrl = url } = incoming;
+  const headers = new Headers();
+  for (const [name, value] of Object.entries(incoming.headers))
+    if (!name.startsWith(':')) headers.set(name, String(value));
+  const body = method === 'POST' ? bodyOf(incoming) : null;
+  // Only the path and the query are used. The host is read from the Host header.
+  return new Request(`http://localhost${originalUrl}`, { method, headers, body, duplex: 'half' });
+}
+
+function bodyOf(incoming: Incoming): string | Uint8Array | AsyncIterable<Uint8Array> {
+  // An oversized body is not read completely. The socket must stay open for the error response.
+  if (!incoming.readableEnded) return incoming.iterator({ destroyOnReturn: false });
+  const { body = '' } = incoming;
+  return typeof body === 'string' || body instanceof Uint8Array ? body : JSON.stringify(body);
+}
+
+async function send(response: Response, outgoing: ServerResponse): Promise<void> {
+  const { status, headers, body } = response;
+  outgoing.writeHead(status, Object.fromEntries(headers));
+  if (body === null) return void outgoing.end();
+  const closed = closeSignalOf(response);
+  let timeout: Timer | undefined;
+  const startTimeout = (): void => {
+    timeout = systemRuntime.setTimer(flushTimeoutMs, () => outgoing.destroy());
+  };
+  const unsubscribe = closed && whenAborted(closed, startTimeout);
+  try {
+    await pipeline(Readable.fromWeb(body), outgoing);
+  } finally {
+    unsubscribe?.();
+    timeout?.cancel();
+  }
+}

@@ -1,0 +1,106 @@
+import type { JSX } from 'preact';
+import { bytesText, numberText } from '../../../base/format.js';
+import type { EtcdMemberView, NamespaceView, Summary } from '../../overview/views.js';
+import { Name } from './names.js';
+import { ProblemList } from './problems.js';
+import { hrefOf } from './route.js';
+import { type Column, Table } from './table.js';
+
+/** Shows the health of etcd and the totals of each namespace. */
+export function EtcdPage({ summary }: { readonly summary: Summary }): JSX.Element {
+  const { store, namespaces, revision } = summary;
+  return (
+    <>
+      <h1 tabIndex={-1}>etcd</h1>
+      <p class="lead">{healthText(summary)}</p>
+      <ProblemList problems={summary.problems.filter(({ about }) => about === undefined)} />
+      {store.alarms.map((alarm) => (
+        <p key={alarm} class="dead">
+          Alarm: <Name>{alarm}</Name>
+        </p>
+      ))}
+      {store.members.length > 0 && (
+        <Table
+          label="Members"
+          columns={memberColumns}
+          rows={store.members}
+          keyOf={({ name, address }) => `${name} ${address}`}
+        />
+      )}
+      <dl class="stats">
+        <div>
+          <dt>Revision</dt>
+          <dd>{revision}</dd>
+        </div>
+        <div>
+          <dt>Endpoints</dt>
+          <dd>
+            <Name>{store.endpoints.join(', ')}</Name>
+          </dd>
+        </div>
+      </dl>
+      <section aria-labelledby="namespaces">
+        <h2 id="namespaces">Namespaces</h2>
+        <Table label="Namespaces" columns={namespaceColumns} rows={namespaces} keyOf={({ name }) => name} />
+      </section>
+    </>
+  );
+}
+
+/** Returns a summary such as "3 of 3 etcd members healthy". */
+export function healthText({ store: { isAnswering, members, memberCount = 0, alarms } }: Summary): string {
+  if (!isAnswering) return 'etcd is unreachable';
+  const healthy = members.filter(({ error }) => error === undefined).length;
+  const alarm = alarms.length > 0 ? ', alarm active' : '';
+  const unchecked = memberCount > members.length ? ` (${memberCount - members.length} more not checked)` : '';
+  return members.length === 0
+    ? `Connected${alarm}`
+    : `${healthy} of ${members.length} etcd members healthy${unchecked}${alarm}`;
+}
+
+const memberColumns: readonly Column<EtcdMemberView>[] = [
+  {
+    title: 'Member',
+    cell: ({ name, isLeader }) => (
+      <>
+        <Name>{name}</Name>
+        {isLeader && <small> leader</small>}
+      </>
+    ),
+  },
+  { title: 'Address', cell: ({ address }) => <Name>{address}</Name> },
+  { title: 'Status', cell: ({ error }) => (error === undefined ? 'healthy' : <b class="dead">{error}</b>) },
+  { title: 'Version', cell: ({ version }) => version },
+  {
+    title: 'Database size',
+    isNumber: true,
+    cell: ({ databaseBytes, quotaBytes = 0 }) =>
+      databaseBytes !== undefined &&
+      bytesText(databaseBytes) + (quotaBytes > 0 ? ` of ${bytesText(quotaBytes)}` : ''),
+  },
+];
+
+const namespaceColumns: readonly Column<NamespaceView>[] = [
+  {
+    title: 'Namespace',
+    cell: ({ name }) => (
+      <a href={hrefOf({ view: 'home', namespace: name })}>
+        <Name>{name}</Name>
+      </a>
+    ),
+  },
+  number('Locks', ({ locks }) => locks),
+  number('Waiters', ({ waiters }) => waiters),
+  number('Barriers', ({ barriers }) => barriers),
+  number('Rate limiters', ({ rateLimiters }) => rateLimiters),
+  number('Elections', ({ elections }) => elections),
+  number('Queues', ({ queues }) => queues),
+  number('Jobs', ({ jobs }) => jobs),
+  number('Dead letters', ({ dead }) => dead),
+  number('Members', ({ members }) => members),
+  number('Sessions', ({ sessions }) => sessions),
+];
+
+function number(title: string, of: (namespace: NamespaceView) => number): Column<NamespaceView> {
+  return { title, isNumber: true, cell: (namespace) => numberText(of(namespace)) };
+}

@@ -1,0 +1,61 @@
+import type { JSX } from 'preact';
+import { numberText } from '../../../base/format.js';
+import type { ListName, ListRows, View } from '../../overview/views.js';
+import { BarrierTable } from './barriers.js';
+import { GateTable } from './gates.js';
+import { GroupTable } from './groups.js';
+import { ElectionTable, LockTable } from './locks.js';
+import { Name } from './names.js';
+import { Pagination } from './pagination.js';
+import { ProcessTable } from './processes.js';
+import { QueueTable } from './queues.js';
+import { RateLimiterTable } from './rate-limiters.js';
+import { type ListRoute, listTitles } from './route.js';
+
+interface ListPageProps {
+  readonly view: Extract<View, { readonly page: unknown }>;
+  readonly route: ListRoute;
+}
+
+export function ListPage({ view: { view: name, page }, route }: ListPageProps): JSX.Element {
+  return (
+    <>
+      <h1 tabIndex={-1}>
+        {listTitles[name]} <small>{numberText(page.count)}</small>
+        {route.search !== undefined && (
+          <small>
+            {' '}
+            matching <Name>{route.search}</Name>
+          </small>
+        )}
+      </h1>
+      {page.rows.length === 0 ? (
+        <p class="empty">Nothing to show.</p>
+      ) : (
+        <ListTable name={name} rows={page.rows} />
+      )}
+      <Pagination route={route} page={page} />
+    </>
+  );
+}
+
+const tables: { readonly [List in ListName]: (rows: readonly ListRows[List][]) => JSX.Element } = {
+  queues: (rows) => <QueueTable queues={rows} />,
+  locks: (rows) => <LockTable locks={rows} />,
+  barriers: (rows) => <BarrierTable barriers={rows} />,
+  rateLimiters: (rows) => <RateLimiterTable rateLimiters={rows} />,
+  elections: (rows) => <ElectionTable elections={rows} />,
+  groups: (rows) => <GroupTable groups={rows} />,
+  gates: (rows) => <GateTable gates={rows} />,
+  processes: (rows) => <ProcessTable processes={rows} />,
+};
+
+interface ListTableProps<List extends ListName> {
+  readonly name: List;
+  readonly rows: readonly ListRows[List][];
+}
+
+/** Shows rows in the table of the list with this name. */
+export function ListTable<List extends ListName>({ name, rows }: ListTableProps<List>): JSX.Element {
+  return tables[name](rows);
+}

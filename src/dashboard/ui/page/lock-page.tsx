@@ -1,0 +1,210 @@
+import type { JSX } from 'preact';
+import { counted, numberText } from '../../../base/format.js';
+import type { LineView, TicketView, View } from '../../overview/views.js';
+import type { Target } from '../action.js';
+import { Age } from './age.js';
+import { blockingChain, WaitChain, WaitCycles, hasLease } from './wait-chain.js';
+import { ActionButton } from './confirmation.js';
+import { HeldFor, permitsText, ticketKey } from './locks.js';
+import { HolderName, kindLabels, Name, ResourceLink } from './names.js';
+import { ProblemList } from './problems.js';
+import { Section } from './section.js';
+import { type Column, Table } from './table.js';
+import { Heading } from './heading.js';
+
+type LockPageView = Extract<View, { readonly view: 'line' }>;
+
+export function LockPage({
+  view: { line, blockedBy, circles },
+}: {
+  readonly view: LockPageView;
+}): JSX.Element {
+  const chain = blockingChain(line, blockedBy);
+  const holds = line.kind === 'election' ? 'Leader' : 'Holders';
+  return (
+    <>
+      <Heading kind={kindLabels[line.kind]} resource={line}>
+        <RequestRelease line={line} />
+      </Heading>
+      <Lead line={line} />
+      {line.problem && <ProblemList problems={[line.problem]} subject={line} />}
+      <WaitCycles cycles={circles} />
+      {circles.length === 0 && chain.length > 1 && (
+        <section aria-labelledby="chain">
+          <h2 id="chain">The holder is waiting for another lock</h2>
+          <WaitChain label="Wait chain" links={chain} />
+        </section>
+      )}
+      <Section title={holds} shown={line.holders.length} count={line.holderCount}>
+        <Table label={holds} columns={holderColumns(line, blockedBy)} rows={line.holders} keyOf={ticketKey} />
+      </Section>
+      <Section title="Wait queue" shown={line.waiters.length} count={line.waiterCount}>
+        <Table
+          label="Waiters"
+          columns={waiterColumns(line, blockedBy)}
+          rows={line.waiters}
+          keyOf={ticketKey}
+        />
+      </Section>
+    </>
+  );
+}
+
+/** Summarizes the holders and waiters in a sentence. */
+function Lead({ line }: { readonly line: LineView }): JSX.Element {
+  const { holders, holderCount, waiters, waiterCount, limit, used = holderCount } = line;
+  const [first] = holders;
+  const label = line.kind === 'election' ? 'Led by' : 'Held by';
+  if (first === undefined)
+    return <p class="lead">{waiterCount === 0 ? 'No holders or waiters.' : 'No holders.'}</p>;
+  return (
+    <p class="lead">
+      {label} <HolderName holder={first.holder} />
+      {holderCount > 1 && ` and ${counted(holderCount - 1, 'other')}`}
+      {limit !== undefined && ` (${permitsText(used, limit)})`}
+      {(first.heldSince ?? first.since) !== undefined && (
+        <>
+          {' '}
+          for <HeldFor ticket={first} />
+        </>
+      )}
+      . {waiterCount === 0 ? 'No waiters.' : counted(waiterCount, 'waiter')}
+      {waiters[0]?.since !== undefined && (
+        <>
+          , longest wait <Age since={waiters[0].since} />.
+        </>
+      )}
+      {waiterCount > 0 && waiters[0]?.since === undefined && '.'}
+    </p>
+  );
+}
+
+function RequestRelease({ line }: { readonly line: LineView }): JSX.Element | null {
+  const [first] = line.holders;
+  if (first === undefined) return null;
+  const recipients =
+    line.holderCount > 1 ? (
+      `its ${numberText(line.holderCount)} holders`
+    ) : (
+      <HolderName holder={first.holder} />
+    );
+  return (
+    <ActionButton
+      about={line.name}
+      confirmation={{
+        title: (
+          <>
+            Request the release of <Name>{line.name}</Name>?
+          </>
+        ),
+        consequence: (
+          <>
+            This sends a release request to {recipients}. Applications that handle release requests finish
+            their current work first. Other applications ignore the request.
+          </>
+        ),
+        verb: 'Request release',
+        action: { do: 'ask', thing: targetOf(line), reason: '' },
+      }}
+    >
+      Request release
+    </ActionButton>
+  );
+}
+
+function targetOf({ namespace, kind, name }: LineView): Target {
+  return { namespace, kind, name };
+}
+
+function holderColumns(line: LineView, others: readonly LineView[]): Column<TicketView>[] {
+  return [
+    { title: 'Process', cell: ({ holder }) => <HolderName holder={holder} /> },
+    { title: 'Held for', cell: (ticket) => <HeldFor ticket={ticket} /> },
+    ...kindColumns(line),
+    { title: 'Other locks', cell: (ticket) => otherLocks(ticket, others) },
+    { title: 'Fencing token', isNumber: true, cell: ({ fencingToken }) => fencingToken },
+    { title: '', cell: (ticket) => <ForceRelease line={line} ticket={ticket} /> },
+  ];
+}
+
+function waiterColumns(line: LineView, others: readonly LineView[]): Column<TicketView>[] {
+  return [
+    { title: 'Process', cell: ({ holder }) => <HolderName holder={holder} /> },
+    { title: 'Wait time', cell: ({ since }) => since && <Age since={since} /> },
+    ...kindColumns(line),
+    { title: 'Other locks', cell: (ticket) => otherLocks(ticket, others) },
+  ];
+}
+
+function kindColumns({ kind }: LineView): Column<TicketView>[] {
+  if (kind === 'rwLock') return [{ title: 'Mode', cell: ({ mode }) => mode }];
+  if (kind === 'semaphore') return [{ title: 'Permits', isNumber: true, cell: ({ permits }) => permits }];
+  if (kind === 'election')
+    return [{ title: 'Value', cell: ({ value }) => value !== undefined && <Name>{value}</Name> }];
+  return [];
+}
+
+/** Shows the other locks that the ticket's session holds or waits for. */
+function otherLocks({ lease }: TicketView, others: readonly LineView[]): JSX.Element | undefined {
+  const held = others.filter(({ holders }) => hasLease(holders, lease));
+  const wanted = others.filter(({ waiters }) => hasLease(waiters, lease));
+  if (held.length + wanted.length === 0) return undefined;
+  return (
+    <>
+      {held.map((other) => (
+        <span class="holds" key={`held ${other.kind} ${other.name}`}>
+          holds <ResourceLink resource={other} />{' '}
+        </span>
+      ))}
+      {wanted.map((other) => (
+        <span class="waits" key={`wanted ${other.kind} ${other.name}`}>
+          waits for <ResourceLink resource={other} />{' '}
+          {other.holders[0] && (
+            <small>
+              (held by <HolderName holder={other.holders[0].holder} />){' '}
+            </small>
+          )}
+        </span>
+      ))}
+    </>
+  );
+}
+
+function ForceRelease({
+  line,
+  ticket,
+}: {
+  readonly line: LineView;
+  readonly ticket: TicketView;
+}): JSX.Element {
+  const { key, fencingToken } = ticket;
+  return (
+    <ActionButton
+      about={ticket.holder?.name ?? key}
+      confirmation={{
+        title: (
+          <>
+            Force-release <Name>{line.name}</Name> from <HolderName holder={ticket.holder} />?
+          </>
+        ),
+        consequence: (
+          <>
+            The holder immediately loses {line.kind === 'election' ? 'leadership' : 'the lock'}, whatever it
+            is doing, and{' '}
+            {line.waiterCount > 0 ? (
+              <HolderName holder={line.waiters[0]?.holder} />
+            ) : (
+              'the next process to request it'
+            )}{' '}
+            takes over{line.holderCount > 1 && ' once the remaining holders allow it'}. Later writes by the
+            old holder are rejected only by systems that check fencing tokens.
+          </>
+        ),
+        verb: 'Force-release',
+        action: { do: 'force', thing: targetOf(line), reason: '', key, fencingToken },
+      }}
+    >
+      Force-release
+    </ActionButton>
+  );
+}

@@ -1,0 +1,118 @@
+import type { JSX } from 'preact';
+import { counted, numberText } from '../../../base/format.js';
+import type { LineView, TicketView } from '../../overview/views.js';
+import { Age } from './age.js';
+import { HolderName, kindLabels, ResourceLink } from './names.js';
+import { whyColumn } from './problems.js';
+import { resourceKey } from './route.js';
+import { type Column, Table } from './table.js';
+
+/** The maximum number of dots that illustrate the number of waiters. */
+const maxDots = 8;
+
+export function LockTable({ locks }: { readonly locks: readonly LineView[] }): JSX.Element {
+  return (
+    <Table
+      label="Locks"
+      columns={columns(locks, ['Lock', 'Holder', 'Waiters'])}
+      rows={locks}
+      keyOf={resourceKey}
+    />
+  );
+}
+
+export function ElectionTable({ elections }: { readonly elections: readonly LineView[] }): JSX.Element {
+  return (
+    <Table
+      label="Elections"
+      columns={columns(elections, ['Election', 'Leader', 'Candidates'])}
+      rows={elections}
+      keyOf={resourceKey}
+    />
+  );
+}
+
+function columns(
+  rows: readonly LineView[],
+  [name, holder, waiters]: readonly [string, string, string],
+): Column<LineView>[] {
+  return [
+    {
+      title: name,
+      cell: (line) => (
+        <>
+          <ResourceLink resource={line} />
+          {(line.kind === 'rwLock' || line.kind === 'semaphore') && <small> {kindLabels[line.kind]}</small>}
+        </>
+      ),
+    },
+    ...whyColumn(rows),
+    { title: holder, cell: (line) => <HeldBy line={line} /> },
+    { title: 'Held for', cell: ({ holders: [first] }) => <HeldFor ticket={first} /> },
+    { title: waiters, cell: (line) => line.waiterCount > 0 && <Waiters of={line} /> },
+  ];
+}
+
+/** Returns a string that identifies a ticket, for use as a list key. */
+export function ticketKey({ key, fencingToken }: TicketView): string {
+  return `${fencingToken} ${key}`;
+}
+
+/** Shows how long a ticket has been held, or an upper bound if only the time of its creation is known. */
+export function HeldFor({ ticket }: { readonly ticket: TicketView | undefined }): JSX.Element | null {
+  if (ticket?.heldSince !== undefined) return <Age since={ticket.heldSince} />;
+  if (ticket?.since === undefined) return null;
+  return (
+    <span class="nowrap">
+      <abbr title="Upper bound: the time since the holder joined the wait queue">≤</abbr>{' '}
+      <Age since={ticket.since} />
+    </span>
+  );
+}
+
+function HeldBy({
+  line: { holders, holderCount, limit, used = holderCount },
+}: {
+  readonly line: LineView;
+}): JSX.Element {
+  const [first] = holders;
+  if (first === undefined) return <span class="muted">none</span>;
+  return (
+    <>
+      <HolderName holder={first.holder} />
+      {holderCount > 1 && <small> and {numberText(holderCount - 1)} more</small>}
+      {limit !== undefined && <small> ({permitsText(used, limit)})</small>}
+    </>
+  );
+}
+
+export function permitsText(used: number, limit: number): string {
+  return `${numberText(used)} of ${counted(limit, 'permit')}`;
+}
+
+/** Shows the number of waiters, a dot for each one, and the longest wait. */
+export function Waiters({
+  of: { waiters, waiterCount },
+}: {
+  readonly of: Pick<LineView, 'waiters' | 'waiterCount'>;
+}): JSX.Element {
+  const [first] = waiters;
+  return (
+    <>
+      <span class="nowrap">
+        <span class="dots" aria-hidden="true">
+          {Array.from({ length: Math.min(waiterCount, maxDots) }, (_, index) => (
+            <i key={index} />
+          ))}
+        </span>{' '}
+        {numberText(waiterCount)}
+      </span>
+      {first?.since !== undefined && (
+        <small class="nowrap">
+          {' '}
+          longest <Age since={first.since} />
+        </small>
+      )}
+    </>
+  );
+}

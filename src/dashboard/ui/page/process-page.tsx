@@ -1,0 +1,114 @@
+import type { JSX } from 'preact';
+import { counted, numberText, plural } from '../../../base/format.js';
+import type { ProcessDetails, ResourceId, ResourceKind, WaitView } from '../../overview/views.js';
+import { Age } from './age.js';
+import { HeldFor, ticketKey } from './locks.js';
+import { JobIdLink, kindLabels, Name, ProcessLink, ResourceLink } from './names.js';
+import { ProblemList, whyColumn } from './problems.js';
+import { resourceKey } from './route.js';
+import { Section } from './section.js';
+import { type Column, Table } from './table.js';
+
+/** Shows what a process waits for, holds and runs. */
+export function ProcessPage({ process }: { readonly process: ProcessDetails }): JSX.Element {
+  const { name, host, pid, holds, waits, jobs, roles, problems } = process;
+  return (
+    <>
+      <header class="heading">
+        <h1 tabIndex={-1}>
+          <span class="kind">process</span> <Name>{name}</Name>{' '}
+          <small>
+            pid {pid} on <Name>{host}</Name>
+          </small>
+        </h1>
+      </header>
+      <Lead process={process} />
+      <ProblemList problems={problems} />
+      <Section title="Waits for" shown={waits.length} count={process.waitCount}>
+        <WaitTable waits={waits} />
+      </Section>
+      <Section title="Holds" shown={holds.length} count={process.holdCount}>
+        <Table label="Holds" columns={holdColumns} rows={holds} keyOf={({ ticket }) => ticketKey(ticket)} />
+      </Section>
+      <Section title="Running jobs" shown={jobs.length} count={process.jobCount}>
+        <Table
+          label="Running jobs"
+          columns={jobColumns}
+          rows={jobs}
+          keyOf={({ queue, id }) => resourceKey(queue) + id}
+        />
+      </Section>
+      <Section title="Roles" shown={roles.length}>
+        <Table label="Roles" columns={roleColumns} rows={roles} keyOf={resourceKey} />
+      </Section>
+    </>
+  );
+}
+
+function Lead({ process }: { readonly process: ProcessDetails }): JSX.Element {
+  const { namespaces, holdCount, waitCount, jobCount } = process;
+  if (namespaces.length === 0)
+    return (
+      <p class="lead">
+        This process has no session. It has exited, lost its lease, or is not using any resource.
+      </p>
+    );
+  return (
+    <p class="lead">
+      {counted(holdCount, 'hold')}, {counted(waitCount, 'wait')} and {counted(jobCount, 'running job')} in{' '}
+      {plural(namespaces.length, 'namespace')} <Name>{namespaces.join(', ')}</Name>.
+    </p>
+  );
+}
+
+const resourceColumn: Column<{ readonly resource: ResourceId }> = {
+  title: 'Resource',
+  cell: ({ resource }) => (
+    <>
+      <ResourceLink resource={resource} /> <small>{kindLabels[resource.kind]}</small>
+    </>
+  ),
+};
+
+function WaitTable({ waits }: { readonly waits: readonly WaitView[] }): JSX.Element {
+  // Several tasks of one process can wait for the same resource.
+  const rows = waits.map((wait, index) => {
+    const key = resourceKey(wait.resource);
+    const earlier = waits.slice(0, index).filter(({ resource }) => resourceKey(resource) === key);
+    return { ...wait, key: `${key} ${earlier.length}` };
+  });
+  const columns: readonly Column<(typeof rows)[number]>[] = [
+    resourceColumn,
+    ...whyColumn(waits),
+    {
+      title: 'Held by',
+      cell: ({ holders }) =>
+        holders.map((holder, index) => [index > 0 && ', ', <ProcessLink process={holder} />]),
+    },
+    { title: 'Wait time', cell: ({ since }) => since && <Age since={since} /> },
+  ];
+  return <Table label="Waits" columns={columns} rows={rows} keyOf={({ key }) => key} />;
+}
+
+const holdColumns: readonly Column<ProcessDetails['holds'][number]>[] = [
+  resourceColumn,
+  { title: 'Held for', cell: ({ ticket }) => <HeldFor ticket={ticket} /> },
+  { title: 'Waiters', isNumber: true, cell: ({ waiterCount }) => numberText(waiterCount) },
+];
+
+const jobColumns: readonly Column<ProcessDetails['jobs'][number]>[] = [
+  { title: 'Job', cell: ({ queue, id }) => <JobIdLink queue={queue} id={id} /> },
+  { title: 'Queue', cell: ({ queue }) => <ResourceLink resource={queue} /> },
+  { title: 'Running for', cell: ({ since }) => since && <Age since={since} /> },
+];
+
+const roleLabels: Partial<Record<ResourceKind, string>> = {
+  queue: 'Worker',
+  group: 'Member',
+  election: 'Candidate',
+};
+
+const roleColumns: readonly Column<ResourceId>[] = [
+  { ...resourceColumn, cell: (resource) => resourceColumn.cell({ resource }) },
+  { title: 'Role', cell: ({ kind }) => roleLabels[kind] },
+];

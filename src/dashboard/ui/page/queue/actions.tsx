@@ -1,0 +1,176 @@
+import type { JSX } from 'preact';
+import { counted } from '../../../../base/format.js';
+import type { JobView, QueueView } from '../../../overview/views.js';
+import type { Action, Target } from '../../action.js';
+import { ActionButton } from '../confirmation.js';
+import { Name } from '../names.js';
+import { pendingJobs } from '../queues.js';
+
+// The buttons that change a queue, with the text of their confirmations. They render nothing unless the
+// server allows changes.
+
+interface QueueProps {
+  readonly queue: QueueView;
+}
+
+export function PauseButton({ queue }: QueueProps): JSX.Element {
+  const verb = queue.isPaused ? 'Resume' : 'Pause';
+  return (
+    <ActionButton
+      about={queue.name}
+      confirmation={{
+        title: (
+          <>
+            {verb} <Name>{queue.name}</Name>?
+          </>
+        ),
+        consequence: queue.isPaused
+          ? `Workers will start claiming jobs again. The queue has ${counted(pendingJobs(queue), 'pending job')}.`
+          : `Workers will not claim jobs until the queue is resumed. ${counted(queue.jobs.running, 'running job')} will continue.`,
+        verb,
+        action: { do: queue.isPaused ? 'resume' : 'pause', thing: targetOf(queue) },
+      }}
+    >
+      {verb}
+    </ActionButton>
+  );
+}
+
+const dependentsNote = 'Jobs that depend on it may be dead-lettered.';
+
+const bulkActions = [
+  { do: 'retry', verb: 'Retry all', effect: 'They will run again, with their attempt counts reset.' },
+  {
+    do: 'drop',
+    verb: 'Drop all',
+    effect: 'They will be permanently deleted, and jobs that depend on them may be dead-lettered.',
+  },
+] as const;
+
+/** Offers to retry or drop all dead letters of a queue. */
+export function DeadLetterButtons({ queue }: QueueProps): JSX.Element {
+  const scope =
+    `This applies to the whole queue, regardless of the selected error: ` +
+    `${counted(queue.jobs.dead, 'dead-letter job')} now, and any jobs that fail in the meantime.`;
+  return (
+    <>
+      {bulkActions.map(({ do: name, verb, effect }) => (
+        <ActionButton
+          key={name}
+          about={`dead-letter jobs of ${queue.name}`}
+          confirmation={{
+            title: (
+              <>
+                {verb} dead-letter jobs of queue <Name>{queue.name}</Name>?
+              </>
+            ),
+            consequence: `${scope} ${effect}`,
+            verb,
+            action: { do: name, thing: targetOf(queue), id: '*', scope: 'all' },
+          }}
+        >
+          {verb}
+        </ActionButton>
+      ))}
+    </>
+  );
+}
+
+export function DeleteScheduleButton({
+  queue,
+  schedule,
+}: QueueProps & { readonly schedule: string }): JSX.Element {
+  return (
+    <ActionButton
+      about={`schedule ${schedule}`}
+      confirmation={{
+        title: (
+          <>
+            Delete schedule <Name>{schedule}</Name> of queue <Name>{queue.name}</Name>?
+          </>
+        ),
+        consequence:
+          'The schedule will enqueue no more jobs. Jobs that it already enqueued stay in the queue. An ' +
+          'application that calls schedule() when it starts will create the schedule again.',
+        verb: 'Delete schedule',
+        action: { do: 'cancel', thing: targetOf(queue), id: schedule, scope: 'schedule' },
+      }}
+    >
+      Delete
+    </ActionButton>
+  );
+}
+
+interface JobAction {
+  readonly do: Extract<Action, { readonly id: string }>['do'];
+  /** The text of the button that opens the confirmation. */
+  readonly label: string;
+  /** The text of the button that confirms. It must differ from the dialog's own "Cancel". */
+  readonly verb: string;
+  readonly consequence: string;
+}
+
+const retry: JobAction = {
+  do: 'retry',
+  label: 'Retry',
+  verb: 'Retry job',
+  consequence: 'The job will run again, with its attempt count reset.',
+};
+const drop: JobAction = {
+  do: 'drop',
+  label: 'Drop',
+  verb: 'Drop job',
+  consequence: `The job and its value will be permanently deleted. ${dependentsNote}`,
+};
+const run: JobAction = {
+  do: 'run',
+  label: 'Run now',
+  verb: 'Run job',
+  consequence: 'The job will skip its delay and run as soon as a worker is free.',
+};
+const cancel: JobAction = {
+  do: 'cancel',
+  label: 'Cancel',
+  verb: 'Cancel job',
+  consequence: `The job will be permanently deleted. If it is running, its handler is signaled to stop, but may still complete. ${dependentsNote}`,
+};
+const actionsByState: Readonly<Record<JobView['state'], readonly JobAction[]>> = {
+  delayed: [run, cancel],
+  held: [cancel],
+  grouped: [cancel],
+  ready: [cancel],
+  running: [cancel],
+  completed: [],
+  cancelled: [],
+  dead: [retry, drop],
+};
+
+/** Offers the actions that apply to a job in its current state. */
+export function JobButtons({ queue, job }: QueueProps & { readonly job: JobView }): JSX.Element {
+  return (
+    <>
+      {actionsByState[job.state].map(({ do: name, label, verb, consequence }) => (
+        <ActionButton
+          key={name}
+          about={job.id}
+          confirmation={{
+            title: (
+              <>
+                {verb} <Name>{job.id}</Name> in queue <Name>{queue.name}</Name>?
+              </>
+            ),
+            consequence,
+            verb,
+            action: { do: name, thing: targetOf(queue), id: job.id },
+          }}
+        >
+          {label}
+        </ActionButton>
+      ))}
+    </>
+  );
+}
+
+function targetOf({ namespace, kind, name }: QueueView): Target {
+  return { namespace, kind, name };
+}

@@ -1,0 +1,126 @@
+import type { JSX } from 'preact';
+import { numberText } from '../../../../base/format.js';
+import type { JobView, ListedState, QueueView } from '../../../overview/views.js';
+import { Age, Until } from '../age.js';
+import { HolderName, JobIdLink, Name } from '../names.js';
+import type { Column } from '../table.js';
+import { JobButtons } from './actions.js';
+import { stateLabels } from './states.js';
+
+/** The number of dependencies that a row names. The job's page lists more. */
+const maxDependencies = 3;
+
+/** Returns the columns of the table of jobs in one state. */
+export function jobColumns(queue: QueueView, state: ListedState): Column<JobView>[] {
+  const name: Column<JobView> = { title: 'Job', cell: (job) => <JobName queue={queue} job={job} /> };
+  if (state === 'completed')
+    return [
+      name,
+      { title: 'Result', cell: ({ result }) => (result ? <InlineJson json={result} /> : '–') },
+      { title: 'Finished', cell: ({ finishedAt }) => finishedAt && <Ago time={finishedAt} /> },
+    ];
+  return [
+    name,
+    { title: 'Value', cell: (job) => <JobSummary job={job} /> },
+    ...stateColumns(queue, state),
+    { title: state === 'dead' ? 'Attempts' : 'Failed attempts', isNumber: true, cell: failuresText },
+    { title: '', cell: (job) => <JobButtons queue={queue} job={job} /> },
+  ];
+}
+
+function stateColumns(queue: QueueView, state: ListedState): Column<JobView>[] {
+  if (state === 'delayed') return [{ title: 'Due', cell: ({ runAt }) => runAt && <Until time={runAt} /> }];
+  if (state === 'dead')
+    return [{ title: 'Dead-lettered', cell: ({ diedAt }) => diedAt && <Ago time={diedAt} /> }];
+  if (state === 'running')
+    return [
+      { title: 'Worker', cell: ({ worker }) => <HolderName holder={worker} /> },
+      { title: 'Running for', cell: ({ runningSince }) => runningSince && <Age since={runningSince} /> },
+    ];
+  const age: Column<JobView> = {
+    title: 'Age',
+    cell: ({ enqueuedAt }) => enqueuedAt && <Age since={enqueuedAt} />,
+  };
+  if (state !== 'held') return [age];
+  return [{ title: 'Depends on', cell: (job) => <Dependencies queue={queue} job={job} /> }, age];
+}
+
+/** Formats the number of failed attempts, with its limit if the job can still run. */
+export function failuresText({ state, failures, attempts }: JobView): string {
+  return state === 'dead' ? numberText(failures) : `${numberText(failures)} of ${numberText(attempts)}`;
+}
+
+export function Ago({ time }: { readonly time: string }): JSX.Element {
+  return (
+    <span class="nowrap">
+      <Age since={time} /> ago
+    </span>
+  );
+}
+
+interface JobProps {
+  readonly queue: QueueView;
+  readonly job: JobView;
+}
+
+function JobName({ queue, job: { id, state, group, priority } }: JobProps): JSX.Element {
+  return (
+    <>
+      <JobIdLink queue={queue} id={id} />
+      {state === 'cancelled' && <small> {stateLabels[state]}</small>}
+      {group !== undefined && (
+        <small>
+          {' '}
+          group <Name>{group}</Name>
+        </small>
+      )}
+      {priority !== 0 && <small> priority {priority}</small>}
+    </>
+  );
+}
+
+function Dependencies({ queue, job: { after = [] } }: JobProps): JSX.Element {
+  return (
+    <>
+      {after.slice(0, maxDependencies).map((id, index) => (
+        <span key={id}>
+          {index > 0 && ', '}
+          <JobIdLink queue={queue} id={id} />
+        </span>
+      ))}
+      {after.length > maxDependencies && ` and ${numberText(after.length - maxDependencies)} more`}
+    </>
+  );
+}
+
+function JobSummary({ job: { value, nextValue, errors, progress } }: Pick<JobProps, 'job'>): JSX.Element {
+  const lastError = errors.at(-1);
+  return (
+    <>
+      <InlineJson json={value} />
+      {lastError && (
+        <p class="job-error">
+          <Name>{lastError.error}</Name>
+        </p>
+      )}
+      {nextValue !== undefined && (
+        <p class="note">
+          Next run: <InlineJson json={nextValue} />
+        </p>
+      )}
+      {progress !== undefined && (
+        <p class="note">
+          Progress: <InlineJson json={progress} />
+        </p>
+      )}
+    </>
+  );
+}
+
+function InlineJson({ json }: { readonly json: string }): JSX.Element {
+  return (
+    <code>
+      <Name>{json}</Name>
+    </code>
+  );
+}

@@ -1,0 +1,160 @@
+import type { ComponentChildren, JSX } from 'preact';
+import { numberText } from '../../../../base/format.js';
+import type { JobDetails, JobLink, QueueView, View } from '../../../overview/views.js';
+import { Heading } from '../heading.js';
+import { JobIdLink, Name } from '../names.js';
+import { ProblemList } from '../problems.js';
+import { hrefOf, resourceKey } from '../route.js';
+import { type Column, Table } from '../table.js';
+import { JobButtons } from './actions.js';
+import { Attempts } from './attempts.js';
+import { JobSearch } from './job-search.js';
+import { JobStatus } from './job-status.js';
+import { retentionNote } from './states.js';
+import { JsonBlock } from './text-blocks.js';
+
+type JobPageView = Extract<View, { readonly view: 'job' }>;
+
+export function JobPage({ view }: { readonly view: JobPageView }): JSX.Element {
+  const { queue, id, job } = view;
+  return (
+    <div class="job-page" key={`${resourceKey(queue)} ${id}`}>
+      <Heading kind="job" resource={{ namespace: queue.namespace, name: id }}>
+        {job && <JobButtons queue={queue} job={job} />}
+      </Heading>
+      {job ? <Job queue={queue} job={job} /> : <MissingJob view={view} />}
+    </div>
+  );
+}
+
+function Job({ queue, job }: { readonly queue: QueueView; readonly job: JobDetails }): JSX.Element {
+  const { value, result, progress, nextValue, errors, steps, dependencies, dependents } = job;
+  return (
+    <>
+      <JobStatus queue={queue} job={job} />
+      <div class="job-sections">
+        <div>
+          {value !== '' && <JsonSection title="Value" json={value} />}
+          {result !== undefined && <JsonSection title="Result" json={result} />}
+          {progress !== undefined && <JsonSection title="Progress" json={progress} />}
+          {nextValue !== undefined && <JsonSection title="Value of the next run" json={nextValue} />}
+          {steps.length > 0 && (
+            <Section title="Completed steps" note={countText(steps.length, job.stepCount)}>
+              <Table label="Completed steps" columns={stepColumns} rows={steps} keyOf={({ name }) => name} />
+            </Section>
+          )}
+        </div>
+        <div>
+          {errors.length > 0 && (
+            <Section title="Failed attempts" note="newest first">
+              <Attempts errors={errors} />
+            </Section>
+          )}
+          <RelatedJobs title="Dependencies" jobs={dependencies} count={job.after?.length ?? 0} />
+          <RelatedJobs title="Dependents" jobs={dependents} count={job.dependentCount} />
+        </div>
+      </div>
+      {job.finishedAt !== undefined && (
+        <p class="note">The value and the attempts of a finished job are not kept.</p>
+      )}
+    </>
+  );
+}
+
+function MissingJob({ view: { queue, summary, isUnread } }: { readonly view: JobPageView }): JSX.Element {
+  const queueLink = (
+    <a href={hrefOf({ view: 'queue', thing: queue })}>
+      <Name>{queue.name}</Name>
+    </a>
+  );
+  if (!summary.store.isAnswering)
+    return <p class="lead">This job of queue {queueLink} cannot be read while etcd is unreachable.</p>;
+  if (isUnread)
+    return (
+      <>
+        <p class="lead">This job of queue {queueLink} cannot be read at the moment.</p>
+        {queue.problem?.cause === 'unreadable' && <ProblemList problems={[queue.problem]} subject={queue} />}
+      </>
+    );
+  return (
+    <>
+      <p class="lead">Queue {queueLink} has no job with this id.</p>
+      <ul class="missing-job">
+        <li>The job may have finished. {retentionNote}</li>
+        <li>It may have been canceled, or dropped from the dead-letter queue.</li>
+        <li>The id must match exactly, including case and spaces.</li>
+      </ul>
+      <JobSearch queue={queue} />
+    </>
+  );
+}
+
+interface SectionProps {
+  readonly title: string;
+  readonly note?: string;
+  readonly children: ComponentChildren;
+}
+
+function Section({ title, note, children }: SectionProps): JSX.Element {
+  return (
+    <section aria-label={title}>
+      <h2>
+        {title} {note !== undefined && <small>{note}</small>}
+      </h2>
+      {children}
+    </section>
+  );
+}
+
+function JsonSection({ title, json }: { readonly title: string; readonly json: string }): JSX.Element {
+  return (
+    <Section title={title}>
+      <JsonBlock json={json} />
+    </Section>
+  );
+}
+
+function countText(shown: number, total: number): string {
+  return shown < total ? `first ${numberText(shown)} of ${numberText(total)}` : numberText(shown);
+}
+
+const stepColumns: readonly Column<JobDetails['steps'][number]>[] = [
+  { title: 'Step', cell: ({ name }) => <Name isFull>{name}</Name> },
+  {
+    title: 'Result',
+    cell: ({ result }) => (
+      <code>
+        <Name isFull>{result}</Name>
+      </code>
+    ),
+  },
+];
+
+const linkStateLabels: Readonly<Record<JobLink['state'], string>> = {
+  waiting: 'Waiting',
+  running: 'Running',
+  dead: 'Dead',
+  ended: 'Finished',
+  unknown: 'No longer stored',
+};
+
+const linkColumns: readonly Column<JobLink>[] = [
+  { title: 'Job', cell: ({ queue, id }) => <JobIdLink queue={queue} id={id} /> },
+  { title: 'State', cell: ({ state }) => <span class={`state-${state}`}>{linkStateLabels[state]}</span> },
+];
+
+interface RelatedJobsProps {
+  readonly title: string;
+  readonly jobs: readonly JobLink[];
+  /** The total number, of which `jobs` may be only a part. */
+  readonly count: number;
+}
+
+function RelatedJobs({ title, jobs, count }: RelatedJobsProps): JSX.Element | null {
+  if (jobs.length === 0) return null;
+  return (
+    <Section title={title} note={countText(jobs.length, count)}>
+      <Table label={title} columns={linkColumns} rows={jobs} keyOf={({ id }) => id} />
+    </Section>
+  );
+}

@@ -1,0 +1,129 @@
+import type { JSX } from 'preact';
+import { numberText } from '../../../../base/format.js';
+import type { JobDetails, Problem, QueueView, WaitView } from '../../../overview/views.js';
+import { Age, serverTime, Until } from '../age.js';
+import { HolderName, kindLabels, Name, ProcessLink, ResourceLink } from '../names.js';
+import { ProblemList } from '../problems.js';
+import { hrefOf, processKey } from '../route.js';
+import { Ago, failuresText } from './job-columns.js';
+import { Stat } from './queue-stats.js';
+import { stateDescriptions, stateLabels } from './states.js';
+
+interface JobStatusProps {
+  readonly queue: QueueView;
+  readonly job: JobDetails;
+}
+
+const deadReasons: Readonly<Record<NonNullable<JobDetails['reason']>, string>> = {
+  failed: 'Its last attempt failed, or its handler failed it permanently',
+  crashed: 'Too many workers were lost while running it',
+  expired: 'No worker claimed it before it expired',
+  unreadable: 'The schema rejected its value, or another application overwrote it',
+};
+
+/** Shows the state of a job, the reason for that state, and its times and counts. */
+export function JobStatus({ queue, job }: JobStatusProps): JSX.Element {
+  const { state, reason, blockedBy } = job;
+  const problem = relevantProblem({ queue, job });
+  return (
+    <>
+      <p class="lead">
+        <b class={`state-badge state-${state}`}>{stateLabels[state]}</b>{' '}
+        {reason ? deadReasons[reason] : stateDescriptions[state]}.
+      </p>
+      {blockedBy && <Blocker wait={blockedBy} />}
+      {problem && (
+        <ProblemList problems={[{ ...problem, consequences: [], consequenceCount: 0 }]} subject={queue} />
+      )}
+      <JobStats queue={queue} job={job} />
+    </>
+  );
+}
+
+/** Returns the problem that explains why the job does not proceed, if there is one. */
+function relevantProblem({ queue: { problem, claims }, job }: JobStatusProps): Problem | undefined {
+  if (job.blockedBy) return job.blockedBy.problem;
+  if (problem === undefined || problem.cause === 'dead-letters') return undefined;
+  if (problem.cause === 'dead-dependency')
+    return job.dependencies.some(({ state }) => state === 'dead') ? problem : undefined;
+  if (problem.cause === 'failing') return job.state !== 'dead' && job.failures > 0 ? problem : undefined;
+  if (problem.cause === 'no-worker' && job.state === 'running') return claims === 0 ? problem : undefined;
+  if (problem.cause === 'no-worker' && job.state === 'delayed')
+    return Date.parse(job.runAt ?? '') < serverTime() ? problem : undefined;
+  if (job.state === 'running') return problem.cause === 'hung-handlers' ? problem : undefined;
+  return job.state === 'ready' || job.state === 'grouped' ? problem : undefined;
+}
+
+/** Says "probably" because etcd shows only that the worker's process waits, not which of its tasks does. */
+function Blocker({ wait: { resource, since, holders } }: { readonly wait: WaitView }): JSX.Element {
+  return (
+    <p class="blocker">
+      Its handler is probably waiting for {kindLabels[resource.kind]} <ResourceLink resource={resource} />
+      {holders.map((holder, index) => (
+        <span key={processKey(holder)}>
+          {index === 0 ? ', held by ' : ', '}
+          <ProcessLink process={holder} />
+        </span>
+      ))}
+      .
+      {since && (
+        <>
+          {' '}
+          The worker's process has waited for <Age since={since} />.
+        </>
+      )}
+    </p>
+  );
+}
+
+function JobStats({ queue, job }: JobStatusProps): JSX.Element {
+  const { state, enqueuedAt, runAt, runningSince, diedAt, finishedAt, group, priority, crashes } = job;
+  const isFinished = state === 'completed' || state === 'cancelled';
+  return (
+    <dl class="stats">
+      <Stat title="Queue">
+        <a href={hrefOf({ view: 'queue', thing: queue, state: isFinished ? 'completed' : state })}>
+          <Name>{queue.name}</Name>
+        </a>
+      </Stat>
+      {enqueuedAt && (
+        <Stat title="Enqueued">
+          <Ago time={enqueuedAt} />
+        </Stat>
+      )}
+      {runAt && (
+        <Stat title="Due">
+          <Until time={runAt} />
+        </Stat>
+      )}
+      {state === 'running' && (
+        <Stat title="Worker">
+          <HolderName holder={job.worker} />
+        </Stat>
+      )}
+      {runningSince && (
+        <Stat title="Running for">
+          <Age since={runningSince} />
+        </Stat>
+      )}
+      {diedAt && (
+        <Stat title="Dead-lettered">
+          <Ago time={diedAt} />
+        </Stat>
+      )}
+      {finishedAt && (
+        <Stat title="Finished">
+          <Ago time={finishedAt} />
+        </Stat>
+      )}
+      {!isFinished && <Stat title="Failed attempts">{failuresText(job)}</Stat>}
+      {crashes > 0 && <Stat title="Lost workers">{numberText(crashes)}</Stat>}
+      {priority !== 0 && <Stat title="Priority">{priority}</Stat>}
+      {group !== undefined && (
+        <Stat title="Group">
+          <Name>{group}</Name>
+        </Stat>
+      )}
+    </dl>
+  );
+}

@@ -1,0 +1,43 @@
+import type { JSX } from 'preact';
+import { useLayoutEffect } from 'preact/hooks';
+import { numberText } from '../../../../base/format.js';
+import type { ListedState } from '../../../overview/views.js';
+import { hrefOf, parseRoute, type QueueRoute } from '../route.js';
+import { listedStates, stateDescriptions, stateLabels } from './states.js';
+
+interface StateTabsProps {
+  readonly route: QueueRoute;
+  readonly selected: ListedState;
+  readonly counts: Readonly<Record<ListedState, number>>;
+}
+
+export function StateTabs({ route, selected, counts }: StateTabsProps): JSX.Element {
+  usePinnedState(route, selected);
+  return (
+    <nav class="states" aria-label="Jobs by state">
+      {listedStates.map((state) => (
+        <a
+          key={state}
+          href={hrefOf({ view: 'queue', thing: route.thing, state })}
+          title={stateDescriptions[state]}
+          aria-current={state === selected ? 'true' : undefined}
+          class={counts[state] === 0 ? 'state-empty' : `state-${state}`}
+        >
+          {stateLabels[state]} <b>{numberText(counts[state])}</b>
+        </a>
+      ))}
+    </nav>
+  );
+}
+
+/**
+ * Writes the state that the server selected into the URL. Otherwise the server would select it again for each
+ * update, and the tab could change while the user reads.
+ */
+function usePinnedState(route: QueueRoute, state: ListedState): void {
+  useLayoutEffect(() => {
+    // A page stays visible while the next one loads, and must not undo that navigation.
+    const isCurrent = hrefOf(parseRoute(location.hash)) === hrefOf(route);
+    if (route.state === undefined && isCurrent) location.replace(hrefOf({ ...route, state }));
+  }, [route, state]);
+}

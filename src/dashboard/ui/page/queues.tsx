@@ -1,0 +1,80 @@
+import type { JSX } from 'preact';
+import { numberText } from '../../../base/format.js';
+import type { QueueView } from '../../overview/views.js';
+import { Age } from './age.js';
+import { ProcessLink, ResourceLink } from './names.js';
+import { whyColumn } from './problems.js';
+import { resourceKey } from './route.js';
+import { type Column, Table } from './table.js';
+
+/** Lists queues with the reason why each one is stuck. The bars compare their pending jobs. */
+export function QueueTable({ queues }: { readonly queues: readonly QueueView[] }): JSX.Element {
+  return <Table label="Queues" columns={columns(queues)} rows={queues} keyOf={resourceKey} />;
+}
+
+/** Counts the jobs that have yet to run. Unlike the backlog, these include delayed and held jobs. */
+export function pendingJobs({ jobs }: QueueView): number {
+  return jobs.ready + jobs.grouped + jobs.delayed + jobs.held;
+}
+
+function columns(queues: readonly QueueView[]): Column<QueueView>[] {
+  const deepest = Math.max(1, ...queues.map(pendingJobs));
+  return [
+    {
+      title: 'Queue',
+      cell: (queue) => (
+        <>
+          <ResourceLink resource={queue} />
+          {queue.isPaused && <PausedBy queue={queue} />}
+        </>
+      ),
+    },
+    ...whyColumn(queues),
+    { title: 'Pending jobs', cell: (queue) => <Depth count={pendingJobs(queue)} deepest={deepest} /> },
+    { title: 'Oldest', cell: ({ oldestSince }) => oldestSince && <Age since={oldestSince} /> },
+    { title: 'Running', isNumber: true, cell: ({ jobs }) => numberText(jobs.running) },
+    { title: 'Worker processes', isNumber: true, cell: ({ processes }) => numberText(processes) },
+    {
+      title: 'Finished per minute',
+      isNumber: true,
+      cell: ({ perMinute }) => (perMinute ? numberText(Math.round(perMinute.ended)) : '–'),
+    },
+    {
+      title: 'Dead letters',
+      isNumber: true,
+      cell: ({ jobs }) => (jobs.dead > 0 ? <b class="dead">{numberText(jobs.dead)}</b> : '0'),
+    },
+  ];
+}
+
+function PausedBy({ queue: { pausedBy, pausedSince } }: { readonly queue: QueueView }): JSX.Element {
+  return (
+    <small class="paused">
+      {' '}
+      paused
+      {pausedBy && (
+        <>
+          {' '}
+          by <ProcessLink process={pausedBy} />
+        </>
+      )}
+      {pausedSince && (
+        <>
+          {' '}
+          for <Age since={pausedSince} />
+        </>
+      )}
+    </small>
+  );
+}
+
+function Depth({ count, deepest }: { readonly count: number; readonly deepest: number }): JSX.Element {
+  return (
+    <span class="depth">
+      <span class="count">{numberText(count)}</span>
+      <span class="bar" aria-hidden="true">
+        <i style={{ width: `${(100 * count) / deepest}%` }} />
+      </span>
+    </span>
+  );
+}

@@ -1,0 +1,47 @@
+import type { JSX } from 'preact';
+import { counted, numberText, plural } from '../../../base/format.js';
+import type { Summary } from '../../overview/views.js';
+import { healthText } from './etcd-page.js';
+import { hrefOf } from './route.js';
+import { problemCounts, totalOf } from './summary.js';
+
+interface SummaryStripProps {
+  readonly summary: Summary;
+  readonly namespace: string | undefined;
+  readonly isEmpty: boolean;
+}
+
+/** Shows the page heading, the totals of the selected namespace and the health of etcd in one line. */
+export function SummaryStrip({ summary, namespace, isEmpty }: SummaryStripProps): JSX.Element {
+  const { critical, warning } = problemCounts(summary, namespace);
+  const totals = [
+    [totalOf(summary, namespace, 'jobs'), 'unfinished job'],
+    [totalOf(summary, namespace, 'dead'), 'dead letter'],
+    [totalOf(summary, namespace, 'locks'), 'lock'],
+    [totalOf(summary, namespace, 'waiters'), 'waiter'],
+  ] as const;
+  return (
+    <div class="summary">
+      <h1 tabIndex={-1}>
+        {critical > 0 && <span class="critical">{counted(critical, 'critical problem')}</span>}
+        {critical > 0 && warning > 0 && ', '}
+        {warning > 0 && <span class="warning">{counted(warning, 'warning')}</span>}
+        {critical + warning === 0 && healthyHeadline(summary, isEmpty)}
+      </h1>
+      {!isEmpty &&
+        totals.map(([count, noun]) => (
+          <span key={noun}>
+            <b>{numberText(count)}</b> {plural(count, noun)}
+          </span>
+        ))}
+      <a class={summary.store.isAnswering ? 'health' : 'health unreachable'} href={hrefOf({ view: 'etcd' })}>
+        {healthText(summary)}
+      </a>
+    </div>
+  );
+}
+
+function healthyHeadline({ store }: Summary, isEmpty: boolean): JSX.Element | string {
+  if (!store.isAnswering) return 'Current state unknown';
+  return isEmpty ? 'No resources in use' : <span class="healthy">No problems found</span>;
+}

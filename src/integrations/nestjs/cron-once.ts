@@ -1,0 +1,71 @@
+import { sleep } from '../../base/runtime.js';
+import { checkOptions } from '../../base/wait.js';
+import type { Leadership, QueueOptions, ScheduleOptions, Timing } from '../../index.js';
+import { handlerDecorator } from './handler.js';
+
+export interface CronOnceOptions
+  extends Pick<ScheduleOptions, 'catchUp' | 'attempts' | 'backoff'>, Pick<QueueOptions, 'timeoutMs'> {
+  /**
+   * How to handle an occurrence while the job of an earlier occurrence is still waiting or running.
+   *
+   * @default 'skip'
+   */
+  readonly overlap?: ScheduleOptions['overlap'];
+}
+
+/**
+ * How often the schedule is reapplied. Reapplying it costs one read, plus a write if the stored schedule
+ * differs.
+ */
+const rescheduleMs = 60_000;
+
+/** Returns the start of the queue name of every `@CronOnce` in an application. */
+export function cronQueuePrefix(application: string): string {
+  return `cron/${application}/`;
+}
+
+/**
+ * Calls a method in one replica at each occurrence of a schedule. The method receives the `Delivery` of a job
+ * that `queue.schedule` enqueued. A run is retried if it throws or its replica is lost.
+ *
+ * Each name has its own queue, `cron/<application>/<name>`, so only replicas that have the method fire its
+ * schedule and claim its jobs. With a shared queue and `scheduleAll`, an old replica would claim jobs that it
+ * cannot handle, and would delete the new version's schedules if it restarted during a deploy.
+ *
+ * @param name identifies the schedule. Keep it the same in all versions of the application, even if the
+ *   method is renamed.
+ * @param when a cron expression in UTC, `{ cron, timeZone }` or `{ everyMs }`
+ */
+export function CronOnce(
+  name: string,
+  when: string | Timing,
+  options: CronOnceOptions = {},
+): MethodDecorator {
+  if (!when)
+    throw new TypeError("@CronOnce requires a name and a schedule, as in @CronOnce('report', '0 3 * * *')");
+  checkOptions(options, ['catchUp', 'overlap', 'attempts', 'backoff', 'timeoutMs'], '@CronOnce');
+  const { timeoutMs = Infinity, overlap = 'skip', ...others } = options;
+  const timing = typeof when === 'string' ? { cron: when } : when;
+  return handlerDecorator('@CronOnce', name, async ({ conclave, application, runtime, call, onError }) => {
+    if (application === undefined)
+      throw new TypeError(
+        "an application name is required to separate its jobs from those of other applications. Pass one to ConclaveModule, as in { application: 'shop' }.",
+      );
+    const queueName = cronQueuePrefix(application) + name;
+    const queue = conclave.queue<null>(queueName, { timeoutMs });
+    const schedule = (): Promise<unknown> => queue.schedule(name, timing, null, { ...others, overlap });
+    // Every replica stores its schedule at startup, and the last one to start may run an old version. The
+    // oldest live replica therefore reapplies its own schedule periodically.
+    const reschedule = async ({ stopping }: Leadership): Promise<void> => {
+      while (true) {
+        await schedule();
+        await sleep(runtime, rescheduleMs, { signal: stopping });
+      }
+    };
+    await schedule();
+    return [
+      (loopOptions) => queue.work(call, { ...loopOptions, onError }),
+      (loopOptions) => conclave.election(queueName).lead(reschedule, { ...loopOptions, onError }),
+    ];
+  });
+}

@@ -1,0 +1,100 @@
+import type { Server } from 'node:http';
+import type {
+  OnApplicationBootstrap,
+  OnApplicationShutdown,
+  OnModuleDestroy,
+  OnModuleInit,
+} from '@nestjs/common';
+import type { AbstractHttpAdapter, ModulesContainer } from '@nestjs/core';
+import { settledWithin } from '../../base/wait.js';
+import { endKeepAlive } from '../../client/shutdown/servers.js';
+import { bindIfDecorated } from './binding.js';
+import { providedBy } from './discovery.js';
+import type { CheckedOptions } from './options.js';
+import { beforeFatalSignal } from './signals.js';
+import type { Supervisor } from './supervisor.js';
+
+/** Nest's `HttpAdapterHost`, which is empty in an application without an HTTP server. */
+interface HttpHost {
+  readonly httpAdapter?: AbstractHttpAdapter<Server> | null;
+}
+
+/**
+ * Returns hooks that run first at startup and last at shutdown, so that all other hooks can use the
+ * connection.
+ */
+export function connectionHooks(
+  supervisor: Supervisor,
+  modules: ModulesContainer,
+): OnModuleInit & OnApplicationShutdown {
+  setDistance(modules, connectionHooks, Infinity);
+  return {
+    onModuleInit: () => {
+      for (const { instance } of providedBy(modules)) bindIfDecorated(instance, supervisor);
+    },
+    onApplicationShutdown: () => supervisor.close(),
+  };
+}
+
+/**
+ * Returns hooks that run last at startup and first at shutdown, so that handlers run only while all providers
+ * are ready.
+ */
+export function handlerHooks(
+  supervisor: Supervisor,
+  modules: ModulesContainer,
+  http: HttpHost,
+): OnApplicationBootstrap & OnModuleDestroy {
+  setDistance(modules, handlerHooks, -Infinity);
+  return {
+    onApplicationBootstrap: () =>
+      supervisor.start(providedBy(modules)).catch(async (error: unknown) => {
+        await supervisor.close(); // the caller may have no application object to close
+        throw error;
+      }),
+    onModuleDestroy: () => drain(supervisor, http),
+  };
+}
+
+/**
+ * Returns hooks that shut down gracefully on a signal. Without `enableShutdownHooks`, a signal would
+ * terminate the process immediately, and other processes would have to wait for its lease to expire.
+ */
+export function signalHooks(
+  supervisor: Supervisor,
+  http: HttpHost,
+  { handleSignals, runtime, drainTimeoutMs }: CheckedOptions,
+): OnModuleInit {
+  const shutDown = async (): Promise<void> => {
+    const closeServer = async (): Promise<unknown> => await http.httpAdapter?.close();
+    await Promise.all([drain(supervisor, http), settledWithin(runtime, closeServer(), drainTimeoutMs)]);
+    await supervisor.close();
+  };
+  return {
+    onModuleInit: () => {
+      if (handleSignals) beforeFatalSignal(shutDown, supervisor.closed);
+    },
+  };
+}
+
+/** Also ends keep-alive, because Nest's HTTP adapter waits for busy connections when it closes the server. */
+function drain(supervisor: Supervisor, { httpAdapter }: HttpHost): Promise<void> {
+  const server = httpAdapter?.getHttpServer();
+  if (server) endKeepAlive(server);
+  return supervisor.drain();
+}
+
+/**
+ * Sets a module's position in the lifecycle order. Nest starts the modules farthest from the root first, and
+ * stops them last. It has no hook before `onModuleDestroy`, so an imported module would otherwise learn of a
+ * shutdown only after the root's providers are destroyed.
+ *
+ * Alternative not chosen: wrapping the hooks of all other providers.
+ */
+function setDistance(
+  modules: ModulesContainer,
+  provider: (...args: never[]) => unknown,
+  distance: number,
+): void {
+  for (const module of modules.values()) if (module.providers.has(provider)) module.distance = distance;
+}

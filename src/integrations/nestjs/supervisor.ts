@@ -1,0 +1,210 @@
+import { inspect } from 'node:util';
+import { Logger } from '@nestjs/common';
+import { settledWithin } from '../../base/wait.js';
+import { ClosedError, Conclave, type Hold } from '../../index.js';
+import { abortTimeoutMs } from '../../client/shutdown/shutdown.js';
+import { abandonedSchedules } from './abandoned-schedules.js';
+import type { Owner } from './binding.js';
+import { cronQueuePrefix } from './cron-once.js';
+import { type BoundHandler, handlersIn, handlersOutside, type Provided } from './discovery.js';
+import { decoratorText, handlersOf, type Loop } from './handler.js';
+import { checkResult } from './method.js';
+import type { CheckedOptions } from './options.js';
+
+const shuttingDown = 'the application is shutting down';
+
+/** Starts, tracks and stops the handlers of one application. */
+export class Supervisor implements Owner {
+  readonly conclave: Conclave;
+  readonly #options: CheckedOptions;
+  readonly #logger = new Logger('Conclave');
+  readonly #stop = new AbortController();
+  readonly #closed = new AbortController();
+  /** The running loops and calls, with their titles. */
+  readonly #running = new Map<Promise<unknown>, string>();
+  /** The titles of the handlers that have stopped permanently. */
+  readonly #failed = new Set<string>();
+  /** The holds of the running `@Locked` methods. Recorded only with `drain: true`. */
+  readonly #holds = new Set<Hold>();
+  #hasStarted = false;
+  #failure: string | undefined;
+  #drained: Promise<void> | undefined;
+  #drainDeadline = Infinity;
+
+  constructor(conclave: Conclave, options: CheckedOptions) {
+    this.conclave = conclave;
+    this.#options = options;
+  }
+
+  /** The reason why this replica is not fully operational, if any. */
+  get problem(): string | undefined {
+    if (this.#stop.signal.aborted) return shuttingDown;
+    return this.#failure ?? (this.conclave.stopping.aborted ? shuttingDown : undefined);
+  }
+
+  /** Aborts when `close` has finished. */
+  get closed(): AbortSignal {
+    return this.#closed.signal;
+  }
+
+  admit(instance: object): void {
+    const [late] = this.#hasStarted ? handlersOf(instance) : [];
+    if (late)
+      throw new Error(
+        `${late.title} would never run: its instance was created after the application started. Provide it in a module that is not lazy-loaded.`,
+      );
+  }
+
+  track<T>(title: string, work: Promise<T>): Promise<T> {
+    this.#running.set(work, title);
+    return work.finally(() => this.#running.delete(work));
+  }
+
+  whileHeld<T>(hold: Hold, body: () => Promise<T>): Promise<T> {
+    if (!this.#options.drain) return body();
+    this.#holds.add(hold);
+    return body().finally(() => this.#holds.delete(hold));
+  }
+
+  /**
+   * Starts either all handlers or none. Runs only once, because a microservice's `init()` calls the hooks
+   * twice.
+   */
+  async start(provided: readonly Provided[]): Promise<void> {
+    if (!this.#options.runHandlers || this.#hasStarted) return;
+    this.#hasStarted = true;
+    // Only a warning, because the class may belong to another application built from the same files.
+    for (const { title } of handlersOutside(provided))
+      this.#logger.warn(
+        `${title} does not run in this application. Add its class to the providers of a module.`,
+      );
+    const prepared = new Map<BoundHandler, Loop[]>();
+    for (const handler of handlersIn(provided)) prepared.set(handler, await this.#prepare(handler));
+    for (const [{ title }, loops] of prepared) for (const loop of loops) void this.#run(title, loop);
+    // The search only gives advice, and the next start repeats it.
+    this.#warnOfAbandonedSchedules([...prepared.keys()]).catch(() => {});
+  }
+
+  /**
+   * Signals the handlers to stop, and waits for them and for `@Locked` calls. Locks can still be acquired
+   * afterward. Idempotent.
+   */
+  drain(): Promise<void> {
+    return (this.#drained ??= this.#options.drain ? this.#letWorkFinish() : this.#abortWork());
+  }
+
+  /**
+   * Drains and closes the connection. Work that ignores its aborted `signal` keeps its key until the lease
+   * expires.
+   */
+  async close(): Promise<void> {
+    await this.drain();
+    const { drain, drainTimeoutMs, runtime } = this.#options;
+    // Work that started while Nest ran its hooks gets what is left of the drain.
+    const remainingMs = Math.ceil(this.#drainDeadline - runtime.now());
+    if (drain && remainingMs > 0) await this.conclave.shutdown({ drainTimeoutMs: remainingMs });
+    else await this.conclave.close({ drainTimeoutMs: drain ? abortTimeoutMs : drainTimeoutMs });
+    this.#closed.abort();
+  }
+
+  async #prepare(handler: BoundHandler): Promise<Loop[]> {
+    const { title, body, instance } = handler;
+    const { application, runtime, drainTimeoutMs } = this.#options;
+    const call = async (hold: unknown): Promise<unknown> =>
+      checkResult(handler, await body.call(instance, hold));
+    try {
+      const loops = await handler.prepare({
+        conclave: this.conclave,
+        application,
+        runtime,
+        call: (hold) => this.track(title, call(hold)),
+        onError: (error, job) => this.#log(job ? `${title}, job ${job.id}` : title, error),
+      });
+      for (const loop of loops) await loop({ signal: AbortSignal.abort(), drainTimeoutMs });
+      return loops;
+    } catch (cause) {
+      throw new Error(`${title} cannot start: ${messageOf(cause)}`, { cause });
+    }
+  }
+
+  async #run(title: string, loop: Loop): Promise<void> {
+    const { drain, drainTimeoutMs } = this.#options;
+    try {
+      // `drain: false` would also abort running jobs if the application calls `conclave.shutdown` itself.
+      await this.track(title, loop({ signal: this.#stop.signal, drainTimeoutMs, ...(drain && { drain }) }));
+    } catch (error) {
+      // A `@CronOnce` has two loops, which usually fail for the same reason.
+      if (this.#stop.signal.aborted || this.#failed.has(title)) return;
+      this.#failed.add(title);
+      this.#failure = `${title} has stopped until this replica is restarted`;
+      this.#log(this.#failure, error);
+    }
+  }
+
+  async #warnOfAbandonedSchedules(handlers: readonly BoundHandler[]): Promise<void> {
+    const { application } = this.#options;
+    if (application === undefined) return;
+    const warnings = abandonedSchedules({
+      conclave: this.conclave,
+      queuePrefix: cronQueuePrefix(application),
+      isDeclared: (name) => handlers.some(({ decorator }) => decorator === decoratorText('@CronOnce', name)),
+      signal: this.#stop.signal,
+    });
+    for await (const warning of warnings) this.#logger.warn(warning);
+  }
+
+  /** Stops the loops, which abort the `signal` of their handlers immediately. */
+  async #abortWork(): Promise<void> {
+    const { runtime, drainTimeoutMs } = this.#options;
+    this.#stop.abort(new ClosedError(shuttingDown));
+    await settledWithin(runtime, this.#untilCallsEnd(), drainTimeoutMs);
+    this.#warnOfTimeout(this.#running.values(), 'and the shutdown continues without it');
+  }
+
+  /**
+   * Drains the whole client, including the `work` and `lead` calls that providers have made themselves.
+   * `conclave.shutdown` does not fit here: at its timeout, it would close the client before Nest's hooks.
+   */
+  async #letWorkFinish(): Promise<void> {
+    const { runtime, drainTimeoutMs } = this.#options;
+    const connection = Conclave.connectionOf(this.conclave);
+    const untilIdle = (): Promise<void> =>
+      connection.tasks.untilCallbacksEnd().then(() => this.#untilCallsEnd());
+    const reason = new ClosedError(shuttingDown);
+    const atStart = [...this.#running.keys()];
+    this.#drainDeadline = runtime.now() + drainTimeoutMs;
+    this.#stop.abort(reason);
+    connection.startDrain();
+    await settledWithin(runtime, untilIdle(), drainTimeoutMs);
+    connection.endDrain(reason);
+    // Nest may still accept requests, so a call that started during the drain is not overdue. The client's
+    // callbacks include such calls.
+    const overdue =
+      this.#running.size > 0
+        ? atStart.flatMap((work) => this.#running.get(work) ?? [])
+        : connection.tasks.runningCallbacks();
+    if (overdue.length === 0) return;
+    this.#warnOfTimeout(overdue, 'so it is aborted');
+    for (const hold of this.#holds) hold.interrupt(reason);
+    await settledWithin(runtime, untilIdle(), abortTimeoutMs); // cleanup may need the providers
+  }
+
+  #warnOfTimeout(titles: Iterable<string>, consequence: string): void {
+    for (const title of new Set(titles))
+      this.#logger.warn(
+        `${title} is still running after ${this.#options.drainTimeoutMs} ms, ${consequence}. Make it finish sooner, or increase drainTimeoutMs.`,
+      );
+  }
+
+  async #untilCallsEnd(): Promise<void> {
+    while (this.#running.size > 0) await Promise.allSettled(this.#running.keys());
+  }
+
+  #log(label: string, error: unknown): void {
+    this.#logger.error(`${label}: ${messageOf(error)}`, error instanceof Error ? error.stack : undefined);
+  }
+}
+
+function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : inspect(error);
+}

@@ -1,0 +1,77 @@
+import { Conclave } from '../../client/conclave.js';
+import { ActiveRuns } from './active-runs.js';
+import { type CronRun, RunLog } from './run-log.js';
+
+/** Limits the memory of an application that generates task names. A forgotten log costs one longer read. */
+const maxLogs = 10_000;
+
+/** A node-cron `RunCoordinator` that also records which process claimed each occurrence. */
+export interface CronCoordinator {
+  /**
+   * Claims an occurrence for this process. node-cron calls this method; if it rejects, node-cron logs the
+   * error and skips the run.
+   *
+   * @param key the task name, a colon, and the scheduled time in `toISOString` format
+   * @returns false if the occurrence was already claimed, or if `conclave.shutdown` is draining
+   * @throws UnavailableError after `dialTimeoutMs`, in which case another process may run the occurrence
+   * @throws OutcomeUnknownError, in which case the occurrence may not run at all
+   * @throws ConflictError if 100 later occurrences were already claimed
+   * @throws ClosedError, AuthError; TypeError or RangeError before any I/O
+   */
+  shouldRun(key: string): Promise<boolean>;
+
+  /** Makes `conclave.shutdown` stop waiting for a claimed run. node-cron calls it when the run finishes. */
+  onComplete?(key: string): void;
+
+  /**
+   * Returns the 100 most recent claimed occurrences of a task and the process that claimed each, newest
+   * first.
+   *
+   * @throws UnavailableError, ClosedError, AuthError; TypeError or RangeError for an invalid name, before any
+   *   I/O
+   */
+  runs(task: string): Promise<readonly CronRun[]>;
+}
+
+/**
+ * Creates a coordinator to pass to `cron.setRunCoordinator`, or as a task's `runCoordinator` option.
+ * node-cron consults it for tasks with `distributed: true`. Performs no I/O.
+ *
+ * Guarantees: each occurrence of a task runs at most once in a namespace, regardless of clock skew.
+ *
+ * Not guaranteed: that an occurrence runs. No process takes over from one that crashes after its claim; use
+ * `Queue.schedule` if you need that. Runs of different occurrences may overlap.
+ *
+ * @throws TypeError if the argument is not a Conclave
+ */
+export function runCoordinator(conclave: Conclave): CronCoordinator {
+  if (!(conclave instanceof Conclave))
+    throw new TypeError('runCoordinator requires a Conclave. Pass the result of `await connect(...)`.');
+  const connection = Conclave.connectionOf(conclave);
+  const active = new ActiveRuns(connection);
+  const logs = new Map<string, RunLog>();
+  return {
+    async shouldRun(key) {
+      const { task, instant } = parseKey(key);
+      const log = logs.get(task) ?? new RunLog(connection, task);
+      if (logs.size > maxLogs) logs.clear();
+      logs.set(task, log);
+      if (connection.stopping.aborted && !connection.closing.aborted) return false;
+      return active.start(key, () => log.claim(instant));
+    },
+    onComplete(key) {
+      active.finish(key);
+    },
+    async runs(task) {
+      return new RunLog(connection, task).list();
+    },
+  };
+}
+
+function parseKey(key: string): { readonly task: string; readonly instant: string } {
+  const [, task, instant] = /^(.+):(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z)$/s.exec(key) ?? [];
+  if (task !== undefined && instant !== undefined) return { task, instant };
+  throw new TypeError(
+    `shouldRun requires a key in the format of node-cron 4.6, such as "report:2027-01-05T02:00:00.000Z", got ${JSON.stringify(key)}`,
+  );
+}

@@ -1,0 +1,336 @@
+import { toText } from '../../base/bytes.js';
+import { report } from '../../base/diagnostics.js';
+import type { InvalidValueError } from '../../base/errors.js';
+import { configKey, type Place, placeText } from '../../base/keys.js';
+import type { InputOf, OutputOf } from '../../base/schema.js';
+import { serializable, serializableMap } from '../../base/serializable.js';
+import type { WaitOptions } from '../../base/wait.js';
+import type { ClientContext } from '../../core/context/client-context.js';
+import type { RangeChange } from '../../store/read/mirror.js';
+import { prefix } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
+import { Broadcast } from './broadcast.js';
+import { Codec, type ValidValue, isSame } from './codec.js';
+import { ConfigWatcher } from './config-watcher.js';
+import { checkConfigOptions, type ReadOptions, type SettingsOptions } from './options.js';
+import { Snapshot } from './snapshot.js';
+import { type SetOptions, ConfigWriter } from './writer.js';
+
+/** A change reported by `LiveSettings.changes`. */
+export interface SettingsChange<Value> {
+  /** All settings at this revision. */
+  readonly settings: ReadonlyMap<string, Value>;
+  /** The names of settings that were added or changed since the previous change that this reader received. */
+  readonly changed: readonly string[];
+  readonly removed: readonly string[];
+  readonly revision: bigint;
+}
+
+/** The sorted names of settings that were added or changed, and of settings that were removed. */
+interface Difference {
+  readonly changed: readonly string[];
+  readonly removed: readonly string[];
+}
+
+type ValidValues<Value> = Snapshot<ValidValue<Value>>;
+
+/** The valid settings at one revision. */
+class TreeState<Value> implements Difference {
+  readonly revision: bigint;
+  readonly valid: ValidValues<Value>;
+  /** The names that changed since the previous state. */
+  readonly changed: readonly string[];
+  readonly removed: readonly string[];
+  readonly sequence: number;
+  #settings: ReadonlyMap<string, Value> | undefined;
+
+  constructor(
+    revision: bigint,
+    valid: ValidValues<Value>,
+    from?: Difference & { readonly previousState: TreeState<Value> },
+  ) {
+    this.revision = revision;
+    this.valid = valid;
+    this.changed = from?.changed ?? [];
+    this.removed = from?.removed ?? [];
+    this.sequence = from ? from.previousState.sequence + 1 : 0;
+  }
+
+  /**
+   * The settings as a map. The map is built on first access, because with thousands of settings, building it
+   * costs more than applying a change.
+   */
+  get settings(): ReadonlyMap<string, Value> {
+    this.#settings ??= serializableMap(this.valid.toMap(({ value }) => value));
+    return this.#settings;
+  }
+}
+
+/** The state of one key. */
+interface Entry<Value> {
+  readonly modRevision: bigint;
+  /** The last valid value since the key was created. */
+  readonly valid: ValidValue<Value> | undefined;
+  readonly problem: InvalidValueError | undefined;
+}
+
+/** A setting's name and current key-value pair. The pair is undefined if the key was deleted. */
+type Touched = readonly [name: string, kv: KeyValue | undefined];
+type ValidatedSetting<Value> = readonly [name: string, entry: Entry<Value> | undefined];
+
+/** The maximum number of changes buffered per reader. */
+const maxBuffered = 64;
+
+/** The type returned by `conclave.settings()`. Use it as `Settings<number>` or `Settings<typeof schema>`. */
+export type Settings<T = unknown> = LiveSettings<OutputOf<T>, InputOf<T>>;
+
+/**
+ * A tree of settings, each stored under its own key. One watch keeps this object up to date for all its
+ * readers.
+ *
+ * Guarantees, in addition to those of `LiveValue`:
+ * - `current` and each change show the settings at a single revision, so the writes of one transaction appear
+ *   together.
+ * - Each setting is validated separately. An invalid setting is reported and keeps its last valid value until
+ *   its key is deleted. It does not block the other settings.
+ */
+export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
+  /** The key prefix. The key of a setting is this prefix followed by the unescaped name. */
+  readonly prefix: string;
+  readonly #title: string;
+  readonly #codec: Codec<Value>;
+  readonly #watcher: ConfigWatcher;
+  readonly #writer: ConfigWriter;
+  readonly #changes = new Broadcast<TreeState<Value>>(maxBuffered);
+  readonly #problems = new Broadcast<InvalidValueError>(maxBuffered);
+  readonly #entries = new Map<string, Entry<Value>>();
+  #invalid = new Snapshot<InvalidValueError>();
+  #state = new TreeState<Value>(0n, new Snapshot());
+
+  /**
+   * @internal Performs no I/O.
+   * @throws TypeError, RangeError for an invalid name, path or option
+   */
+  constructor(connection: ClientContext, place: Place, options: SettingsOptions = {}) {
+    this.#title = `settings ${placeText(place)}`;
+    this.prefix = `${configKey(connection.namespace, place)}/`;
+    checkConfigOptions(options, ['schema'], this.#title);
+    this.#codec = new Codec(options.schema, this.#title);
+    this.#watcher = new ConfigWatcher(connection, {
+      target: prefix(this.prefix),
+      key: this.prefix,
+      title: this.#title,
+      onChange: (state) => this.#applyChange(state),
+      broadcasts: [this.#changes, this.#problems],
+    });
+    this.#writer = new ConfigWriter(connection, this.#watcher, this.#title);
+  }
+
+  /**
+   * The settings, sorted by name. Empty before `ready`. Performs no I/O, and returns the same map until a
+   * setting changes. Every change produces a new, complete map. With thousands of settings, keeping many old
+   * maps therefore uses a lot of memory, so keep only the values that you need.
+   */
+  get current(): ReadonlyMap<string, Value> {
+    return this.#state.settings;
+  }
+
+  /** The revision at which `current` last changed, or 0n before `ready`. */
+  get revision(): bigint {
+    return this.#state.revision;
+  }
+
+  /** An upper bound on how long `current` has been out of date, in milliseconds. See `LiveValue.staleMs`. */
+  get staleMs(): number {
+    return this.#watcher.staleMs;
+  }
+
+  /**
+   * Resolves once the stored settings are loaded, even if some of them are invalid. From then on, `current`
+   * is kept up to date.
+   *
+   * @throws WaitTimeoutError; the signal's reason; ClosedError; AuthError; TypeError, RangeError for invalid
+   *   options
+   */
+  async ready(options: WaitOptions = {}): Promise<void> {
+    await this.#watcher.ready(options);
+  }
+
+  /**
+   * Yields the current settings, and then the changes of each revision.
+   *
+   * @throws the same errors as `LiveValue.changes`
+   */
+  async *changes(options: ReadOptions = {}): AsyncGenerator<SettingsChange<Value>, void, undefined> {
+    let last: TreeState<Value> | undefined;
+    for await (const state of this.#watcher.read(this.#changes, options, 'changes')) {
+      const isNext = state.sequence - 1 === last?.sequence;
+      const { changed, removed } = isNext ? state : differenceBetween(last?.valid, state.valid);
+      const { revision } = state;
+      const change: SettingsChange<Value> = {
+        get settings() {
+          return state.settings;
+        },
+        changed,
+        removed,
+        revision,
+      };
+      // A slow reader may have missed changes that cancel each other out.
+      if (!last || changed.length + removed.length > 0) yield serializable(change);
+      last = state;
+    }
+  }
+
+  /**
+   * Yields an error for each setting that is invalid or later becomes invalid.
+   *
+   * @throws the same errors as `changes`
+   */
+  errors(options: ReadOptions = {}): AsyncGenerator<InvalidValueError, void, undefined> {
+    return this.#watcher.read(this.#problems, options, 'errors');
+  }
+
+  /**
+   * Stores a setting, provided that it has not changed since this object last read or wrote it.
+   *
+   * @returns the revision of the new value
+   * @throws the same errors as `LiveValue.set`
+   */
+  async set(name: string, value: Input, options: SetOptions = {}): Promise<bigint> {
+    const key = this.#keyOf(name);
+    return this.#writer.put(key, () => this.#codec.encode(value), options);
+  }
+
+  /**
+   * Reads a setting and replaces it with the result of `change`, like `LiveValue.update`. `change` receives
+   * undefined if the setting does not exist.
+   *
+   * @returns the revision of the new value
+   * @throws the same errors as `LiveValue.update`
+   */
+  async update(
+    name: string,
+    change: (value: Value | undefined) => Input | Promise<Input>,
+    options: WaitOptions = {},
+  ): Promise<bigint> {
+    return this.#writer.update(this.#keyOf(name), options, async (kv) => {
+      const valid = kv && (await this.#codec.read(kv));
+      return this.#codec.encode(await change(valid?.value));
+    });
+  }
+
+  /**
+   * Deletes a setting, under the same condition as `set`. Does nothing if the setting does not exist.
+   *
+   * @throws the same errors as `set`
+   */
+  async delete(name: string, options: SetOptions = {}): Promise<void> {
+    await this.#writer.remove(this.#keyOf(name), options);
+  }
+
+  /**
+   * Stops the watch. Active `changes` and `errors` iterators throw `ClosedError`, and `current` keeps its
+   * value. This method is idempotent and never rejects.
+   */
+  async close(): Promise<void> {
+    await this.#watcher.close();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  #keyOf(name: string): string {
+    if (typeof name !== 'string' || name === '')
+      throw new TypeError(`${this.#title}: the name of a setting must be a non-empty string`);
+    if (!name.isWellFormed()) throw new TypeError(`${this.#title}: name contains a lone surrogate`);
+    return this.prefix + name;
+  }
+
+  async #applyChange(change: RangeChange): Promise<void> {
+    const validated = await Promise.all(this.#touchedBy(change).map((touched) => this.#validate(touched)));
+    if (this.#watcher.signal.aborted) return; // closed during validation
+    validated.sort(([one], [other]) => (one < other ? -1 : 1));
+    this.#reportProblems(validated);
+    this.#updateState(change.revision, validated);
+    for (const [name, entry] of validated) {
+      if (entry) this.#entries.set(name, entry);
+      else this.#entries.delete(name);
+    }
+  }
+
+  /** Returns the settings that may have changed, without duplicates. */
+  #touchedBy({ events, kvs }: RangeChange): readonly Touched[] {
+    const nameOf = ({ key }: KeyValue): string => toText(key).slice(this.prefix.length);
+    if (events) return events.map(({ type, kv }) => [nameOf(kv), type === 'put' ? kv : undefined]);
+    const latest = new Map([...kvs.values()].map((kv) => [nameOf(kv), kv]));
+    const deletedNames = [...this.#entries.keys()].filter((name) => !latest.has(name));
+    return [...latest, ...deletedNames.map((name) => [name, undefined] as const)];
+  }
+
+  async #validate([name, kv]: Touched): Promise<ValidatedSetting<Value>> {
+    if (!kv) return [name, undefined];
+    const { modRevision } = kv;
+    const existing = this.#entries.get(name);
+    if (this.#watcher.lastState && existing?.modRevision === modRevision) return [name, existing];
+    // If the key was deleted and re-created, the old value does not apply.
+    const last = existing && existing.modRevision >= kv.createRevision ? existing.valid : undefined;
+    try {
+      const valid = await this.#codec.read(kv);
+      // An unchanged value keeps its object identity.
+      const value = last && isSame(last, valid) ? last.value : valid.value;
+      return [name, { modRevision, valid: { ...valid, value }, problem: undefined }];
+    } catch (error) {
+      return [name, { modRevision, valid: last, problem: error as InvalidValueError }];
+    }
+  }
+
+  #reportProblems(validated: readonly ValidatedSetting<Value>[]): void {
+    const affected = validated.filter(([name, entry]) => entry?.problem !== this.#entries.get(name)?.problem);
+    if (affected.length === 0) return;
+    for (const [name, entry] of affected) this.#invalid = this.#invalid.with(name, entry?.problem);
+    const latest = [...this.#invalid.toMap((problem) => problem).values()];
+    this.#problems.initialItems = latest;
+    for (const [, entry] of affected) {
+      const problem = entry?.problem;
+      if (!problem?.storedAt) continue;
+      this.#problems.send(problem, latest);
+      report('conclave:config-failed', () => ({ key: problem.storedAt?.key ?? this.prefix, error: problem }));
+    }
+  }
+
+  #updateState(revision: bigint, validated: readonly ValidatedSetting<Value>[]): void {
+    let { valid } = this.#state;
+    const changed: string[] = [];
+    const removed: string[] = [];
+    for (const [name, entry] of validated) {
+      const [last, now] = [valid.get(name), entry?.valid];
+      if (last === now || (last && now && isSame(last, now))) continue;
+      valid = valid.with(name, now);
+      (now ? changed : removed).push(name);
+    }
+    const isFirst = this.#changes.initialItems.length === 0;
+    if (!isFirst && changed.length + removed.length === 0) return;
+    this.#state = new TreeState(revision, valid, { changed, removed, previousState: this.#state });
+    this.#changes.send(this.#state);
+    for (const name of [...changed, ...removed])
+      report('conclave:config-changed', () => ({ key: this.prefix + name, revision }));
+  }
+}
+
+/** Computes the difference for a reader that missed intermediate states or has not seen any state. */
+function differenceBetween<Value>(
+  before: ValidValues<Value> | undefined,
+  now: ValidValues<Value>,
+): Difference {
+  const last = before?.toMap((valid) => valid) ?? new Map<string, ValidValue<Value>>();
+  const latest = now.toMap((valid) => valid);
+  const isChanged = (name: string): boolean => {
+    const [existing, valid] = [last.get(name), latest.get(name)];
+    return !existing || !valid || !isSame(existing, valid);
+  };
+  return {
+    changed: [...latest.keys()].filter(isChanged),
+    removed: [...last.keys()].filter((name) => !latest.has(name)),
+  };
+}

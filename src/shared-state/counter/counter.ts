@@ -1,0 +1,151 @@
+import { abortableRead, type AbortOptions, signalOf } from '../../base/abort-options.js';
+import { ConflictError } from '../../base/errors.js';
+import { counterKey } from '../../base/keys.js';
+import { serializable } from '../../base/serializable.js';
+import type { ClientContext } from '../../core/context/client-context.js';
+import { observe } from '../../core/context/observe.js';
+import { keepRecent, type PerConnection, perConnection } from '../../core/context/per-client.js';
+import type { Change } from './change.js';
+import { CounterWriter } from './counter-writer.js';
+import { readNumber, toInt64 } from './number-value.js';
+import { StoredNumber } from './stored-number.js';
+
+/** The value of a counter at one etcd revision. */
+export interface CounterState {
+  readonly value: bigint;
+  readonly revision: bigint;
+}
+
+/** @internal The writers, by key. */
+export const counterWriters: PerConnection<CounterWriter> = perConnection(keepRecent);
+
+/**
+ * A distributed counter, shared by every process that uses the same name. It starts at 0 and persists until
+ * its key is deleted.
+ *
+ * Guarantees:
+ *
+ * - Each addition is applied exactly once, even if a response, a session or a process is lost. `add` resolves
+ *   with the value immediately after that addition, so if every caller adds 1, no two callers get the same
+ *   value.
+ * - Values are exact signed 64-bit integers, represented as bigints.
+ * - Within one Conclave, `add`, `set` and `compareAndSet` take effect in call order, even if they are not
+ *   awaited.
+ *
+ * Concurrent changes within one Conclave share a transaction, even if they use different `Counter` objects.
+ * Under contention, so do the changes of different processes. Each still gets its own result.
+ */
+export class Counter {
+  readonly #connection: ClientContext;
+  /** The writer that this object last used. It keeps the cached value if the connection forgets the name. */
+  #writer: CounterWriter;
+
+  /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name */
+  constructor(connection: ClientContext, name: string) {
+    this.#connection = connection;
+    const key = counterKey(connection.namespace, name);
+    const stored = new StoredNumber(connection, key, `counter ${JSON.stringify(name)}`);
+    this.#writer = new CounterWriter(connection, stored);
+  }
+
+  /**
+   * Adds to the counter. Takes one round trip, plus one if another process changed the counter since this
+   * process last did, and about four if many processes change it concurrently.
+   *
+   * @param amount the amount to add, which may be negative @default 1
+   * @returns the value after the addition
+   * @throws UnavailableError or the signal's reason, in which case nothing was added
+   * @throws OutcomeUnknownError, in which case the addition may or may not have been applied
+   * @throws ConflictError if the sum would overflow 64 bits, or if the stored value is not a number
+   * @throws AuthError, ClosedError
+   * @throws TypeError, RangeError for an invalid amount
+   */
+  add(amount?: bigint | number, options?: AbortOptions): Promise<bigint>;
+  /** The signature without options, for use as a callback. @hidden */
+  add(amount?: bigint | number): Promise<bigint>;
+  async add(amount: bigint | number = 1n, options?: AbortOptions): Promise<bigint> {
+    const checked = toInt64(amount, 'amount');
+    const sum = await this.#write({ kind: 'add', amount: checked }, signalOf(options, 'counter.add'));
+    if (sum !== undefined) return sum;
+    const { title } = this.#writer.stored;
+    throw new ConflictError(`${title}: adding ${checked} would overflow 64 bits; nothing was added`);
+  }
+
+  /**
+   * Returns the current value. Takes one read and needs no session.
+   *
+   * @throws ConflictError if the stored value is not a number
+   * @throws UnavailableError if etcd is unreachable
+   */
+  get(options?: AbortOptions): Promise<CounterState>;
+  /** The signature without options, for use as a callback. @hidden */
+  get(): Promise<CounterState>;
+  async get(options?: AbortOptions): Promise<CounterState> {
+    return abortableRead(options, 'counter.get', () => this.#withWriter(({ stored }) => stored.read()));
+  }
+
+  /**
+   * Sets the counter to `value` if it currently equals `expected`.
+   *
+   * @returns true if the counter was set
+   * @throws the same errors as `add`
+   */
+  compareAndSet(expected: bigint | number, value: bigint | number, options?: AbortOptions): Promise<boolean>;
+  /** The signature without options, for use as a callback. @hidden */
+  compareAndSet(expected: bigint | number, value: bigint | number): Promise<boolean>;
+  async compareAndSet(
+    expected: bigint | number,
+    value: bigint | number,
+    options?: AbortOptions,
+  ): Promise<boolean> {
+    const [from, to] = [toInt64(expected, 'expected'), toInt64(value, 'value')];
+    const signal = signalOf(options, 'counter.compareAndSet');
+    return (await this.#write({ kind: 'compareAndSet', expected: from, value: to }, signal)) !== undefined;
+  }
+
+  /**
+   * Sets the counter unconditionally. Takes one round trip.
+   *
+   * @throws the same errors as `add`
+   */
+  set(value: bigint | number, options?: AbortOptions): Promise<void>;
+  /** The signature without options, for use as a callback. @hidden */
+  set(value: bigint | number): Promise<void>;
+  async set(value: bigint | number, options?: AbortOptions): Promise<void> {
+    await this.#write({ kind: 'set', value: toInt64(value, 'value') }, signalOf(options, 'counter.set'));
+  }
+
+  /**
+   * Yields the current value, then each new value in order. Changes that share a transaction produce one
+   * value. If etcd compacts changes before they are delivered, only the latest of them is yielded. The
+   * iterator keeps waiting while etcd is unreachable.
+   *
+   * @throws the signal's reason if it aborts
+   * @throws ConflictError if the stored value is not a number
+   * @throws ClosedError, AuthError
+   */
+  async *observe(
+    options: { readonly signal?: AbortSignal | undefined } = {},
+  ): AsyncGenerator<CounterState, void, undefined> {
+    const { key, title } = this.#writer.stored;
+    let last: bigint | undefined;
+    for await (const { kvs, revision } of observe(this.#connection, key, options, `${title}: observe`)) {
+      const value = readNumber(kvs[0], title);
+      if (value === last) continue;
+      last = value;
+      yield serializable({ value, revision });
+    }
+  }
+
+  #write(change: Change, signal: AbortSignal | undefined): Promise<bigint | undefined> {
+    return this.#withWriter((writer) => writer.write(change, signal));
+  }
+
+  #withWriter<T>(work: (writer: CounterWriter) => Promise<T>): Promise<T> {
+    return counterWriters(this.#connection).use(
+      this.#writer.stored.key,
+      () => this.#writer,
+      (shared) => work((this.#writer = shared)),
+    );
+  }
+}

@@ -1,0 +1,99 @@
+import { abortableRead, type AbortOptions } from '../../base/abort-options.js';
+import { idsKey } from '../../base/keys.js';
+import { checkIntegerRange } from '../../base/numbers.js';
+import { serializable } from '../../base/serializable.js';
+import { checkOptions } from '../../base/wait.js';
+import type { ClientContext } from '../../core/context/client-context.js';
+import { keepRecent, type PerConnection, perConnection } from '../../core/context/per-client.js';
+import { IdPool } from './id-pool.js';
+import { StoredNumber } from './stored-number.js';
+
+export interface IdsOptions {
+  /**
+   * How many IDs a process reserves at a time, from 1 to 1,000,000. Unused IDs are lost if the process
+   * crashes.
+   *
+   * @default 100
+   */
+  readonly block?: number;
+}
+
+const maxBatchSize = 1_000_000;
+
+/** @internal The pools, by block size and key. */
+export const idPools: PerConnection<IdPool> = perConnection(keepRecent);
+
+/**
+ * A generator of unique integer IDs, starting at 1 and shared by every process that uses the same name.
+ *
+ * Guarantees:
+ *
+ * - Each ID is issued at most once, even if a response, a session or a process is lost, provided that the key
+ *   is not deleted.
+ * - The IDs from one `Ids` object are increasing.
+ *
+ * Not guaranteed:
+ *
+ * - Ordering across processes, because each process reserves its own blocks.
+ * - A sequence without gaps.
+ * - Uniqueness after etcd is restored from a snapshot. IDs issued after the snapshot are issued again.
+ *
+ * Each block costs one transaction. The next block is reserved when half of the current block is used, so
+ * `next` rarely waits. Within one Conclave, the objects with the same name and `block` share their blocks.
+ */
+export class Ids {
+  readonly #connection: ClientContext;
+  readonly #block: number;
+  readonly #stored: StoredNumber;
+  /** Chosen by the first call and never replaced, because another pool may hold lower IDs. */
+  #pool: IdPool | undefined;
+
+  /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name or option */
+  constructor(connection: ClientContext, name: string, options: IdsOptions = {}) {
+    const title = `ids ${JSON.stringify(name)}`;
+    const key = idsKey(connection.namespace, name);
+    checkOptions(options, ['block'], title);
+    this.#connection = connection;
+    this.#block = checkIntegerRange(options.block ?? 100, 'block', { max: maxBatchSize });
+    this.#stored = new StoredNumber(connection, key, title);
+  }
+
+  /**
+   * Returns the next ID. Needs no round trip if a reserved ID is available.
+   *
+   * @throws UnavailableError if no reserved ID is left and etcd does not respond
+   * @throws ConflictError if the stored value is not a number, or if the 64-bit range is exhausted
+   * @throws OutcomeUnknownError, AuthError, ClosedError
+   */
+  next(options?: AbortOptions): Promise<bigint>;
+  /** The signature without options, for use as a callback. @hidden */
+  next(): Promise<bigint>;
+  async next(options?: AbortOptions): Promise<bigint> {
+    const [id] = await abortableRead(options, 'ids.next', () => this.#take(1));
+    return id ?? 0n; // `#take(1)` always returns one ID
+  }
+
+  /**
+   * Returns the next `count` IDs in increasing order.
+   *
+   * @param count from 1 to 1,000,000
+   * @throws RangeError for an invalid count, and the same errors as `next`
+   */
+  nextMany(count: number, options?: AbortOptions): Promise<bigint[]>;
+  /** The signature without options, for use as a callback. @hidden */
+  nextMany(count: number): Promise<bigint[]>;
+  async nextMany(count: number, options?: AbortOptions): Promise<bigint[]> {
+    checkIntegerRange(count, 'count', { max: maxBatchSize });
+    return serializable(await abortableRead(options, 'ids.nextMany', () => this.#take(count)));
+  }
+
+  /** An aborted call leaves a gap, because its IDs are issued anyway. */
+  #take(count: number): Promise<bigint[]> {
+    this.#connection.closing.throwIfAborted();
+    return idPools(this.#connection).use(
+      `${this.#block} ${this.#stored.key}`,
+      () => this.#pool ?? new IdPool(this.#connection, this.#stored, this.#block),
+      (shared) => (this.#pool ??= shared).take(count),
+    );
+  }
+}

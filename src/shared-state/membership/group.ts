@@ -1,0 +1,180 @@
+import { type AbortOptions, signalOf } from '../../base/abort-options.js';
+import { checkIntegerRange } from '../../base/numbers.js';
+import { checkSchema, type InputOf, type OutputOf, type StandardSchema } from '../../base/schema.js';
+import { serializable } from '../../base/serializable.js';
+import { checkOptions, Wait, type WaitOptions } from '../../base/wait.js';
+import { Acquirer } from '../../core/hold/acquirer.js';
+import type { ClientContext } from '../../core/context/client-context.js';
+import { mirrorChanges } from '../../store/read/mirror.js';
+import { GroupLayout } from './group-layout.js';
+import { MemberValue } from './member-value.js';
+import { Membership } from './membership.js';
+import { Registration } from './registration.js';
+import type { GroupChange, MemberList } from './member-list.js';
+import { MemberListReader } from './member-list-reader.js';
+import { Shards } from './shards.js';
+import { ShardsLayout } from './shards-layout.js';
+import { Values } from './values.js';
+
+const maxShards = 100_000;
+
+export interface GroupOptions<Schema extends StandardSchema = StandardSchema> {
+  /**
+   * Validates member values, which are then stored as JSON. Accepts any Standard Schema, such as zod, valibot
+   * or arktype.
+   *
+   * @default none, so values are strings
+   */
+  readonly schema?: Schema;
+}
+
+export interface JoinOptions extends WaitOptions {
+  /**
+   * The member id. Only one member can have an id at a time.
+   *
+   * @default a new unique id
+   */
+  readonly id?: string;
+}
+
+/**
+ * Group membership. Processes join with a value, such as their address or capabilities, and other processes
+ * read and watch the member list.
+ *
+ * Guarantees:
+ * - At any etcd revision, an id belongs to at most one member.
+ * - A crashed member is removed when its lease expires. A live member that loses its session re-registers
+ *   automatically.
+ * - `watch` reports every change in order, one complete revision at a time. After a compaction it may skip
+ *   changes and resume from the current members. It never reports a change that did not happen, and applying
+ *   the reported changes in order always produces the reported member list.
+ *
+ * Not guaranteed: that a listed member is still alive. It may have crashed up to one TTL ago. If etcd has
+ * elected a new leader since then, the limit is twice the TTL plus the duration of that election.
+ *
+ * This is the equivalent of Curator's `GroupMember`. Each id has a wait queue of keys (tickets), and the
+ * owner of the oldest ticket is the member.
+ *
+ * @typeParam T the value type, as in `Group<Address>`, or the schema that validates the values
+ */
+export class Group<T = StandardSchema<string>> {
+  readonly #connection: ClientContext;
+  readonly #layout: GroupLayout;
+  readonly #values: Values;
+
+  /**
+   * @internal Performs no I/O.
+   * @throws TypeError, RangeError for an invalid name or option
+   */
+  constructor(connection: ClientContext, name: string, options: GroupOptions) {
+    this.#connection = connection;
+    this.#layout = new GroupLayout(connection.namespace, name);
+    checkOptions(options, ['schema'], this.#layout.title);
+    const { schema } = options;
+    this.#values = new Values(schema && checkSchema(schema, `${this.#layout.title}: schema`));
+  }
+
+  /**
+   * Joins the group and remains a member until `leave`. Costs one round trip. If the id is in use, waits
+   * until that member is gone. After a crash and restart, that happens when the old lease expires.
+   *
+   * @throws InvalidValueError if the schema rejects the value; TypeError, RangeError for invalid arguments,
+   *   such as a value of more than 1,570,000 bytes. In these cases no request is sent
+   * @throws WaitTimeoutError, which identifies the member that has the id; the signal's reason;
+   *   SessionLostError; ClosedError; AuthError; ResourceExhaustedError if etcd is over quota
+   */
+  async join(value: InputOf<T>, options: JoinOptions = {}): Promise<Membership<T>> {
+    const { title } = this.#layout;
+    checkOptions(options, ['id', 'timeoutMs', 'signal'], `${title}: join`);
+    const connection = this.#connection;
+    const { id = connection.runtime.id().toString(16), ...wait } = options;
+    const line = this.#layout.lineOf(id);
+    const checking = Wait.start(connection.runtime, wait, `${line.title}: join`);
+    checking.abortOn(connection.closing);
+    // Async validation may be slow or never settle.
+    const text = await checking
+      .race(this.#values.write(value, `the value of ${line.title}`))
+      .finally(() => checking.end());
+    const memberValue = new MemberValue(connection, text);
+    const acquirer = new Acquirer(connection, { lines: [line], title: line.title });
+    const acquire = (waitOptions: WaitOptions): Promise<Registration> =>
+      acquirer.acquire(memberValue.spec, waitOptions, (grant) => new Registration(grant, memberValue));
+    const parts = { connection, id, title: line.title, values: this.#values, memberValue, acquire };
+    const { timeoutMs } = wait;
+    const left = timeoutMs === undefined ? {} : { timeoutMs: Math.max(0, timeoutMs - checking.waitedMs()) };
+    return new Membership(parts, await acquire({ ...wait, ...left }));
+  }
+
+  /**
+   * Returns the current members. Costs one read.
+   *
+   * @throws ClosedError; UnavailableError; AuthError
+   */
+  members(options?: AbortOptions): Promise<MemberList<OutputOf<T>>>;
+  /** The signature without options, for use as a callback. @hidden */
+  members(): Promise<MemberList<OutputOf<T>>>;
+  async members(options?: AbortOptions): Promise<MemberList<OutputOf<T>>> {
+    this.#connection.closing.throwIfAborted();
+    const signal = signalOf(options, 'group.members');
+    const { header, kvs } = await this.#connection.store.get(this.#layout.range, { signal });
+    const { revision, members, unreadable } = await this.#reader().reset(header.revision, kvs);
+    return serializable({ revision, members, unreadable });
+  }
+
+  /**
+   * Yields the current members, all listed in `joined`, and then each change. It never goes back in time or
+   * repeats a change, however slow the reader is. Costs one read and one watch, which start at the first
+   * `next()`, and no requests per change. Use `break` to stop.
+   *
+   * @throws the signal's reason; ClosedError; AuthError if a permission was revoked. No other error ends the
+   *   iteration, and it keeps waiting while etcd is unreachable
+   */
+  async *watch(
+    options: { readonly signal?: AbortSignal | undefined } = {},
+  ): AsyncGenerator<GroupChange<OutputOf<T>>, void, undefined> {
+    checkOptions(options, ['signal'], `${this.#layout.title}: watch`);
+    const reader = this.#reader();
+    let isFirst = true;
+    const wait = Wait.start(this.#connection.runtime, options, `${this.#layout.title}: watch`);
+    wait.abortOn(this.#connection.closing);
+    try {
+      const { signal } = wait;
+      const changes = mirrorChanges(this.#connection.store, this.#layout.range, { signal });
+      for await (const { revision, events, kvs } of changes) {
+        // Each change copies the member list, so a backlog must not be processed in one event loop turn.
+        await this.#connection.runtime.untilLoopTurns?.();
+        const reading = events ? reader.apply(revision, events) : reader.reset(revision, kvs.values());
+        const change = await wait.race(reading); // async validation may never settle
+        if (isFirst || change.joined.length + change.updated.length + change.left.length > 0) yield change;
+        isFirst = false;
+      }
+    } finally {
+      wait.end();
+    }
+  }
+
+  /**
+   * Returns a handle for distributing work among the members. All participants must specify the same number
+   * of shards. Performs no I/O.
+   *
+   * @param count the number of shards, up to 100,000
+   * @throws TypeError, RangeError for an invalid count
+   */
+  shards(count: number): Shards<Membership<T>> {
+    const { title } = this.#layout;
+    const connection = this.#connection;
+    checkIntegerRange(count, `${title}: the number of shards`, { max: maxShards });
+    const layout = new ShardsLayout(connection.namespace, this.#layout, count);
+    return new Shards(connection, layout, async (signal) => {
+      if (!this.#values.areText)
+        throw new TypeError(
+          `${title}: run requires { member } because the group has a schema. Call join() first and pass its result`,
+        );
+      return this.join('', { signal });
+    });
+  }
+
+  #reader(): MemberListReader<OutputOf<T>> {
+    return new MemberListReader(this.#layout, this.#values);
+  }
+}

@@ -1,0 +1,93 @@
+import { UnavailableError } from '../../base/errors.js';
+import { Pipe } from '../../base/pipe.js';
+import { raceSignal } from '../../base/wait.js';
+import type { ClientContext } from '../../core/context/client-context.js';
+import type { Hold } from '../../core/hold/hold.js';
+import { Line } from '../../core/wait-queue/wait-queue.js';
+import { get } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
+import { retry, whileUnavailable } from '../../store/request/retry.js';
+import { shardCountOf } from './plan.js';
+import type { ShardsLayout } from './shards-layout.js';
+
+/** Watches the plan of a group's shards. All members on one connection share one watch. */
+export class PlanWatch {
+  readonly #connection: ClientContext;
+  readonly #layout: ShardsLayout;
+  readonly #line: Line;
+
+  /** Performs no I/O. */
+  constructor(connection: ClientContext, layout: ShardsLayout) {
+    this.#connection = connection;
+    this.#layout = layout;
+    this.#line = new Line({ prefix: layout.planKey, title: layout.title, isOneKey: true });
+  }
+
+  /**
+   * Yields the stored plan, and then each new one. A slow reader gets only the latest. Deletions are skipped,
+   * so that the work continues until the planner has restored the plan.
+   *
+   * @throws the signal's reason; ClosedError; AuthError
+   */
+  plans(signal: AbortSignal): AsyncIterable<KeyValue> {
+    const plans = new Pipe<KeyValue>(signal, 1);
+    const push = (plan: KeyValue | undefined): boolean => {
+      if (plan) plans.push(plan);
+      return false;
+    };
+    this.#until(push, signal).catch((error: unknown) => plans.fail(error));
+    return plans;
+  }
+
+  /**
+   * Resolves when the plan that was written at this revision has been deleted or overwritten.
+   *
+   * @throws the same errors as `plans`
+   */
+  untilReplaced(modRevision: bigint, signal: AbortSignal): Promise<void> {
+    return this.#until(
+      (plan, revision) => revision >= modRevision && plan?.modRevision !== modRevision,
+      signal,
+    );
+  }
+
+  /**
+   * Resolves once the plan was for this member's shard count at some revision after the hold's ticket was
+   * created. From then on, that ticket prevents a plan for another count. The plan that led to the hold does
+   * not prove this, because the watch may lag.
+   *
+   * @throws the reason of `hold.signal`; ClosedError; AuthError
+   */
+  async confirmCount({ fencingToken, signal }: Pick<Hold, 'fencingToken' | 'signal'>): Promise<void> {
+    const { runtime, views } = this.#connection;
+    const { planKey, shards } = this.#layout;
+    const read = async (): Promise<bigint> => {
+      const { revision, results } = await raceSignal(
+        views.reads.read([get(planKey, { keysOnly: true })]),
+        signal,
+      );
+      // Some etcd versions serve stale reads (3.4.20 to 3.4.41).
+      if (revision < fencingToken)
+        throw new UnavailableError(
+          `stale read: etcd responded at revision ${revision}, expected at least ${fencingToken}`,
+        );
+      return results[0]?.kvs[0]?.modRevision ?? revision;
+    };
+    const current = await retry(runtime, read, whileUnavailable(signal));
+    await this.#until(
+      (plan) => plan !== undefined && plan.modRevision >= current && shardCountOf(plan) === shards,
+      signal,
+    );
+  }
+
+  #until(
+    predicate: (plan: KeyValue | undefined, revision: bigint) => boolean,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const line = this.#line;
+    const unread = line.stateOf(0n, []);
+    return this.#connection.views
+      .view(line)
+      .until(unread, ({ settings, revision }) => predicate(settings[0], revision), signal);
+  }
+}

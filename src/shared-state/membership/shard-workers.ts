@@ -1,0 +1,105 @@
+import * as asyncMutex from 'async-mutex';
+import { settledWithin } from '../../base/wait.js';
+import { Acquirer } from '../../core/hold/acquirer.js';
+import type { ClientContext } from '../../core/context/client-context.js';
+import { noOlderTicket } from '../../core/wait-queue/rules.js';
+import { type TicketSpec, ticketSpec } from '../../core/wait-queue/ticket-spec.js';
+import { Hold } from '../../core/hold/hold.js';
+import { wheneverHeld, type WheneverHeldOptions } from '../../core/hold/whenever-held.js';
+import type { ShardsLayout } from './shards-layout.js';
+
+/** A callback that processes one shard while the shard is held. */
+export type ShardWork = (shard: number, hold: Hold) => unknown;
+
+export interface ShardWorkersOptions extends Omit<WheneverHeldOptions, 'signal'> {
+  readonly work: ShardWork;
+  /** Called when the work on a shard has failed permanently. */
+  readonly onFailed: (error: unknown) => void;
+}
+
+/** The maximum number of mutexes being requested concurrently. */
+const maxTurns = 64;
+/** A request stops counting toward that limit when its mutex is acquired, or after this time. */
+const turnMs = 100;
+
+/**
+ * Runs the work for one member's shards. Work on a shard runs while the shard is assigned to the member and
+ * its mutex is held.
+ */
+export class ShardWorkers {
+  readonly #connection: ClientContext;
+  readonly #layout: ShardsLayout;
+  readonly #options: ShardWorkersOptions;
+  readonly #spec: TicketSpec;
+  readonly #turns = new asyncMutex.Semaphore(maxTurns);
+  readonly #running = new Map<number, { readonly stop: AbortController; readonly ended: Promise<void> }>();
+  #wanted: ReadonlySet<number> = new Set();
+
+  constructor(connection: ClientContext, layout: ShardsLayout, options: ShardWorkersOptions) {
+    this.#connection = connection;
+    this.#layout = layout;
+    this.#options = options;
+    // The count is recorded so that a planner can tell it even if the plan was deleted.
+    this.#spec = { ...ticketSpec(noOlderTicket, { parties: layout.shards }), watches: 'predecessor' };
+  }
+
+  /**
+   * Acquires these shards and gives up all others. The work on the shards that are given up is signaled to
+   * stop, and each of them is released only after its work finishes.
+   *
+   * @param reason the reason with which `hold.signal` aborts
+   */
+  want(shards: ReadonlySet<number>, reason: unknown): void {
+    this.#wanted = shards;
+    for (const [shard, { stop }] of this.#running) if (!shards.has(shard)) stop.abort(reason);
+    for (const shard of shards) if (!this.#running.has(shard)) this.#start(shard);
+  }
+
+  /** Resolves when all work has finished. Never rejects. */
+  async ended(): Promise<void> {
+    await Promise.all([...this.#running.values()].map(({ ended }) => ended));
+  }
+
+  #start(shard: number): void {
+    const stop = new AbortController();
+    const ended = this.#run(shard, stop.signal)
+      .catch((error: unknown) => this.#options.onFailed(error))
+      .then(() => {
+        this.#running.delete(shard);
+        // The shard was assigned to this member again while its work was still stopping.
+        if (stop.signal.aborted && this.#wanted.has(shard)) this.#start(shard);
+      });
+    this.#running.set(shard, { stop, ended });
+  }
+
+  async #run(shard: number, signal: AbortSignal): Promise<void> {
+    const { work } = this.#options;
+    const line = this.#layout.lineOf(shard);
+    const title = `shard ${shard}: ${line.title}`;
+    const acquirer = new Acquirer(this.#connection, {
+      lines: [line],
+      title,
+      lock: { kind: 'shard', name: this.#layout.nameOf(shard) },
+      queuesLocally: 'until released',
+    });
+    const acquire = async (acquireSignal: AbortSignal): Promise<Hold> => {
+      const release = await this.#turn();
+      const acquiring = acquirer.acquire(this.#spec, { signal: acquireSignal }, (grant) => new Hold(grant));
+      // Free the request slot after at most `turnMs`. Otherwise, shards that other members are slow to
+      // release would delay the requests for free shards.
+      void settledWithin(this.#connection.runtime, acquiring, turnMs).then(release);
+      return acquiring;
+    };
+    await wheneverHeld(
+      this.#connection,
+      // The next run on this shard must not start while its work is still running.
+      { title, acquire, work: (hold) => work(shard, hold), awaitsCallback: true },
+      { ...this.#options, signal },
+    );
+  }
+
+  async #turn(): Promise<() => void> {
+    const [, release] = await this.#turns.acquire();
+    return release;
+  }
+}

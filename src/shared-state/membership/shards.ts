@@ -1,0 +1,281 @@
+import { abortableRead, type AbortOptions } from '../../base/abort-options.js';
+import { toText } from '../../base/bytes.js';
+import { serializable } from '../../base/serializable.js';
+import { ClosedError, isConclaveError } from '../../base/errors.js';
+import { checkOptions, Wait } from '../../base/wait.js';
+import { untilAborted, whenAborted } from '../../base/when-aborted.js';
+import { Acquirer } from '../../core/hold/acquirer.js';
+import type { ClientContext } from '../../core/context/client-context.js';
+import { Drain } from '../../core/context/drain.js';
+import { handledOnClose } from '../../core/context/handled-on-close.js';
+import { Hold } from '../../core/hold/hold.js';
+import { isTransient } from '../../core/context/is-transient.js';
+import { readTicket, type TicketInfo } from '../../core/wait-queue/ticket-value.js';
+import { checkWheneverHeld, wheneverHeld, type WheneverHeldOptions } from '../../core/hold/whenever-held.js';
+import { get, prefix } from '../../store/model/operations.js';
+import { readTogether } from '../../store/read/read-together.js';
+import { restartBackoff, retry } from '../../store/request/retry.js';
+import { candidateSpec, ShardCountMismatchError, plan } from './planner.js';
+import { readPlan, shardsOf } from './plan.js';
+import { PlanWatch } from './plan-watch.js';
+import { type ShardWork, ShardWorkers } from './shard-workers.js';
+import type { ShardsLayout } from './shards-layout.js';
+
+/** The part of a membership that `Shards` uses. */
+export interface ShardMember {
+  readonly id: string;
+  /** Aborts when the membership ends for a reason other than `leave`. */
+  readonly signal: AbortSignal;
+  /** @internal Aborts when the membership ends for any reason, including `leave`. */
+  readonly ending: AbortSignal;
+  leave(): Promise<void>;
+}
+
+/**
+ * Options for `Shards.run`. `drainTimeoutMs` applies to the work on all shards together. `pauseMs` and
+ * `onError` apply to each shard.
+ */
+export interface ShardRunOptions<Membership> extends WheneverHeldOptions {
+  /**
+   * The membership in this group that receives the shards.
+   *
+   * @default a new membership for this run, with an empty value
+   */
+  readonly member?: Membership;
+}
+
+/** The state of a shard, as seen by any process. */
+export interface ShardState {
+  readonly shard: number;
+  /** The id of the member that the shard is assigned to, or undefined if no shards have been assigned yet. */
+  readonly assignedTo: string | undefined;
+  /** The current holder of the shard, or undefined if there is none. */
+  readonly owner: TicketInfo | undefined;
+}
+
+/**
+ * Distributes work among the members of a group. There is a fixed number of shards, and each is owned by one
+ * member.
+ *
+ * Guarantees:
+ * - At any etcd revision, a shard has at most one owner: the holder of the mutex `<group>/shards/<number>`.
+ *   Each owner's `fencingToken` is greater than that of every previous owner.
+ * - A shard is handed over only after the work on it has finished. The owner's `signal` aborts, and the owner
+ *   keeps the shard until the work stops.
+ * - Work under different shard counts never overlaps. A new count waits until every shard of the old count
+ *   is released.
+ * - The assignment is balanced: the shard counts of any two members differ by at most one. When the group
+ *   changes, the remaining members keep their shards up to their share. Only the excess and the shards of
+ *   departed members move, which is at most ceil(shards / members) when one member joins or leaves.
+ *
+ * Not guaranteed: that an owner notices the loss of a shard if it is paused until its lease expires. Guard
+ * writes to etcd with `hold.guard()`, and writes to other systems with `hold.fencingToken`.
+ *
+ * One participating member, the leader of the election `<group>/shards`, writes the plan that assigns shards
+ * to members. The plan determines which member requests which mutex, and which shard count applies. If it
+ * is deleted, the work continues and the leader writes it again.
+ */
+export class Shards<Membership extends ShardMember = ShardMember> {
+  readonly #connection: ClientContext;
+  readonly #layout: ShardsLayout;
+  readonly #plans: PlanWatch;
+  readonly #join: (signal: AbortSignal | undefined) => Promise<Membership>;
+
+  /**
+   * @internal
+   * @param join called when `run` is not given a member
+   */
+  constructor(
+    connection: ClientContext,
+    layout: ShardsLayout,
+    join: (signal: AbortSignal | undefined) => Promise<Membership>,
+  ) {
+    this.#connection = connection;
+    this.#layout = layout;
+    this.#plans = new PlanWatch(connection, layout);
+    this.#join = join;
+  }
+
+  /**
+   * Runs `work` concurrently for each shard assigned to this member, until `signal` aborts or the membership
+   * ends. A shard's `hold.signal` aborts when the shard is lost or must be handed over. `work` should then
+   * return promptly, because the next owner is waiting. When `work` returns, it runs again after a delay, for
+   * as long as the member owns the shard.
+   *
+   * With `drain: true`, a handover or a stop aborts only `hold.stopping` at first. Otherwise, when `signal`
+   * aborts, every `hold.signal` aborts with the same reason while the shards are still held.
+   * The call resolves when all work has finished, or after `drainTimeoutMs`. Work that is still running at
+   * that point releases its shard when it finishes.
+   *
+   * @throws the error thrown by `work`, unless `onError` is set, after stopping and waiting for the work on
+   *   the other shards; ConflictError if other members specify a different number of shards; ClosedError
+   *   (which is not an unhandled rejection if the call is not awaited); AuthError; the error that ended the
+   *   membership; SessionLostError on a Conclave that has only one session; TypeError, RangeError for invalid
+   *   arguments, before any I/O
+   */
+  run(work: ShardWork, options: ShardRunOptions<Membership> = {}): Promise<void> {
+    return handledOnClose(this.#connection, this.#run(work, options));
+  }
+
+  async #run(work: ShardWork, options: ShardRunOptions<Membership>): Promise<void> {
+    const { title } = this.#layout;
+    checkOptions(
+      options,
+      ['member', 'signal', 'drain', 'drainTimeoutMs', 'pauseMs', 'onError'],
+      `${title}: run`,
+    );
+    const { member, ...others } = options;
+    checkWheneverHeld(work, others, 'run');
+    const { signal } = others;
+    this.#connection.closing.throwIfAborted();
+    if (signal?.aborted || this.#connection.stopping.aborted) return;
+    const joined = member ?? (await this.#joinUnless(signal));
+    if (!joined) return;
+    try {
+      await this.#runAs(joined, work, others);
+    } finally {
+      if (!member) await joined.leave();
+    }
+  }
+
+  /**
+   * Returns the assigned member and the current owner of every shard, at one revision. Costs one read.
+   *
+   * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
+   */
+  inspect(
+    options?: AbortOptions,
+  ): Promise<{ readonly revision: bigint; readonly shards: readonly ShardState[] }>;
+  /** The signature without options, for use as a callback. @hidden */
+  inspect(): Promise<{ readonly revision: bigint; readonly shards: readonly ShardState[] }>;
+  async inspect(
+    options?: AbortOptions,
+  ): Promise<{ readonly revision: bigint; readonly shards: readonly ShardState[] }> {
+    const { planKey, linesPrefix, shards } = this.#layout;
+    const { store, closing } = this.#connection;
+    closing.throwIfAborted();
+    const { revision, results } = await abortableRead(options, 'shards.inspect', () =>
+      readTogether(store, [get(planKey), get(prefix(linesPrefix), { sort: ['create', 'ascend'] })]),
+    );
+    const [planned, tickets] = results;
+    const assignment = readPlan(planned.kvs[0], shards);
+    const owners = new Map<number, TicketInfo>();
+    for (const ticket of tickets.kvs) {
+      const shard = this.#layout.shardIn(toText(ticket.key));
+      if (shard !== undefined && !owners.has(shard)) owners.set(shard, readTicket(ticket));
+    }
+    const states = Array.from({ length: shards }, (_, shard) => ({
+      shard,
+      assignedTo: assignment[shard],
+      owner: owners.get(shard),
+    }));
+    return serializable({ revision, shards: states });
+  }
+
+  /**
+   * Joins the group, and retries through outages and lost sessions, as a member does when it re-registers.
+   *
+   * @returns undefined if the signal aborted before this process joined
+   */
+  async #joinUnless(signal: AbortSignal | undefined): Promise<Membership | undefined> {
+    const connection = this.#connection;
+    const wait = Wait.start(connection.runtime, { signal }, this.#layout.title);
+    wait.abortOn(connection.stopping);
+    try {
+      return await retry(connection.runtime, () => this.#join(signal), {
+        signal: wait.ended,
+        backoff: restartBackoff,
+        shouldRetry: (error) => isTransient(connection, error, 'CONFLICT'),
+      });
+    } catch (error) {
+      // An attempt that is in flight during a shutdown fails only when the client closes, with another error.
+      if (connection.isShutdown(connection.stopping.reason) && isConclaveError(error, 'CLOSED'))
+        return undefined;
+      if (signal?.aborted && error === signal.reason) return undefined;
+      throw error;
+    } finally {
+      wait.end();
+    }
+  }
+
+  async #runAs(member: ShardMember, work: ShardWork, options: WheneverHeldOptions): Promise<void> {
+    const { signal, ...others } = options;
+    const connection = this.#connection;
+    const { stopping } = connection;
+    const controller = new AbortController();
+    let failure: { readonly error: unknown } | undefined;
+    const end = (error: unknown): void => {
+      if (controller.signal.aborted) return;
+      failure = { error };
+      controller.abort(error);
+    };
+    const forgetStop = signal && whenAborted(signal, () => controller.abort(signal.reason));
+    const forgetShutdown = whenAborted(stopping, () => {
+      if (connection.isShutdown(stopping.reason)) controller.abort(stopping.reason);
+    });
+    const forgetLeft = whenAborted(member.ending, () =>
+      member.signal.aborted ? end(member.signal.reason) : controller.abort(left),
+    );
+    const workers = new ShardWorkers(this.#connection, this.#layout, {
+      ...others,
+      work: (shard, hold) => this.#workOn(shard, hold, work),
+      onFailed: end,
+    });
+    const participating = Promise.all([
+      this.#campaign(member.id, controller.signal).catch(end),
+      this.#watchPlan(member.id, workers, controller.signal).catch(end),
+    ]);
+    await untilAborted(controller.signal);
+    workers.want(new Set(), controller.signal.reason);
+    forgetStop?.();
+    forgetLeft();
+    forgetShutdown();
+    const drain = new Drain(connection, controller.signal, { ...options, callbacks: 'endless' });
+    await drain.wait(Promise.all([participating, workers.ended()]));
+    if (failure) throw failure.error;
+  }
+
+  async #workOn(shard: number, hold: Hold, work: ShardWork): Promise<unknown> {
+    await this.#plans.confirmCount(hold);
+    // The session may have come into doubt since the grant. This check must run in the tick that starts `work`.
+    while (!hold.session.isValid()) await hold.session.untilValid(hold.stopped);
+    hold.stopping.throwIfAborted();
+    return work(shard, hold);
+  }
+
+  /** Campaigns while this member accepts shards, and writes plans while it is the leader. */
+  async #campaign(id: string, signal: AbortSignal): Promise<void> {
+    const { candidates, title } = this.#layout;
+    const connection = this.#connection;
+    const acquirer = new Acquirer(connection, { lines: [candidates], title });
+    const spec = candidateSpec(this.#layout, id);
+    await wheneverHeld(
+      connection,
+      {
+        title,
+        acquire: (acquireSignal) =>
+          acquirer.acquire(spec, { signal: acquireSignal }, (grant) => new Hold(grant)),
+        work: (hold) => plan(connection, this.#layout, hold),
+        isFinal: (error) => error instanceof ShardCountMismatchError,
+      },
+      { signal },
+    );
+  }
+
+  /** Acquires and releases shards according to the plan. */
+  async #watchPlan(id: string, workers: ShardWorkers, signal: AbortSignal): Promise<void> {
+    const { shards, title } = this.#layout;
+    const reassigned = new Error(`${title}: this shard was reassigned to another member`);
+    try {
+      for await (const stored of this.#plans.plans(signal)) {
+        // All work has already been signaled to stop, so nothing would stop work that started here.
+        if (signal.aborted) return;
+        workers.want(shardsOf(id, stored, shards), reassigned);
+      }
+    } catch (error) {
+      if (!signal.aborted) throw error;
+    }
+  }
+}
+
+const left = new ClosedError('the member has left its group');

@@ -1,0 +1,124 @@
+import { linePrefix } from '../../base/keys.js';
+import { checkIntegerRange } from '../../base/numbers.js';
+import { checkOptions, checkSignal, type Wait, type WaitOptions } from '../../base/wait.js';
+import type { ClientContext } from '../../core/context/client-context.js';
+import { keepRecent, type PerConnection, perConnection } from '../../core/context/per-client.js';
+import { checkRate, type Rate } from '../../core/tokens/rate.js';
+import { isTransient } from '../../core/context/is-transient.js';
+import { withWait } from '../../core/context/with-wait.js';
+import { TokenSource } from './token-source.js';
+
+export interface TakeOptions extends WaitOptions {
+  /** The number of tokens to take. Either all of them are taken or none. @default 1 */
+  readonly tokens?: number;
+}
+
+/** @internal The sources, by rate and key prefix. */
+export const tokenSources: PerConnection<TokenSource> = perConnection(keepRecent);
+
+/**
+ * A distributed rate limiter, shared by every process that uses the same name. Each operation takes a token,
+ * and at most `max` tokens are issued in any sliding window of `perMs` milliseconds.
+ *
+ * Guarantees:
+ *
+ * - There are no fixed windows, so there is no burst at a window boundary.
+ * - The limit holds across restarts and crashes, and does not depend on synchronized clocks.
+ * - A process reserves a block of up to a fifth of the tokens with one key, so it does not write to etcd for
+ *   every token.
+ *
+ * Callers that keep waiting typically get 95 to 98% of the rate. A process can keep reserved tokens that it
+ * does not need for up to a fifth of `perMs`. If it crashes, its tokens become available about half a window
+ * late.
+ *
+ * The rate is not stored in etcd, so configure the same rate in every client. While the rates differ, each
+ * client enforces its own.
+ *
+ * Within one Conclave, the objects with the same name and rate share their reserved tokens and their
+ * requests.
+ */
+export class RateLimiter {
+  readonly #connection: ClientContext;
+  readonly #title: string;
+  readonly #max: number;
+  readonly #sourceName: string;
+  /** The source that this object last used. It keeps its tokens if the connection forgets the name. */
+  #source: TokenSource;
+
+  /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name or rate */
+  constructor(connection: ClientContext, name: string, rate: Rate) {
+    const prefix = linePrefix(connection.namespace, 'rate', name);
+    const title = `rate limiter ${JSON.stringify(name)}`;
+    const { max, perMs } = checkRate(rate, title);
+    this.#connection = connection;
+    this.#title = title;
+    this.#max = max;
+    this.#sourceName = `${max} ${perMs} ${prefix}`;
+    this.#source = new TokenSource(connection, { max, perMs }, { prefix, title });
+  }
+
+  /**
+   * Waits for a token. Perform the rate-limited operation right after this resolves. Most calls need no round
+   * trip; the first token of each reserved block needs three.
+   *
+   * @throws RangeError if `tokens` exceeds `max`
+   * @throws WaitTimeoutError, ClosedError or the signal's reason, in which case no token was taken
+   * @throws AuthError; SessionLostError on a Conclave that has only one session
+   */
+  async take(options: TakeOptions = {}): Promise<void> {
+    const { tokens, ...wait } = this.#checked(options, ['tokens', 'timeoutMs', 'signal']);
+    return this.#withSource((source) =>
+      withWait(this.#connection, wait, this.#title, (call) =>
+        call.immediate ? this.#takeImmediately(source, tokens, call) : source.supply.take(tokens, call),
+      ),
+    );
+  }
+
+  /** Implements `timeoutMs: 0`, which fails with the same error as a longer timeout. */
+  async #takeImmediately(source: TokenSource, tokens: number, call: Wait): Promise<void> {
+    try {
+      if (await call.race(source.tryTake(tokens, call.ended))) return;
+      call.waitReason = '; the rate limit is exhausted';
+    } catch (error) {
+      call.ended.throwIfAborted();
+      if (!isTransient(this.#connection, error)) throw error;
+      call.waitReason = `; ${String(error)}`;
+    }
+    throw call.timeout();
+  }
+
+  /**
+   * Takes a token if one is available and no other caller is waiting. Like `take`, it reserves blocks, so
+   * most successful calls need no round trip. A call that returns false costs one read.
+   *
+   * @returns false if no token is available
+   * @throws RangeError if `tokens` exceeds `max`
+   * @throws UnavailableError if etcd does not respond; ResourceExhaustedError if it is over quota
+   * @throws the signal's reason; ClosedError; AuthError; SessionLostError on a Conclave that has only one session
+   */
+  async tryTake(options: Pick<TakeOptions, 'tokens' | 'signal'> = {}): Promise<boolean> {
+    const { tokens } = this.#checked(options, ['tokens', 'signal']);
+    const signal = checkSignal(options, this.#title);
+    return this.#withSource((source) => source.tryTake(tokens, signal));
+  }
+
+  #withSource<T>(work: (source: TokenSource) => Promise<T>): Promise<T> {
+    return tokenSources(this.#connection).use(
+      this.#sourceName,
+      () => this.#source,
+      (shared) => work((this.#source = shared)),
+    );
+  }
+
+  #checked<Options extends Pick<TakeOptions, 'tokens'>>(
+    options: Options,
+    known: readonly string[],
+  ): Options & { readonly tokens: number } {
+    checkOptions(options, known, this.#title);
+    const { tokens = 1 } = options;
+    checkIntegerRange(tokens, `${this.#title}: tokens`);
+    if (tokens > this.#max)
+      throw new RangeError(`${this.#title}: cannot take ${tokens} tokens, because max is ${this.#max}`);
+    return { ...options, tokens };
+  }
+}

@@ -1,0 +1,81 @@
+import { type Batched, Batcher } from '../../base/batcher.js';
+import type { Signal } from '../../base/cancellation.js';
+import { isConclaveError } from '../../base/errors.js';
+import type { ClientContext } from '../../core/context/client-context.js';
+import { isTransient } from '../../core/context/is-transient.js';
+import type { Rate } from '../../core/tokens/rate.js';
+import type { TokenLineSpec } from '../../core/tokens/token-wait-queue.js';
+import { TokenSupply } from '../../core/tokens/token-supply.js';
+import { withBacklogTimeout, withStoreTimeout } from '../../core/context/with-store-timeout.js';
+import { retry } from '../../store/request/retry.js';
+
+/** A call that takes tokens without waiting. */
+interface Attempt {
+  readonly tokens: number;
+  readonly signal: Signal | undefined;
+}
+
+/** The tokens and the pending calls that the rate limiters of one name and rate share. */
+export class TokenSource {
+  readonly supply: TokenSupply;
+  readonly #connection: ClientContext;
+  readonly #line: TokenLineSpec;
+  readonly #attempts = new Batcher<Attempt, boolean>((batch) => this.#serve(batch));
+
+  constructor(connection: ClientContext, rate: Rate, line: TokenLineSpec) {
+    this.supply = new TokenSupply(connection, rate, line);
+    this.#connection = connection;
+    this.#line = line;
+  }
+
+  /**
+   * Takes tokens if they are available. Concurrent calls share their requests.
+   *
+   * @param signal rejects the call, after which no token is taken for it
+   */
+  async tryTake(tokens: number, signal?: Signal): Promise<boolean> {
+    this.#connection.closing.throwIfAborted();
+    if (this.supply.takeReserved(tokens)) return true;
+    const { prefix: key, title: what } = this.#line;
+    return withBacklogTimeout(this.#connection, { key, what }, (wait) => {
+      if (signal) wait.abortOn(signal);
+      return wait.race(this.#attempts.add({ tokens, signal }, wait));
+    });
+  }
+
+  async #serve(attempts: readonly Batched<Attempt, boolean>[]): Promise<void> {
+    let wanted = attempts.reduce((sum, { input }) => sum + input.tokens, 0);
+    /** The lowest number of tokens that was unavailable while these attempts were pending. */
+    let tooMany = Infinity;
+    for (const { input, wait, resolve } of attempts) {
+      const { tokens } = input;
+      const isTaken =
+        tokens < tooMany &&
+        !wait.ended.aborted &&
+        (this.supply.takeReserved(tokens) || (await this.#tryToTake(input, wanted)));
+      if (!isTaken && !wait.ended.aborted) tooMany = Math.min(tooMany, tokens);
+      wanted -= tokens;
+      resolve(isTaken);
+    }
+  }
+
+  /** Has a timeout of its own, because after an outage under load, the oldest call is always about to expire. */
+  async #tryToTake({ tokens, signal }: Attempt, wanted: number): Promise<boolean> {
+    const connection = this.#connection;
+    try {
+      return await withStoreTimeout(connection, this.#line.title, (wait) => {
+        if (signal) wait.abortOn(signal);
+        return retry(connection.runtime, () => this.supply.tryToTake(tokens, wanted, wait), {
+          signal: wait.ended,
+          // A lost session, lease, ticket or response spoils only one attempt.
+          shouldRetry: (error) =>
+            isTransient(connection, error, 'CONFLICT', 'NOT_FOUND') &&
+            !isConclaveError(error, 'UNAVAILABLE', 'RESOURCE_EXHAUSTED'),
+        });
+      });
+    } catch (error) {
+      if (signal?.aborted) return false; // the other attempts of the batch continue
+      throw error;
+    }
+  }
+}

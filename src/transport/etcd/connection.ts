@@ -1,0 +1,248 @@
+import type { Socket } from 'node:net';
+
+import { TransportError } from '../../store/transport.js';
+import { Authenticator, type Token, type Tokens } from './authenticator.js';
+import type { ActiveCall, ActiveCalls, RequestHeaders } from './calls.js';
+import type { Dialer } from './dialer.js';
+import type { Http2Connection } from './http2.js';
+import { GrpcCall, type GrpcCallListener } from './grpc-call.js';
+import { checkedPassword, secret } from './secret.js';
+import type { Login, Settings } from './settings.js';
+import { asTransportError, errorText } from './transport-error.js';
+import { loginRpc, type RpcDefinition, toFrame } from './wire/rpcs.js';
+
+/** What the connections of one transport share. */
+export interface ConnectionContext {
+  readonly settings: Settings;
+  readonly calls: ActiveCalls;
+  readonly dialer: Dialer;
+}
+
+/**
+ * A single connection to one endpoint, together with its login. A failed connection is discarded instead of
+ * reconnected, and its replacement re-reads the certificates and the password.
+ */
+export class EtcdConnection implements Tokens {
+  readonly endpoint: string;
+  readonly #settings: Settings;
+  readonly #calls: ActiveCalls;
+  readonly #dialer: Dialer;
+  readonly #authenticator: Authenticator | undefined;
+  readonly #onDown: () => void;
+  #http2: Promise<Http2Connection> | undefined;
+  /** The socket of each address that was dialed. Once the connection is open, it uses one of them. */
+  readonly #sockets: Socket[] = [];
+  #isOpen = false;
+  /** Aborts the connection attempt. */
+  readonly #dial = new AbortController();
+
+  /**
+   * @param onDown called when the connection stops accepting calls, because it failed or the server is
+   *   closing it
+   */
+  constructor(endpoint: string, { settings, calls, dialer }: ConnectionContext, onDown: () => void) {
+    this.endpoint = endpoint;
+    this.#settings = settings;
+    this.#calls = calls;
+    this.#dialer = dialer;
+    this.#onDown = onDown;
+    const { login } = settings;
+    this.#authenticator = login && new Authenticator(() => this.#logIn(login));
+  }
+
+  /** Whether the connection is established, so that a request would be sent immediately. */
+  get isOpen(): boolean {
+    return this.#isOpen;
+  }
+
+  async token(): Promise<Token> {
+    return this.#authenticator?.token();
+  }
+
+  async freshToken(): Promise<Token> {
+    return this.#authenticator?.fresh();
+  }
+
+  async renewedToken(refused: Token): Promise<Token> {
+    return this.#authenticator?.renewed(refused);
+  }
+
+  /** Sends a request once and waits for its response. */
+  async unary<Request, Response>(
+    call: ActiveCall,
+    definition: RpcDefinition<Request, Response>,
+    request: Request,
+    headers: RequestHeaders,
+  ): Promise<Response> {
+    const frame = toFrame(definition, request);
+    const { maxRequestBytes } = this.#settings.connection;
+    if (frame.length > maxRequestBytes) {
+      const text = `the request of ${frame.length} bytes exceeds the limit of ${maxRequestBytes} bytes`;
+      throw new TransportError('invalid-argument', text, { neverSent: true });
+    }
+    const http2 = await this.#connect();
+    const responseBytes = await new Promise<Uint8Array>((resolve, reject) => {
+      let firstMessage: Uint8Array | undefined;
+      const rpc = this.#start(http2, call, definition.path, headers, {
+        message: (message) => {
+          if (firstMessage) reject(new TransportError('internal', 'the server sent more than one response'));
+          firstMessage = message;
+        },
+        ended: (error) => {
+          if (error) reject(error);
+          else if (firstMessage) resolve(firstMessage);
+          else reject(new TransportError('internal', 'the server completed the call without a response'));
+        },
+      });
+      rpc.end(frame);
+    });
+    return definition.read(responseBytes);
+  }
+
+  /** Opens a stream. The call fails when the server closes the stream. */
+  async stream<Command, Message>(
+    call: ActiveCall,
+    definition: RpcDefinition<Command, Message>,
+    headers: RequestHeaders,
+    received: (message: Message) => void,
+  ): Promise<GrpcCall> {
+    const http2 = await this.#connect();
+    return this.#start(http2, call, definition.path, headers, {
+      message: (bytes) => {
+        if (call.isDone) return;
+        let message: Message;
+        try {
+          message = definition.read(bytes);
+        } catch (error) {
+          call.fail(error); // throwing from this listener would crash the process
+          return;
+        }
+        received(message);
+      },
+      ended: (error) => call.fail(error ?? new TransportError('unavailable', 'the server closed the stream')),
+    });
+  }
+
+  /** Stops accepting calls. Calls in flight run to completion, and then the socket is closed. */
+  finish(): void {
+    this.#http2?.then(
+      (http2) => http2.finish(),
+      () => this.#dial.abort(),
+    );
+  }
+
+  /**
+   * Closes the connection immediately and resolves once the socket is closed. Calls still in flight fail as
+   * `unavailable`.
+   */
+  async destroy(): Promise<void> {
+    const open = this.#sockets.filter(({ closed }) => !closed);
+    const closings = open.map((socket) => new Promise((resolve) => socket.once('close', resolve)));
+    this.#dial.abort();
+    this.#http2?.then(
+      (http2) => http2.destroy('the connection is closed'),
+      () => {},
+    );
+    await Promise.all(closings);
+  }
+
+  #start(
+    http2: Http2Connection,
+    call: ActiveCall,
+    path: string,
+    { token, requireLeader }: RequestHeaders,
+    listener: GrpcCallListener,
+  ): GrpcCall {
+    const { userAgent, maxResponseBytes } = this.#settings.connection;
+    const options = { path, token, requireLeader, userAgent, maxResponseBytes };
+    return call.start(() => new GrpcCall(http2, options, listener));
+  }
+
+  /** Connects lazily on the first call, because administration without a login never uses this connection. */
+  #connect(): Promise<Http2Connection> {
+    if (!this.#http2) {
+      this.#http2 = this.#withDialTimeout('connecting', () => this.#open());
+      this.#http2.catch(this.#onDown); // even if no call is waiting for the connection
+    }
+    return this.#http2;
+  }
+
+  async #open(): Promise<Http2Connection> {
+    const certificates = await secret('tls', this.#settings.tls);
+    const { signal } = this.#dial;
+    signal.throwIfAborted();
+    try {
+      const http2 = await this.#dialer.open(this.endpoint, {
+        tls: certificates,
+        signal,
+        onSocket: (socket) => this.#sockets.push(socket),
+        onDown: this.#onDown,
+      });
+      this.#isOpen = true;
+      return http2;
+    } catch (cause) {
+      throw new TransportError('unavailable', `connection failed: ${errorText(cause)}`, {
+        neverSent: true,
+        cause,
+      });
+    }
+  }
+
+  async #logIn({ username, password }: Login): Promise<Token> {
+    try {
+      return await this.#withDialTimeout('authentication', async (call) => {
+        const given = await secret('password', async () => checkedPassword(await password()));
+        const logIn = (text: string): Promise<Token> =>
+          this.unary(
+            call,
+            loginRpc,
+            { username, password: text },
+            { token: undefined, requireLeader: false },
+          );
+        // Passwords from files and environment variables often have a leading byte order mark or a trailing
+        // newline. Try the trimmed value first, then the original, because those characters may be part of
+        // the password.
+        const trimmed = given.replace(/^\ufeff|\r?\n$/g, '');
+        return logIn(trimmed)
+          .catch((error: unknown) => {
+            if (trimmed !== given && isWrongPassword(error)) return logIn(given);
+            throw error;
+          })
+          .catch((error: unknown) => {
+            // An empty password is not rejected in advance, because etcd may have authentication disabled.
+            if (trimmed !== '' || !isWrongPassword(error)) throw error;
+            throw new TransportError(error.status, `${error.detail} (empty password)`, { cause: error });
+          });
+      });
+    } catch (error) {
+      if (error instanceof TransportError && error.detail === 'etcdserver: authentication is not enabled')
+        return undefined; // allows credentials to be deployed before authentication is enabled
+      throw error;
+    }
+  }
+
+  /**
+   * Runs a setup step (connecting or logging in) with `dialTimeoutMs` as its timeout. Every error is marked
+   * `neverSent`, because the requests that wait for the step have not been sent.
+   */
+  async #withDialTimeout<T>(step: string, work: (call: ActiveCall) => Promise<T>): Promise<T> {
+    const { runtime, dialTimeoutMs } = this.#settings;
+    try {
+      return await this.#calls.run(this.endpoint, (call) => {
+        const onTimeout = (): void =>
+          call.abort('unavailable', `${step} timed out after ${dialTimeoutMs} ms`);
+        const timer = runtime.setTimer(dialTimeoutMs, onTimeout, { isLimit: true });
+        call.onDone(() => timer.cancel());
+        return work(call);
+      });
+    } catch (cause) {
+      const error = asTransportError(cause);
+      if (error.neverSent) throw error;
+      throw new TransportError(error.status, error.detail, { neverSent: true, cause });
+    }
+  }
+}
+
+function isWrongPassword(error: unknown): error is TransportError {
+  return error instanceof TransportError && error.detail.includes('invalid user ID or password');
+}

@@ -1,0 +1,47 @@
+import { expect, it } from 'vitest';
+import { isBuilt } from '../../scripts/etcd-versions.js';
+import { root, run } from '../project/program.js';
+
+const steady = 'workers=4 producers=4 load=0.7 minMs=2000 warmUpMs=200 --rounds 1';
+
+/** Runs the benchmark, and returns the rows of its table, with their cells by heading. */
+async function rowsOf(args: string): Promise<Record<string, number>[]> {
+  const command = ['bench/main.js', 'fleet', ...args.split(' ')];
+  const output = await run(process.execPath, command, { cwd: root, timeoutMs: 110_000 });
+  const [heading = '', ...lines] = output
+    .split('\n')
+    .filter((line) => line && !line.startsWith('bullmq skipped'));
+  const names = heading.match(/(% )?\S+( ms| %(?= {2}))?/g) ?? [];
+  return lines.map((line) => {
+    const cells = line.split(/ +/).slice(-names.length);
+    return Object.fromEntries(names.map((name, index) => [name, Number(cells[index])]));
+  });
+}
+
+function expectMeasured(row: Record<string, number> | undefined, names: readonly string[]): void {
+  for (const name of ['% ideal', ...names]) expect(row?.[name], name).toBeGreaterThan(0);
+  expect(row?.['faults']).toBe(0);
+}
+
+it('the fleet benchmark runs every kind of fleet in virtual time', async () => {
+  const suites = 'groups priorities delays rate maxRunning overload crash semaphore limiter counter';
+  const rows = await rowsOf(`${suites} workers=10 jobs=20 --rounds 2`);
+
+  expect(rows).toHaveLength(10);
+  for (const row of rows) expectMeasured(row, ['requests', 'kB', 'walked']);
+});
+
+it('the fleet benchmark runs on etcd, also with all releases on one queue, and on Redis if it is installed', async () => {
+  const peers = 'conclave,conclave+5411ad2+eed2243+493d73e,bullmq';
+  const [current, mixed, bullmq] = await rowsOf(`${steady} --real --peers ${peers}`);
+
+  for (const row of [current, mixed]) expectMeasured(row, ['requests', 'kB', 'srv ms', 'cli ms']);
+  if (bullmq) expectMeasured(bullmq, ['cli ms']);
+});
+
+it('the fleet benchmark runs on three members with TLS and a role', async (context) => {
+  if (!isBuilt('3.6')) context.skip('needs Go');
+  const [row] = await rowsOf(`${steady} --production --peers conclave`);
+
+  expectMeasured(row, ['requests', 'kB', 'srv ms', 'cli ms']);
+});

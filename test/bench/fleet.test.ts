@@ -1,0 +1,50 @@
+import { createRequire } from 'node:module';
+import { expect, it } from 'vitest';
+import { type FleetFigures, runFleet } from '../support/fleet.js';
+
+const load = createRequire(new URL('../../bench/fleet/', import.meta.url));
+const { parseArguments } = load('./arguments.js') as { parseArguments: (args: string[]) => unknown };
+const { figuresOf } = load('./figures.js') as { figuresOf: (shape: object, history: object) => FleetFigures };
+const { defaults } = load('./shape.js') as { defaults: object };
+
+it('a fleet in virtual time has the same figures for the same seed', async () => {
+  const shape = { workers: 4, load: 0.5, jobs: 20 };
+  const figures = await runFleet(shape);
+
+  expect(figures).toMatchObject({ idealPerSecond: 10, faults: 0 });
+  expect(await runFleet(shape)).toEqual(figures);
+  expect(await runFleet({ ...shape, seed: 2 })).not.toEqual(figures);
+});
+
+it.each([
+  ['jobs in order', [0, 1, 2], 0],
+  ['concurrently enqueued jobs in either order', [1, 0, 2], 0],
+  ['a job that overtakes', [0, 2, 1], 1],
+  ['a job that starts twice', [0, 1, 1, 2], 1],
+])('the fleet benchmark counts the faults of %s', (_, order, faults) => {
+  const jobs = [2, 2, 3].map((precedes, value) => ({ value, precedes, queue: 0, options: {}, dueAt: 0 }));
+  const starts = order.map((value, at) => ({
+    worker: 0,
+    job: jobs[value],
+    token: BigInt(at + 1),
+    at,
+    ms: 1,
+  }));
+
+  expect(figuresOf(defaults, { jobs, starts, errors: 0, from: 0, to: 10 }).faults).toBe(faults);
+});
+
+it.each([
+  ['stedy', 'steady'],
+  ['worker=5', 'workers'],
+  ['workers=5,many', 'many'],
+  ['workers=0', 'workers'],
+  ['kind=semaphore', 'maxRunning'],
+  ['--rounds 0', '--rounds'],
+  ['--peers conclave+0000000', '5411ad2'],
+  ['--peers bullmq', '--real'],
+  ['crash --real', 'crashed'],
+  ['counter --real', '--peers'],
+])('the fleet benchmark rejects "%s", and mentions %s', (args, hint) => {
+  expect(() => parseArguments(args.split(' '))).toThrow(hint);
+});

@@ -1,0 +1,111 @@
+import { describe, expect, it } from 'vitest';
+import { type Conclave, type Hold, prefix, toText } from '../../../src/index.js';
+import { World } from '../../../src/testing/index.js';
+
+const start = Date.parse('2023-11-14T22:13:20.000Z');
+
+/** Returns the holders and waiters of the only wait queue of this kind. */
+async function standing(world: World, kind: 'mutex' | 'rwLock' | 'semaphore' | 'election' = 'mutex') {
+  const looking = await world.client();
+  for await (const { holders, waiters } of looking.list({ kind })) {
+    await looking.close();
+    return { holders, waiters };
+  }
+  throw new Error('nobody is there');
+}
+
+const ways: readonly (readonly [
+  'mutex' | 'rwLock' | 'semaphore' | 'election',
+  (client: Conclave) => Promise<Hold>,
+])[] = [
+  ['mutex', (client) => client.mutex('a').acquire()],
+  ['rwLock', (client) => client.rwLock('a').write.acquire()],
+  ['semaphore', (client) => client.semaphore('a', { limit: 1 }).acquire()],
+  ['election', (client) => client.election('a').campaign('x')],
+];
+
+describe.each(ways)('the holder of a %s', (kind, acquire) => {
+  it('reports heldSince as the time of acquisition, not the start of the wait', async () => {
+    await using world = await World.open();
+    const first = await acquire(await world.client());
+    const second = acquire(await world.client());
+    await world.advance(60_000);
+    await first.release();
+    await using hold = await second;
+    const since = new Date(start + 60_000).toISOString();
+
+    expect((await standing(world, kind)).holders[0]?.heldSince).toBeUndefined();
+    await world.advance(20_000);
+
+    const [holder] = (await standing(world, kind)).holders;
+    expect(Date.parse(holder?.heldSince ?? '') - Date.parse(since)).toBeLessThan(1_000);
+    expect(Date.parse(holder?.heldSince ?? '')).toBeGreaterThanOrEqual(Date.parse(since));
+    expect(Date.parse(holder?.since ?? '')).toBeLessThan(start + 10_000);
+    expect(hold.isHeld()).toBe(true);
+    expect((await world.store.txn({ if: hold.guard() })).succeeded).toBe(true);
+  });
+
+  it('writes heldSince once, and not at all for a short hold', async () => {
+    await using world = await World.open();
+    const client = await world.client();
+    const short = await acquire(client);
+    await world.advance(4_000);
+    await short.release();
+    const before = world.revision;
+    await world.advance(60_000);
+    expect(world.revision).toBe(before);
+
+    await acquire(client);
+    await world.advance(600_000);
+
+    expect(world.revision).toBe(before + 2n);
+  });
+});
+
+it("a writer's existing guard stays true after heldSince is written to its ticket", async () => {
+  await using world = await World.open();
+  const writer = await (await world.client()).rwLock('a').write.acquire();
+  const guard = writer.guard();
+  await world.advance(20_000);
+  expect((await standing(world, 'rwLock')).holders[0]?.heldSince).toBeDefined();
+  expect((await world.store.txn({ if: guard })).succeeded).toBe(true);
+
+  await using reader = await world.run(writer.downgrade());
+
+  expect((await world.store.txn({ if: guard })).succeeded).toBe(false);
+  await world.advance(20_000);
+  expect((await world.store.txn({ if: guard })).succeeded).toBe(false);
+  const [holder] = (await standing(world, 'rwLock')).holders;
+  expect(holder?.mode).toBe('read');
+  expect(Date.parse(holder?.heldSince ?? '')).toBeLessThan(start + 5_000);
+  expect(reader.isHeld()).toBe(true);
+});
+
+it('a process writes heldSince for many holds in one request, even if several share a ticket', async () => {
+  await using world = await World.open();
+  const client = await world.client();
+  await Promise.all(Array.from({ length: 50 }, (_, i) => client.mutex(`m${i}`).acquire()));
+  await client.multiLock(['a', 'b']).acquire();
+  const again = client.mutex('again', { reentrant: true });
+  void again.run(() => again.run(() => world.sleep(client, 30_000)));
+  await world.settle();
+  const before = world.revision;
+
+  await world.advance(20_000);
+
+  expect(world.revision).toBe(before + 1n);
+  let count = 0;
+  for await (const { holders } of client.list()) if (holders[0]?.heldSince !== undefined) count++;
+  expect(count).toBe(53);
+});
+
+it('the value of a candidate by path is never rewritten, even if it resembles a ticket', async () => {
+  await using world = await World.open();
+  const value = JSON.stringify({ v: 1, since: 1 });
+  await (await world.client()).election({ path: '/e' }).campaign(value);
+
+  await world.advance(60_000);
+
+  const { kvs } = await world.store.get(prefix('/e/'));
+  expect(kvs.map((kv) => toText(kv.value))).toEqual([value]);
+});

@@ -1,0 +1,9 @@
+import { describe } from 'vitest';
+
+import { memoryBackend } from '../../../store/backends.js';
+import { useVirtualClock } from '../../../support/virtual-clock.js';
+import { askingContract } from './contract.js';
+
+useVirtualClock();
+
+describe('requestRelease and forceRelease on the in-memory engine', () => askingContract(memoryBackend));

@@ -1,0 +1,63 @@
+import { describe, expect, it } from 'vitest';
+import { noResponse } from '../../../src/core/hold/wait-messages.js';
+import { World } from '../../../src/testing/index.js';
+
+const sessionTtlMs = 3_000;
+const error = /Error: .*Error/;
+
+describe('a timeout message gives the current wait reason, not an earlier error,', () => {
+  it.each([
+    ['a token', 'take'],
+    ['a job', 'receive'],
+    ['a permit to run a job', 'receive one of few'],
+  ])('when waiting for %s', async (_, what) => {
+    await using world = await World.open();
+    const [client, other] = [await world.client({ sessionTtlMs }), await world.client()];
+    const rate = { max: 1, perMs: 600_000 };
+    await other.rateLimiter('r', rate).take();
+    await other.queue('few', { maxRunning: 1 }).enqueue('x');
+    await using running = await other.queue('few', { maxRunning: 1 }).receive();
+    const timeoutMs = 60_000;
+    const waits = {
+      take: () => client.rateLimiter('r', rate).take({ timeoutMs }),
+      receive: () => client.queue('q').receive({ timeoutMs }),
+      'receive one of few': () => client.queue('few', { maxRunning: 1 }).receive({ timeoutMs }),
+    };
+    const told = Promise.resolve<unknown>(waits[what as keyof typeof waits]()).catch(String);
+    await world.advance(1_000);
+    world.partition(client);
+    await world.advance(15_000);
+    world.heal(client);
+    expect(await world.run(told, { limitMs: 100_000 })).toMatch(/^WaitTimeoutError: /);
+    expect(await told).not.toMatch(error);
+    expect(running.isHeld()).toBe(true);
+  });
+
+  it('when waiting for a released lock while etcd is not responding', async () => {
+    await using world = await World.open();
+    const [client, other] = [await world.client({ sessionTtlMs }), await world.client()];
+    const hold = await other.mutex('m').acquire();
+    const told = client.mutex('m').acquire({ timeoutMs: 1_500 }).catch(String);
+    await world.advance(1_000);
+    world.leaderChange();
+    world.staleTerms(client);
+    await client.store.get('anything');
+    await hold.release();
+    expect(await world.run(told)).toContain(noResponse);
+    world.heal(client);
+  });
+
+  it('when waiting behind local calls that have since failed', async () => {
+    await using world = await World.open();
+    const client = await world.client();
+    const queue = client.queue({ path: '/q' }, { prioritized: true });
+    await queue.enqueue('x', 1);
+    world.partition(client);
+    const first = queue.enqueue('y', 1).catch(String);
+    await world.advance(1_000);
+    const second = queue.enqueue('z', 1).catch(String);
+    await world.run(first);
+    expect(await world.run(second)).toMatch(/etcd is not responding$/);
+    world.heal(client);
+  });
+});

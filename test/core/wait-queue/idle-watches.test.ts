@@ -1,0 +1,75 @@
+import { expect, it } from 'vitest';
+import { toBytes } from '../../../src/base/bytes.js';
+import { AuthError, CompactedError } from '../../../src/index.js';
+import { DeletionWatch } from '../../../src/core/wait-queue/deletion-watch.js';
+import { IdleWatches } from '../../../src/core/wait-queue/idle-watches.js';
+import { Line } from '../../../src/core/wait-queue/wait-queue.js';
+import { World } from '../../../src/testing/index.js';
+
+const lineOf = (name: string): Line => new Line({ prefix: `${name}/`, title: name });
+const line = lineOf('a');
+
+async function start(world: World) {
+  const client = await world.client();
+  const open = (key: string): DeletionWatch =>
+    new DeletionWatch(client.store, toBytes(key), 1n, { wake: () => {}, fail: () => {} });
+  return { client, open, idle: new IdleWatches(client.store.runtime) };
+}
+
+/** Ends a watch as the watch hub does when etcd cancels it. */
+function cancel(watch: DeletionWatch, error: AuthError | CompactedError): void {
+  watch.end();
+  watch.ended(error);
+}
+
+it('an idle watch is returned once, and only for its own key #idle-watch-key', async () => {
+  await using world = await World.open();
+  const { client, open, idle } = await start(world);
+  const watch = open('a/1');
+  idle.keep(line, watch);
+
+  expect(idle.take(line, toBytes('a/2'))).toBeUndefined();
+  expect(idle.take(line, watch.key)).toBe(watch);
+  expect(idle.take(line, watch.key)).toBeUndefined();
+
+  await world.advance(2_000);
+  expect(world.watches(client)).toHaveLength(1);
+  watch.end();
+});
+
+it('a watch that fails before or while it is idle is not reused #idle-watch-failed', async () => {
+  await using world = await World.open();
+  const { open, idle } = await start(world);
+  const [before, during] = [open('a/1'), open('a/2')];
+
+  cancel(before, new AuthError('permission denied'));
+  idle.keep(line, before);
+  idle.keep(line, during);
+  cancel(during, new AuthError('permission denied'));
+
+  expect(idle.has(line)).toBe(false);
+});
+
+it('an idle watch forgets the revisions of a replaced cluster #idle-watch-replaced', async () => {
+  await using world = await World.open();
+  const { open, idle } = await start(world);
+  const watch = open('a/1');
+  watch.events(1_000_000n);
+  idle.keep(line, watch);
+
+  cancel(watch, new CompactedError('etcd was restored from a snapshot', 1n));
+
+  // A waiter would otherwise reject every read below the old revision as stale.
+  expect(watch.changedAt).toBe(0n);
+});
+
+it('a client keeps 8 idle watches per wait queue, for 256 wait queues #idle-watch-limits', async () => {
+  await using world = await World.open({ trace: false });
+  const { client, open, idle } = await start(world);
+
+  for (let i = 0; i < 20; i++) idle.keep(line, open(`a/${i}`));
+  for (let i = 0; i < 300; i++) idle.keep(lineOf(`b${i}`), open(`b${i}/1`));
+  await world.settle();
+
+  expect(world.watches(client)).toHaveLength(8 + 255);
+});

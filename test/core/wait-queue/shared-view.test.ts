@@ -1,0 +1,207 @@
+import { describe, expect, it, vi } from 'vitest';
+import { type Conclave, toText } from '../../../src/index.js';
+import { Line, type LineState, unread } from '../../../src/core/wait-queue/wait-queue.js';
+import { LineView, LineViews } from '../../../src/core/wait-queue/view.js';
+import { SessionWaiters } from '../../../src/core/wait-queue/session-waiters.js';
+import { prefix, put, remove } from '../../../src/store/model/operations.js';
+import { kvsOf, type OpResult } from '../../../src/store/model/results.js';
+import { World } from '../../../src/testing/index.js';
+import { opened, permitLine, standing } from '../../lock/lines.js';
+import { outcome } from '../../lock/observe.js';
+
+type Crowd = (client: Conclave, count: number, world: World) => Promise<unknown>;
+
+function times<T>(count: number, start: () => T): T[] {
+  return Array.from({ length: count }, start);
+}
+
+/** Counts the keys that etcd returns, and the states that are reported to waiters. */
+async function costOf(count: number, crowd: Crowd): Promise<{ keys: number; states: number }> {
+  await using world = await World.open({ trace: false });
+  const client = await opened(world);
+  const cost = { keys: 0, states: 0 };
+  const execute = world.engine.execute.bind(world.engine);
+  world.engine.execute = ((method, request) => {
+    const response = execute(method, request);
+    const { kvs = [], responses = [] } = response as { kvs?: unknown[]; responses?: OpResult[] };
+    cost.keys += kvs.length + kvsOf(responses).length;
+    return response;
+  }) satisfies typeof execute;
+  const until = Reflect.get(LineView.prototype, 'until');
+  const spy = vi.spyOn(LineView.prototype, 'until').mockImplementation(function (
+    this: LineView,
+    base,
+    predicate,
+    signal,
+  ) {
+    return until.call(this, base, (state) => ++cost.states > 0 && predicate(state), signal);
+  });
+  const verdictOn = Reflect.get(SessionWaiters.prototype, 'verdictOn');
+  const ticketSpy = vi.spyOn(SessionWaiters.prototype, 'verdictOn').mockImplementation(function (
+    this: SessionWaiters,
+    ticket,
+    signal,
+    listener,
+  ) {
+    cost.states++; // the state that decides
+    return verdictOn.call(this, ticket, signal, { ...listener, onState: () => cost.states++ });
+  });
+  await world.run(crowd(client, count, world));
+  ticketSpy.mockRestore();
+  spy.mockRestore();
+  return cost;
+}
+
+async function holdTogether(holds: readonly Promise<{ release(): Promise<unknown> }>[]): Promise<void> {
+  await Promise.all((await Promise.all(holds)).map((hold) => hold.release()));
+}
+
+const crowds: Record<string, Crowd> = {
+  'readers of a read/write lock': (client, count) =>
+    holdTogether(times(count, () => client.rwLock('r').read.acquire())),
+
+  'holders of a semaphore': async (client, limit, world) => {
+    world.allowKeys('conclave/semaphore/');
+    await holdTogether(times(limit, () => client.semaphore('s', { limit }).acquire()));
+  },
+
+  'tasks that arrive at a latch and wait': async (client, count) => {
+    const latch = client.latch('l', { count });
+    const waiting: Promise<void>[] = [];
+    for (let i = 0; i < count; i++) {
+      await latch.arrive();
+      waiting.push(latch.wait());
+    }
+    await Promise.all(waiting);
+    await latch.reset();
+  },
+
+  'waiters at a gate while other keys change': async (client, count) => {
+    await client.gate('g').close();
+    const waiting: Promise<void>[] = [];
+    for (let i = 0; i < count; i++) {
+      await client.mutex('other').run(() => {});
+      waiting.push(client.gate('g').wait());
+    }
+    await client.gate('g').open();
+    await Promise.all(waiting);
+  },
+};
+
+describe('the cost per participant in one process is constant', () => {
+  it.each(Object.entries(crowds))('for %s #line-linear', async (_, crowd) => {
+    const [few, many] = [await costOf(50, crowd), await costOf(150, crowd)];
+
+    expect(many.keys).toBeLessThanOrEqual(4 * few.keys);
+    expect(many.states).toBeLessThanOrEqual(4.5 * few.states);
+  });
+});
+
+describe('100 tickets for one wait queue', () => {
+  it('are created 32 at a time, in call order, except those whose calls abort #line-takes-in-flight', async () => {
+    await using world = await World.open();
+    const client = await opened(world);
+    const observer = await world.client();
+    const barrier = client.cyclicBarrier('b', { parties: 99 });
+    const stop = new AbortController();
+    world.latency(client, { replyMs: 100 });
+    const earlier = times(50, () => barrier.wait());
+    const aborted = outcome(barrier.wait({ signal: stop.signal }));
+    const later = times(49, () => barrier.wait());
+
+    await world.advance(90);
+    stop.abort('enough');
+    expect(await aborted).toBe('enough');
+    const { kvs } = await observer.store.get(prefix('conclave/'));
+    expect(kvs.filter(({ key, lease }) => lease !== 0n && toText(key).includes('/b/'))).toHaveLength(32);
+
+    const rounds = await world.run(Promise.all([...earlier, ...later]));
+    expect(rounds.map(({ index }) => index)).toEqual([...Array(99).keys()]);
+  });
+});
+
+describe('a ticket that leaves a long wait queue to the view', () => {
+  it('is rejected if the semaphore has another limit #line-shared-rejection', async () => {
+    await using world = await World.open();
+    world.allowKeys('conclave/semaphore/');
+    const client = await opened(world);
+    const holds = await world.run(
+      Promise.all(times(20, () => client.semaphore('s', { limit: 20 }).acquire())),
+    );
+    const waiting = client.semaphore('s', { limit: 20 }).acquire();
+    await world.settle();
+
+    const error = await world.run(outcome(client.semaphore('s', { limit: 30 }).acquire()));
+
+    expect(String(error)).toContain('limit 30 does not match the stored limit 20');
+    expect(await standing(world, permitLine('s'))).toHaveLength(21);
+    await world.run(Promise.all(holds.map((hold) => hold.release())));
+    await (await world.run(waiting)).release();
+  });
+
+  it('is never used by tryAcquire, which cannot wait for the view #line-try-lists', async () => {
+    await using world = await World.open();
+    const { read } = (await opened(world)).rwLock('r');
+    const holds = await world.run(Promise.all(times(20, () => read.acquire())));
+
+    const tried = await world.run(Promise.all(times(2, () => read.tryAcquire())));
+
+    expect(tried).not.toContain(undefined);
+    await world.run(Promise.all([...holds, ...tried].map(async (hold) => hold?.release())));
+  });
+});
+
+describe('a view', () => {
+  const line = new Line({ prefix: 'line/', ticketPrefix: 'line/t/', title: 'line' });
+
+  it('equals a read after every change', async () => {
+    await using world = await World.open();
+    const { store } = world;
+    let seen = unread;
+    const stop = new AbortController();
+    const view = new LineViews(store, store.runtime).view(line);
+    const waiting = outcome(view.until(unread, (state) => (seen = state) === unread, stop.signal));
+    const changes = [
+      [put('line/t/c', '1')],
+      [put('line/t/b', '1'), put('line/t/a', '1'), put('line/limit', '1')],
+      [put('line/t/c', '2')],
+      [remove('line/t/a'), remove('line/limit')],
+      [put('line/t/a', '2')],
+      [remove(prefix('line/'))],
+    ];
+
+    for (const then of changes) {
+      await store.txn({ then });
+      await world.settle();
+      const { header, kvs } = await store.get(line.range);
+      expect(seen).toMatchObject(line.stateOf(header.revision, kvs));
+    }
+    stop.abort();
+    await waiting;
+  });
+
+  it('reports the events that arrive together once #line-one-report', async () => {
+    await using world = await World.open();
+    const { store } = world;
+    const turns: (() => void)[] = [];
+    Object.assign(store.runtime, { afterArrivals: (callback: () => void) => void turns.push(callback) });
+    const states: LineState[] = [];
+    const view = new LineViews(store, store.runtime).view(line);
+    const waiting = view.until(unread, (state) => states.push(state) === 2, new AbortController().signal);
+    await world.settle();
+    turns.shift()?.();
+
+    for (const name of 'abc') await store.txn({ then: [put(line.keyOf(name), '')] });
+    await world.settle();
+    expect(turns).toHaveLength(1);
+    turns.shift()?.();
+    await waiting;
+
+    const [first, second] = states;
+    expect(second?.changes?.since).toBe(first?.revision);
+    expect(second?.changes?.events.map(({ kv }) => toText(kv.key))).toEqual(
+      ['a', 'b', 'c'].map((name) => line.keyOf(name)),
+    );
+    await store.txn({ then: [remove(line.range)] });
+  });
+});

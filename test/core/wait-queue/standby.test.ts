@@ -1,0 +1,316 @@
+import { describe, expect, it } from 'vitest';
+import { type Conclave, ConflictError, type Hold, prefix, toText } from '../../../src/index.js';
+import { type RequestTo, World } from '../../../src/testing/index.js';
+import { fates, opened, permitLine, standing, type Watched, watched } from '../../lock/lines.js';
+import { outcome } from '../../lock/observe.js';
+import { runFleet } from '../../support/fleet.js';
+
+interface Waiter {
+  readonly client: Conclave;
+  readonly call: Watched<Hold>;
+  readonly stop: AbortController;
+}
+
+type Acquire = (client: Conclave, signal: AbortSignal) => Promise<Hold>;
+
+const permits =
+  (count: number): Acquire =>
+  (client, signal) =>
+    client.semaphore('s').acquire({ permits: count, signal });
+
+/** Starts processes that join a wait queue in order. */
+async function join(world: World, count: number, acquire = permits(1)): Promise<Waiter[]> {
+  const waiters: Waiter[] = [];
+  while (waiters.length < count) {
+    const [client, stop] = [await opened(world, 60_000), new AbortController()];
+    waiters.push({ client, stop, call: watched(world, acquire(client, stop.signal)) });
+    await world.advance(100);
+  }
+  return waiters;
+}
+
+/** Acquires all permits of a semaphore, and lets `count` processes wait. The 13th is the first on standby. */
+async function crowd(world: World, count: number, limit = 30) {
+  world.allowKeys('conclave/semaphore/');
+  const owner = await opened(world, 60_000);
+  const semaphore = owner.semaphore('s');
+  await semaphore.resize(limit);
+  const holds = await world.run(Promise.all(Array.from({ length: limit }, () => semaphore.acquire())));
+  const release = async (permitCount: number): Promise<void> => {
+    for (const hold of holds.splice(0, permitCount)) {
+      await hold.release();
+      await world.advance(10);
+    }
+  };
+  return { owner, semaphore, release, waiters: await join(world, count) };
+}
+
+const admitted = (waiters: readonly Waiter[]): number => waiters.filter(({ call }) => call.isIn).length;
+
+/** Counts the processes that watch a whole wait queue. */
+const watching = (world: World, waiters: readonly Waiter[]): number =>
+  waiters.filter(({ client }) =>
+    world.watches(client).some(({ range }) => range.end && /\/(semaphore|rw)\//.test(toText(range.key))),
+  ).length;
+
+const isMarking = ({ then: [first] }: RequestTo<'txn'>): boolean =>
+  first?.kind === 'txn' && first.then.some((op) => op.kind === 'put' && op.ignoreValue);
+
+describe('in a long wait queue', () => {
+  it('only the next waiters watch, and each release admits one immediately #standby-front', async () => {
+    await using world = await World.open();
+    const { waiters, release } = await crowd(world, 30);
+
+    for (let count = 1; count <= 30; count++) {
+      expect(watching(world, waiters)).toBeLessThanOrEqual(12);
+      await release(1);
+      expect(admitted(waiters.slice(0, count))).toBe(count);
+      expect(admitted(waiters)).toBe(count);
+    }
+  });
+
+  it('a downgrade admits more readers than one transaction can wake #standby-readers', async () => {
+    await using world = await World.open({ trace: false });
+    const writer = await (await opened(world)).rwLock('r').write.acquire();
+    const readers = await join(world, 15, async (client) => {
+      const holds = await Promise.all(Array.from({ length: 10 }, () => client.rwLock('r').read.acquire()));
+      return holds[0]!;
+    });
+    expect(watching(world, readers)).toBe(12);
+    for (const { client } of readers.slice(1, 12)) world.pause(client);
+
+    await writer.downgrade();
+    await world.advance(10);
+
+    expect(admitted(readers.slice(12))).toBe(3);
+    world.mend();
+  });
+
+  it('a new process wakes the waiters if all that watch have stalled #standby-stalled', async () => {
+    await using world = await World.open();
+    const { waiters, release } = await crowd(world, 30);
+    await release(1);
+    for (const { client } of [...waiters.slice(1, 12), ...waiters.slice(15)]) world.pause(client);
+    await release(14);
+
+    await join(world, 1);
+
+    expect(admitted(waiters.slice(12))).toBe(3);
+    world.mend();
+  });
+
+  it.each([16, 30])('%i waiters bypass stalled ones within a second #standby-bypass', async (count) => {
+    await using world = await World.open();
+    const { waiters, release } = await crowd(world, count);
+    await world.advance(2_000);
+    for (const { client } of waiters.slice(0, 12)) world.pause(client);
+    await release(16);
+
+    await world.advance(1_000);
+
+    expect(admitted(waiters.slice(12))).toBe(4);
+    world.mend();
+  });
+
+  it('the last waiter wakes those ahead when it is admitted first #standby-overtaken', async () => {
+    await using world = await World.open();
+    const { waiters, release } = await crowd(world, 16);
+    await world.advance(1_000);
+    waiters[14]!.stop.abort(); // wakes the last waiter
+    for (const { client } of waiters.slice(0, 12)) world.pause(client);
+    world.pause(waiters[15]!.client);
+    await release(15);
+
+    world.resume(waiters[15]!.client);
+    await world.advance(10);
+
+    expect(admitted(waiters.slice(12))).toBe(3);
+    world.mend();
+  });
+
+  it('only the last few waiters check for stalls often #standby-idle', async () => {
+    await using world = await World.open();
+    const { waiters } = await crowd(world, 40, 1);
+    const reads = (): number =>
+      waiters.flatMap(({ client }) => world.calls(client)).filter(({ method }) => method === 'get').length;
+    await world.advance(1_000);
+    const before = reads();
+
+    await world.advance(20_000);
+
+    expect((reads() - before) / 20).toBeLessThan(5);
+  });
+});
+
+describe('a waiter on standby', () => {
+  it('is admitted by a higher limit, although the waiters just ahead have stalled', async () => {
+    await using world = await World.open();
+    const { waiters, semaphore } = await crowd(world, 16);
+    for (const { client } of waiters.slice(1, 14)) world.pause(client);
+
+    await semaphore.resize(45);
+    await world.advance(10);
+
+    expect(waiters.slice(14).map(({ call }) => call.isIn)).toEqual([true, false]);
+    world.mend();
+  });
+
+  it('is rejected as soon as the limit falls below its permits #standby-weight', async () => {
+    await using world = await World.open();
+    const { semaphore } = await crowd(world, 13, 3);
+    const [heavy] = await join(world, 1, permits(3));
+
+    await semaphore.resize(2);
+
+    expect(await world.run(outcome(heavy!.call.promise), { limitMs: 10 })).toBeInstanceOf(ConflictError);
+  });
+
+  it('is rejected as soon as it is force-released #standby-forced', async () => {
+    await using world = await World.open();
+    const { owner, waiters } = await crowd(world, 13, 1);
+    const { key } = (await standing(world, permitLine('s'))).at(-1)!;
+
+    await owner.forceRelease('semaphore', 's', { ticket: key });
+
+    expect(await world.run(outcome(waiters[12]!.call.promise), { limitMs: 10 })).toBeInstanceOf(
+      ConflictError,
+    );
+  });
+
+  it.each(['abort', 'lose their sessions'])('is admitted after all waiters ahead %s', async (how) => {
+    await using world = await World.open();
+    const { waiters, release } = await crowd(world, 16, 2);
+    for (const { stop, client } of waiters.slice(0, 14))
+      if (how === 'abort') stop.abort();
+      else await world.expireSession(client);
+
+    await release(2);
+
+    expect(admitted(waiters.slice(14))).toBe(2);
+  });
+
+  it('is admitted at the resync if no event arrives #standby-resync', async () => {
+    await using world = await World.open();
+    const { waiters, release } = await crowd(world, 13);
+    const behind = await join(world, 30);
+    await world.advance(10_000);
+    for (const { client } of [...waiters.slice(0, 12), ...behind]) world.pause(client);
+    await release(13);
+
+    await world.advance(15_000);
+
+    expect(waiters[12]!.call.isIn).toBe(true);
+    world.mend();
+  });
+
+  it('keeps waiting after its watch is compacted #standby-compacted', async () => {
+    await using world = await World.open();
+    const { waiters, release } = await crowd(world, 13);
+    world.compactUnderWatches(waiters[12]!.client);
+    await world.advance(1_000);
+
+    await release(13);
+
+    expect(admitted(waiters)).toBe(13);
+  });
+
+  it('notices a mark from before its watch started #standby-gap', async () => {
+    await using world = await World.open();
+    const { semaphore } = await crowd(world, 12, 1);
+    const slow = await join(world, 1, (client) => {
+      world.delayReply(client, { method: 'txn', ms: 200 });
+      return client.semaphore('s').acquire();
+    });
+
+    await semaphore.resize(14);
+    await world.advance(200);
+
+    expect(admitted(slow)).toBe(1);
+  });
+
+  it.each(fates)('is woken by a mark %s, which is written once #standby-mark', async (_, fate) => {
+    await using world = await World.open();
+    const { waiters, semaphore } = await crowd(world, 13, 1);
+    for (const { client } of waiters.slice(1, 12)) world.pause(client);
+    const fault = fate(world, waiters[0]!.client, { method: 'txn', where: isMarking });
+
+    await semaphore.resize(14);
+    await world.advance(8_000);
+
+    expect([fault.hasFired, waiters[12]!.call.isIn]).toEqual([true, true]);
+    await world.advance(15_000);
+    const { kvs } = await world.store.get(prefix(permitLine('s')), { sort: ['create', 'ascend'] });
+    expect(kvs[12]?.version).toBe(2n);
+    world.mend();
+  });
+});
+
+describe('a waiter does not stand by', () => {
+  it('behind holders that exceed a lowered limit #standby-lowered', async () => {
+    await using world = await World.open();
+    const { semaphore, release } = await crowd(world, 0, 16);
+    await release(16);
+    const holders = await join(world, 16);
+    await semaphore.resize(2);
+    const late = await join(world, 1);
+
+    for (const { call } of holders.slice(0, 15)) await (await call.promise).release();
+    await world.advance(10);
+
+    expect(admitted(late)).toBe(1);
+  });
+
+  it.each([undefined, 'another'])('behind tickets with the rule %s #standby-peers', async (rule) => {
+    await using world = await World.open();
+    const { release } = await crowd(world, 0);
+    await join(world, 13, async (client) => {
+      const hold = await client.rwLock('other').read.acquire();
+      const { lease } = (await world.store.get(hold.key)).kvs[0]!;
+      await world.store.put(`${permitLine('s')}${lease}`, JSON.stringify({ v: 1, weight: 1, rule }), {
+        lease,
+      });
+      return hold;
+    });
+    const late = await join(world, 1);
+
+    await release(14);
+
+    expect(admitted(late)).toBe(1);
+  });
+
+  it('in a short wait queue, where no ticket is marked #standby-short', async () => {
+    await using world = await World.open();
+    const { waiters, release } = await crowd(world, 11);
+    const before = waiters.map(({ client }) => world.calls(client).length);
+
+    await release(11);
+
+    expect(admitted(waiters)).toBe(11);
+    expect(waiters.map(({ client }) => world.calls(client).length)).toEqual(before);
+  });
+});
+
+describe('a fleet', () => {
+  it('keeps the permits of a fast semaphore in use #standby-pace', async () => {
+    const shape = { workers: 50, maxRunning: 0.3, handlerMs: 15, warmUpMs: 0, minMs: 200, jobs: 0 };
+    const { percentOfIdeal } = await runFleet({ kind: 'semaphore', ...shape });
+
+    expect(percentOfIdeal).toBeGreaterThan(65);
+  });
+
+  it('with maxRunning is not notified of every permit #standby-permits', async () => {
+    const { events, faults } = await runFleet({ workers: 30, maxRunning: 0.2, jobs: 30 });
+
+    expect(events).toBeLessThanOrEqual(30);
+    expect(faults).toBe(0);
+  });
+
+  it('gets the rate of a limiter with few events #rate-saturated', async () => {
+    const shape = { workers: 25, rate: 0.1, warmUpMs: 2_500, minMs: 12_000, jobs: 0 };
+    const { events, percentOfIdeal } = await runFleet({ kind: 'limiter', ...shape });
+
+    expect(percentOfIdeal).toBeGreaterThanOrEqual(95);
+    expect(percentOfIdeal).toBeLessThanOrEqual(100);
+    expect(events).toBeLessThanOrEqual(30);
+  });
+});

@@ -1,0 +1,118 @@
+import type { Page } from 'playwright-core';
+import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
+import type { ConclaveProgram } from '../../../cli/conclave-program.js';
+import { commandLine } from '../../../cli/fixture.js';
+import { guardMs } from '../../../support/rig/patience.js';
+import { Chromium } from './browser.js';
+import { confirmButton, row } from './fixture.js';
+
+/** Tests the queue page and the job page with a real browser, `conclave ui` and a real etcd. */
+const cli = commandLine();
+let browser: Chromium;
+let program: ConclaveProgram;
+let url: string;
+
+beforeAll(async () => {
+  program = cli.start('ui', '--port', '0', '--json', '--allow-changes');
+  browser = await Chromium.launch();
+  await program.printed('}');
+  ({ url } = JSON.parse(program.stdout) as { url: string });
+});
+afterAll(async () => {
+  await browser[Symbol.asyncDispose]();
+  await program[Symbol.asyncDispose]();
+});
+afterEach(() => expect(browser.complaints.splice(0)).toEqual([]));
+
+function openQueue(query = ''): Promise<Page> {
+  return browser.open(`${url}#/queue/conclave/${cli.name}${query}`);
+}
+
+function listedIds(page: Page) {
+  const links = page.getByRole('table', { name: /^Jobs/ }).locator('tbody tr:not(.removed) th a');
+  return expect.poll(() => links.allInnerTexts(), { timeout: guardMs });
+}
+
+/** Clicks a button and confirms its dialog. */
+async function confirm(page: Page, name: string): Promise<void> {
+  await page.getByRole('button', { name }).click();
+  await page.locator(confirmButton).click();
+  await page.locator('dialog').waitFor({ state: 'detached' });
+}
+
+/** Dead-letters one job for each id, in order. */
+async function failJobs(errorsById: Readonly<Record<string, string>>): Promise<void> {
+  const queue = cli.other.queue(cli.name);
+  for (const [id, error] of Object.entries(errorsById)) {
+    await queue.enqueue({ to: `<b>${id}</b>` }, { id });
+    await (await queue.receive()).fail(new Error(error));
+  }
+}
+
+async function storedIds(state: 'ready' | 'delayed' | 'dead'): Promise<string[]> {
+  const { jobs } = await cli.other.queue(cli.name).jobs({ state });
+  return jobs.map(({ id }) => id).sort();
+}
+
+it('groups dead letters by error, and retries all of them regardless of the filter', async () => {
+  await failJobs({ b: 'mailbox 17 is full', c: 'no such user', a: 'mailbox 4 is full' });
+  const page = await openQueue('?state=dead');
+  await listedIds(page).toEqual(['a', 'c', 'b']);
+  await page.getByRole('link', { name: 'mailbox 4 is full' }).click();
+  await listedIds(page).toEqual(['a', 'b']);
+
+  await confirm(page, 'Retry all');
+  await page.getByRole('link', { name: 'Ready 3' }).waitFor();
+  expect(await storedIds('ready')).toEqual(['a', 'b', 'c']);
+});
+
+it('drops all dead letters and keeps the other jobs', async () => {
+  await failJobs({ a: 'no such user', b: 'no such user' });
+  await cli.other.queue(cli.name).enqueue(null, { id: 'later', delayMs: 3_600_000 });
+  const page = await openQueue('?state=dead');
+  await listedIds(page).toEqual(['b', 'a']);
+
+  await confirm(page, 'Drop all');
+  await page.getByRole('link', { name: 'Dead 0' }).waitFor();
+  expect(await storedIds('dead')).toEqual([]);
+  expect(await storedIds('delayed')).toEqual(['later']);
+});
+
+it('deletes one schedule', async () => {
+  const queue = cli.other.queue(cli.name);
+  for (const name of ['kept', 'obsolete']) await queue.schedule(name, { cron: '0 3 1 1 *' }, null);
+  const page = await openQueue();
+
+  await confirm(page, 'Delete: schedule obsolete');
+  await page.mouse.move(1, 1);
+  await row(page, 'obsolete').waitFor({ state: 'detached' });
+  expect((await queue.schedules()).map(({ name }) => name)).toEqual(['kept']);
+});
+
+it('finds a job by id, shows its value and stack trace, and follows it until it is dropped', async () => {
+  await failJobs({ 'mail/7?': '<i>no such user</i>' });
+  const page = await openQueue();
+  await page.getByRole('searchbox', { name: 'Find job by id' }).fill('mail/7?');
+  await page.keyboard.press('Enter');
+
+  expect(await page.getByRole('region', { name: 'Value' }).innerText()).toContain('"to": "<b>mail/7?</b>"');
+  expect(await page.getByRole('region', { name: 'Failed attempts' }).innerText()).toMatch(
+    /<i>no such user<\/i>.*at failJobs/s,
+  );
+  await confirm(page, 'Drop');
+  await page.getByText('has no job with this id').waitFor();
+});
+
+it('lists completed jobs whose result is kept, newest first', async () => {
+  const queue = cli.other.queue(cli.name);
+  for (const id of ['a', undefined, 'b']) {
+    await queue.enqueue(null, id === undefined ? {} : { id });
+    await (await queue.receive()).ack(id && { sent: id });
+  }
+  const page = await openQueue();
+  await page.getByRole('link', { name: 'Completed 2' }).click();
+  await listedIds(page).toEqual(['b', 'a']);
+
+  await page.getByRole('link', { name: 'a', exact: true }).click();
+  expect(await page.getByRole('region', { name: 'Result' }).innerText()).toContain('"sent": "a"');
+});

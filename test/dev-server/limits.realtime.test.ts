@@ -1,0 +1,110 @@
+import { connect as connectHttp2 } from 'node:http2';
+import { connect as connectSocket } from 'node:net';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { systemRuntime } from '../../src/base/runtime.js';
+import { EtcdTransport } from '../../src/transport/etcd/transport.js';
+import { Writer } from '../../src/transport/etcd/wire/writer.js';
+import { put, type TxnOp } from '../../src/store/model/operations.js';
+import { type DevServer, devServer } from '../../src/testing/index.js';
+
+let server: DevServer;
+let transport: EtcdTransport;
+beforeAll(async () => {
+  server = await devServer();
+  transport = new EtcdTransport({
+    endpoints: [server.address],
+    runtime: systemRuntime,
+    dialTimeoutMs: 5_000,
+  });
+});
+afterAll(async () => {
+  await transport.close();
+  await server.close();
+});
+
+const options = { signal: new AbortController().signal, requireLeader: true };
+
+it.each([
+  [1.6, 'invalid-argument', 'etcdserver: request is too large'],
+  [2.5, 'resource-exhausted', /^grpc: received message larger than max \(\d+ vs. 2097152\)$/],
+])('rejects a request of %s MiB as etcd does', async (mebibytes, status, text) => {
+  const request = put('large', Buffer.alloc(mebibytes * 1024 * 1024));
+  const answer = transport.unary(server.address, 'put', request, options);
+  await expect(answer).rejects.toMatchObject({ status, detail: expect.stringMatching(text) as string });
+});
+
+it('keeps serving after receiving malformed bytes', async () => {
+  const { port } = new URL(server.address);
+  for (const rubbish of [
+    'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\xff\xff\xff\xff',
+    'PR',
+    '\x16\x03\x01\x02',
+    'GET\r\n\r\n',
+  ]) {
+    const socket = connectSocket(Number(port), '127.0.0.1');
+    socket.on('error', () => {});
+    socket.end(Buffer.from(rubbish, 'latin1'));
+    await new Promise((resolve) => socket.on('close', resolve).resume());
+  }
+  const { header } = await transport.unary(server.address, 'put', put('a', '1'), options);
+  expect(header.revision).toBeGreaterThan(0n);
+});
+
+/** Sends raw bytes that no real client would send, and returns the server's error message. */
+async function told(path: string, ...chunks: readonly Buffer[]): Promise<string> {
+  const session = connectHttp2(server.address);
+  try {
+    const stream = session.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc' });
+    for (const chunk of chunks) stream.write(chunk); // without ending the stream
+    const headers = await new Promise<Record<string, unknown>>((resolve) => stream.once('response', resolve));
+    return decodeURIComponent(String(headers['grpc-message']));
+  } finally {
+    session.destroy();
+  }
+}
+
+function frame(message: Buffer): Buffer {
+  const prefix = Buffer.alloc(5);
+  prefix.writeUInt32BE(message.length, 1);
+  return Buffer.concat([prefix, message]);
+}
+
+it('rejects a message whose declared length is too large before it arrives', async () => {
+  const announced = Buffer.from([0, 0xff, 0xff, 0xff, 0xff]);
+  expect(await told('/etcdserverpb.KV/Put', announced)).toBe(
+    'grpc: received message larger than max (4294967295 vs. 2097152)',
+  );
+});
+
+it('stops decoding a transaction at the operation limit', async () => {
+  const million = frame(Buffer.alloc(2_000_000, Buffer.from([0x12, 0x00])));
+  const before = process.memoryUsage().heapUsed;
+  expect(await told('/etcdserverpb.KV/Txn', million)).toBe('etcdserver: too many operations in txn request');
+  expect(process.memoryUsage().heapUsed - before).toBeLessThan(50_000_000);
+});
+
+it('accepts transactions nested as deeply as etcd allows, and decodes no deeper', async () => {
+  const writer = new Writer();
+  for (let depth = 0; depth < 50_000; depth++) {
+    writer.message(4, 0); // wrap everything written so far in an operation,
+    writer.message(2, 0); // and make that the only operation of a transaction
+  }
+  expect(await told('/etcdserverpb.KV/Txn', writer.takeFrame())).toBe(
+    'etcdserver: too many operations in txn request',
+  );
+
+  const nested = (depth: number): TxnOp => ({
+    kind: 'txn',
+    if: [],
+    then: depth === 0 ? [] : [nested(depth - 1)],
+    else: [],
+  });
+  expect(await transport.unary(server.address, 'txn', nested(128), options)).toMatchObject({
+    succeeded: true,
+  });
+});
+
+it("responds to an unknown method or service with gRPC's standard message", async () => {
+  expect(await told('/etcdserverpb.KV/Nothing')).toBe('unknown method Nothing for service etcdserverpb.KV');
+  expect(await told('/none.Such/Call')).toBe('unknown service none.Such');
+});

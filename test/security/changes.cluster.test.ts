@@ -1,0 +1,101 @@
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+
+import { AuthError, type Hold, isConclaveError } from '../../src/index.js';
+import { patience } from '../support/rig/patience.js';
+import { Secured } from './fixture.js';
+
+let etcd: Secured;
+
+beforeAll(async () => {
+  etcd = await Secured.start();
+});
+
+afterAll(() => etcd[Symbol.asyncDispose]());
+
+const codeOf = (promise: Promise<unknown>): Promise<unknown> =>
+  promise.then(
+    () => 'done',
+    (error: unknown) => (isConclaveError(error) ? error.code : error),
+  );
+
+describe('revoking access', () => {
+  it('makes later calls fail with AuthError; an existing waiter survives, and acquires the lock once access is restored', async () => {
+    await etcd.user('ann', { readwrite: ['ann/'] });
+    const ann = await etcd.as('ann');
+    const { conclave: other, transport } = etcd.recorded('ann');
+    const hold = await ann.mutex('held').acquire();
+    const waiting = other.mutex('held').acquire();
+    // The waiter needs access until it watches both its session and the holder's ticket.
+    const progress = () => ({ watches: transport.watchesCreated, pending: transport.unanswered });
+    await expect.poll(progress, patience).toEqual({ watches: 2, pending: 0 });
+    const watch = ann.store.watch('ann/k')[Symbol.asyncIterator]();
+    await watch.next();
+
+    await etcd.withdraw('ann', 'ann/');
+    const refused = [
+      ann.mutex('other').acquire(),
+      ann.mutex('another').tryAcquire(),
+      ann.election('e').campaign('x'),
+      ann.semaphore('s', { limit: 1 }).inspect(),
+      ann.queue('q').enqueue(1),
+      ann.queue('q').receive(),
+      ann.gate('g').wait(),
+      ann.latch('l', { count: 1 }).wait(),
+      ann.doubleBarrier('d', { parties: 2 }).enter(),
+      ann.withSession(),
+      ann.list().next(),
+      hold.commit([]),
+      hold.release(),
+    ].map(codeOf);
+    expect(new Set(await Promise.all(refused))).toEqual(new Set(['AUTH']));
+
+    await etcd.grant('ann', 'Readwrite', 'ann/');
+    await (await waiting).release();
+    await watch.return();
+    await ann.mutex('other').run(() => {});
+  });
+
+  it("by deleting the user makes its login fail with AuthError, and the user's keys expire with their lease", async () => {
+    await etcd.user('bob', { readwrite: ['bob/'] });
+    const bob = await etcd.as('bob', { sessionTtlMs: 2_000 });
+    await bob.mutex('m').acquire();
+    await etcd.admin.userDelete({ name: 'bob' });
+    await expect(bob.mutex('n').acquire()).rejects.toThrow(AuthError);
+    await bob.close({ drainTimeoutMs: 0 });
+    await etcd.user('bob2', { readwrite: ['bob/'] });
+    const heir = await etcd.as('bob2', { namespace: 'bob' });
+    await (await heir.mutex('m').acquire()).release();
+  });
+});
+
+describe('enabling authentication while clients are running', () => {
+  it('gives anonymous clients an AuthError with a hint, does not affect clients with credentials, and can be reverted', async () => {
+    await using cluster = await Secured.start();
+    await cluster.user('ann', { readwrite: ['ann/'] });
+    await cluster.cluster.etcdctl('auth', 'disable');
+    const anonymous = await cluster.connect({ namespace: 'ann' });
+    const ann = await cluster.as('ann');
+    const theirs = await anonymous.mutex('theirs').acquire();
+    const ours = await ann.mutex('ours').acquire();
+    const lost: Hold[] = [];
+    for (const hold of [theirs, ours]) hold.signal.addEventListener('abort', () => lost.push(hold));
+    const waiting = ann.mutex('ours').acquire();
+
+    await cluster.enable();
+    const needsLogin = { code: 'AUTH', message: expect.stringContaining('password') as string };
+    await expect(anonymous.mutex('m').acquire()).rejects.toMatchObject(needsLogin);
+    await expect(anonymous.store.watch('ann/k')[Symbol.asyncIterator]().next()).rejects.toThrow(AuthError);
+    await expect(cluster.connect({ namespace: 'ann' })).rejects.toMatchObject(needsLogin);
+    await ours.commit([]);
+    await ours.release();
+    await (await waiting).release();
+    await ann.store.watch('ann/k')[Symbol.asyncIterator]().next();
+
+    await cluster.cluster.etcdctl('auth', 'disable');
+    await anonymous.mutex('m').run(() => {});
+    await ann.mutex('m').run(() => {});
+    expect(lost).toEqual([]);
+    expect(theirs.isHeld()).toBe(true);
+    await theirs.release();
+  });
+});

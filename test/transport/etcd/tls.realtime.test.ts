@@ -1,0 +1,78 @@
+import { execFileSync } from 'node:child_process';
+import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { afterAll, expect, it, vi } from 'vitest';
+import { checkedPassword } from '../../../src/transport/etcd/secret.js';
+import { checkedTls, type TlsOptions } from '../../../src/transport/etcd/tls.js';
+import { mentioning } from '../../support/mentioning.js';
+import { Certificates } from '../../support/rig/certificates.js';
+
+const certificates = await Certificates.create();
+afterAll(() => certificates[Symbol.asyncDispose]());
+
+const { cert, key, certFile, keyFile } = certificates.client;
+const privateKey = createPrivateKey(key);
+const encrypted = { format: 'pem', cipher: 'aes-128-cbc', passphrase: 'open sesame' } as const;
+const pfx = execFileSync('openssl', [
+  'pkcs12',
+  '-export',
+  '-in',
+  certFile,
+  '-inkey',
+  keyFile,
+  '-passout',
+  'pass:',
+]);
+const withoutSecondLine = (pem: string): string => pem.split('\n').toSpliced(1, 1).join('\n');
+
+it.each<[string, object, readonly string[]]>([
+  ['a DER certificate', { ca: new X509Certificate(cert).raw }, ['tls.ca', 'DER', 'openssl x509']],
+  [
+    'a DER key',
+    { cert, key: privateKey.export({ type: 'pkcs8', format: 'der' }) },
+    ['tls.key', 'DER', 'openssl pkey'],
+  ],
+  ['a PKCS #12 file', { cert: pfx, key }, ['tls.cert', 'openssl pkcs12']],
+  [
+    'an encrypted key',
+    { cert, key: privateKey.export({ type: 'pkcs8', ...encrypted }) },
+    ['tls.key', 'encrypted'],
+  ],
+  [
+    'a legacy encrypted key',
+    { cert, key: privateKey.export({ type: 'sec1', ...encrypted }) },
+    ['tls.key', 'encrypted'],
+  ],
+  ['the key of another certificate', { cert, key: certificates.server.key }, ['tls.key', 'tls.cert']],
+  ['an empty file', { ca: Buffer.alloc(0) }, ['tls.ca', 'empty']],
+  ['a path', { ca: certFile }, ['tls.ca', 'path']],
+  ['base64', { ca: Buffer.from(cert).toString('base64') }, ['tls.ca', 'base64']],
+  ['PEM on one line', { ca: cert.replaceAll('\n', ' ') }, ['tls.ca', 'line breaks']],
+  ['a truncated file', { ca: cert.slice(0, 200) }, ['tls.ca', 'truncated']],
+  ['a damaged certificate', { cert: withoutSecondLine(cert), key }, ['tls.cert']],
+  ['a damaged key', { cert, key: withoutSecondLine(key) }, ['tls.key']],
+  ['an array', { ca: [cert] }, ['tls.ca', 'string']],
+])('the error for %s names the option and the cause', (_what, tls, parts) => {
+  expect(() => checkedTls(tls)).toThrow(mentioning(...parts));
+});
+
+it.each<[string, TlsOptions]>([
+  ['a bundle with comments', { ca: `# first\n${certificates.authority.cert}# second\n${cert}` }],
+  ['Windows line endings and a byte order mark', { ca: `\ufeff${cert.replaceAll('\n', '\r\n')}` }],
+  ['the key and the certificate in one file', { ca: key + cert, cert: key + cert, key: cert + key }],
+])('accepts %s', (_what, tls) => {
+  expect(checkedTls(tls)).toBe(tls);
+});
+
+it('warns about an option that it ignores', () => {
+  const emit = vi.spyOn(process, 'emitWarning').mockReturnValue();
+  checkedTls({ servername: 'etcd.test' } as TlsOptions);
+  expect(emit.mock.calls.map(([message]) => message)).toEqual([
+    expect.stringMatching(mentioning('tls.servername', 'serverName')),
+  ]);
+  emit.mockRestore();
+});
+
+it('rejects a password that is not a string, without revealing it', () => {
+  expect(() => checkedPassword(undefined)).toThrow(mentioning('password', 'undefined'));
+  expect(() => checkedPassword(Buffer.from('hunter2'))).toThrow(/^(?!.*hunter2).*utf8/);
+});
