@@ -7,10 +7,10 @@ import type { ClientContext } from '../core/context/client-context.js';
 import { observe, type ObserveOptions } from '../core/context/observe.js';
 import { sessionForWait } from '../core/context/session-for-wait.js';
 import { withWait } from '../core/context/with-wait.js';
-import { leaveLine } from '../core/wait-queue/remove-ticket.js';
-import { takeTicket } from '../core/wait-queue/create-ticket.js';
+import { leaveWaitQueue } from '../core/wait-queue/remove-ticket.js';
+import { createTicket } from '../core/wait-queue/create-ticket.js';
 import type { Ticket } from '../core/wait-queue/ticket.js';
-import { withRoom } from '../core/session/lease-pool.js';
+import { withLeaseCapacity } from '../core/session/lease-pool.js';
 import type { Session } from '../core/session/session.js';
 import { prefix } from '../store/model/operations.js';
 import { AbandonedTickets, type PartyCall } from './abandoned-tickets.js';
@@ -22,7 +22,7 @@ import {
 } from './arrival-decision.js';
 import { type BackgroundCleanup, withBackgroundCleanup } from './background-cleanup.js';
 import { BarrierKeys, type BarrierKind } from './barrier-keys.js';
-import { BarrierLine } from './barrier-wait-queue.js';
+import { BarrierWaitQueue } from './barrier-wait-queue.js';
 import { BarrierState } from './barrier-state.js';
 import type { ArrivalOptions } from './options.js';
 import type { BarrierParty } from './outcome-value.js';
@@ -39,7 +39,7 @@ export interface BarrierProgress {
 
 /** A party whose round has tripped. Its ticket still exists. */
 export interface TrippedArrival {
-  readonly line: BarrierLine<ArrivalResult>;
+  readonly waitQueue: BarrierWaitQueue<ArrivalResult>;
   readonly ticket: Ticket;
   readonly result: TrippedRound;
   readonly id: PartyId | undefined;
@@ -58,20 +58,20 @@ interface Attempt {
  * is removed in the background, and at the latest before the client's next arrival.
  */
 export class Arrival {
-  readonly connection: ClientContext;
+  readonly client: ClientContext;
   readonly keys: BarrierKeys;
   readonly rules: BarrierRules;
   readonly abandoned: AbandonedTickets;
 
   /** @throws TypeError, RangeError for an invalid name or path */
   constructor(
-    connection: ClientContext,
+    client: ClientContext,
     place: Place,
     { kind, parties }: { readonly kind: BarrierKind; readonly parties: number },
   ) {
-    this.connection = connection;
-    this.abandoned = AbandonedTickets.of(connection.store);
-    this.keys = new BarrierKeys(connection.namespace, kind, place);
+    this.client = client;
+    this.abandoned = AbandonedTickets.of(client.store);
+    this.keys = new BarrierKeys(client.namespace, kind, place);
     this.rules = { keys: this.keys, parties, isExclusive: kind === 'double barrier' };
   }
 
@@ -90,11 +90,11 @@ export class Arrival {
     checkOptions(options, ['timeoutMs', 'signal', 'id'], what);
     const { timeoutMs, signal } = options;
     const id = options.id === undefined ? undefined : new PartyId(keys, options.id);
-    return withWait(this.connection, { timeoutMs, signal }, what, async (wait) => {
-      const session = await sessionForWait(this.connection, wait);
+    return withWait(this.client, { timeoutMs, signal }, what, async (wait) => {
+      const session = await sessionForWait(this.client, wait);
       const removing = this.abandoned.remove(keys, session, wait);
       if (removing) await removing;
-      const turning = this.connection.runtime.untilLoopTurns?.(); // 1,000 parties may arrive in one turn
+      const turning = this.client.runtime.untilLoopTurns?.(); // 1,000 parties may arrive in one turn
       if (turning) await wait.race(turning);
       return withBackgroundCleanup(session, (cleanup) => {
         const call: PartyCall = { keys, id, ticket: undefined };
@@ -109,7 +109,7 @@ export class Arrival {
     const { parties } = rules;
     const barrier = new BarrierState(keys, 0n, []);
     let last = -1;
-    const states = observe(this.connection, prefix(keys.prefix), options, `${keys.title}: observe`);
+    const states = observe(this.client, prefix(keys.prefix), options, `${keys.title}: observe`);
     for await (const { revision, kvs } of states) {
       barrier.replace(revision, kvs);
       const arrived = Math.min(parties, barrier.waitingFor(parties).count);
@@ -131,7 +131,7 @@ export class Arrival {
 
   async #pass<T>(attempt: Attempt, use: (entered: TrippedArrival) => T): Promise<T> {
     const { call, session, wait, cleanup } = attempt;
-    const { line, ticket, result } = await this.#enter(attempt);
+    const { waitQueue, ticket, result } = await this.#enter(attempt);
     if (result.kind !== 'tripped') this.abandoned.forget(call);
     try {
       if (result.kind === 'gone') return await this.#explainGone(ticket, attempt);
@@ -140,12 +140,12 @@ export class Arrival {
       while (staysInside && !ticket.session.isValid()) await this.#resolveDoubt(ticket.session, wait);
       session.assertAlive();
       // A party passes while `close` is in progress, as the others do, but not after `close` has returned.
-      this.connection.closed.throwIfAborted();
-      if (result.kind === 'tripped') return use({ line, ticket, result, id: call.id });
+      this.client.closed.throwIfAborted();
+      if (result.kind === 'tripped') return use({ waitQueue, ticket, result, id: call.id });
       if (result.kind === 'broken') throw this.broken(result.by);
       throw new ConflictError(`${this.keys.title}: ${result.reason}`);
     } catch (error) {
-      if (result.kind !== 'refused' || !result.isWithdrawn) cleanup.add(line.remove(ticket));
+      if (result.kind !== 'refused' || !result.isWithdrawn) cleanup.add(waitQueue.remove(ticket));
       throw error;
     }
   }
@@ -154,7 +154,7 @@ export class Arrival {
   #resolveDoubt(session: Session, wait: Wait): Promise<void> {
     wait.waitReason = '; etcd has not confirmed the session yet';
     const grace = { signal: wait.ended, graceMs: session.requestTimeoutMs };
-    return withGrace(this.connection.runtime, grace, (ended) => session.untilValid(ended));
+    return withGrace(this.client.runtime, grace, (ended) => session.untilValid(ended));
   }
 
   #explainGone(ticket: Ticket, { call: { id }, wait }: Attempt): Promise<never> {
@@ -167,13 +167,13 @@ export class Arrival {
 
   async #enter(
     attempt: Attempt,
-  ): Promise<Pick<TrippedArrival, 'line' | 'ticket'> & { readonly result: ArrivalResult }> {
+  ): Promise<Pick<TrippedArrival, 'waitQueue' | 'ticket'> & { readonly result: ArrivalResult }> {
     const { keys, rules } = this;
     const { call, session, wait } = attempt;
     const { id } = call;
     let owner = session;
     let isTaken = false;
-    const line = new BarrierLine(this.connection, keys, {
+    const waitQueue = new BarrierWaitQueue(this.client, keys, {
       ticketPrefix: keys.arrivals,
       decision: new ArrivalDecision(rules),
       id,
@@ -183,31 +183,31 @@ export class Arrival {
         this.abandoned.assign(call, owner, toText(ticket.key));
         return [ticket, createWithdrawalKey(keys), ...(id ? [id.mark(ticket)] : [])];
       },
-      opsToLeave: (ticketKey, lineItself) => [
+      opsToLeave: (ticketKey, ownWaitQueue) => [
         ...(isTaken ? [] : [withdrawRejected(keys, ticketKey)]),
-        removeAllIf(keys, lineItself.isOnly(ticketKey)),
+        removeAllIf(keys, ownWaitQueue.onlyTicketConditions(ticketKey)),
       ],
     });
     const options = { keys: 1, signal: wait.ended, retriesUnavailable: true };
-    const taking = withRoom(session, options, (withSpace) => {
+    const taking = withLeaseCapacity(session, options, (withSpace) => {
       owner = withSpace;
-      const request = line.request(owner, { parties: rules.parties }, wait);
-      return id ? id.take(request, wait) : takeTicket(request, options);
+      const request = waitQueue.request(owner, { parties: rules.parties }, wait);
+      return id ? id.take(request, wait) : createTicket(request, options);
     }).finally(() => (isTaken = true));
     try {
       wait.waitReason = '; etcd has not responded yet';
       const ticket = await wait.race(taking);
-      const result = await line.untilDecided(ticket, wait);
-      if (result.kind !== 'refused') return { line, ticket, result };
+      const result = await waitQueue.untilDecided(ticket, wait);
+      if (result.kind !== 'refused') return { waitQueue, ticket, result };
       // An outcome that covers this party may have been written in the meantime.
       const late = await wait.race(this.#withdraw(call, ticket));
-      return { line, ticket, result: late ?? { ...result, isWithdrawn: true } };
+      return { waitQueue, ticket, result: late ?? { ...result, isWithdrawn: true } };
     } catch (error) {
       const result = await this.#giveUp(attempt, taking);
       if (!result) throw error;
-      return { line, ticket: await taking, result };
+      return { waitQueue, ticket: await taking, result };
     } finally {
-      line.end();
+      waitQueue.end();
     }
   }
 
@@ -224,17 +224,17 @@ export class Arrival {
     const withdrawing = taking.then(
       (ticket) => this.#withdraw(call, ticket),
       (error: unknown) => {
-        // After other errors, the ticket may exist. See `takeTicket`.
+        // After other errors, the ticket may exist. See `createTicket`.
         if (error === signal.reason && session.isAlive()) this.abandoned.forget(call);
         throw error;
       },
     );
     const grace = { signal, graceMs: session.requestTimeoutMs };
-    const result = await raceWithGrace(this.connection.runtime, withdrawing, grace).catch(() => undefined);
+    const result = await raceWithGrace(this.client.runtime, withdrawing, grace).catch(() => undefined);
     if (!result) {
       const leaving = withdrawing.then(
-        async (late) => late && leaveLine(await taking),
-        async () => leaveLine(await taking),
+        async (late) => late && leaveWaitQueue(await taking),
+        async () => leaveWaitQueue(await taking),
       );
       cleanup.add(leaving.then(() => session.isAlive() && this.abandoned.forget(call)));
     }

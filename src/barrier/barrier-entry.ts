@@ -6,8 +6,8 @@ import type { Link } from '../base/linked-list.js';
 import { serializable } from '../base/serializable.js';
 import { raceSignal, Wait, type WaitOptions, withGrace } from '../base/wait.js';
 import { untilAborted } from '../base/when-aborted.js';
-import { leaveLine } from '../core/wait-queue/remove-ticket.js';
-import { type NotTaken, takeTicketIf } from '../core/wait-queue/create-ticket.js';
+import { leaveWaitQueue } from '../core/wait-queue/remove-ticket.js';
+import { type NotCreated, createTicketIf } from '../core/wait-queue/create-ticket.js';
 import { Ticket } from '../core/wait-queue/ticket.js';
 import type { Dependent } from '../core/session/session-monitor.js';
 import { enclosingCallbacks } from '../core/session/tasks.js';
@@ -16,7 +16,7 @@ import type { PartyCall } from './abandoned-tickets.js';
 import type { Arrival, TrippedArrival } from './arrival.js';
 import type { TrippedRound } from './arrival-decision.js';
 import { type BackgroundCleanup, withBackgroundCleanup } from './background-cleanup.js';
-import { BarrierLine } from './barrier-wait-queue.js';
+import { BarrierWaitQueue } from './barrier-wait-queue.js';
 import { DepartureDecision } from './departure-decision.js';
 import type { Outcome } from './outcome-value.js';
 import { unmarkIfAny } from './party-id.js';
@@ -92,7 +92,7 @@ export class BarrierEntry implements AsyncDisposable {
       note: undefined,
     });
     // The round tripped just before `close`, which may have stopped the session's dependents already.
-    const closeReason: unknown = arrival.connection.closing.reason;
+    const closeReason: unknown = arrival.client.closing.reason;
     if (closeReason instanceof Error) ticket.session.stopDependent(this.#dependent.value, closeReason);
   }
 
@@ -147,8 +147,8 @@ export class BarrierEntry implements AsyncDisposable {
 
   /** @throws TypeError, RangeError */
   #startWait(options: WaitOptions): Wait {
-    const { keys, connection } = this.#arrival;
-    const { runtime, store, closing } = connection;
+    const { keys, client } = this.#arrival;
+    const { runtime, store, closing } = client;
     const { signal } = options;
     // If the signal has already aborted, the party still leaves, but does not wait for the others.
     const hasAborted = signal?.aborted === true;
@@ -177,17 +177,17 @@ export class BarrierEntry implements AsyncDisposable {
     const { session } = this.#ticket;
     const turning = session.options.runtime.untilLoopTurns?.(); // 1,000 parties may leave in one turn
     if (turning) await turning;
-    const line = this.#departures();
+    const waitQueue = this.#departures();
     // This request continues even if the wait is aborted, because a party that has moved on must not remain
     // inside.
-    const taking = takeTicketIf(line.request(session, { entered: ticketNameIn(this.key) }, wait), {
+    const taking = createTicketIf(waitQueue.request(session, { entered: ticketNameIn(this.key) }, wait), {
       signal: session.signal,
       retriesUnavailable: true,
       if: this.#ticket.guards(),
       then: [remove(this.key), ...unmarkIfAny(this.#call.id, this.key)],
     });
     try {
-      const outcome = await this.#untilAllLeft(line, taking, wait).catch(async (error: unknown) => {
+      const outcome = await this.#untilAllLeft(waitQueue, taking, wait).catch(async (error: unknown) => {
         const decided = await this.#giveUp(taking, wait);
         if (!decided) throw error;
         return decided;
@@ -198,29 +198,29 @@ export class BarrierEntry implements AsyncDisposable {
       if (outcome.kind === 'unreadable')
         throw new ConflictError(`${keys.title}: cannot read the outcome of the round`);
     } finally {
-      line.end();
-      cleanup.add(this.#clean(line, taking));
+      waitQueue.end();
+      cleanup.add(this.#clean(waitQueue, taking));
     }
   }
 
   async #untilAllLeft(
-    line: BarrierLine<Outcome | 'gone'>,
-    taking: Promise<Ticket | NotTaken>,
+    waitQueue: BarrierWaitQueue<Outcome | 'gone'>,
+    taking: Promise<Ticket | NotCreated>,
     wait: Wait,
   ): Promise<Outcome | 'gone'> {
     wait.waitReason = '; etcd has not responded yet';
     const taken = await wait.race(taking);
     if (!(taken instanceof Ticket)) return 'gone';
-    return line.untilDecided(taken, wait);
+    return waitQueue.untilDecided(taken, wait);
   }
 
   /** @returns the outcome, or undefined if this party broke the round or the outcome is not known in time */
-  async #giveUp(taking: Promise<Ticket | NotTaken>, { signal }: Wait): Promise<Outcome | undefined> {
-    const { keys, connection } = this.#arrival;
+  async #giveUp(taking: Promise<Ticket | NotCreated>, { signal }: Wait): Promise<Outcome | undefined> {
+    const { keys, client } = this.#arrival;
     const { session } = this.#ticket;
     if (!session.isAlive()) return undefined;
     const grace = { signal, graceMs: session.requestTimeoutMs };
-    return withGrace(connection.runtime, grace, async (ended) => {
+    return withGrace(client.runtime, grace, async (ended) => {
       const ticket = await raceSignal(taking, ended);
       return ticket instanceof Ticket
         ? stopLeaving({ keys, entered: this.#entered, ticket }, ended)
@@ -228,20 +228,20 @@ export class BarrierEntry implements AsyncDisposable {
     }).catch(() => undefined);
   }
 
-  #departures(): BarrierLine<Outcome | 'gone'> {
-    const { connection, keys } = this.#arrival;
+  #departures(): BarrierWaitQueue<Outcome | 'gone'> {
+    const { client, keys } = this.#arrival;
     const { round } = this;
     const isBarrierEmpty = compare.createRevision(prefix(keys.arrivals), '=', 0n);
     const areAllYounger = compare.createRevision(prefix(keys.arrivals), '>', round); // fails if there are none
-    return new BarrierLine(connection, keys, {
+    return new BarrierWaitQueue(client, keys, {
       ticketPrefix: keys.departures(round),
       isUnordered: true,
       decision: new DepartureDecision(keys, this.#entered),
-      opsToLeave: (ticketKey, line) => {
+      opsToLeave: (ticketKey, waitQueue) => {
         // Once no party of the round is inside or leaving, this outcome is never read again.
         const removeOutcomeIf = (noneIsInside: Compare): Op =>
           txn({
-            if: [noneIsInside, ...line.isOnly(ticketKey)],
+            if: [noneIsInside, ...waitQueue.onlyTicketConditions(ticketKey)],
             then: [remove(keys.departureOutcome(round))],
           });
         return [
@@ -253,18 +253,18 @@ export class BarrierEntry implements AsyncDisposable {
     });
   }
 
-  async #clean(line: BarrierLine<unknown>, taking: Promise<Ticket | NotTaken>): Promise<void> {
+  async #clean(waitQueue: BarrierWaitQueue<unknown>, taking: Promise<Ticket | NotCreated>): Promise<void> {
     const taken = await taking.catch(() => undefined);
     // The party could not leave cleanly. Its ticket is deleted, so the other parties see it as dead.
-    if (taken === undefined) return leaveLine(this.#ticket);
+    if (taken === undefined) return leaveWaitQueue(this.#ticket);
     this.#arrival.abandoned.forget(this.#call);
     this.#ticket.session.messages.end(this.key);
-    if (taken instanceof Ticket) await line.remove(taken);
+    if (taken instanceof Ticket) await waitQueue.remove(taken);
   }
 
   async #stop(reason: Error): Promise<void> {
     this.#stopped.abort(reason);
-    await Promise.race([this.#arrival.connection.tasks.untilUnused(this.#owners), untilAborted(this.#left)]);
+    await Promise.race([this.#arrival.client.tasks.untilUnused(this.#owners), untilAborted(this.#left)]);
     await this[Symbol.asyncDispose]();
   }
 }

@@ -1,8 +1,8 @@
 import { toBytes } from '../base/bytes.js';
 import {
   encodeName,
-  type LineFolder,
-  linePrefix,
+  type WaitQueueFolder,
+  waitQueuePrefix,
   type Place,
   placeText,
   ticketNameIn,
@@ -11,7 +11,7 @@ import { type KeyRange, prefix, prefixEnd, range } from '../store/model/operatio
 
 export type BarrierKind = 'double barrier' | 'cyclic barrier';
 
-const folders: Readonly<Record<BarrierKind, LineFolder>> = {
+const folders: Readonly<Record<BarrierKind, WaitQueueFolder>> = {
   'double barrier': 'double-barrier',
   'cyclic barrier': 'cyclic-barrier',
 };
@@ -33,7 +33,7 @@ export class BarrierKeys {
 
   /** @throws TypeError, RangeError for an invalid name or path */
   constructor(namespace: string, kind: BarrierKind, place: Place) {
-    this.prefix = linePrefix(namespace, folders[kind], place);
+    this.prefix = waitQueuePrefix(namespace, folders[kind], place);
     this.title = `${kind} ${placeText(place)}`;
     this.arrivals = `${this.prefix}in/`;
     this.withdrawal = `${this.prefix}left`;

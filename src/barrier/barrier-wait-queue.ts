@@ -1,7 +1,7 @@
 import type { Wait } from '../base/wait.js';
 import type { ClientContext } from '../core/context/client-context.js';
-import { Line, type LineSpec } from '../core/wait-queue/wait-queue.js';
-import { leaveLine } from '../core/wait-queue/remove-ticket.js';
+import { WaitQueue, type WaitQueueSpec } from '../core/wait-queue/wait-queue.js';
+import { leaveWaitQueue } from '../core/wait-queue/remove-ticket.js';
 import { noOlderTicket } from '../core/wait-queue/rules.js';
 import type { Ticket, TicketRequest } from '../core/wait-queue/ticket.js';
 import { ticketSpec } from '../core/wait-queue/ticket-spec.js';
@@ -15,7 +15,7 @@ import { type PartyId, unmarkIfAny } from './party-id.js';
 import { TicketRemover } from './ticket-remover.js';
 import { unneededKeys } from './unneeded-keys.js';
 
-export interface BarrierLineSpec<Result> extends Pick<LineSpec, 'opsToEnter' | 'reusesNames'> {
+export interface BarrierWaitQueueSpec<Result> extends Pick<WaitQueueSpec, 'opsToEnter' | 'reusesNames'> {
   /** The key prefix of the tickets in this wait queue. */
   readonly ticketPrefix: string;
   readonly decision: Decision<Result>;
@@ -24,7 +24,7 @@ export interface BarrierLineSpec<Result> extends Pick<LineSpec, 'opsToEnter' | '
   /** See `TicketRequest`. @default false */
   readonly isUnordered?: boolean;
   /** Returns the operations to commit together with the deletion of a ticket. */
-  readonly opsToLeave: (ticketKey: string, line: Line) => readonly Op[];
+  readonly opsToLeave: (ticketKey: string, waitQueue: WaitQueue) => readonly Op[];
 }
 
 interface Group {
@@ -41,20 +41,20 @@ const groups = new WeakMap<Session, Map<string, Group>>();
  * A barrier's wait queue, as used by one ticket. A barrier has one wait queue for all arriving parties, and
  * each round has a separate wait queue for parties that are leaving.
  */
-export class BarrierLine<Result> {
-  readonly #connection: ClientContext;
+export class BarrierWaitQueue<Result> {
+  readonly #client: ClientContext;
   readonly #keys: BarrierKeys;
-  readonly #spec: BarrierLineSpec<Result>;
-  readonly #line: Line;
+  readonly #spec: BarrierWaitQueueSpec<Result>;
+  readonly #waitQueue: WaitQueue;
   #group: Group | undefined;
   #ticket: Ticket | undefined;
   #leaveGroup: (() => void) | undefined;
 
-  constructor(connection: ClientContext, keys: BarrierKeys, spec: BarrierLineSpec<Result>) {
-    this.#connection = connection;
+  constructor(client: ClientContext, keys: BarrierKeys, spec: BarrierWaitQueueSpec<Result>) {
+    this.#client = client;
     this.#keys = keys;
     this.#spec = spec;
-    this.#line = new Line({
+    this.#waitQueue = new WaitQueue({
       prefix: keys.prefix,
       ticketPrefix: spec.ticketPrefix,
       ...(spec.opsToEnter && { opsToEnter: spec.opsToEnter }),
@@ -78,9 +78,17 @@ export class BarrierLine<Result> {
     // broken) is stored in etcd.
     const spec = ticketSpec(noOlderTicket, fields);
     // If each party listed the barrier, 1,000 parties in one process would read half a million tickets.
-    const reads = isFirst ? 'line' : 'nothing';
-    const { views } = this.#connection;
-    return { lines: [this.#line], title, session, spec, views, reads, isUnordered: this.#spec.isUnordered };
+    const reads = isFirst ? 'all' : 'nothing';
+    const { views } = this.#client;
+    return {
+      waitQueues: [this.#waitQueue],
+      title,
+      session,
+      spec,
+      views,
+      reads,
+      isUnordered: this.#spec.isUnordered,
+    };
   }
 
   /** Waits until the parties have agreed on the round's outcome. See `LocalParties.until`. */
@@ -92,9 +100,9 @@ export class BarrierLine<Result> {
     return this.#group.parties.until({ key, createRevision, taken }, this.#spec.decision, wait);
   }
 
-  /** Removes the ticket like `leaveLine`, but more cheaply if many local parties finish together. */
+  /** Removes the ticket like `leaveWaitQueue`, but more cheaply if many local parties finish together. */
   remove(ticket: Ticket): Promise<void> {
-    return this.#group?.remover.remove(ticket) ?? leaveLine(ticket);
+    return this.#group?.remover.remove(ticket) ?? leaveWaitQueue(ticket);
   }
 
   /** Marks this party as having stopped waiting. Idempotent. */
@@ -105,8 +113,14 @@ export class BarrierLine<Result> {
 
   /** @returns whether this party is the only one in the group */
   #joinGroup(session: Session, known: Map<string, Group>, id: string): boolean {
-    const { views } = this.#connection;
-    const spec = { session, views, keys: this.#keys, line: this.#line, decision: this.#spec.decision };
+    const { views } = this.#client;
+    const spec = {
+      session,
+      views,
+      keys: this.#keys,
+      waitQueue: this.#waitQueue,
+      decision: this.#spec.decision,
+    };
     const group = known.get(id) ?? { parties: new LocalParties(spec), remover: new TicketRemover(), size: 0 };
     known.set(id, group);
     this.#group = group;
@@ -124,7 +138,7 @@ export class BarrierLine<Result> {
     const barrier = seen && this.#ticket && seen.revision >= this.#ticket.createRevision ? seen : undefined;
     return [
       ...(barrier ? unneededKeys(this.#keys, barrier, ticketKey) : []),
-      ...this.#spec.opsToLeave(ticketKey, this.#line),
+      ...this.#spec.opsToLeave(ticketKey, this.#waitQueue),
     ];
   }
 }

@@ -40,8 +40,8 @@ export class CyclicBarrier {
    * @internal Performs no I/O.
    * @throws TypeError, RangeError for an invalid name or number of parties
    */
-  constructor(connection: ClientContext, place: Place, options: BarrierOptions) {
-    this.#arrival = new Arrival(connection, place, {
+  constructor(client: ClientContext, place: Place, options: BarrierOptions) {
+    this.#arrival = new Arrival(client, place, {
       kind: 'cyclic barrier',
       parties: checkParties(options),
     });
@@ -61,8 +61,8 @@ export class CyclicBarrier {
    *   RangeError for invalid options, before any request is sent
    */
   async wait(options: ArrivalOptions = {}): Promise<BarrierRound> {
-    return this.#arrival.enter(options, ({ line, ticket, id, result: { round, index } }) => {
-      const removal = line.remove(ticket);
+    return this.#arrival.enter(options, ({ waitQueue, ticket, id, result: { round, index } }) => {
+      const removal = waitQueue.remove(ticket);
       ticket.session.runInBackground(removal);
       id?.ignoreDuring(ticket, removal);
       return serializable({ round, index });

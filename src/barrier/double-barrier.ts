@@ -33,8 +33,8 @@ export class DoubleBarrier {
    * @internal Performs no I/O.
    * @throws TypeError, RangeError for an invalid name or number of parties
    */
-  constructor(connection: ClientContext, place: Place, options: BarrierOptions) {
-    this.#arrival = new Arrival(connection, place, {
+  constructor(client: ClientContext, place: Place, options: BarrierOptions) {
+    this.#arrival = new Arrival(client, place, {
       kind: 'double barrier',
       parties: checkParties(options),
     });
@@ -69,10 +69,10 @@ export class DoubleBarrier {
    */
   async run<T>(work: (entry: BarrierEntry) => T | Promise<T>, options: ArrivalOptions = {}): Promise<T> {
     if (typeof work !== 'function') throw new TypeError('run requires a function');
-    const { connection } = this.#arrival;
+    const { client } = this.#arrival;
     // Start the callback in the same turn in which the party enters, so that `close` knows about it.
     const { running } = await this.#arrival.enter(options, (entered) => ({
-      running: connection.runCallback(
+      running: client.runCallback(
         () => new BarrierEntry(this.#arrival, entered).during(work, options.signal),
         this.#arrival.keys.title,
       ),

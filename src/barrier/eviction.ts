@@ -2,7 +2,7 @@ import { ResourceExhaustedError } from '../base/errors.js';
 import { ticketNameIn } from '../base/keys.js';
 import type { Runtime } from '../base/runtime.js';
 import type { Wait } from '../base/wait.js';
-import { Line } from '../core/wait-queue/wait-queue.js';
+import { WaitQueue } from '../core/wait-queue/wait-queue.js';
 import { compare, type Op, put, remove, txn } from '../store/model/operations.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';
 import { fastBackoff, isUnavailableOrUnknown, retry } from '../store/request/retry.js';
@@ -18,12 +18,12 @@ import { deleteAsWithdrawn, isUndecided } from './withdrawal.js';
  */
 export function evict(keys: BarrierKeys, ticket: TicketId, ifDecided: 'keep' | 'delete'): Op {
   const { key, createRevision } = ticket;
-  const line = new Line({ prefix: keys.prefix, ticketPrefix: keys.arrivals, title: keys.title });
+  const waitQueue = new WaitQueue({ prefix: keys.prefix, ticketPrefix: keys.arrivals, title: keys.title });
   const record = put(keys.withdrawal, ticketNameIn(key));
   const eviction = txn({
     if: [isUndecided(keys, ticket)],
-    then: [deleteAsWithdrawn(keys, { line, key }, record)],
-    else: ifDecided === 'keep' ? [] : [remove(key), removeAllIf(keys, line.isOnly(key))],
+    then: [deleteAsWithdrawn(keys, { waitQueue, key }, record)],
+    else: ifDecided === 'keep' ? [] : [remove(key), removeAllIf(keys, waitQueue.onlyTicketConditions(key))],
   });
   return txn({ if: [compare.createRevision(key, '=', createRevision)], then: [eviction] });
 }

@@ -2,11 +2,11 @@ import { type AbortOptions, signalOf } from '../base/abort-options.js';
 import { AlreadyExistsError, isConclaveError } from '../base/errors.js';
 import { gateKey, type Place, placeText } from '../base/keys.js';
 import { checkOptions, checkSignal, type Wait, type WaitOptions } from '../base/wait.js';
-import { perConnection } from '../core/context/per-client.js';
+import { perClient } from '../core/context/per-client.js';
 import { writeInOrder } from '../core/commit/write-in-order.js';
 import { withWait } from '../core/context/with-wait.js';
 import type { ClientContext } from '../core/context/client-context.js';
-import { Line, type LineState } from '../core/wait-queue/wait-queue.js';
+import { WaitQueue, type WaitQueueState } from '../core/wait-queue/wait-queue.js';
 import {
   commitExactlyOnce,
   commitExactlyOnceAcrossSessions,
@@ -30,7 +30,7 @@ export interface CloseGateOptions extends AbortOptions {
   readonly whileAlive?: boolean;
 }
 
-const gateWaits = perConnection<SharedWaits<LineState>>();
+const gateWaits = perClient<SharedWaits<WaitQueueState>>();
 
 /**
  * A gate shared by all processes that use the same name. Processes wait while it is closed, and all of them
@@ -51,20 +51,20 @@ const gateWaits = perConnection<SharedWaits<LineState>>();
  * than its TTL.
  */
 export class Gate {
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   readonly #key: string;
   readonly #isShared: boolean;
-  readonly #line: Line;
+  readonly #waitQueue: WaitQueue;
 
   /**
    * @internal Performs no I/O.
    * @throws TypeError, RangeError for an invalid name or path
    */
-  constructor(connection: ClientContext, place: Place) {
-    this.#connection = connection;
-    this.#key = gateKey(connection.namespace, place);
+  constructor(client: ClientContext, place: Place) {
+    this.#client = client;
+    this.#key = gateKey(client.namespace, place);
     this.#isShared = typeof place !== 'string';
-    this.#line = new Line({ prefix: this.#key, isOneKey: true, title: `gate ${placeText(place)}` });
+    this.#waitQueue = new WaitQueue({ prefix: this.#key, isOneKey: true, title: `gate ${placeText(place)}` });
   }
 
   /**
@@ -76,7 +76,7 @@ export class Gate {
    *   may not have been closed); AuthError
    */
   async close(options: CloseGateOptions = {}): Promise<void> {
-    const what = `${this.#line.title}: close`;
+    const what = `${this.#waitQueue.title}: close`;
     checkOptions(options, ['whileAlive', 'signal'], what);
     const { whileAlive = false } = options;
     if (typeof whileAlive !== 'boolean') throw new TypeError(`${what}: whileAlive must be true or false`);
@@ -96,9 +96,9 @@ export class Gate {
   /** The signature without options, for use as a callback. @hidden */
   open(): Promise<void>;
   async open(options?: AbortOptions): Promise<void> {
-    const what = `${this.#line.title}: open`;
+    const what = `${this.#waitQueue.title}: open`;
     return this.#inOrder(what, signalOf(options, 'gate.open'), async (wait) => {
-      const { kvs } = await this.#connection.store.get(this.#key, { signal: wait.signal });
+      const { kvs } = await this.#client.store.get(this.#key, { signal: wait.signal });
       if (kvs[0]) await this.#openIfUnchanged(kvs[0], wait);
     });
   }
@@ -111,13 +111,13 @@ export class Gate {
    *   ClosedError; AuthError; TypeError, RangeError for invalid options, before any request is sent
    */
   async wait(options: WaitOptions = {}): Promise<void> {
-    const create = (): SharedWaits<LineState> => new SharedWaits(this.#connection, this.#key);
-    await withWait(this.#connection, options, this.#line.title, (wait) =>
-      gateWaits(this.#connection).use(this.#key, create, (waits) => this.#wait(waits, wait)),
+    const create = (): SharedWaits<WaitQueueState> => new SharedWaits(this.#client, this.#key);
+    await withWait(this.#client, options, this.#waitQueue.title, (wait) =>
+      gateWaits(this.#client).use(this.#key, create, (waits) => this.#wait(waits, wait)),
     );
   }
 
-  async #wait(waits: SharedWaits<LineState>, wait: Wait): Promise<void> {
+  async #wait(waits: SharedWaits<WaitQueueState>, wait: Wait): Promise<void> {
     const known = await waits.read(() => this.#read(), wait);
     const [closure] = known.settings;
     if (!closure) return;
@@ -132,29 +132,29 @@ export class Gate {
     );
   }
 
-  async #read(): Promise<LineState> {
-    const { header, kvs } = await this.#connection.store.get(this.#key);
-    return this.#line.stateOf(header.revision, kvs);
+  async #read(): Promise<WaitQueueState> {
+    const { header, kvs } = await this.#client.store.get(this.#key);
+    return this.#waitQueue.stateOf(header.revision, kvs);
   }
 
-  async #untilOpened(known: LineState, closure: KeyValue, signal: AbortSignal): Promise<LineState> {
+  async #untilOpened(known: WaitQueueState, closure: KeyValue, signal: AbortSignal): Promise<WaitQueueState> {
     let now = known;
-    const wasOpened = (state: LineState): boolean => {
+    const wasOpened = (state: WaitQueueState): boolean => {
       now = state;
       const [kv] = state.settings;
       // If the key was re-created since it was first seen, the gate was open in between.
       return kv === undefined || kv.createRevision !== closure.createRevision;
     };
-    await this.#connection.views.view(this.#line).until(known, wasOpened, signal);
+    await this.#client.views.view(this.#waitQueue).until(known, wasOpened, signal);
     return now;
   }
 
   #inOrder<T>(what: string, signal: AbortSignal | undefined, work: (wait: Wait) => Promise<T>): Promise<T> {
-    return writeInOrder(this.#connection, { key: this.#key, what, signal }, work);
+    return writeInOrder(this.#client, { key: this.#key, what, signal }, work);
   }
 
   async #closeOnce(whileAlive: boolean, wait: Wait): Promise<ExactlyOnceResult> {
-    const { holder, runtime } = this.#connection.options;
+    const { holder, runtime } = this.#client.options;
     const closing = (
       lease: bigint,
     ): { if: ReturnType<typeof compare.version>[]; then: Op[]; else: Op[] } => ({
@@ -162,11 +162,11 @@ export class Gate {
       then: [put(this.#key, encodeTicket(holder, runtime.wallNow()), { lease })],
       else: [get(this.#key)],
     });
-    if (!whileAlive) return commitExactlyOnceAcrossSessions(this.#connection, closing(0n), wait.signal);
-    const session = await wait.race(this.#connection.session());
+    if (!whileAlive) return commitExactlyOnceAcrossSessions(this.#client, closing(0n), wait.signal);
+    const session = await wait.race(this.#client.session());
     const committing = commitExactlyOnce(session, closing(session.leaseId), wait.signal);
-    return this.#connection.track(committing).catch((error: unknown) => {
-      if (isConclaveError(error, 'SESSION_LOST')) this.#connection.closing.throwIfAborted();
+    return this.#client.track(committing).catch((error: unknown) => {
+      if (isConclaveError(error, 'SESSION_LOST')) this.#client.closing.throwIfAborted();
       throw error;
     });
   }
@@ -180,17 +180,15 @@ export class Gate {
     if (this.#isShared) {
       // Go clients before 3.6 must see a put followed by a delete.
       const touch = put(this.#key, '', { ignoreValue: true, ignoreLease: true });
-      await commitIdempotent(this.#connection, { if: [isThis], then: [touch] }, wait).catch(
-        (error: unknown) => {
-          if (!isSpaceExceeded(error)) throw error;
-        },
-      );
+      await commitIdempotent(this.#client, { if: [isThis], then: [touch] }, wait).catch((error: unknown) => {
+        if (!isSpaceExceeded(error)) throw error;
+      });
     }
-    await commitIdempotent(this.#connection, { if: [isThis], then: [remove(this.#key)] }, wait);
+    await commitIdempotent(this.#client, { if: [isThis], then: [remove(this.#key)] }, wait);
   }
 
   #alreadyClosedError([read]: readonly OpResult[]): AlreadyExistsError {
     const by = read?.kind === 'get' && read.kvs[0] ? ` (closed by ${describeTicket(read.kvs[0])})` : '';
-    return new AlreadyExistsError(`${this.#line.title} (${this.#key}) is already closed${by}`);
+    return new AlreadyExistsError(`${this.#waitQueue.title} (${this.#key}) is already closed${by}`);
   }
 }

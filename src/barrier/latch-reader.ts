@@ -1,7 +1,12 @@
 import { toText } from '../base/bytes.js';
 import { isConclaveError } from '../base/errors.js';
 import type { ClientContext } from '../core/context/client-context.js';
-import { type Line, type LineState, maxShortLineKeys, unread } from '../core/wait-queue/wait-queue.js';
+import {
+  type WaitQueue,
+  type WaitQueueState,
+  maxShortQueueKeys,
+  unread,
+} from '../core/wait-queue/wait-queue.js';
 import { get, prefix } from '../store/model/operations.js';
 import { type KeyValue, kvsOf } from '../store/model/results.js';
 import { mirror, type RangeState } from '../store/read/mirror.js';
@@ -15,7 +20,7 @@ export interface LatchState {
   readonly latch: KeyValue | undefined;
   readonly arrived: number;
   /** All keys of the latch, or `unread` if they were not listed. */
-  readonly keys: LineState;
+  readonly keys: WaitQueueState;
 }
 
 /** Returns the create revision of the latch, or 0n if it does not exist. */
@@ -25,29 +30,29 @@ export function generationOf({ latch }: Pick<LatchState, 'latch'>): bigint {
 
 /** Reads and watches the keys of a latch. */
 export class LatchReader {
-  readonly #connection: ClientContext;
-  readonly #line: Line;
+  readonly #client: ClientContext;
+  readonly #waitQueue: WaitQueue;
   readonly #countKey: string;
 
-  constructor(connection: ClientContext, line: Line, countKey: string) {
-    this.#connection = connection;
-    this.#line = line;
+  constructor(client: ClientContext, waitQueue: WaitQueue, countKey: string) {
+    this.#client = client;
+    this.#waitQueue = waitQueue;
     this.#countKey = countKey;
   }
 
-  stateOf(keys: LineState): LatchState {
+  stateOf(keys: WaitQueueState): LatchState {
     const latch = keys.settings.find(({ key }) => toText(key) === this.#countKey);
     return { revision: keys.revision, latch, arrived: latch ? keys.tickets.length : 0, keys };
   }
 
   /** Counts the arrivals, and lists them only if there are few. @param at a past revision, or 0n for now */
   async read(at = 0n): Promise<LatchState> {
-    const { revision: current, results } = await readTogether(this.#connection.store, [
+    const { revision: current, results } = await readTogether(this.#client.store, [
       get(this.#countKey, { revision: at }),
-      get(prefix(this.#line.keyOf('')), { revision: at, limit: maxShortLineKeys, keysOnly: true }),
+      get(prefix(this.#waitQueue.keyOf('')), { revision: at, limit: maxShortQueueKeys, keysOnly: true }),
     ]);
     const [, { count, kvs }] = results;
-    const state = this.stateOf(this.#line.stateOf(at || current, kvsOf(results)));
+    const state = this.stateOf(this.#waitQueue.stateOf(at || current, kvsOf(results)));
     return count === kvs.length ? state : { ...state, arrived: state.latch ? count : 0, keys: unread };
   }
 
@@ -65,14 +70,14 @@ export class LatchReader {
   ): Promise<LatchState> {
     if (!known.latch) return this.#nextGeneration(known, signal).then(({ next }) => next);
     let [last, now] = [known, known];
-    const isDecided = (keys: LineState): boolean => {
+    const isDecided = (keys: WaitQueueState): boolean => {
       if (known.keys === unread && keys.revision < known.revision) return false;
       now = this.stateOf(keys);
       if (generationOf(now) !== generationOf(known)) return true;
       onProgress((last = now));
       return now.arrived >= count;
     };
-    await this.#connection.views.view(this.#line).until(known.keys, isDecided, signal);
+    await this.#client.views.view(this.#waitQueue).until(known.keys, isDecided, signal);
     if (now === last) return now;
     const { next, isExact } = await this.#nextGeneration(last, signal);
     const final = isExact ? await this.#readPast(next.revision - 1n, signal) : undefined;
@@ -88,7 +93,7 @@ export class LatchReader {
     signal: AbortSignal,
   ): Promise<{ readonly next: LatchState; readonly isExact: boolean }> {
     const start: RangeState = { revision: known.revision, kvs: known.latch ? [known.latch] : [] };
-    const states = mirror(this.#connection.store, this.#countKey, { signal, known: start });
+    const states = mirror(this.#client.store, this.#countKey, { signal, known: start });
     for await (const { revision, kvs, readAt } of states) {
       const next = { revision, latch: kvs[0], arrived: 0, keys: unread };
       if (generationOf(next) !== generationOf(known)) return { next, isExact: readAt === undefined };
@@ -99,7 +104,7 @@ export class LatchReader {
   /** @returns undefined if etcd does not have that revision */
   async #readPast(revision: bigint, signal: AbortSignal): Promise<LatchState | undefined> {
     try {
-      return await retry(this.#connection.runtime, () => this.read(revision), whileUnavailable(signal));
+      return await retry(this.#client.runtime, () => this.read(revision), whileUnavailable(signal));
     } catch (error) {
       if (isConclaveError(error, 'COMPACTED', 'FUTURE_REVISION')) return undefined;
       throw error;

@@ -2,15 +2,15 @@ import { type AbortOptions, signalOf } from '../base/abort-options.js';
 import { toText } from '../base/bytes.js';
 import { ConflictError } from '../base/errors.js';
 import { checkIntegerRange } from '../base/numbers.js';
-import { encodeName, linePrefix, type Place, placeText } from '../base/keys.js';
+import { encodeName, waitQueuePrefix, type Place, placeText } from '../base/keys.js';
 import { serializable } from '../base/serializable.js';
 import { checkOptions, type Wait, type WaitOptions } from '../base/wait.js';
 import { withBacklogTimeout } from '../core/context/with-store-timeout.js';
 import { writeInOrder } from '../core/commit/write-in-order.js';
 import type { ClientContext } from '../core/context/client-context.js';
-import { Line } from '../core/wait-queue/wait-queue.js';
+import { WaitQueue } from '../core/wait-queue/wait-queue.js';
 import { observe } from '../core/context/observe.js';
-import { keepRecent, perConnection } from '../core/context/per-client.js';
+import { keepRecent, perClient } from '../core/context/per-client.js';
 import { withWait } from '../core/context/with-wait.js';
 import { commitExactlyOnceAcrossSessions } from '../core/commit/exactly-once.js';
 import { encodeTicket } from '../core/wait-queue/ticket-value.js';
@@ -44,8 +44,8 @@ interface Generation {
   createRevision: bigint;
 }
 
-const generations = perConnection<Generation>(keepRecent);
-const latchWaits = perConnection<SharedWaits<LatchState>>();
+const generations = perClient<Generation>(keepRecent);
+const latchWaits = perClient<SharedWaits<LatchState>>();
 
 /**
  * A countdown latch shared by all processes that use the same name. It opens after `count` arrivals and stays
@@ -64,9 +64,9 @@ const latchWaits = perConnection<SharedWaits<LatchState>>();
  * `reset`.
  */
 export class CountDownLatch {
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   readonly #count: number;
-  readonly #line: Line;
+  readonly #waitQueue: WaitQueue;
   readonly #countKey: string;
   readonly #reader: LatchReader;
 
@@ -74,15 +74,15 @@ export class CountDownLatch {
    * @internal Performs no I/O.
    * @throws TypeError, RangeError for an invalid name or count
    */
-  constructor(connection: ClientContext, place: Place, options: LatchOptions) {
-    const start = linePrefix(connection.namespace, 'latch', place);
+  constructor(client: ClientContext, place: Place, options: LatchOptions) {
+    const start = waitQueuePrefix(client.namespace, 'latch', place);
     const title = `latch ${placeText(place)}`;
     checkOptions(options, ['count'], title);
-    this.#connection = connection;
+    this.#client = client;
     this.#count = checkIntegerRange(options.count, 'count');
     this.#countKey = `${start}count`;
-    this.#line = new Line({ prefix: start, ticketPrefix: `${start}arrived/`, title });
-    this.#reader = new LatchReader(connection, this.#line, this.#countKey);
+    this.#waitQueue = new WaitQueue({ prefix: start, ticketPrefix: `${start}arrived/`, title });
+    this.#reader = new LatchReader(client, this.#waitQueue, this.#countKey);
   }
 
   /**
@@ -101,12 +101,12 @@ export class CountDownLatch {
   /** The signature without options, for use as a callback. @hidden */
   arrive(id?: string): Promise<boolean>;
   async arrive(id?: string, options?: AbortOptions): Promise<boolean> {
-    const what = `${this.#line.title}: arrive`;
-    const name = id === undefined ? this.#connection.runtime.id().toString(16) : encodeName(id);
+    const what = `${this.#waitQueue.title}: arrive`;
+    const name = id === undefined ? this.#client.runtime.id().toString(16) : encodeName(id);
     const call = { key: this.#countKey, what, signal: signalOf(options, 'latch.arrive') };
-    return withBacklogTimeout(this.#connection, call, (wait) =>
-      this.#connection.callOrder.runShared(this.#countKey, wait.ended, () =>
-        generations(this.#connection).use(
+    return withBacklogTimeout(this.#client, call, (wait) =>
+      this.#client.callOrder.runShared(this.#countKey, wait.ended, () =>
+        generations(this.#client).use(
           `${this.#count} ${this.#countKey}`,
           () => ({ createRevision: 0n }),
           (generation) => this.#arrive(generation, name, wait),
@@ -124,9 +124,9 @@ export class CountDownLatch {
    *   options, before any request is sent
    */
   async wait(options: WaitOptions = {}): Promise<void> {
-    const create = (): SharedWaits<LatchState> => new SharedWaits(this.#connection, this.#countKey);
-    await withWait(this.#connection, options, this.#line.title, (wait) =>
-      latchWaits(this.#connection).use(this.#countKey, create, (waits) => this.#wait(waits, wait)),
+    const create = (): SharedWaits<LatchState> => new SharedWaits(this.#client, this.#countKey);
+    await withWait(this.#client, options, this.#waitQueue.title, (wait) =>
+      latchWaits(this.#client).use(this.#countKey, create, (waits) => this.#wait(waits, wait)),
     );
   }
 
@@ -140,11 +140,11 @@ export class CountDownLatch {
   /** The signature without options, for use as a callback. @hidden */
   remaining(): Promise<number>;
   async remaining(options?: AbortOptions): Promise<number> {
-    const { callOrder, store } = this.#connection;
-    const what = `${this.#line.title}: remaining`;
+    const { callOrder, store } = this.#client;
+    const what = `${this.#waitQueue.title}: remaining`;
     const call = { key: this.#countKey, what, signal: signalOf(options, 'latch.remaining') };
-    const arrivals = get(prefix(this.#line.keyOf('')), { countOnly: true });
-    const { responses } = await withBacklogTimeout(this.#connection, call, async ({ signal }) => {
+    const arrivals = get(prefix(this.#waitQueue.keyOf('')), { countOnly: true });
+    const { responses } = await withBacklogTimeout(this.#client, call, async ({ signal }) => {
       await callOrder.afterExclusive(this.#countKey, signal);
       return store.txn({ then: [get(this.#countKey), arrivals] }, { signal });
     });
@@ -165,10 +165,10 @@ export class CountDownLatch {
   async *observe(
     options: { readonly signal?: AbortSignal | undefined } = {},
   ): AsyncGenerator<LatchProgress, void, undefined> {
-    const { range, title } = this.#line;
+    const { range, title } = this.#waitQueue;
     let last = -1;
-    for await (const { revision, kvs } of observe(this.#connection, range, options, `${title}: observe`)) {
-      const { latch, arrived } = this.#reader.stateOf(this.#line.stateOf(revision, kvs));
+    for await (const { revision, kvs } of observe(this.#client, range, options, `${title}: observe`)) {
+      const { latch, arrived } = this.#reader.stateOf(this.#waitQueue.stateOf(revision, kvs));
       const conflict = this.#countMismatch(latch);
       if (conflict) throw conflict;
       if (arrived === last) continue;
@@ -188,27 +188,27 @@ export class CountDownLatch {
   /** The signature without options, for use as a callback. @hidden */
   reset(): Promise<void>;
   async reset(options?: AbortOptions): Promise<void> {
-    const what = `${this.#line.title}: reset`;
+    const what = `${this.#waitQueue.title}: reset`;
     const call = { key: this.#countKey, what, signal: signalOf(options, 'latch.reset') };
-    return writeInOrder(this.#connection, call, (wait) => this.#reset(wait));
+    return writeInOrder(this.#client, call, (wait) => this.#reset(wait));
   }
 
   async #reset(wait: Wait): Promise<void> {
-    const [latch] = (await this.#connection.store.get(this.#countKey, { signal: wait.signal })).kvs;
+    const [latch] = (await this.#client.store.get(this.#countKey, { signal: wait.signal })).kvs;
     if (!latch) return;
     // A delayed duplicate request must not delete a newer latch.
     const isThis = compare.createRevision(this.#countKey, '=', latch.createRevision);
-    await commitIdempotent(this.#connection, { if: [isThis], then: [remove(this.#line.range)] }, wait);
+    await commitIdempotent(this.#client, { if: [isThis], then: [remove(this.#waitQueue.range)] }, wait);
   }
 
   async #arrive(generation: Generation, name: string, wait: Wait): Promise<boolean> {
-    const { runtime } = this.#connection;
+    const { runtime } = this.#client;
     if (generation.createRevision === 0n) await this.#refresh(generation, 0n, wait);
     while (true) {
       const turning = runtime.untilLoopTurns?.(); // thousands may arrive in one event loop turn
       if (turning) await wait.race(turning);
       const { createRevision } = generation;
-      const hasCounted = await this.#arriveAt(createRevision, this.#line.keyOf(name), wait.signal);
+      const hasCounted = await this.#arriveAt(createRevision, this.#waitQueue.keyOf(name), wait.signal);
       if (hasCounted !== undefined) return hasCounted;
       await this.#refresh(generation, createRevision, wait); // the latch was reset in the meantime
     }
@@ -216,7 +216,7 @@ export class CountDownLatch {
 
   /** Replaces a stale generation. Concurrent arrivals take turns, so that only the first sends a request. */
   #refresh(generation: Generation, stale: bigint, wait: Wait): Promise<void> {
-    return this.#connection.callOrder.run(this.#line.prefix, wait.ended, async () => {
+    return this.#client.callOrder.run(this.#waitQueue.prefix, wait.ended, async () => {
       if (generation.createRevision === stale)
         generation.createRevision = await this.#ensureCreated(wait.signal);
     });
@@ -231,10 +231,10 @@ export class CountDownLatch {
    */
   async #ensureCreated(signal: AbortSignal): Promise<bigint> {
     const result = await commitExactlyOnceAcrossSessions(
-      this.#connection,
+      this.#client,
       {
         if: [compare.createRevision(this.#countKey, '=', 0n)],
-        then: [remove(prefix(this.#line.keyOf(''))), put(this.#countKey, String(this.#count))],
+        then: [remove(prefix(this.#waitQueue.keyOf(''))), put(this.#countKey, String(this.#count))],
         else: [get(this.#countKey)],
       },
       signal,
@@ -250,9 +250,9 @@ export class CountDownLatch {
    * @returns whether this call counted the arrival, or undefined if that generation of the latch was deleted
    */
   async #arriveAt(generation: bigint, key: string, signal: AbortSignal): Promise<boolean | undefined> {
-    const { holder, runtime } = this.#connection.options;
+    const { holder, runtime } = this.#client.options;
     const result = await commitExactlyOnceAcrossSessions(
-      this.#connection,
+      this.#client,
       {
         if: [compare.createRevision(this.#countKey, '=', generation), compare.createRevision(key, '=', 0n)],
         then: [put(key, encodeTicket(holder, runtime.wallNow()))],
@@ -294,11 +294,11 @@ export class CountDownLatch {
     const stored = latch && toText(latch.value);
     if (stored === undefined || stored === String(this.#count)) return undefined;
     return new ConflictError(
-      `${this.#line.title} was created with count ${stored}, but this client specifies ${this.#count}. Use the same count in every client`,
+      `${this.#waitQueue.title} was created with count ${stored}, but this client specifies ${this.#count}. Use the same count in every client`,
     );
   }
 
   #resetError(): ConflictError {
-    return new ConflictError(`${this.#line.title} was reset while this client was waiting for it`);
+    return new ConflictError(`${this.#waitQueue.title} was reset while this client was waiting for it`);
   }
 }

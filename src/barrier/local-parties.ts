@@ -1,8 +1,8 @@
 import { Cancellation } from '../base/cancellation.js';
 import type { Wait } from '../base/wait.js';
 import { whenAborted } from '../base/when-aborted.js';
-import { type Line, type LineState, unread } from '../core/wait-queue/wait-queue.js';
-import type { LineViews } from '../core/wait-queue/view.js';
+import { type WaitQueue, type WaitQueueState, unread } from '../core/wait-queue/wait-queue.js';
+import type { WaitQueueViews } from '../core/wait-queue/view.js';
 import type { Session } from '../core/session/session.js';
 import type { BarrierKeys } from './barrier-keys.js';
 import { type BarrierChange, BarrierState } from './barrier-state.js';
@@ -12,9 +12,9 @@ import { type TicketId, TicketList } from './ticket-list.js';
 
 export interface LocalPartiesSpec {
   readonly session: Session;
-  readonly views: LineViews;
+  readonly views: WaitQueueViews;
   readonly keys: BarrierKeys;
-  readonly line: Line;
+  readonly waitQueue: WaitQueue;
   readonly decision: Decision<unknown>;
 }
 
@@ -36,19 +36,19 @@ export class LocalParties {
   readonly #closed = new Cancellation();
   readonly #proposer: Proposer;
   /** The newest response that listed the barrier, from which the view starts. */
-  #listed: LineState = unread;
+  #listed: WaitQueueState = unread;
   #isWatching = false;
 
   constructor(spec: LocalPartiesSpec) {
-    const { session, keys, line } = spec;
+    const { session, keys, waitQueue } = spec;
     this.#spec = spec;
     this.barrier = new BarrierState(keys, 0n, []);
     this.#proposer = new Proposer({
       session,
       signal: this.#closed.signal,
-      reads: line.reads(),
+      reads: waitQueue.reads(),
       isWatching: () => this.#isWatching,
-      onRead: (revision, kvs) => this.#onListed(line.stateOf(revision, kvs)),
+      onRead: (revision, kvs) => this.#onListed(waitQueue.stateOf(revision, kvs)),
       onAttempted: () => this.#watch(),
       onError: (error) => this.#rejectAll(error),
     });
@@ -61,7 +61,7 @@ export class LocalParties {
    * @throws the abort reason of `wait`; its timeout error if `wait` does not allow waiting; AuthError
    */
   async until<Result>(
-    ticket: TicketId & { readonly taken: LineState },
+    ticket: TicketId & { readonly taken: WaitQueueState },
     decision: Decision<Result>,
     wait: Wait,
   ): Promise<Result> {
@@ -110,7 +110,7 @@ export class LocalParties {
     this.#closed.abort(undefined);
   }
 
-  #add(party: Party, taken: LineState): void {
+  #add(party: Party, taken: WaitQueueState): void {
     this.#onListed(taken);
     this.#parties.add(party);
     if (party.createRevision <= this.barrier.revision) party.tryToSettle();
@@ -119,18 +119,18 @@ export class LocalParties {
   }
 
   #watch(): void {
-    const { session, views, line } = this.#spec;
+    const { session, views, waitQueue } = this.#spec;
     const [oldest] = this.#parties.all;
     if (!oldest || this.#isWatching) return;
     if (oldest.wait.immediate) return this.#rejectAll(oldest.wait.timeout());
     this.#isWatching = true;
     session.options.runtime.probe('barrier.waiting');
-    const onState = (state: LineState): boolean => {
+    const onState = (state: WaitQueueState): boolean => {
       this.#onState(state);
       return false;
     };
     views
-      .view(line)
+      .view(waitQueue)
       .until(this.#listed, onState, this.#closed)
       .catch((error: unknown) => {
         this.#isWatching = false;
@@ -138,12 +138,12 @@ export class LocalParties {
       });
   }
 
-  #onListed(state: LineState): void {
+  #onListed(state: WaitQueueState): void {
     if (state.revision > this.#listed.revision) this.#listed = state;
     this.#onState(state);
   }
 
-  #onState(state: LineState): void {
+  #onState(state: WaitQueueState): void {
     const { barrier } = this;
     const before = barrier.revision;
     // Responses can overtake watch events.

@@ -1,7 +1,7 @@
 import { toText } from '../base/bytes.js';
 import { ticketNameIn } from '../base/keys.js';
 import type { Wait } from '../base/wait.js';
-import { takeTicketIf } from '../core/wait-queue/create-ticket.js';
+import { createTicketIf } from '../core/wait-queue/create-ticket.js';
 import { Ticket, type TicketRequest } from '../core/wait-queue/ticket.js';
 import type { Session } from '../core/session/session.js';
 import { compare, type Op, prefix, put, type PutOp, remove, txn } from '../store/model/operations.js';
@@ -44,12 +44,12 @@ export class PartyId {
     return txn({ if: [isSame], then: [this.unmark(key)] });
   }
 
-  /** Like `takeTicket`, but first withdraws a waiting ticket that has this id. */
+  /** Like `createTicket`, but first withdraws a waiting ticket that has this id. */
   async take(request: TicketRequest, wait: Wait): Promise<Ticket> {
     const { session } = request;
     for (;;) {
       const isUnused = compare.createRevision(prefix(this.#markers), '<', this.#passedAt(session) + 1n);
-      const taken = await takeTicketIf(request, {
+      const taken = await createTicketIf(request, {
         signal: wait.ended,
         retriesUnavailable: true,
         if: [isUnused],

@@ -24,15 +24,15 @@ export interface SharedWait<State> {
  * their reads, and a change costs the same however many of them there are.
  */
 export class SharedWaits<State extends AtRevision> {
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   readonly #key: string;
   readonly #followers = new Map<string, Follower<State>>();
   /** A read that is about to be sent. */
   #pendingRead: Promise<State> | undefined;
 
   /** @param key the key under which the writes are ordered; see `CallOrder` */
-  constructor(connection: ClientContext, key: string) {
-    this.#connection = connection;
+  constructor(client: ClientContext, key: string) {
+    this.#client = client;
     this.#key = key;
   }
 
@@ -43,7 +43,7 @@ export class SharedWaits<State extends AtRevision> {
    * @throws the abort reason of `wait`; AuthError
    */
   async read(read: () => Promise<State>, { ended: signal }: Wait): Promise<State> {
-    const { callOrder, runtime } = this.#connection;
+    const { callOrder, runtime } = this.#client;
     await callOrder.afterExclusive(this.#key, signal);
     return retry(runtime, () => raceSignal(this.#readSoon(read), signal), whileUnavailable(signal));
   }
@@ -69,7 +69,7 @@ export class SharedWaits<State extends AtRevision> {
   }
 
   #readSoon(read: () => Promise<State>): Promise<State> {
-    const { runtime } = this.#connection;
+    const { runtime } = this.#client;
     if (!runtime.afterArrivals) return read();
     this.#pendingRead ??= new Promise<State>((resolve) =>
       runtime.afterArrivals?.(() => {

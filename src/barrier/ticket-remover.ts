@@ -1,4 +1,4 @@
-import { leaveLine } from '../core/wait-queue/remove-ticket.js';
+import { leaveWaitQueue } from '../core/wait-queue/remove-ticket.js';
 import type { Ticket } from '../core/wait-queue/ticket.js';
 
 /**
@@ -16,13 +16,13 @@ export class TicketRemover {
     return this.#plain.has(ticketKey);
   }
 
-  /** Never rejects. See `leaveLine`. */
+  /** Never rejects. See `leaveWaitQueue`. */
   async remove(ticket: Ticket): Promise<void> {
     this.#latest = ticket;
     await Promise.resolve(); // parties that one change woke reach this point in the same round of microtasks
     if (this.#latest === ticket) {
       await Promise.all(this.#plain.values());
-      return leaveLine(ticket);
+      return leaveWaitQueue(ticket);
     }
     const removal = this.#removePlainly(ticket);
     this.#plain.set(ticket.key, removal);
@@ -33,7 +33,7 @@ export class TicketRemover {
     await Promise.resolve(); // lets the caller register the ticket before its transaction is built
     const turning = ticket.session.options.runtime.untilLoopTurns?.();
     if (turning) await turning;
-    await leaveLine(ticket);
+    await leaveWaitQueue(ticket);
     this.#plain.delete(ticket.key);
   }
 }

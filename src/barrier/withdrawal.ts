@@ -69,11 +69,11 @@ export function isUndecided(keys: BarrierKeys, { createRevision }: TicketId): Co
  */
 export function deleteAsWithdrawn(
   keys: BarrierKeys,
-  { line, key }: Pick<TicketEntry, 'line' | 'key'>,
+  { waitQueue, key }: Pick<TicketEntry, 'waitQueue' | 'key'>,
   record: Op,
 ): Op {
   return txn({
-    if: line.isOnly(key),
+    if: waitQueue.onlyTicketConditions(key),
     then: [remove(key), removeAllIf(keys, [])],
     else: [remove(key), record],
   });
@@ -85,10 +85,10 @@ async function withdrawOnce(
   { record, also }: { readonly record: Op; readonly also: readonly Op[] },
 ): Promise<ArrivalResult | undefined> {
   const { session, key, entries } = ticket;
-  const line = entries[0]?.line;
-  if (!line) return undefined;
-  const then = [deleteAsWithdrawn(keys, { line, key }, record), ...also];
-  const reads = line.reads();
+  const waitQueue = entries[0]?.waitQueue;
+  if (!waitQueue) return undefined;
+  const then = [deleteAsWithdrawn(keys, { waitQueue, key }, record), ...also];
+  const reads = waitQueue.reads();
   const { succeeded, header, responses } = await session.store.commitAlone(
     { if: [...ticket.guards(), isUndecided(keys, ticket)], then, else: reads },
     { timeoutMs: session.requestTimeoutMs, signal: session.signal },

@@ -4,7 +4,7 @@
  * `docs/reference/keys.md` describes the key layout for operators and other clients. A golden test pins the
  * layout, because clients of different versions share it during a rolling deploy.
  */
-export type LineFolder =
+export type WaitQueueFolder =
   | 'lock'
   | 'rw'
   | 'semaphore'
@@ -88,7 +88,7 @@ export function receiptPrefix(namespace: string, leaseId: bigint): string {
 }
 
 /** Returns the key prefix shared by all wait queues of one kind. */
-export function folderPrefix(namespace: string, folder: LineFolder): string {
+export function folderPrefix(namespace: string, folder: WaitQueueFolder): string {
   return `${namespace}/${folder}/`;
 }
 
@@ -100,7 +100,7 @@ export function folderPrefix(namespace: string, folder: LineFolder): string {
  * @throws TypeError if the name or path is empty or not a well-formed string; RangeError if the name is too
  *   long
  */
-export function linePrefix(namespace: string, folder: LineFolder, place: Place): string {
+export function waitQueuePrefix(namespace: string, folder: WaitQueueFolder, place: Place): string {
   if (typeof place === 'string') return `${folderPrefix(namespace, folder)}${encodeName(place)}/`;
   return `${pathOf(place)}/`;
 }
@@ -108,7 +108,7 @@ export function linePrefix(namespace: string, folder: LineFolder, place: Place):
 /**
  * Returns the key of a gate. A path is used as the key itself, as in Go's `recipes.Barrier`.
  *
- * @throws TypeError, RangeError in the same cases as `linePrefix`
+ * @throws TypeError, RangeError in the same cases as `waitQueuePrefix`
  */
 export function gateKey(namespace: string, place: Place): string {
   return typeof place === 'string' ? `${namespace}/gate/${encodeName(place)}` : pathOf(place);
@@ -149,7 +149,7 @@ export function outboxKey(namespace: string, name: string): string {
 /**
  * Returns the key of a configuration value. A path is used as the key itself.
  *
- * @throws TypeError, RangeError in the same cases as `linePrefix`
+ * @throws TypeError, RangeError in the same cases as `waitQueuePrefix`
  */
 export function configKey(namespace: string, place: Place): string {
   return typeof place === 'string' ? `${namespace}/config/${encodeName(place)}` : pathOf(place);
@@ -187,9 +187,9 @@ export function decodeName(encoded: string): string {
   }
 }
 
-/** Returns the key of a wait queue's lock-delay marker. @param line the prefix of the wait queue */
-export function delayKey(namespace: string, line: string): string {
-  return `${namespace}/delay/${encodeURIComponent(line)}`;
+/** Returns the key of a wait queue's lock-delay marker. @param waitQueue the prefix of the wait queue */
+export function delayKey(namespace: string, waitQueue: string): string {
+  return `${namespace}/delay/${encodeURIComponent(waitQueue)}`;
 }
 
 /**

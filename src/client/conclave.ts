@@ -12,7 +12,7 @@ import {
 } from '../core/hold/request-release.js';
 import { type Health, healthOf, type HealthOptions } from './health.js';
 import type { LineKind } from '../core/wait-queue/kinds.js';
-import { type ListEntry, listLines, type ListOptions } from './list-wait-queues.js';
+import { type ListEntry, listWaitQueues, type ListOptions } from './list-wait-queues.js';
 import { type KeepAliveOptions, maxStallOf } from '../core/session/keep-alive-options.js';
 import { KeepAliveThread } from '../core/session/keep-alive-thread.js';
 import { keysPerLeaseWithUser } from '../core/session/lease-pool.js';
@@ -114,30 +114,30 @@ export class Conclave extends Primitives implements AsyncDisposable {
     thread?.start();
     const { keysPerLease = transport.hasUser ? keysPerLeaseWithUser : undefined } = options;
     const sessionOptions = { runtime, namespace, ttlMs: sessionTtlMs, holder, thread, keysPerLease };
-    const connection = new ClientContext(store, sessionOptions);
+    const client = new ClientContext(store, sessionOptions);
     store.storage.start(sessionKey(namespace, 0n));
     const processKeepAlive = options.keepsAlive ? keepProcessAlive(runtime) : undefined;
-    return new Conclave(connection, async () => {
+    return new Conclave(client, async () => {
       if (thread) await thread.close();
       await store.close();
       processKeepAlive?.cancel();
     });
   }
 
-  protected constructor(connection: ClientContext, closeStore: () => Promise<void>) {
-    super(connection);
-    this.store = connection.store;
+  protected constructor(client: ClientContext, closeStore: () => Promise<void>) {
+    super(client);
+    this.store = client.store;
     this.#closeStore = closeStore;
   }
 
   /** The prefix of every key that this Conclave creates. */
   get namespace(): string {
-    return this.connection.namespace;
+    return this.client.namespace;
   }
 
   /** Aborts with `ClosedError` when `shutdown` or `close` starts. A readiness probe should fail from then on. */
   get stopping(): AbortSignal {
-    return this.connection.stopping;
+    return this.client.stopping;
   }
 
   /**
@@ -148,7 +148,7 @@ export class Conclave extends Primitives implements AsyncDisposable {
    * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
   async *list(options: ListOptions = {}): AsyncGenerator<ListEntry, void, undefined> {
-    yield* listLines(this.connection, options);
+    yield* listWaitQueues(this.client, options);
   }
 
   /**
@@ -170,7 +170,7 @@ export class Conclave extends Primitives implements AsyncDisposable {
     place: Place,
     options: RequestReleaseOptions = {},
   ): Promise<TicketInfo[]> {
-    return requestRelease(this.connection, kind, place, options);
+    return requestRelease(this.client, kind, place, options);
   }
 
   /**
@@ -193,7 +193,7 @@ export class Conclave extends Primitives implements AsyncDisposable {
     place: Place,
     options: ForceReleaseOptions = {},
   ): Promise<TicketInfo | undefined> {
-    return forceRelease(this.connection, kind, place, options);
+    return forceRelease(this.client, kind, place, options);
   }
 
   /**
@@ -203,7 +203,7 @@ export class Conclave extends Primitives implements AsyncDisposable {
    * @throws TypeError, RangeError for invalid options
    */
   async health(options: HealthOptions = {}): Promise<Health> {
-    return healthOf(this.connection, options);
+    return healthOf(this.client, options);
   }
 
   /**
@@ -218,10 +218,10 @@ export class Conclave extends Primitives implements AsyncDisposable {
    */
   async withSession(options: { readonly ttlMs?: number } = {}): Promise<SessionConclave> {
     checkOptions(options, ['ttlMs'], 'withSession');
-    const { connection } = this;
-    const { ttlMs = connection.options.ttlMs } = options;
-    const own = await connection.withSession(checkTtl(ttlMs, 'ttlMs'));
-    return new SessionConclave(own.connection, own.session);
+    const { client } = this;
+    const { ttlMs = client.options.ttlMs } = options;
+    const own = await client.withSession(checkTtl(ttlMs, 'ttlMs'));
+    return new SessionConclave(own.client, own.session);
   }
 
   /**
@@ -234,7 +234,7 @@ export class Conclave extends Primitives implements AsyncDisposable {
    * @throws ClosedError if this Conclave is closed
    */
   inNamespace(namespace: string): Conclave {
-    return new Conclave(this.connection.inNamespace(checkNamespace(namespace)), async () => {});
+    return new Conclave(this.client.inNamespace(checkNamespace(namespace)), async () => {});
   }
 
   /**
@@ -258,7 +258,7 @@ export class Conclave extends Primitives implements AsyncDisposable {
   async shutdown(options: ShutdownOptions = {}): Promise<void> {
     checkShutdownOptions(options, 'shutdown');
     const { drainTimeoutMs = defaultDrainTimeoutMs, onDrain } = options;
-    const drain = (this.#drain ??= new ClientDrain(this.connection));
+    const drain = (this.#drain ??= new ClientDrain(this.client));
     drain.start(onDrain);
     await this.close({ drainTimeoutMs });
     drain.throwIfFailed();
@@ -275,7 +275,7 @@ export class Conclave extends Primitives implements AsyncDisposable {
    * @throws TypeError, RangeError for invalid options
    */
   shutdownOnSignals(options: SignalShutdownOptions = {}): void {
-    shutdownOnSignals((each) => this.shutdown(each), this.connection.closed, options);
+    shutdownOnSignals((each) => this.shutdown(each), this.client.closed, options);
   }
 
   /**
@@ -305,8 +305,8 @@ export class Conclave extends Primitives implements AsyncDisposable {
   }
 
   #close(options: CloseOptions): Promise<void> {
-    this.#closed ??= this.connection.close(options).then(() => this.#closeStore());
-    const others = this.connection.closedExceptCallers();
+    this.#closed ??= this.client.close(options).then(() => this.#closeStore());
+    const others = this.client.closedExceptCallers();
     return others ? Promise.race([this.#closed, others]) : this.#closed;
   }
 
@@ -325,8 +325,8 @@ export class SessionConclave extends Conclave {
   readonly signal: AbortSignal;
   readonly #session: Session;
 
-  constructor(connection: ClientContext, session: Session) {
-    super(connection, async () => {});
+  constructor(client: ClientContext, session: Session) {
+    super(client, async () => {});
     this.#session = session;
     this.leaseId = session.leaseId;
     this.signal = session.signal;

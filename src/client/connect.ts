@@ -9,10 +9,10 @@ import { Conclave, type ConclaveOptions, type FoundationOptions } from './concla
 import type { EtcdTransportOptions } from '../transport/etcd/options.js';
 import { EtcdTransport } from '../transport/etcd/transport.js';
 import {
-  checkFirstAnswerOptions,
+  checkFirstResponseOptions,
   waitForFirstResponse,
   type FirstAnswerOptions,
-  firstAnswerOptions,
+  firstResponseOptions,
 } from './first-response.js';
 import { Engine } from '../transport/memory/engine.js';
 import { type SharedEngine, sharedEngines } from '../transport/memory/shared-engines.js';
@@ -47,7 +47,7 @@ type TextOptions = ConnectOptions & Pick<EtcdTransportOptions, 'endpoints'>;
 const knownOptions = [
   ...['endpoints', 'etcd3', 'username', 'password', 'tls', 'dialTimeoutMs'],
   ...['namespace', 'sessionTtlMs', 'holder', 'keepAlive', 'maxStallMs', 'runtime'],
-  ...firstAnswerOptions,
+  ...firstResponseOptions,
 ];
 const memoryScheme = 'memory:';
 const defaultDialTimeoutMs = 5_000;
@@ -85,7 +85,7 @@ export async function connect(
 ): Promise<Conclave> {
   const options = optionsOf(target);
   warnOfIgnored(ignored[0], options);
-  checkFirstAnswerOptions(options);
+  checkFirstResponseOptions(options);
   const runtime = options.runtime ?? systemRuntime;
   const hasThread = maxStallOf(options) !== undefined;
   if (hasThread && runtime !== systemRuntime)

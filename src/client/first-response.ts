@@ -26,7 +26,7 @@ export interface FirstAnswerOptions {
   readonly onUnavailable?: ((error: UnavailableError) => void) | undefined;
 }
 
-export const firstAnswerOptions: readonly (keyof FirstAnswerOptions)[] = [
+export const firstResponseOptions: readonly (keyof FirstAnswerOptions)[] = [
   'connectTimeoutMs',
   'signal',
   'onUnavailable',
@@ -36,7 +36,7 @@ export const firstAnswerOptions: readonly (keyof FirstAnswerOptions)[] = [
 const shortestAttemptMs = 1_000;
 
 /** @throws TypeError, RangeError */
-export function checkFirstAnswerOptions(options: FirstAnswerOptions): void {
+export function checkFirstResponseOptions(options: FirstAnswerOptions): void {
   const {
     connectTimeoutMs,
     signal,

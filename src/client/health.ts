@@ -30,9 +30,9 @@ export interface Health {
   readonly database?: DatabaseUsage;
 }
 
-export async function healthOf(connection: ClientContext, options: HealthOptions): Promise<Health> {
+export async function healthOf(client: ClientContext, options: HealthOptions): Promise<Health> {
   checkOptions(options, ['timeoutMs', 'signal'], 'health');
-  const { store, runtime, namespace, closing } = connection;
+  const { store, runtime, namespace, closing } = client;
   const { timeoutMs = store.timeoutMs } = options;
   checkTimeout(timeoutMs);
   const signal = checkSignal(options, 'health');
@@ -52,7 +52,7 @@ export async function healthOf(connection: ClientContext, options: HealthOptions
   return {
     connected,
     endpoint: connected ? store.endpoint : tried,
-    sessionRemainingMs: connection.openSession?.remainingMs,
+    sessionRemainingMs: client.openSession?.remainingMs,
     lagMs,
     ...(database && { database }),
   };

@@ -8,7 +8,7 @@ import { type ScanPage, scanPage, type ScanPosition } from '../store/read/scan.j
 import type { KeyValue } from '../store/model/results.js';
 import type { Store } from '../store/store.js';
 import type { ClientContext } from '../core/context/client-context.js';
-import { checkKind, lineAt, lineKinds, type LineKind } from '../core/wait-queue/kinds.js';
+import { checkKind, waitQueueAt, waitQueueKinds, type LineKind } from '../core/wait-queue/kinds.js';
 import { readTicket, type TicketInfo } from '../core/wait-queue/ticket-value.js';
 
 const pageSize = 500;
@@ -28,18 +28,18 @@ export interface ListOptions extends AbortOptions {
 }
 
 /** Lists all non-empty wait queues in a namespace. @throws TypeError for an unknown kind */
-export async function* listLines(
+export async function* listWaitQueues(
   { namespace, store, closing }: ClientContext,
   options: ListOptions,
 ): AsyncGenerator<ListEntry, void, undefined> {
   checkOptions(options, ['kind', 'signal'], 'list');
   const signal = checkSignal(options, 'list');
   const { kind } = options;
-  for (const each of kind ? [checkKind(kind)] : (Object.keys(lineKinds) as LineKind[])) {
-    for await (const line of linesOf(store, namespace, each, signal)) {
+  for (const each of kind ? [checkKind(kind)] : (Object.keys(waitQueueKinds) as LineKind[])) {
+    for await (const waitQueue of waitQueuesOf(store, namespace, each, signal)) {
       closing.throwIfAborted();
       signal?.throwIfAborted();
-      yield line;
+      yield waitQueue;
     }
   }
 }
@@ -48,16 +48,16 @@ export async function* listLines(
  * Lists the non-empty wait queues of one kind, ordered by name. Keys are read in pages, but each entry is
  * complete.
  */
-async function* linesOf(
+async function* waitQueuesOf(
   store: Store,
   namespace: string,
   kind: LineKind,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<ListEntry, void, undefined> {
-  const start = folderPrefix(namespace, lineKinds[kind].folder);
+  const start = folderPrefix(namespace, waitQueueKinds[kind].folder);
   for await (const [folder, kvs] of byFolder(keysBelow(store, start, signal), start)) {
-    const line = lineAt(kind, { prefix: `${start}${folder}/`, title: folder });
-    const { holders, waiters } = lineKinds[kind].divide(line.stateOf(0n, kvs));
+    const waitQueue = waitQueueAt(kind, { prefix: `${start}${folder}/`, title: folder });
+    const { holders, waiters } = waitQueueKinds[kind].divide(waitQueue.stateOf(0n, kvs));
     if (holders.length + waiters.length === 0) continue; // an unused semaphore
     yield {
       kind,

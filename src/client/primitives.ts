@@ -38,15 +38,15 @@ import type { ClientContext } from '../core/context/client-context.js';
  */
 export abstract class Primitives {
   /** @internal */
-  protected readonly connection: ClientContext;
+  protected readonly client: ClientContext;
 
   /** @internal For primitives that have their own package entry point. */
-  static connectionOf(primitives: Primitives): ClientContext {
-    return primitives.connection;
+  static contextOf(primitives: Primitives): ClientContext {
+    return primitives.client;
   }
 
-  protected constructor(connection: ClientContext) {
-    this.connection = connection;
+  protected constructor(client: ClientContext) {
+    this.client = client;
   }
 
   /**
@@ -55,7 +55,7 @@ export abstract class Primitives {
    * @throws TypeError, RangeError for an invalid name or option
    */
   mutex(place: Place, options: LockOptions = {}): Mutex {
-    return new Mutex(this.connection, place, options);
+    return new Mutex(this.client, place, options);
   }
 
   /**
@@ -64,7 +64,7 @@ export abstract class Primitives {
    * @throws TypeError, RangeError for an invalid name or option
    */
   rwLock(place: Place, options: ReentrantOptions = {}): RwLock {
-    return new RwLock(this.connection, place, options);
+    return new RwLock(this.client, place, options);
   }
 
   /**
@@ -73,7 +73,7 @@ export abstract class Primitives {
    * @throws TypeError, RangeError for an invalid name or limit
    */
   semaphore(place: Place, options: SemaphoreOptions = {}): Semaphore {
-    return new Semaphore(this.connection, place, options);
+    return new Semaphore(this.client, place, options);
   }
 
   /**
@@ -82,7 +82,7 @@ export abstract class Primitives {
    * @throws TypeError, RangeError for invalid names or options
    */
   multiLock(places: readonly Place[], options: LockOptions = {}): MultiLock {
-    return new MultiLock(this.connection, places, options);
+    return new MultiLock(this.client, places, options);
   }
 
   /**
@@ -93,7 +93,7 @@ export abstract class Primitives {
   election(place: Place): Election;
   election(place: Place, ignored?: unknown): Election {
     warnOfIgnoredOptions(ignored, 'conclave.election');
-    return new Election(this.connection, place);
+    return new Election(this.client, place);
   }
 
   /**
@@ -105,7 +105,7 @@ export abstract class Primitives {
   gate(place: Place): Gate;
   gate(place: Place, ignored?: unknown): Gate {
     warnOfIgnoredOptions(ignored, 'conclave.gate');
-    return new Gate(this.connection, place);
+    return new Gate(this.client, place);
   }
 
   /**
@@ -114,7 +114,7 @@ export abstract class Primitives {
    * @throws TypeError, RangeError for an invalid name or number of parties
    */
   doubleBarrier(place: Place, options: BarrierOptions): DoubleBarrier {
-    return new DoubleBarrier(this.connection, place, options);
+    return new DoubleBarrier(this.client, place, options);
   }
 
   /**
@@ -123,7 +123,7 @@ export abstract class Primitives {
    * @throws TypeError, RangeError for an invalid name or number of parties
    */
   cyclicBarrier(place: Place, options: BarrierOptions): CyclicBarrier {
-    return new CyclicBarrier(this.connection, place, options);
+    return new CyclicBarrier(this.client, place, options);
   }
 
   /**
@@ -132,7 +132,7 @@ export abstract class Primitives {
    * @throws TypeError, RangeError for an invalid name or count
    */
   latch(place: Place, options: LatchOptions): CountDownLatch {
-    return new CountDownLatch(this.connection, place, options);
+    return new CountDownLatch(this.client, place, options);
   }
 
   /**
@@ -145,7 +145,7 @@ export abstract class Primitives {
     name: string,
     options: GroupOptions<Schema> = {},
   ): Group<Schema> {
-    return new Group(this.connection, name, options);
+    return new Group(this.client, name, options);
   }
 
   /**
@@ -169,7 +169,7 @@ export abstract class Primitives {
     options?: { readonly fallback?: Value },
   ): LiveValue<Value>;
   config(place: Place, options: ConfigOptions = {}): LiveValue<unknown> {
-    return new LiveValue(this.connection, place, options);
+    return new LiveValue(this.client, place, options);
   }
 
   /**
@@ -189,7 +189,7 @@ export abstract class Primitives {
    */
   settings<Value extends NotJson<Value>>(place: Place): LiveSettings<Value>;
   settings(place: Place, options: SettingsOptions = {}): LiveSettings<unknown> {
-    return new LiveSettings(this.connection, place, options);
+    return new LiveSettings(this.client, place, options);
   }
 
   /**
@@ -200,7 +200,7 @@ export abstract class Primitives {
   counter(name: string): Counter;
   counter(name: string, ignored?: unknown): Counter {
     warnOfIgnoredOptions(ignored, 'conclave.counter');
-    return new Counter(this.connection, name);
+    return new Counter(this.client, name);
   }
 
   /**
@@ -209,7 +209,7 @@ export abstract class Primitives {
    * @throws TypeError, RangeError for an invalid name or rate
    */
   rateLimiter(name: string, rate: Rate): RateLimiter {
-    return new RateLimiter(this.connection, name, rate);
+    return new RateLimiter(this.client, name, rate);
   }
 
   /**
@@ -218,7 +218,7 @@ export abstract class Primitives {
    * @throws TypeError, RangeError for an invalid name or option
    */
   ids(name: string, options: IdsOptions = {}): Ids {
-    return new Ids(this.connection, name, options);
+    return new Ids(this.client, name, options);
   }
 
   /**
@@ -263,12 +263,12 @@ export abstract class Primitives {
     place: Place,
     options: QueueOptions & { readonly prioritized?: boolean } = {},
   ): Queue | RecipeQueue | RecipePriorityQueue {
-    const { connection } = this;
-    if (typeof place === 'string') return new Queue(connection, place, options);
+    const { client } = this;
+    if (typeof place === 'string') return new Queue(client, place, options);
     checkOptions(options, ['prioritized'], 'queue({ path })');
     return options.prioritized
-      ? new RecipePriorityQueue(connection, place.path)
-      : new RecipeQueue(connection, place.path);
+      ? new RecipePriorityQueue(client, place.path)
+      : new RecipeQueue(client, place.path);
   }
 
   /**
@@ -277,7 +277,7 @@ export abstract class Primitives {
    * @throws UnavailableError, ClosedError, AuthError
    */
   queues(): AsyncGenerator<string, void, undefined> {
-    return listQueues(this.connection);
+    return listQueues(this.client);
   }
 
   /**
@@ -291,6 +291,6 @@ export abstract class Primitives {
    *   error that the `atomically` function throws
    */
   atomically<T>(body: (txn: Transaction) => T | Promise<T>, options: AtomicOptions = {}): Promise<T> {
-    return atomicallyExactlyOnce(this.connection, body, options);
+    return atomicallyExactlyOnce(this.client, body, options);
   }
 }

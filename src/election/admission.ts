@@ -1,7 +1,7 @@
 import { Registry } from '../base/registry.js';
 import type { Admission } from '../core/hold/acquirer.js';
 import { describeBlockers } from '../core/hold/wait-messages.js';
-import { type Line, type LineState, positionOf } from '../core/wait-queue/wait-queue.js';
+import { type WaitQueue, type WaitQueueState, positionOf } from '../core/wait-queue/wait-queue.js';
 import type { Ticket } from '../core/wait-queue/ticket.js';
 import type { Session } from '../core/session/session.js';
 import { WaitingCandidates } from './waiting-candidates.js';
@@ -11,15 +11,18 @@ import { yieldTicket } from './yield-ticket.js';
 const registries = new WeakMap<Session, Registry<WaitingCandidates>>();
 
 /** Returns how the candidates of an election wait for leadership. */
-export function candidateAdmission(line: Line, { mayYield }: { readonly mayYield: boolean }): Admission {
+export function candidateAdmission(
+  waitQueue: WaitQueue,
+  { mayYield }: { readonly mayYield: boolean },
+): Admission {
   return async (ticket, wait) => {
     // Being first is not enough, because the ticket may be first out of turn.
     const { session, request } = ticket;
     const registry = registries.get(session) ?? new Registry<WaitingCandidates>();
     registries.set(session, registry);
     const verdict = await registry.use(
-      line.prefix,
-      () => new WaitingCandidates(() => request.views.view(line), session.leaseId),
+      waitQueue.prefix,
+      () => new WaitingCandidates(() => request.views.view(waitQueue), session.leaseId),
       (candidates) => {
         wait.waitReason = () => describeWait(ticket, candidates.state);
         return candidates.verdictOn(ticket, { mayYield, signal: wait.ended });
@@ -31,7 +34,7 @@ export function candidateAdmission(line: Line, { mayYield }: { readonly mayYield
   };
 }
 
-function describeWait({ key, createRevision, session }: Ticket, { tickets }: LineState): string {
+function describeWait({ key, createRevision, session }: Ticket, { tickets }: WaitQueueState): string {
   const [oldest] = tickets;
   const position = positionOf(tickets, key, createRevision);
   if (!oldest || position === 0) return '';

@@ -10,8 +10,8 @@ import { Acquirer } from '../core/hold/acquirer.js';
 import type { ClientContext } from '../core/context/client-context.js';
 import { handledOnClose } from '../core/context/handled-on-close.js';
 import { observe } from '../core/context/observe.js';
-import type { Line } from '../core/wait-queue/wait-queue.js';
-import { lineOf } from '../core/wait-queue/kinds.js';
+import type { WaitQueue } from '../core/wait-queue/wait-queue.js';
+import { waitQueueOf } from '../core/wait-queue/kinds.js';
 import { readTicket, type TicketInfo } from '../core/wait-queue/ticket-value.js';
 import { candidateAdmission } from './admission.js';
 import { type CandidateFormat, candidateSpec, checkValue, namedFormat, pathFormat } from './candidacy.js';
@@ -76,21 +76,21 @@ export interface Observation {
  * also the same.
  */
 export class Election {
-  readonly #connection: ClientContext;
-  readonly #line: Line;
+  readonly #client: ClientContext;
+  readonly #waitQueue: WaitQueue;
   readonly #format: CandidateFormat;
   readonly #acquirer: Acquirer;
 
   /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name */
-  constructor(connection: ClientContext, place: Place) {
-    this.#connection = connection;
-    this.#line = lineOf(connection.namespace, 'election', place);
+  constructor(client: ClientContext, place: Place) {
+    this.#client = client;
+    this.#waitQueue = waitQueueOf(client.namespace, 'election', place);
     this.#format = typeof place === 'string' ? namedFormat : pathFormat;
-    this.#acquirer = new Acquirer(connection, {
-      lines: [this.#line],
-      title: this.#line.title,
+    this.#acquirer = new Acquirer(client, {
+      waitQueues: [this.#waitQueue],
+      title: this.#waitQueue.title,
       lock: { kind: 'election', name: placeName(place) },
-      admission: candidateAdmission(this.#line, { mayYield: this.#format === namedFormat }),
+      admission: candidateAdmission(this.#waitQueue, { mayYield: this.#format === namedFormat }),
     });
   }
 
@@ -112,16 +112,16 @@ export class Election {
    * @throws SessionLostError, ClosedError, AuthError
    */
   async campaign(value: string, options: CampaignOptions = {}): Promise<Leadership> {
-    checkOptions(options, ['priority', 'timeoutMs', 'signal'], `${this.#line.title}: campaign`);
+    checkOptions(options, ['priority', 'timeoutMs', 'signal'], `${this.#waitQueue.title}: campaign`);
     const { priority, ...wait } = options;
     const candidacy = {
       format: this.#format,
-      value: checkValue(value, this.#line.title),
+      value: checkValue(value, this.#waitQueue.title),
       priority: priority === undefined ? undefined : this.#checkPriority(priority),
-      since: this.#connection.runtime.wallNow(),
+      since: this.#client.runtime.wallNow(),
     };
     const spec = candidateSpec(candidacy);
-    return this.#acquirer.acquire(spec, wait, (grant) => new Leadership(grant, this.#line, candidacy));
+    return this.#acquirer.acquire(spec, wait, (grant) => new Leadership(grant, this.#waitQueue, candidacy));
   }
 
   /**
@@ -142,8 +142,8 @@ export class Election {
   lead(work: (leadership: Leadership) => unknown, options: LeadOptions = {}): Promise<void> {
     const campaign = (value: string, wait: CampaignOptions): Promise<Leadership> =>
       this.campaign(value, wait);
-    const leading = lead(this.#connection, { title: this.#line.title, campaign }, work, options);
-    return handledOnClose(this.#connection, leading);
+    const leading = lead(this.#client, { title: this.#waitQueue.title, campaign }, work, options);
+    return handledOnClose(this.#client, leading);
   }
 
   /**
@@ -159,9 +159,9 @@ export class Election {
   /** The signature without options, for use as a callback. @hidden */
   leader(): Promise<Leader | undefined>;
   async leader(options?: AbortOptions): Promise<Leader | undefined> {
-    this.#connection.closing.throwIfAborted();
-    const oldest = get(prefix(this.#line.prefix), { sort: ['create', 'ascend'], limit: 1 });
-    const { kvs } = await this.#connection.store.do(oldest, { signal: signalOf(options, 'election.leader') });
+    this.#client.closing.throwIfAborted();
+    const oldest = get(prefix(this.#waitQueue.prefix), { sort: ['create', 'ascend'], limit: 1 });
+    const { kvs } = await this.#client.store.do(oldest, { signal: signalOf(options, 'election.leader') });
     return kvs[0] && this.#leaderOf(kvs[0]);
   }
 
@@ -196,10 +196,10 @@ export class Election {
   async *observe(
     options: { readonly signal?: AbortSignal | undefined } = {},
   ): AsyncGenerator<Observation, void, undefined> {
-    const { range, title } = this.#line;
+    const { range, title } = this.#waitQueue;
     let last: Observation | undefined;
-    for await (const { kvs, revision } of observe(this.#connection, range, options, `${title}: observe`)) {
-      const [ticket] = this.#line.stateOf(revision, kvs).tickets;
+    for await (const { kvs, revision } of observe(this.#client, range, options, `${title}: observe`)) {
+      const [ticket] = this.#waitQueue.stateOf(revision, kvs).tickets;
       const leader = ticket && this.#leaderOf(ticket);
       // A leader also uses its ticket to send messages to waiting candidates. Observers ignore those updates.
       const hasChanged = leader?.key !== last?.leader?.key || leader?.value !== last?.leader?.value;
@@ -220,7 +220,7 @@ export class Election {
 
   #checkPriority(priority: number): number {
     if (this.#format !== namedFormat)
-      throw new TypeError(`${this.#line.title}: priority is not supported with { path }`);
+      throw new TypeError(`${this.#waitQueue.title}: priority is not supported with { path }`);
     checkNumber(priority, 'priority');
     if (!Number.isFinite(priority)) throw new RangeError('priority must be finite');
     return priority;

@@ -27,16 +27,16 @@ export interface Campaigner {
 
 /** Implements `Election.lead`. */
 export async function lead(
-  connection: ClientContext,
+  client: ClientContext,
   election: Campaigner,
   work: (leadership: Leadership) => unknown,
   options: LeadOptions,
 ): Promise<void> {
   const title = `${election.title}: lead`;
   checkOptions(options, knownOptions, title);
-  const { priority, value = connection.options.holder.name, ...others } = options;
+  const { priority, value = client.options.holder.name, ...others } = options;
   checkWheneverHeld(work, others, 'lead');
   const acquire = (signal: AbortSignal): Promise<Leadership> =>
     election.campaign(value, { signal, ...(priority !== undefined && { priority }) });
-  await wheneverHeld(connection, { title, acquire, work }, others);
+  await wheneverHeld(client, { title, acquire, work }, others);
 }

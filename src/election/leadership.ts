@@ -6,7 +6,7 @@ import { warnOfIgnoredOptions } from '../base/ignored-options.js';
 import { Wait, type WaitOptions } from '../base/wait.js';
 import type { Grant } from '../core/hold/grant.js';
 import { Hold } from '../core/hold/hold.js';
-import type { Line } from '../core/wait-queue/wait-queue.js';
+import type { WaitQueue } from '../core/wait-queue/wait-queue.js';
 import { TicketWriter } from '../core/wait-queue/ticket-writer.js';
 import { retry } from '../store/request/retry.js';
 import { type Candidacy, checkValue, namedFormat } from './candidacy.js';
@@ -15,7 +15,7 @@ import { appointSuccessor } from './transfer.js';
 
 /** The hold that represents leadership of an election. */
 export class Leadership extends Hold {
-  readonly #line: Line;
+  readonly #waitQueue: WaitQueue;
   readonly #candidacy: Candidacy;
   readonly #rewriter: TicketWriter;
   readonly #writes = new asyncMutex.Mutex();
@@ -30,12 +30,12 @@ export class Leadership extends Hold {
   #successor: string | undefined;
 
   /** @internal */
-  constructor(grant: Grant, line: Line, candidacy: Candidacy) {
+  constructor(grant: Grant, waitQueue: WaitQueue, candidacy: Candidacy) {
     super(grant);
     this.proclaim = boundMethod(this, 'proclaim');
     this.resign = boundMethod(this, 'resign');
     this.transferTo = boundMethod(this, 'transferTo');
-    this.#line = line;
+    this.#waitQueue = waitQueue;
     this.#candidacy = candidacy;
     this.#value = candidacy.value;
     this.#rewriter = new TicketWriter(grant.ticket);
@@ -58,7 +58,7 @@ export class Leadership extends Hold {
   proclaim(value: string): Promise<void>;
   async proclaim(value: string, ignored?: unknown): Promise<void> {
     warnOfIgnoredOptions(ignored, 'leadership.proclaim');
-    checkValue(value, this.#line.title);
+    checkValue(value, this.#waitQueue.title);
     this.assertActive();
     this.#pendingValues.push(value);
     try {
@@ -143,7 +143,7 @@ export class Leadership extends Hold {
       throw this.ended.reason;
     };
     try {
-      await appointSuccessor({ ticket, line: this.#line, request, gone }, key, wait);
+      await appointSuccessor({ ticket, waitQueue: this.#waitQueue, request, gone }, key, wait);
       this.#successor = candidateId(key);
     } catch (error) {
       if (this.#transferTo !== undefined) ticket.session.runInBackground(this.#withdraw());

@@ -1,7 +1,7 @@
 import { toText } from '../base/bytes.js';
 import { isConclaveError, NotFoundError, ResourceExhaustedError } from '../base/errors.js';
 import { raceSignal, type Wait } from '../base/wait.js';
-import type { Line, LineState } from '../core/wait-queue/wait-queue.js';
+import type { WaitQueue, WaitQueueState } from '../core/wait-queue/wait-queue.js';
 import { contentOf, withFields } from '../core/wait-queue/ticket-value.js';
 import type { Ticket } from '../core/wait-queue/ticket.js';
 import { compare, get, put } from '../store/model/operations.js';
@@ -13,7 +13,7 @@ import { candidateId, rankOf } from './order.js';
 /** The leader, as a transfer needs it. */
 export interface Transferor {
   readonly ticket: Ticket;
-  readonly line: Line;
+  readonly waitQueue: WaitQueue;
   /** Records on the leader's ticket that the other candidates should yield to the ticket with this key. */
   request(key: string): Promise<void>;
   /** Reports that the leader's ticket no longer exists. */
@@ -28,13 +28,13 @@ export interface Transferor {
  * @throws NotFoundError if the candidate is not waiting; the abort reason of `wait`
  */
 export async function appointSuccessor(leader: Transferor, key: string, wait: Wait): Promise<void> {
-  const { ticket, line } = leader;
+  const { ticket, waitQueue } = leader;
   const id = candidateId(key);
   let requested: string | undefined;
   while (true) {
     const { leads, target, isNext } = await untilStep(leader, { id, requested }, wait);
     if (!leads) leader.gone();
-    if (!target) throw new NotFoundError(`candidate ${key} is not waiting in ${line.title}`);
+    if (!target) throw new NotFoundError(`candidate ${key} is not waiting in ${waitQueue.title}`);
     if (wait.immediate && !isNext) throw wait.timeout();
     // Released versions recognize the target only by its current key.
     if (toText(target.key) !== requested) await wait.race(leader.request((requested = toText(target.key))));
@@ -55,21 +55,21 @@ interface Progress {
 
 /** Waits for a state in which the transfer can take its next step or must fail. */
 async function untilStep(
-  { ticket, line }: Transferor,
+  { ticket, waitQueue }: Transferor,
   { id, requested }: { readonly id: string; readonly requested: string | undefined },
   { signal }: Wait,
 ): Promise<Progress> {
   const { views } = ticket.request;
   let progress: Progress = { leads: false, target: undefined, isNext: false };
-  const canProceed = ({ tickets }: LineState): boolean => {
+  const canProceed = ({ tickets }: WaitQueueState): boolean => {
     const leads = tickets[0]?.createRevision === ticket.createRevision;
     const target = tickets.find((each, position) => position > 0 && rankOf(each).id === id);
     progress = { leads, target, isNext: target === tickets[1] };
     return !leads || !target || progress.isNext || toText(target.key) !== requested;
   };
-  const read = (): Promise<LineState> => raceSignal(views.readCurrent(line), signal);
+  const read = (): Promise<WaitQueueState> => raceSignal(views.readCurrent(waitQueue), signal);
   const now = await retry(ticket.session.options.runtime, read, whileUnavailable(signal));
-  if (!canProceed(now)) await views.view(line).until(now, canProceed, signal);
+  if (!canProceed(now)) await views.view(waitQueue).until(now, canProceed, signal);
   return progress;
 }
 

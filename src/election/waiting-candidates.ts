@@ -1,8 +1,8 @@
 import { toText } from '../base/bytes.js';
 import { Cancellation, type Signal } from '../base/cancellation.js';
 import { raceSignal } from '../base/wait.js';
-import type { LineView } from '../core/wait-queue/view.js';
-import { type LineState, positionOf, unread } from '../core/wait-queue/wait-queue.js';
+import type { WaitQueueView } from '../core/wait-queue/view.js';
+import { type WaitQueueState, positionOf, unread } from '../core/wait-queue/wait-queue.js';
 import type { Ticket } from '../core/wait-queue/ticket.js';
 import type { KeyValue } from '../store/model/results.js';
 import { type Order, orderOf } from './order.js';
@@ -22,21 +22,21 @@ interface Waiter {
  * those that have something to do are woken.
  */
 export class WaitingCandidates {
-  readonly #view: () => LineView;
+  readonly #view: () => WaitQueueView;
   readonly #leaseId: bigint;
   /** The waiters, by the keys of their tickets. */
   readonly #waiters = new Map<string, Waiter>();
   #watching: Cancellation | undefined;
-  #state: LineState = unread;
+  #state: WaitQueueState = unread;
   #order: Order = orderOf([], 0n);
 
-  constructor(view: () => LineView, leaseId: bigint) {
+  constructor(view: () => WaitQueueView, leaseId: bigint) {
     this.#view = view;
     this.#leaseId = leaseId;
   }
 
   /** The latest known state of the wait queue. */
-  get state(): LineState {
+  get state(): WaitQueueState {
     return this.#state;
   }
 
@@ -66,7 +66,7 @@ export class WaitingCandidates {
 
   async #watch(): Promise<void> {
     const watching = (this.#watching = new Cancellation());
-    const onState = (state: LineState): boolean => {
+    const onState = (state: WaitQueueState): boolean => {
       this.#advance(state);
       return false;
     };
@@ -84,7 +84,7 @@ export class WaitingCandidates {
     this.#watching = undefined;
   }
 
-  #advance(state: LineState): void {
+  #advance(state: WaitQueueState): void {
     const { revision, tickets, changes } = state;
     if (revision <= this.#state.revision) return;
     const events = changes && changes.since <= this.#state.revision ? changes.events : undefined;

@@ -50,7 +50,7 @@ export async function yieldTicket(ticket: Ticket, seen: Seen): Promise<Ticket> {
 /** @returns undefined if neither ticket exists */
 async function exchange(ticket: Ticket, nextKey: string, seen: Seen): Promise<Ticket | undefined> {
   const { session, request, key } = ticket;
-  const strategy = readStrategyOf({ ...request, reads: 'short line' });
+  const strategy = readStrategyOf({ ...request, reads: 'all if short' });
   const writes = [
     remove(key),
     ticket.removeRequest(),
@@ -59,10 +59,15 @@ async function exchange(ticket: Ticket, nextKey: string, seen: Seen): Promise<Ti
   const { succeeded, header, responses } = await session.store.commit(
     txn({
       if: [compare.modRevision(key, '=', seen.mine.modRevision)],
-      then: [...writes, ...strategy.readsOnCreate(request.lines, [nextKey])],
-      else: readsOf(request.lines),
+      then: [...writes, ...strategy.readsOnCreate(request.waitQueues, [nextKey])],
+      else: readsOf(request.waitQueues),
     }),
-    { timeoutMs: session.requestTimeoutMs, signal: session.signal, apart: request.lines, isUrgent: true },
+    {
+      timeoutMs: session.requestTimeoutMs,
+      signal: session.signal,
+      apart: request.waitQueues,
+      isUrgent: true,
+    },
   );
   session.options.runtime.probe('ticket.requeued');
   const reads = { revision: header.revision, results: responses.slice(succeeded ? writes.length : 0) };

@@ -6,9 +6,9 @@ import type { Grant } from '../core/hold/grant.js';
 import type { ClientContext } from '../core/context/client-context.js';
 import { Hold } from '../core/hold/hold.js';
 import { Lock } from './lock.js';
-import type { Line } from '../core/wait-queue/wait-queue.js';
+import type { WaitQueue } from '../core/wait-queue/wait-queue.js';
 import { exclusive } from '../core/wait-queue/ticket-spec.js';
-import { lockLine, mutexState, type MutexState } from './mutex.js';
+import { lockWaitQueue, mutexState, type MutexState } from './mutex.js';
 import type { LockOptions } from './options.js';
 
 /** Each name needs two operations, and etcd allows 128 per transaction. */
@@ -36,16 +36,16 @@ export type MultiLockState = ReadonlyMap<string, MutexState>;
  * each of them.
  */
 export class MultiLock extends Lock<MultiHold> {
-  readonly #mutexes: readonly { readonly name: string; readonly line: Line }[];
+  readonly #mutexes: readonly { readonly name: string; readonly waitQueue: WaitQueue }[];
 
   /** @internal Performs no I/O. @throws TypeError, RangeError for invalid names or options */
-  constructor(connection: ClientContext, places: readonly Place[], options: LockOptions = {}) {
+  constructor(client: ClientContext, places: readonly Place[], options: LockOptions = {}) {
     if (!Array.isArray(places) || places.length === 0)
       throw new TypeError('a multi-lock requires a non-empty array of names');
     const byPrefix = new Map(
       places.map((place: Place) => {
-        const line = lockLine(connection, place, options);
-        return [line.prefix, { line, name: placeName(place) }] as const;
+        const waitQueue = lockWaitQueue(client, place, options);
+        return [waitQueue.prefix, { waitQueue, name: placeName(place) }] as const;
       }),
     );
     const prefixes = [...byPrefix.keys()].sort();
@@ -58,16 +58,16 @@ export class MultiLock extends Lock<MultiHold> {
     const nested = prefixes.find((prefix, i) => i > 0 && prefix.startsWith(prefixes[i - 1] ?? prefix));
     if (nested !== undefined)
       throw new TypeError(`${nested} is nested inside another key prefix of the same multi-lock`);
-    const lines = [...byPrefix.values()];
-    const names = lines.map(({ name }) => name);
-    const acquirer = new Acquirer(connection, {
-      lines: lines.map(({ line }) => line),
+    const waitQueues = [...byPrefix.values()];
+    const names = waitQueues.map(({ name }) => name);
+    const acquirer = new Acquirer(client, {
+      waitQueues: waitQueues.map(({ waitQueue }) => waitQueue),
       title: `multi-lock ${JSON.stringify(names)}`,
       lock: { kind: 'multiLock', name: names.join(', ') },
       isReentrant: options.reentrant ?? false,
     });
     super(acquirer, exclusive, (grant) => new MultiHold(grant));
-    this.#mutexes = lines;
+    this.#mutexes = waitQueues;
   }
 
   /**
@@ -82,7 +82,7 @@ export class MultiLock extends Lock<MultiHold> {
   async inspect(options?: AbortOptions): Promise<MultiLockState> {
     const states = await abortableRead(options, 'multiLock.inspect', () => this.acquirer.read());
     return serializableMap(
-      new Map(this.#mutexes.map(({ name, line }, i) => [name, mutexState(line, states[i])])),
+      new Map(this.#mutexes.map(({ name, waitQueue }, i) => [name, mutexState(waitQueue, states[i])])),
     );
   }
 }

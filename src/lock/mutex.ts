@@ -7,8 +7,8 @@ import type { ClientContext } from '../core/context/client-context.js';
 import type { Grant } from '../core/hold/grant.js';
 import { exclusive } from '../core/wait-queue/ticket-spec.js';
 import { Hold } from '../core/hold/hold.js';
-import { type Line, type LineState, unread } from '../core/wait-queue/wait-queue.js';
-import { lineOf } from '../core/wait-queue/kinds.js';
+import { type WaitQueue, type WaitQueueState, unread } from '../core/wait-queue/wait-queue.js';
+import { waitQueueOf } from '../core/wait-queue/kinds.js';
 import { LockDelay } from '../core/wait-queue/lock-delay.js';
 import { readTicket, type TicketInfo } from '../core/wait-queue/ticket-value.js';
 import { Lock } from './lock.js';
@@ -60,21 +60,21 @@ export interface LockDelayInfo {
  * difference is that a waiter whose ticket is gone is never granted the lock (etcd #11456).
  */
 export class Mutex extends Lock<Hold> {
-  readonly #line: Line;
+  readonly #waitQueue: WaitQueue;
 
   /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name or option */
-  constructor(connection: ClientContext, place: Place, options: LockOptions = {}) {
-    const line = lockLine(connection, place, options);
+  constructor(client: ClientContext, place: Place, options: LockOptions = {}) {
+    const waitQueue = lockWaitQueue(client, place, options);
     const { reentrant = false } = options;
-    const acquirer = new Acquirer(connection, {
-      lines: [line],
-      title: line.title,
+    const acquirer = new Acquirer(client, {
+      waitQueues: [waitQueue],
+      title: waitQueue.title,
       lock: { kind: 'mutex', name: placeName(place) },
       queuesLocally: 'until released',
       isReentrant: reentrant,
     });
     super(acquirer, exclusive, holdOf);
-    this.#line = line;
+    this.#waitQueue = waitQueue;
   }
 
   /**
@@ -88,13 +88,16 @@ export class Mutex extends Lock<Hold> {
   inspect(): Promise<MutexState>;
   async inspect(options?: AbortOptions): Promise<MutexState> {
     const [state] = await abortableRead(options, 'mutex.inspect', () => this.acquirer.read());
-    return mutexState(this.#line, state);
+    return mutexState(this.#waitQueue, state);
   }
 }
 
 const holdOf = (grant: Grant): Hold => new Hold(grant);
 
-export function mutexState({ delay }: Line, { revision, tickets, settings }: LineState = unread): MutexState {
+export function mutexState(
+  { delay }: WaitQueue,
+  { revision, tickets, settings }: WaitQueueState = unread,
+): MutexState {
   const [holder, ...waiters] = tickets.map(readTicket);
   const marker = delay?.markerIn(settings);
   if (!marker || toText(marker.value) === holder?.key) return serializable({ revision, holder, waiters });
@@ -107,14 +110,14 @@ export function mutexState({ delay }: Line, { revision, tickets, settings }: Lin
  *
  * @throws TypeError, RangeError for an invalid name or option
  */
-export function lockLine(
+export function lockWaitQueue(
   { namespace, runtime, lockDelayClock }: ClientContext,
   place: Place,
   options: LockOptions,
-): Line {
-  const line = lineOf(namespace, 'mutex', place);
-  const { lockDelayMs } = checkLockOptions(options, line.title);
-  if (lockDelayMs === undefined) return line;
-  const delay = new LockDelay(runtime, delayKey(namespace, line.prefix), lockDelayMs, lockDelayClock);
-  return lineOf(namespace, 'mutex', place, { delay });
+): WaitQueue {
+  const waitQueue = waitQueueOf(namespace, 'mutex', place);
+  const { lockDelayMs } = checkLockOptions(options, waitQueue.title);
+  if (lockDelayMs === undefined) return waitQueue;
+  const delay = new LockDelay(runtime, delayKey(namespace, waitQueue.prefix), lockDelayMs, lockDelayClock);
+  return waitQueueOf(namespace, 'mutex', place, { delay });
 }

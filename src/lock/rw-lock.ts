@@ -10,10 +10,10 @@ import { Acquirer } from '../core/hold/acquirer.js';
 import type { ClientContext } from '../core/context/client-context.js';
 import { type TicketSpec, ticketSpec } from '../core/wait-queue/ticket-spec.js';
 import { Hold } from '../core/hold/hold.js';
-import { lineOf } from '../core/wait-queue/kinds.js';
+import { waitQueueOf } from '../core/wait-queue/kinds.js';
 import { TicketWriter } from '../core/wait-queue/ticket-writer.js';
 import { divide, readersShare } from '../core/wait-queue/rules.js';
-import { takeTicketIf } from '../core/wait-queue/create-ticket.js';
+import { createTicketIf } from '../core/wait-queue/create-ticket.js';
 import { encodeTicket, readTicket, type TicketInfo } from '../core/wait-queue/ticket-value.js';
 import { Ticket } from '../core/wait-queue/ticket.js';
 import { Lock } from './lock.js';
@@ -57,13 +57,13 @@ export class RwLock {
   readonly #acquirer: Acquirer;
 
   /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name or option */
-  constructor(connection: ClientContext, place: Place, options: ReentrantOptions = {}) {
-    const line = lineOf(connection.namespace, 'rwLock', place);
-    checkOptions(options, ['reentrant'], line.title);
-    checkReentrant(options, line.title);
-    this.#acquirer = new Acquirer(connection, {
-      lines: [line],
-      title: line.title,
+  constructor(client: ClientContext, place: Place, options: ReentrantOptions = {}) {
+    const waitQueue = waitQueueOf(client.namespace, 'rwLock', place);
+    checkOptions(options, ['reentrant'], waitQueue.title);
+    checkReentrant(options, waitQueue.title);
+    this.#acquirer = new Acquirer(client, {
+      waitQueues: [waitQueue],
+      title: waitQueue.title,
       lock: { kind: 'rwLock', name: placeName(place) },
       queuesLocally: 'until granted',
       isReentrant: options.reentrant ?? false,
@@ -162,13 +162,13 @@ export class ReadHold extends Hold {
  * Exchanges a reader's ticket for a new writer's ticket. Upgrading in place would be unsafe: a guard that
  * checks for newer tickets cannot detect that a writer left and thereby admitted a reader behind it.
  */
-async function exchangeIfAlone(ticket: Ticket): ReturnType<typeof takeTicketIf> {
+async function exchangeIfAlone(ticket: Ticket): ReturnType<typeof createTicketIf> {
   const { session, request, entries, key } = ticket;
-  return takeTicketIf(
-    { ...request, spec: writing, reads: 'line' },
+  return createTicketIf(
+    { ...request, spec: writing, reads: 'all' },
     {
       signal: session.signal,
-      if: [...ticket.guards(), ...entries.flatMap(({ line }) => line.isOnly(key))],
+      if: [...ticket.guards(), ...entries.flatMap(({ waitQueue }) => waitQueue.onlyTicketConditions(key))],
       then: [remove(key), ticket.removeRequest()],
     },
   );

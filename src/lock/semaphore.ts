@@ -10,8 +10,8 @@ import { writeInOrder } from '../core/commit/write-in-order.js';
 import type { ClientContext } from '../core/context/client-context.js';
 import { type TicketSpec, ticketSpec } from '../core/wait-queue/ticket-spec.js';
 import { Hold } from '../core/hold/hold.js';
-import type { Line, LineState } from '../core/wait-queue/wait-queue.js';
-import { lineOf } from '../core/wait-queue/kinds.js';
+import type { WaitQueue, WaitQueueState } from '../core/wait-queue/wait-queue.js';
+import { waitQueueOf } from '../core/wait-queue/kinds.js';
 import { commitExactlyOnceAcrossSessions } from '../core/commit/exactly-once.js';
 import {
   dividePermits,
@@ -77,25 +77,25 @@ export interface SemaphoreState {
  * with `hold.guard()` instead of comparing against the highest token seen.
  */
 export class Semaphore {
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   readonly #limit: number | undefined;
-  readonly #line: Line;
+  readonly #waitQueue: WaitQueue;
   readonly #limitKey: string;
   readonly #acquirer: Acquirer;
 
   /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name or limit */
-  constructor(connection: ClientContext, place: Place, options: SemaphoreOptions = {}) {
-    const { prefix, title } = lineOf(connection.namespace, 'semaphore', place);
+  constructor(client: ClientContext, place: Place, options: SemaphoreOptions = {}) {
+    const { prefix, title } = waitQueueOf(client.namespace, 'semaphore', place);
     checkOptions(options, ['limit'], title);
-    this.#connection = connection;
+    this.#client = client;
     this.#limit = options.limit === undefined ? undefined : checkIntegerRange(options.limit, 'limit');
     this.#limitKey = `${prefix}limit`;
-    this.#line = lineOf(connection.namespace, 'semaphore', place, {
+    this.#waitQueue = waitQueueOf(client.namespace, 'semaphore', place, {
       opsToEnter: (ticket) => this.#entering(ticket),
       rejection: (state) => this.#rejection(state),
     });
-    this.#acquirer = new Acquirer(connection, {
-      lines: [this.#line],
+    this.#acquirer = new Acquirer(client, {
+      waitQueues: [this.#waitQueue],
       title,
       lock: { kind: 'semaphore', name: placeName(place) },
       queuesLocally: 'until granted',
@@ -157,9 +157,9 @@ export class Semaphore {
   resize(limit: number): Promise<void>;
   async resize(limit: number, options?: AbortOptions): Promise<void> {
     checkIntegerRange(limit, 'limit');
-    const what = `${this.#line.title}: resize`;
+    const what = `${this.#waitQueue.title}: resize`;
     const call = { key: this.#limitKey, what, signal: signalOf(options, 'semaphore.resize') };
-    return writeInOrder(this.#connection, call, async ({ signal }) => {
+    return writeInOrder(this.#client, call, async ({ signal }) => {
       while (!(await this.#tryResize(limit, signal)));
     });
   }
@@ -191,8 +191,8 @@ export class Semaphore {
 
   /** @returns false if another client changed the limit concurrently */
   async #tryResize(limit: number, signal: AbortSignal): Promise<boolean> {
-    const { header, kvs } = await this.#connection.store.get(prefix(this.#line.prefix), { signal });
-    const state = this.#line.stateOf(header.revision, kvs);
+    const { header, kvs } = await this.#client.store.get(prefix(this.#waitQueue.prefix), { signal });
+    const state = this.#waitQueue.stateOf(header.revision, kvs);
     const before = limitIn(state.settings);
     const limitKey = compare.modRevision(this.#limitKey, '=', limitRevisionIn(state.settings));
     // Record for `inspect` how many permits may be in use beyond the new limit.
@@ -200,10 +200,10 @@ export class Semaphore {
     const maxInUse = before === undefined || used === Infinity ? limit : Math.max(before, used);
     const settings = [
       put(this.#limitKey, String(limit)),
-      put(this.#line.prefix + limitBefore, String(maxInUse)),
+      put(this.#waitQueue.prefix + limitBefore, String(maxInUse)),
     ];
     const { isDone } = await commitExactlyOnceAcrossSessions(
-      this.#connection,
+      this.#client,
       { if: [limitKey], then: settings },
       signal,
     );
@@ -222,8 +222,8 @@ export class Semaphore {
     return [txn({ if: [compare.value(this.#limitKey, '=', limit)], then: [ticket], else: [first] })];
   }
 
-  #rejection({ settings }: LineState): ConflictError | undefined {
-    const { title } = this.#line;
+  #rejection({ settings }: WaitQueueState): ConflictError | undefined {
+    const { title } = this.#waitQueue;
     const stored = limitIn(settings);
     if (stored === undefined)
       return new ConflictError(`${title} has no limit yet. Pass the limit option, or call resize().`);
@@ -240,7 +240,7 @@ export class Semaphore {
   }
 
   #permitOptions<Options extends PermitOptions>(options: Options): Options & { readonly permits: number } {
-    checkOptions(options, ['permits', 'timeoutMs', 'signal'], this.#line.title);
+    checkOptions(options, ['permits', 'timeoutMs', 'signal'], this.#waitQueue.title);
     const { permits = 1 } = options;
     checkIntegerRange(permits, 'permits');
     if (this.#limit !== undefined && permits > this.#limit) {

@@ -7,7 +7,7 @@ import type { ClientContext } from '../core/context/client-context.js';
 import { commitExactlyOnceAcrossSessions, removeExactlyOnce } from '../core/commit/exactly-once.js';
 import { handledOnClose } from '../core/context/handled-on-close.js';
 import type { Hold } from '../core/hold/hold.js';
-import { perConnection } from '../core/context/per-client.js';
+import { perClient } from '../core/context/per-client.js';
 import { writeInOrder } from '../core/commit/write-in-order.js';
 import { encodeTicket } from '../core/wait-queue/ticket-value.js';
 import { compare, put } from '../store/model/operations.js';
@@ -70,7 +70,7 @@ export interface FlowJob<Input, Id extends JobId = string> extends FlowOptions<I
 }
 
 /** The object that serves the pending `receive` calls, by queue and options. */
-const receivers = perConnection<Queue>();
+const receivers = perClient<Queue>();
 
 /**
  * A job queue with workers in any number of processes. Each job runs on one worker at a time until a worker
@@ -101,7 +101,7 @@ const receivers = perConnection<Queue>();
 export class Queue<T = unknown> {
   /** The dead-letter queue. Use it to list, retry or drop the jobs that failed permanently. */
   readonly deadLetters: DeadLetters;
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   readonly #context: QueueContext;
   readonly #options: CheckedQueueOptions;
   readonly #producer: Producer;
@@ -117,14 +117,14 @@ export class Queue<T = unknown> {
   }
 
   /** @internal Performs no I/O. @throws TypeError or RangeError for an invalid name or option */
-  constructor(connection: ClientContext, name: string, options: QueueOptions = {}) {
-    const layout = new QueueLayout(connection.namespace, name);
-    this.#connection = connection;
+  constructor(client: ClientContext, name: string, options: QueueOptions = {}) {
+    const layout = new QueueLayout(client.namespace, name);
+    this.#client = client;
     this.#options = checkQueueOptions(options, layout.title);
-    this.#context = { connection, layout, retention: Retention.of(connection, this.#options.keepMs) };
+    this.#context = { client, layout, retention: Retention.of(client, this.#options.keepMs) };
     this.#groups = new GroupPromotion(this.#context, this.#options.groupConcurrency);
     const onGroup = (group: string | undefined): void => this.#afterWrite(group);
-    const search = new Search(connection.store, layout.ready);
+    const search = new Search(client.store, layout.ready);
     const permits = new Permits(this.#context, this.#options.maxRunning);
     const onJobsLeft = (left: JobsLeft): void => permits.adaptTo(left);
     this.#consumer = new Consumer(this.#context, this.#options, search, { onGroup, onJobsLeft });
@@ -274,7 +274,7 @@ export class Queue<T = unknown> {
 
   #receiveShared(options: WaitOptions): Promise<Delivery<OutputOf<T>>> {
     const { schema, ...settings } = this.#options;
-    return receivers(this.#connection).use(
+    return receivers(this.#client).use(
       JSON.stringify([this.#context.layout.prefix, settings]),
       () => this as Queue,
       async (shared) => {
@@ -304,9 +304,9 @@ export class Queue<T = unknown> {
 
   async #receive(options: WaitOptions, worker: WorkerSlot | undefined): Promise<Delivery<OutputOf<T>>> {
     const { layout } = this.#context;
-    const wait = Wait.start(this.#connection.runtime, options, `${layout.title}: receive`);
-    wait.abortOn(this.#connection.closing);
-    const keeper = worker?.keepsProcessAlive ? undefined : keepProcessAlive(this.#connection.runtime);
+    const wait = Wait.start(this.#client.runtime, options, `${layout.title}: receive`);
+    wait.abortOn(this.#client.closing);
+    const keeper = worker?.keepsProcessAlive ? undefined : keepProcessAlive(this.#client.runtime);
     const limit = wait.immediate ? this.#limitAttempt(wait) : undefined;
     let endUse = (): void => {};
     try {
@@ -360,7 +360,7 @@ export class Queue<T = unknown> {
     handler: URL | ((delivery: Delivery<OutputOf<T>>) => unknown),
     options: WorkOptions = {},
   ): Promise<void> {
-    return handledOnClose(this.#connection, this.#work(handler, options));
+    return handledOnClose(this.#client, this.#work(handler, options));
   }
 
   async #work(
@@ -395,7 +395,7 @@ export class Queue<T = unknown> {
   workBatches(handler: BatchHandler<OutputOf<T>>, options: BatchWorkOptions = {}): Promise<void> {
     const receive: Receive<OutputOf<T>> = (wait, slot) => this.#receive(wait, slot);
     const working = workBatches(this.#context, receive, handler, options, this.#options.maxRunning);
-    return handledOnClose(this.#connection, working);
+    return handledOnClose(this.#client, working);
   }
 
   /**
@@ -503,11 +503,11 @@ export class Queue<T = unknown> {
   /** The signature without options, for use as a callback. @hidden */
   pause(): Promise<void>;
   async pause(options?: AbortOptions): Promise<void> {
-    const { holder, runtime } = this.#connection.options;
+    const { holder, runtime } = this.#client.options;
     const { paused } = this.#context.layout;
     await this.#writePaused('pause', options, (signal) =>
       commitExactlyOnceAcrossSessions(
-        this.#connection,
+        this.#client,
         {
           if: [compare.createRevision(paused, '=', 0n)],
           then: [put(paused, encodeTicket(holder, runtime.wallNow()))],
@@ -526,10 +526,10 @@ export class Queue<T = unknown> {
   /** The signature without options, for use as a callback. @hidden */
   resume(): Promise<void>;
   async resume(options?: AbortOptions): Promise<void> {
-    const { store } = this.#connection;
+    const { store } = this.#client;
     await this.#writePaused('resume', options, async (signal) => {
       const { kvs } = await store.get(this.#context.layout.paused, { signal });
-      if (kvs[0]) await removeExactlyOnce(this.#connection, kvs[0], signal);
+      if (kvs[0]) await removeExactlyOnce(this.#client, kvs[0], signal);
     });
   }
 
@@ -575,12 +575,12 @@ export class Queue<T = unknown> {
   /** Lists unfinished jobs one page at a time, in queue order. The default state is `ready`. */
   async jobs(options?: JobsOptions<JobInfo['state'] | 'waiting'> & AbortOptions): Promise<JobPage>;
   async jobs(options: JobsOptions<keyof JobsByState> & AbortOptions = {}): Promise<JobPage<unknown>> {
-    this.#connection.closing.throwIfAborted();
+    this.#client.closing.throwIfAborted();
     const what = this.#title('jobs');
     checkOptions(options, ['state', 'group', 'after', 'limit', 'signal'], what);
     const { signal, ...page } = options;
     checkSignal({ signal }, what);
-    return raceSignal(listJobs(this.#connection.store, this.#context.layout, page), signal);
+    return raceSignal(listJobs(this.#client.store, this.#context.layout, page), signal);
   }
 
   /**
@@ -669,7 +669,7 @@ export class Queue<T = unknown> {
    */
   async waitFor<Result extends NotJson<Result>>(id: JobId, options?: WaitOptions): Promise<JobEnd<Result>>;
   async waitFor(id: JobId, options: WaitOptions = {}): Promise<JobEnd> {
-    const keeper = keepProcessAlive(this.#connection.runtime);
+    const keeper = keepProcessAlive(this.#client.runtime);
     try {
       return await waitFor(this.#context, toJobId(id, this.#title('waitFor')), options);
     } finally {
@@ -723,7 +723,7 @@ export class Queue<T = unknown> {
   ): Promise<void> {
     const what = this.#title(method);
     const call = { key: this.#context.layout.paused, what, signal: signalOf(options, what) };
-    await writeInOrder(this.#connection, call, ({ signal }) => write(signal));
+    await writeInOrder(this.#client, call, ({ signal }) => write(signal));
   }
 
   /**
@@ -731,7 +731,7 @@ export class Queue<T = unknown> {
    * a claim can stay unknown until there is space.
    */
   #limitAttempt(wait: Wait): Timer {
-    const { runtime, store } = this.#connection;
+    const { runtime, store } = this.#client;
     const over = new AbortController();
     wait.abortOn(over.signal);
     return runtime.setTimer(

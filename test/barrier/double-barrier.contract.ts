@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Place } from '../../src/index.js';
-import { linePrefix } from '../../src/base/keys.js';
+import { waitQueuePrefix } from '../../src/base/keys.js';
 import { places, Order, Stage, until } from '../lock/stage.js';
 import { outcome } from '../lock/observe.js';
 import type { Backend } from '../store/contract.js';
@@ -11,7 +11,7 @@ export function doubleBarrierContract(start: () => Promise<Backend>): void {
 
   describe.each(places)('a double barrier %s', (_, newPlace) => {
     const at = (parties: number, place: Place = newPlace()) => {
-      const start = linePrefix('conclave', 'double-barrier', place);
+      const start = waitQueuePrefix('conclave', 'double-barrier', place);
       const count = async (): Promise<number> => (await stage.keysBelow(`${start}in/`)).length;
       return {
         one: stage.one.doubleBarrier(place, { parties }),

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { CountDownLatch, Place } from '../../src/index.js';
-import { linePrefix } from '../../src/base/keys.js';
+import { waitQueuePrefix } from '../../src/base/keys.js';
 import { places, Order, Stage } from '../lock/stage.js';
 import { outcome } from '../lock/observe.js';
 import type { Backend } from '../store/contract.js';
@@ -16,7 +16,7 @@ export function latchContract(start: () => Promise<Backend>): void {
     ): { one: CountDownLatch; other: CountDownLatch; start: string } => ({
       one: stage.one.latch(place, { count }),
       other: stage.other.latch(place, { count }),
-      start: linePrefix('conclave', 'latch', place),
+      start: waitQueuePrefix('conclave', 'latch', place),
     });
 
     it('opens for current and later waiters once the count is reached', async () => {

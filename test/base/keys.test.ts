@@ -3,7 +3,7 @@ import {
   checkNamespace,
   decodeName,
   encodeName,
-  linePrefix,
+  waitQueuePrefix,
   type Place,
   sessionKey,
 } from '../../src/base/keys.js';
@@ -18,7 +18,7 @@ describe('names', () => {
   });
 
   it('never make the prefix of one wait queue a prefix of another', () => {
-    const prefixes = ['a', 'a/', 'a/b', 'a%2Fb', 'ab'].map((name) => linePrefix('ns', 'lock', name));
+    const prefixes = ['a', 'a/', 'a/b', 'a%2Fb', 'ab'].map((name) => waitQueuePrefix('ns', 'lock', name));
     for (const one of prefixes)
       for (const other of prefixes) if (one !== other) expect(one.startsWith(other)).toBe(false);
   });
@@ -26,7 +26,7 @@ describe('names', () => {
   it.each(['', 7, null, undefined, {}, { path: '' }, { path: 7 }, 'a\uD800', { path: '\uDFFF' }])(
     'reject %o',
     (place) => {
-      expect(() => linePrefix('ns', 'lock', place as Place)).toThrow(TypeError);
+      expect(() => waitQueuePrefix('ns', 'lock', place as Place)).toThrow(TypeError);
     },
   );
 

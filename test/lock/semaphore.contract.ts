@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Place, Semaphore, SemaphoreOptions, SemaphoreState } from '../../src/index.js';
-import { linePrefix } from '../../src/base/keys.js';
+import { waitQueuePrefix } from '../../src/base/keys.js';
 import type { Backend } from '../store/contract.js';
 import { lockContract } from './lock.contract.js';
 import { outcome } from './observe.js';
@@ -155,7 +155,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
 
         expect(await outcome(stage.one.semaphore(place)[method]())).toMatchObject({ code: 'CONFLICT' });
 
-        expect(await stage.keysBelow(linePrefix('conclave', 'semaphore', place))).toEqual([]);
+        expect(await stage.keysBelow(waitQueuePrefix('conclave', 'semaphore', place))).toEqual([]);
         expect(await stage.one.semaphore(place).inspect()).toMatchObject({ limit: undefined, used: 0 });
       },
     );
@@ -291,6 +291,6 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
     expect(await outcome(semaphore.resize('2' as never))).toBeInstanceOf(TypeError);
     expect(() => stage.one.semaphore('numbers', { limit: '2' as never })).toThrow(TypeError);
     expect(() => stage.one.semaphore('numbers', { permits: 2 } as object)).toThrow(TypeError);
-    expect(await stage.keysBelow(linePrefix('conclave', 'semaphore', 'numbers'))).toEqual([]);
+    expect(await stage.keysBelow(waitQueuePrefix('conclave', 'semaphore', 'numbers'))).toEqual([]);
   });
 }

@@ -10,7 +10,7 @@ import {
   encodeName,
   gateKey,
   idsKey,
-  linePrefix,
+  waitQueuePrefix,
   messageKey,
   proposalPrefix,
   receiptPrefix,
@@ -24,7 +24,7 @@ import { GroupLayout } from '../../src/shared-state/membership/group-layout.js';
 import { ShardsLayout } from '../../src/shared-state/membership/shards-layout.js';
 import { QueueLayout } from '../../src/queue/model/keys.js';
 import { itemName, itemPrefix, nextItemName, priorityKeys } from '../../src/queue/go/recipe-keys.js';
-import { lineOf } from '../../src/core/wait-queue/kinds.js';
+import { waitQueueOf } from '../../src/core/wait-queue/kinds.js';
 import { encodeMessage } from '../../src/core/session/release-message.js';
 import { encodeTicket } from '../../src/core/wait-queue/ticket-value.js';
 import { World } from '../../src/testing/index.js';
@@ -51,21 +51,21 @@ const layout = {
   session: sessionKey('conclave', lease),
   'asked for': messageKey(sessionKey('conclave', lease), 'ask', ticketName(lease, 1)),
   'taken by force': messageKey(sessionKey('conclave', lease), 'forced', ticketName(lease, 1)),
-  "mutex('orders/42')": linePrefix('conclave', 'lock', 'orders/42') + ticketName(lease, 1),
-  "mutex('a b')": linePrefix('conclave', 'lock', 'a b') + ticketName(lease, 2),
-  "mutex({ path: '/l/x' })": linePrefix('conclave', 'lock', { path: '/l/x' }) + ticketName(lease, 3),
-  "rwLock('r')": linePrefix('conclave', 'rw', 'r') + ticketName(lease, 4),
-  "semaphore('s')": lineOf('conclave', 'semaphore', 's').keyOf(ticketName(lease, 5)),
-  'its limit': `${linePrefix('conclave', 'semaphore', 's')}limit`,
-  'its limit before': `${linePrefix('conclave', 'semaphore', 's')}before`,
+  "mutex('orders/42')": waitQueuePrefix('conclave', 'lock', 'orders/42') + ticketName(lease, 1),
+  "mutex('a b')": waitQueuePrefix('conclave', 'lock', 'a b') + ticketName(lease, 2),
+  "mutex({ path: '/l/x' })": waitQueuePrefix('conclave', 'lock', { path: '/l/x' }) + ticketName(lease, 3),
+  "rwLock('r')": waitQueuePrefix('conclave', 'rw', 'r') + ticketName(lease, 4),
+  "semaphore('s')": waitQueueOf('conclave', 'semaphore', 's').keyOf(ticketName(lease, 5)),
+  'its limit': `${waitQueuePrefix('conclave', 'semaphore', 's')}limit`,
+  'its limit before': `${waitQueuePrefix('conclave', 'semaphore', 's')}before`,
   "gate('g')": gateKey('conclave', 'g'),
   "gate({ path: '/g' })": gateKey('conclave', { path: '/g' }),
-  "latch('l')": `${linePrefix('conclave', 'latch', 'l')}count`,
-  'its arrivals': `${linePrefix('conclave', 'latch', 'l')}arrived/host-7`,
+  "latch('l')": `${waitQueuePrefix('conclave', 'latch', 'l')}count`,
+  'its arrivals': `${waitQueuePrefix('conclave', 'latch', 'l')}arrived/host-7`,
   "counter('c')": counterKey('conclave', 'c'),
   "ids('orders/42')": idsKey('conclave', 'orders/42'),
   proposal: `${proposalPrefix(counterKey('conclave', 'c'))}1`,
-  "rateLimiter('api')": linePrefix('conclave', 'rate', 'api') + ticketName(lease, 16),
+  "rateLimiter('api')": waitQueuePrefix('conclave', 'rate', 'api') + ticketName(lease, 16),
   "cyclicBarrier('c')": cyclic.arrivals + ticketName(lease, 6),
   'a party id': cyclic.idMarkers('host/7') + ticketName(lease, 6),
   'its outcomes': cyclic.outcome(42n),
@@ -73,7 +73,7 @@ const layout = {
   'its left': double.withdrawal,
   'leaving it': double.departures(42n) + ticketName(lease, 8),
   'how that ended': double.departureOutcome(42n),
-  'lock delay': delayKey('conclave', linePrefix('conclave', 'lock', 'orders/42')),
+  'lock delay': delayKey('conclave', waitQueuePrefix('conclave', 'lock', 'orders/42')),
   receipt: `${receiptPrefix('conclave', lease)}1`,
   "a job of queue('q')": queue.job(id),
   'it may be taken': queue.ready.lane(5).keyOf(42n, 1, id),
@@ -98,9 +98,9 @@ const layout = {
   'looks after it': queue.maintenance + ticketName(lease, 11),
   'a permit': `${queue.permits}t/${ticketName(lease, 12)}`,
   'tokens of its rate': queue.rate + ticketName(lease, 17),
-  "a member of group('g')": group.lineOf('host/7').keyOf(ticketName(lease, 13)),
+  "a member of group('g')": group.waitQueueOf('host/7').keyOf(ticketName(lease, 13)),
   'the plan of its shards': shards.planKey,
-  'one of its shards': shards.lineOf(3).keyOf(ticketName(lease, 14)),
+  'one of its shards': shards.waitQueueOf(3).keyOf(ticketName(lease, 14)),
   'who would have some': shards.candidates.keyOf(ticketName(lease, 15)),
   "config('limits')": configKey('conclave', 'limits'),
   "config({ path: '/c' })": configKey('conclave', { path: '/c' }),
@@ -370,7 +370,7 @@ it('rejects names and namespaces that would produce wrong keys', () => {
   expect(() => encodeName('')).toThrow(TypeError);
   expect(() => encodeName('\ud800')).toThrow(TypeError);
   expect(() => encodeName('x'.repeat(513))).toThrow(RangeError);
-  expect(() => linePrefix('conclave', 'lock', { path: '' })).toThrow(TypeError);
+  expect(() => waitQueuePrefix('conclave', 'lock', { path: '' })).toThrow(TypeError);
   for (const namespace of ['', '/a', 'a/']) expect(() => checkNamespace(namespace)).toThrow(TypeError);
 });
 

@@ -72,7 +72,7 @@ describe('the transactions of a producer', () => {
     const queue = (await world.client()).queue('q');
     const id = '00000000000000ff';
     await queue.enqueue('first', { id });
-    vi.spyOn(Queue.contextOf(queue).connection.runtime, 'id').mockReturnValueOnce(0xffn);
+    vi.spyOn(Queue.contextOf(queue).client.runtime, 'id').mockReturnValueOnce(0xffn);
 
     const [taken, ...others] = await world.run(queue.enqueueAll(jobs(100, (n) => ({ priority: n % 10 }))));
 
@@ -163,7 +163,7 @@ describe('a producer that has conflicted with another', () => {
   it('keeps the order if etcd was restored to before its latest claim #enqueue-witness', async () => {
     await using world = await World.open();
     const { queue, theirs } = await afterConflict(world);
-    const session = await Queue.contextOf(queue).connection.session();
+    const session = await Queue.contextOf(queue).client.session();
     session.latestClaim = {
       key: 'conclave/queue/q/active/a/1',
       revision: world.revision + 1_000n,

@@ -29,7 +29,7 @@ it.each([
 
 it('after a drain, a handler is killed in time for its job to be returned #process-killed-before-close', async () => {
   await using world = await World.open();
-  const connection = Primitives.connectionOf(await world.client());
+  const connection = Primitives.contextOf(await world.client());
   const kill = vi.fn();
   new Grace(connection, {}).enforce(connection.stopping, kill);
 

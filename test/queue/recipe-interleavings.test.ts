@@ -502,7 +502,7 @@ describe('before any request', () => {
 it('losing a dedicated session rejects the calls that wait in it #queue-36', async () => {
   await using world = await World.open();
   await using one = await player(world);
-  const { connection, session } = await one.connection.withSession(3_000);
+  const { client: connection, session } = await one.connection.withSession(3_000);
   const { RecipeQueue } = await import('../../src/queue/go/recipe-queue.js');
   const waiting = outcome(new RecipeQueue(connection, 'q').dequeue());
   await world.settle();

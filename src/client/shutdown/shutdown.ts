@@ -31,22 +31,22 @@ export function checkShutdownOptions(options: ShutdownOptions, what: string): vo
 
 /** The first stage of a shutdown, in which the client takes no new work but still serves all other calls. */
 export class ClientDrain {
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   #ended = new Cancellation();
   #failure: { readonly error: unknown } | undefined;
 
-  constructor(connection: ClientContext) {
-    this.#connection = connection;
+  constructor(client: ClientContext) {
+    this.#client = client;
   }
 
   /** Starts the drain unless it has started, and makes it wait for `onDrain`. */
   start(onDrain: ShutdownOptions['onDrain']): void {
-    this.#connection.startDrain();
+    this.#client.startDrain();
     if (!onDrain) return;
     // It is too late to keep the client open, but the caller still relies on `onDrain` being awaited.
     if (this.#ended.aborted) this.#ended = new Cancellation();
     const run = async (): Promise<void> => untilServersClose(onDrain());
-    this.#connection.runCallback(run, 'onDrain').catch((error: unknown) => (this.#failure ??= { error }));
+    this.#client.runCallback(run, 'onDrain').catch((error: unknown) => (this.#failure ??= { error }));
   }
 
   /**
@@ -54,18 +54,18 @@ export class ClientDrain {
    * and the call share a turn, because a callback that started in between would be interrupted.
    */
   async finish(timeoutMs: number, close: () => Promise<void>): Promise<void> {
-    const connection = this.#connection;
+    const client = this.#client;
     const ended = this.#ended;
     const timeOut = (): void => {
-      const running = connection.tasks.runningCallbacks();
+      const running = client.tasks.runningCallbacks();
       if (running.length > 0 && !ended.aborted) warn(timeoutMessage(running, timeoutMs));
       ended.abort(undefined);
     };
     const timer =
-      timeoutMs === Infinity ? undefined : connection.runtime.setTimer(timeoutMs, timeOut, { isLimit: true });
+      timeoutMs === Infinity ? undefined : client.runtime.setTimer(timeoutMs, timeOut, { isLimit: true });
     // Check only after waiting, because an `onDrain` may still be added in the turn of this call.
-    do await raceSignal(connection.tasks.untilCallbacksEnd(), ended).catch(() => {});
-    while (!ended.aborted && connection.tasks.runningCallbacks().length > 0);
+    do await raceSignal(client.tasks.untilCallbacksEnd(), ended).catch(() => {});
+    while (!ended.aborted && client.tasks.runningCallbacks().length > 0);
     timer?.cancel();
     ended.abort(undefined);
     return close();

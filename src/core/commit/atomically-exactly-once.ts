@@ -9,18 +9,18 @@ import { commitExactlyOnceAcrossSessions } from './exactly-once.js';
  * the receipt shows whether the writes were applied.
  */
 export function atomicallyExactlyOnce<T>(
-  connection: ClientContext,
+  client: ClientContext,
   body: (txn: Transaction) => T | Promise<T>,
   options: AtomicOptions = {},
 ): Promise<T> {
-  const { store } = connection;
+  const { store } = client;
   const commit: Parameters<typeof runAtomically>[0]['commit'] = async (change, signal) => {
     const parts = {
       if: unchangedCompares(change),
       then: change.writes.map(({ op }) => op),
       else: conflictReads(change),
     };
-    const result = await commitExactlyOnceAcrossSessions(connection, parts, signal);
+    const result = await commitExactlyOnceAcrossSessions(client, parts, signal);
     return result.isDone ? undefined : changedKeys(change, result.responses);
   };
   return runAtomically({ store, commit }, body, options);

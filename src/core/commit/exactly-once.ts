@@ -7,7 +7,7 @@ import { type KeyValue, kvsOf, type OpResult } from '../../store/model/results.j
 import { fastBackoff, retry } from '../../store/request/retry.js';
 import type { ClientContext } from '../context/client-context.js';
 import { commitAndSettle, type SettledCommit } from '../session/commit-and-settle.js';
-import { withRoom } from '../session/lease-pool.js';
+import { withLeaseCapacity } from '../session/lease-pool.js';
 import { readFinalValue } from '../session/read-final-value.js';
 import { type Receipt, staleSlot, type Witness } from '../session/receipts.js';
 import type { Session } from '../session/session.js';
@@ -84,22 +84,22 @@ export async function commitExactlyOnce(
  * @throws any other error that `commitExactlyOnce` throws
  */
 export function commitExactlyOnceAcrossSessions(
-  connection: ClientContext,
+  client: ClientContext,
   request: ExactlyOnceRequest,
   signal: AbortSignal,
 ): Promise<ExactlyOnceResult> {
-  return connection.track(commitAcrossSessions(connection, request, signal));
+  return client.track(commitAcrossSessions(client, request, signal));
 }
 
 async function commitAcrossSessions(
-  connection: ClientContext,
+  client: ClientContext,
   request: ExactlyOnceRequest,
   signal: AbortSignal,
 ): Promise<ExactlyOnceResult> {
   for (;;) {
-    const session = await raceSignal(connection.session(), signal);
+    const session = await raceSignal(client.session(), signal);
     try {
-      return await withRoom(session, { keys: 1, signal }, (owner) =>
+      return await withLeaseCapacity(session, { keys: 1, signal }, (owner) =>
         commitExactlyOnce(owner, request, signal),
       );
     } catch (error) {
@@ -162,17 +162,17 @@ export interface Removal {
  * @throws the same errors as `commitExactlyOnceAcrossSessions`
  */
 export async function removeAllExactlyOnce(
-  connection: ClientContext,
+  client: ClientContext,
   removal: Removal,
   signal: AbortSignal,
 ): Promise<boolean> {
   try {
-    const { isDone } = await commitExactlyOnceAcrossSessions(connection, removal, signal);
+    const { isDone } = await commitExactlyOnceAcrossSessions(client, removal, signal);
     return isDone;
   } catch (error) {
     if (!isSpaceExceeded(error)) throw error;
     signal.throwIfAborted();
-    const { succeeded } = await connection.store.txn(removal, { signal }).catch((why: unknown) => {
+    const { succeeded } = await client.store.txn(removal, { signal }).catch((why: unknown) => {
       if (!signal.aborted || why !== signal.reason) throw why;
       throw new OutcomeUnknownError('the call ended while its delete was in flight', { cause: why });
     });
@@ -182,12 +182,12 @@ export async function removeAllExactlyOnce(
 
 /** Deletes a key unless it was deleted or re-created since it was read. See `removeAllExactlyOnce`. */
 export function removeExactlyOnce(
-  connection: ClientContext,
+  client: ClientContext,
   { key, createRevision }: KeyValue,
   signal: AbortSignal,
 ): Promise<boolean> {
   const removal = { if: [compare.createRevision(key, '=', createRevision)], then: [remove(key)] };
-  return removeAllExactlyOnce(connection, removal, signal);
+  return removeAllExactlyOnce(client, removal, signal);
 }
 
 /** Returns a successful result if the stored receipt proves that the transaction was applied. */

@@ -10,13 +10,9 @@ export interface OrderedWrite extends QueuedCall {
 }
 
 /** Runs the writes for one key sequentially, each with the timeout and errors of `withBacklogTimeout`. */
-export function writeInOrder<T>(
-  connection: ClientContext,
-  call: OrderedWrite,
-  write: TimedWork<T>,
-): Promise<T> {
-  return withBacklogTimeout(connection, call, (wait, backlog) =>
-    inTurn(connection, call, wait, () => write(wait, backlog)),
+export function writeInOrder<T>(client: ClientContext, call: OrderedWrite, write: TimedWork<T>): Promise<T> {
+  return withBacklogTimeout(client, call, (wait, backlog) =>
+    inTurn(client, call, wait, () => write(wait, backlog)),
   );
 }
 
@@ -25,18 +21,18 @@ export function writeInOrder<T>(
  * immediately, so the caller may then mutate its value, and invalid input does not wait for earlier writes.
  */
 export function writeValidatedInOrder<Input, Output>(
-  connection: ClientContext,
+  client: ClientContext,
   call: OrderedWrite & { readonly validate: () => Promise<Input> },
   write: (input: Input, wait: Wait, backlog: Backlog) => Promise<Output>,
 ): Promise<Output> {
-  return withBacklogTimeout(connection, call, (wait, backlog) => {
+  return withBacklogTimeout(client, call, (wait, backlog) => {
     const validating = call.validate();
     let isValid = false;
     validating.then(
       () => (isValid = true),
       (error: unknown) => wait.ended.abort(error),
     );
-    return inTurn(connection, call, wait, async () => {
+    return inTurn(client, call, wait, async () => {
       wait.waitReason = '; the schema has not finished validating the value';
       const input = await (isValid ? validating : backlog.runCallback(() => wait.race(validating)));
       wait.waitReason = '';
@@ -46,8 +42,8 @@ export function writeValidatedInOrder<Input, Output>(
 }
 
 function inTurn<T>(
-  connection: ClientContext,
-  { key, callOrder = connection.callOrder }: OrderedWrite,
+  client: ClientContext,
+  { key, callOrder = client.callOrder }: OrderedWrite,
   wait: Wait,
   write: () => Promise<T>,
 ): Promise<T> {

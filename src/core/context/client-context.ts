@@ -8,7 +8,7 @@ import { PublicAbortController } from '../../base/outside-callbacks.js';
 import type { Runtime } from '../../base/runtime.js';
 import { checkTimeout, settledWithin } from '../../base/wait.js';
 import type { Store } from '../../store/store.js';
-import { LineViews } from '../wait-queue/view.js';
+import { WaitQueueViews } from '../wait-queue/view.js';
 import { LocalQueues } from './local-queue.js';
 import type { SessionOptions } from '../session/open-lease.js';
 import { LockDelayClock } from '../wait-queue/lock-delay-clock.js';
@@ -40,9 +40,9 @@ export class ClientContext {
   readonly store: Store;
   readonly options: SessionOptions;
   readonly runtime: Runtime;
-  readonly views: LineViews;
+  readonly views: WaitQueueViews;
   /** The views for job queues, whose idle workers may wait for days and in thousands of wait queues. */
-  readonly idleViews: LineViews;
+  readonly idleViews: WaitQueueViews;
   readonly queues: LocalQueues = new LocalQueues();
   /** Orders the writes to each etcd key, across all objects that write it. */
   readonly callOrder: CallOrder = new CallOrder();
@@ -83,8 +83,8 @@ export class ClientContext {
     setMaxListeners(0, this.stopping); // every part of an application may listen to it
     this.options = { ...options, stopping: this.stopping, tasks: this.tasks };
     this.runtime = options.runtime;
-    this.views = new LineViews(store, options.runtime);
-    this.idleViews = new LineViews(store, options.runtime, { batchDelayMs: idleBatchDelayMs });
+    this.views = new WaitQueueViews(store, options.runtime);
+    this.idleViews = new WaitQueueViews(store, options.runtime, { batchDelayMs: idleBatchDelayMs });
     this.closing = this.#closer.signal;
     this.closed = this.#closedController.signal;
     this.lockDelayClock = parent?.lockDelayClock ?? new LockDelayClock();
@@ -138,24 +138,24 @@ export class ClientContext {
   }
 
   /** Creates a child context that shares the store, and opens its session before resolving. */
-  async withSession(ttlMs: number): Promise<{ connection: ClientContext; session: Session }> {
-    const connection = this.#child({ ...this.options, ttlMs }, true);
+  async withSession(ttlMs: number): Promise<{ client: ClientContext; session: Session }> {
+    const client = this.#child({ ...this.options, ttlMs }, true);
     try {
-      const session = await connection.session();
-      connection.closing.throwIfAborted(); // closed while the session was being opened
-      return { connection, session };
+      const session = await client.session();
+      client.closing.throwIfAborted(); // closed while the session was being opened
+      return { client, session };
     } catch (error) {
-      await connection.close();
+      await client.close();
       throw error;
     }
   }
 
   #child(options: SessionOptions, isForOneSession = false): ClientContext {
     this.closing.throwIfAborted();
-    const connection = new ClientContext(this.store, options, { parent: this, isForOneSession });
-    this.#children.add(connection);
-    if (this.#shutdownReason) connection.startDrain();
-    return connection;
+    const client = new ClientContext(this.store, options, { parent: this, isForOneSession });
+    this.#children.add(client);
+    if (this.#shutdownReason) client.startDrain();
+    return client;
   }
 
   /**

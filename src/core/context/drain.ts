@@ -36,7 +36,7 @@ export class Drain implements StopSignals {
   readonly ending: AbortSignal;
   readonly outlastsClose: boolean;
   readonly #ender = new AbortController();
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   readonly #options: DrainOptions;
 
   /**
@@ -45,17 +45,17 @@ export class Drain implements StopSignals {
    *   the caller passed `drain: false`
    */
   constructor(
-    connection: ClientContext,
+    client: ClientContext,
     stopping: AbortSignal,
     options: DrainOptions & { readonly callbacks: 'finite' | 'endless' },
   ) {
     this.stopping = stopping;
     this.ending = this.#ender.signal;
     this.outlastsClose = options.drain === true;
-    this.#connection = connection;
+    this.#client = client;
     this.#options = options;
     whenAborted(stopping, () => {
-      const { drain = options.callbacks === 'finite' && connection.isShutdown(stopping.reason) } = options;
+      const { drain = options.callbacks === 'finite' && client.isShutdown(stopping.reason) } = options;
       if (!drain) this.#interrupt();
     });
   }
@@ -65,16 +65,16 @@ export class Drain implements StopSignals {
    * the time is up. A shutdown has its own time limit, which replaces the default of the call.
    */
   async wait(finished: Promise<unknown>): Promise<void> {
-    const connection = this.#connection;
+    const client = this.#client;
     const { signal, drain } = this.#options;
-    const defaultMs = connection.isShutdown(this.stopping.reason) ? Infinity : defaultDrainTimeoutMs;
+    const defaultMs = client.isShutdown(this.stopping.reason) ? Infinity : defaultDrainTimeoutMs;
     const { drainTimeoutMs = defaultMs } = this.#options;
     const interrupt = (): void => this.#interrupt();
-    const forgetClient = whenAborted(connection.drained, interrupt);
+    const forgetClient = whenAborted(client.drained, interrupt);
     const forgetCaller = signal && !drain ? whenAborted(signal, interrupt) : undefined;
-    const draining = raceSignal(finished, connection.closed);
+    const draining = raceSignal(finished, client.closed);
     if (drainTimeoutMs === Infinity) await draining.catch(() => {});
-    else await settledWithin(connection.runtime, draining, drainTimeoutMs);
+    else await settledWithin(client.runtime, draining, drainTimeoutMs);
     forgetClient();
     forgetCaller?.();
     interrupt();

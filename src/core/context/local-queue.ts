@@ -1,7 +1,7 @@
 import type { Signal } from '../../base/cancellation.js';
 import { type Link, LinkedList } from '../../base/linked-list.js';
 import { whenAborted } from '../../base/when-aborted.js';
-import { leaveLine } from '../wait-queue/remove-ticket.js';
+import { leaveWaitQueue } from '../wait-queue/remove-ticket.js';
 import type { Session } from '../session/session.js';
 import type { Ticket } from '../wait-queue/ticket.js';
 
@@ -50,7 +50,7 @@ export const soloTurn: LocalTurn = {
   foundTaken: () => {},
   leaving: () => {},
   granted: () => soloTurn,
-  end: async (ticket) => ticket && leaveLine(ticket),
+  end: async (ticket) => ticket && leaveWaitQueue(ticket),
 };
 
 /** Checks whether a contender can use another task's ticket. */
@@ -201,7 +201,7 @@ export class LocalQueue {
   async end(turn: Turn, left: Ticket | undefined): Promise<void> {
     const canHandOver = left !== undefined && this.canHandOver(turn, left);
     // Contenders that arrive in the meantime wait until the ticket is removed.
-    if (left && !canHandOver) await leaveLine(left);
+    if (left && !canHandOver) await leaveWaitQueue(left);
     this.#turns--;
     if (canHandOver) this.#admitNext(left);
     while (this.#turns < this.#maxTurns && !this.#waiting.isEmpty) this.#admitNext(undefined);
@@ -270,13 +270,13 @@ class Turn implements LocalTurn {
 export class LocalQueues {
   readonly #queues = new WeakMap<Session, Map<string, LocalQueue>>();
 
-  of(session: Session, linePrefix: string, wait: LocalWait = 'until released'): LocalQueue {
+  of(session: Session, waitQueuePrefix: string, wait: LocalWait = 'until released'): LocalQueue {
     const queues = this.#queues.get(session) ?? new Map<string, LocalQueue>();
     this.#queues.set(session, queues);
-    const existing = queues.get(linePrefix);
+    const existing = queues.get(waitQueuePrefix);
     if (existing) return existing;
-    const queue = new LocalQueue(wait, () => queues.delete(linePrefix));
-    queues.set(linePrefix, queue);
+    const queue = new LocalQueue(wait, () => queues.delete(waitQueuePrefix));
+    queues.set(waitQueuePrefix, queue);
     return queue;
   }
 }

@@ -2,7 +2,7 @@ import { Registry, type RegistryOptions } from '../../base/registry.js';
 import type { ClientContext } from './client-context.js';
 
 /** Returns the registry of one connection. */
-export type PerConnection<T> = (connection: ClientContext) => Registry<T>;
+export type PerClient<T> = (client: ClientContext) => Registry<T>;
 
 /**
  * For state that saves the next call a request, such as reserved IDs. A count bounds the memory at any rate of
@@ -14,11 +14,11 @@ export const keepRecent: Required<RegistryOptions> = { maxIdle: 256 };
  * Gives each connection its own registry. A child connection shares nothing with its parent, because each has
  * its own session and can close while the other continues.
  */
-export function perConnection<T>(options: RegistryOptions = {}): PerConnection<T> {
+export function perClient<T>(options: RegistryOptions = {}): PerClient<T> {
   const registries = new WeakMap<ClientContext, Registry<T>>();
-  return (connection) => {
-    const registry = registries.get(connection) ?? new Registry<T>(options);
-    registries.set(connection, registry);
+  return (client) => {
+    const registry = registries.get(client) ?? new Registry<T>(options);
+    registries.set(client, registry);
     return registry;
   };
 }

@@ -7,13 +7,13 @@ import type { Session } from '../session/session.js';
  * Returns the session to queue with, and aborts `wait` when that session ends. While etcd is unavailable,
  * retries for as long as `wait` allows.
  */
-export async function sessionForWait(connection: ClientContext, wait: Wait): Promise<Session> {
-  const open = connection.closing.aborted ? undefined : connection.openSession;
+export async function sessionForWait(client: ClientContext, wait: Wait): Promise<Session> {
+  const open = client.closing.aborted ? undefined : client.openSession;
   if (open) {
     wait.abortOn(open.signal);
     return open;
   }
-  const session = await retry(connection.runtime, () => wait.race(connection.session()), {
+  const session = await retry(client.runtime, () => wait.race(client.session()), {
     signal: wait.ended,
     shouldRetry: (error) => {
       wait.waitReason = `; cannot open a session: ${String(error)}`;

@@ -3,7 +3,7 @@ import { Backlog } from '../../base/backlog.js';
 import { OutcomeUnknownError, UnavailableError } from '../../base/errors.js';
 import { Wait } from '../../base/wait.js';
 import type { ClientContext } from './client-context.js';
-import { perConnection } from './per-client.js';
+import { perClient } from './per-client.js';
 
 interface TimedCall extends AbortOptions {
   /** Describes the call in messages. */
@@ -20,7 +20,7 @@ export interface QueuedCall extends TimedCall {
 /** The work of a call. It must stop when `wait` ends, except to determine the outcome of a write. */
 export type TimedWork<T> = (wait: Wait, backlog: Backlog) => Promise<T>;
 
-const backlogs = perConnection<Backlog>();
+const backlogs = perClient<Backlog>();
 
 /**
  * Runs a non-blocking call. The store's timeout bounds the whole call, including all its requests and opening
@@ -31,12 +31,12 @@ const backlogs = perConnection<Backlog>();
  *   of `signal`; any error from `work`, including the timeout of another wait that aborted it
  */
 export function withStoreTimeout<T>(
-  connection: ClientContext,
+  client: ClientContext,
   what: string,
   work: (wait: Wait) => Promise<T>,
   signal?: AbortSignal,
 ): Promise<T> {
-  return runTimed(connection, newBacklog(connection), { what, signal }, work);
+  return runTimed(client, newBacklog(client), { what, signal }, work);
 }
 
 /**
@@ -44,15 +44,15 @@ export function withStoreTimeout<T>(
  * `CallOrder`. The timeout restarts whenever a call with the same key succeeds. See `Backlog`.
  */
 export function withBacklogTimeout<T>(
-  connection: ClientContext,
+  client: ClientContext,
   call: QueuedCall,
   work: TimedWork<T>,
 ): Promise<T> {
-  return backlogs(connection).use(
+  return backlogs(client).use(
     call.key,
-    () => newBacklog(connection),
+    () => newBacklog(client),
     async (backlog) => {
-      const result = await runTimed(connection, backlog, call, work);
+      const result = await runTimed(client, backlog, call, work);
       backlog.advance();
       return result;
     },

@@ -6,24 +6,24 @@ import { prefix } from '../../store/model/operations.js';
 import type { ClientContext } from '../context/client-context.js';
 import type { TicketSpec } from '../wait-queue/ticket-spec.js';
 import { untilAdmitted } from '../wait-queue/admission.js';
-import { leaveLine, removeTicket, requeueTicket } from '../wait-queue/remove-ticket.js';
+import { leaveWaitQueue, removeTicket, requeueTicket } from '../wait-queue/remove-ticket.js';
 import { Grant } from './grant.js';
 import type { Hold } from './hold.js';
-import type { Line, LineState } from '../wait-queue/wait-queue.js';
-import type { LineViews } from '../wait-queue/view.js';
+import type { WaitQueue, WaitQueueState } from '../wait-queue/wait-queue.js';
+import type { WaitQueueViews } from '../wait-queue/view.js';
 import { soloTurn, type LocalQueue, type LocalTurn, type LocalWait } from '../context/local-queue.js';
 import { describeBlockers, hintFor, inheritedContextHint, noResponse } from './wait-messages.js';
 import { untilLockDelaysPass } from './until-lock-delays-pass.js';
 import { heldInContext } from './held-in-context.js';
-import { withRoom } from '../session/lease-pool.js';
+import { withLeaseCapacity } from '../session/lease-pool.js';
 import type { Session } from '../session/session.js';
 import { sessionForWait } from '../context/session-for-wait.js';
-import { takeTicket } from '../wait-queue/create-ticket.js';
-import { takeUnlessDelayed } from '../wait-queue/create-unless-delayed.js';
+import { createTicket } from '../wait-queue/create-ticket.js';
+import { createUnlessDelayed } from '../wait-queue/create-unless-delayed.js';
 import { type Blockers, readsOf, type TicketRequest, statesOf, type Ticket } from '../wait-queue/ticket.js';
 
 export interface AcquirerOptions {
-  readonly lines: readonly Line[];
+  readonly waitQueues: readonly WaitQueue[];
   /** Describes the primitive in messages, such as `mutex "orders/42"`. */
   readonly title: string;
   /** The attributes of the `wait` and `hold` activities. @default not reported, as for internal locks */
@@ -36,7 +36,7 @@ export interface AcquirerOptions {
    */
   readonly queuesLocally?: LocalWait;
   /** The views used to watch the wait queues. @default the views of the client context */
-  readonly views?: LineViews;
+  readonly views?: WaitQueueViews;
   /** Whether a callback can reacquire a lock that it holds. Undefined if the primitive has no such option. */
   readonly isReentrant?: boolean | undefined;
   /** Replaces the standard way to wait. @default waits until the spec's rule admits the ticket */
@@ -68,17 +68,17 @@ export type MakeHold<H extends Hold> = (grant: Grant) => H;
 
 /** Turns an acquire call into a hold. A failed attempt leaves nothing behind. */
 export class Acquirer {
-  readonly connection: ClientContext;
+  readonly client: ClientContext;
   readonly #options: AcquirerOptions;
   /** Describes the primitive and its key prefixes in messages. */
   readonly #what: string;
   readonly #lock: LockFacts | undefined;
 
-  constructor(connection: ClientContext, options: AcquirerOptions) {
-    this.connection = connection;
+  constructor(client: ClientContext, options: AcquirerOptions) {
+    this.client = client;
     this.#options = options;
-    this.#lock = options.lock && { namespace: connection.namespace, ...options.lock };
-    this.#what = `${options.title} (${options.lines.map(({ prefix }) => prefix).join(', ')})`;
+    this.#lock = options.lock && { namespace: client.namespace, ...options.lock };
+    this.#what = `${options.title} (${options.waitQueues.map(({ prefix }) => prefix).join(', ')})`;
   }
 
   /**
@@ -109,7 +109,7 @@ export class Acquirer {
   #reported<H extends Hold | undefined>(acquire: () => Promise<H>): Promise<H> {
     const lock = this.#lock;
     const waiting =
-      lock && Activity.start('wait', this.connection.runtime, () => ({ ...lock, isGranted: false }));
+      lock && Activity.start('wait', this.client.runtime, () => ({ ...lock, isGranted: false }));
     const acquiring = acquire();
     waiting?.endWith(acquiring, (hold) => (waiting.facts.isGranted = hold !== undefined));
     return acquiring;
@@ -118,7 +118,7 @@ export class Acquirer {
   async #acquire<H extends Hold>(spec: TicketSpec, options: WaitOptions, make: MakeHold<H>): Promise<H> {
     const wait = this.#startWait(options);
     try {
-      const turning = this.connection.runtime.untilLoopTurns?.();
+      const turning = this.client.runtime.untilLoopTurns?.();
       if (turning) await wait.race(turning);
       const held = this.#enclosingHold(spec);
       if (held?.reentrantGrant) return await this.#join(held.reentrantGrant, wait, make);
@@ -128,7 +128,7 @@ export class Acquirer {
         if (hold) return hold;
         throw wait.timeout();
       }
-      const session = await sessionForWait(this.connection, wait);
+      const session = await sessionForWait(this.client, wait);
       const turn = await this.#turn(session, spec, wait);
       return await this.#grant(await this.#enter(session, spec, wait, turn), turn, wait, make);
     } finally {
@@ -143,13 +143,13 @@ export class Acquirer {
   ): Promise<H | undefined> {
     checkOptions(options, ['signal'], `${this.#options.title}: tryAcquire`);
     const { signal } = options;
-    const wait = this.#startWait({ signal, timeoutMs: this.connection.store.timeoutMs });
+    const wait = this.#startWait({ signal, timeoutMs: this.client.store.timeoutMs });
     try {
-      const turning = this.connection.runtime.untilLoopTurns?.(); // a local grant or rejection needs no I/O
+      const turning = this.client.runtime.untilLoopTurns?.(); // a local grant or rejection needs no I/O
       if (turning) await wait.race(turning);
       const held = this.#enclosingHold(spec);
       if (held) return held.reentrantGrant && (await this.#join(held.reentrantGrant, wait, make));
-      const session = await wait.race(this.connection.session());
+      const session = await wait.race(this.client.session());
       wait.abortOn(session.signal);
       const queue = this.#queue(session);
       const turn = queue ? await queue.tryToEnter(wait.ended) : soloTurn;
@@ -178,16 +178,16 @@ export class Acquirer {
     options: WaitOptions,
   ): Promise<T> {
     if (typeof work !== 'function') throw new TypeError('run requires a function');
-    const calledAt = this.connection.runtime.now();
+    const calledAt = this.client.runtime.now();
     const hold = await acquire();
     // `close` stops holds asynchronously, and a callback must not start in the meantime.
-    const { closing } = this.connection;
+    const { closing } = this.client;
     if (closing.aborted) hold.interrupt(closing.reason);
     const start = (callback: typeof work): Promise<T> =>
-      this.connection.runCallback(() => hold.runAndRelease(callback), hold.title);
+      this.client.runCallback(() => hold.runAndRelease(callback), hold.title);
     if (hold.isHeld()) return start(work);
     // The session has come into doubt since the grant, so the callback waits for a renewal.
-    const wait = Wait.resume(this.connection.runtime, options, this.#what, calledAt);
+    const wait = Wait.resume(this.client.runtime, options, this.#what, calledAt);
     wait.waitReason = noResponse;
     whenAborted(wait.ended, () => hold.interrupt(wait.ended.reason));
     const running = start(() => {
@@ -199,36 +199,37 @@ export class Acquirer {
 
   /** Starts the timeout of a blocking call. @throws ClosedError, RangeError, the signal's reason */
   #startWait(options: WaitOptions): Wait {
-    const wait = Wait.start(this.connection.runtime, options, this.#what);
-    wait.abortOn(this.connection.closing);
+    const wait = Wait.start(this.client.runtime, options, this.#what);
+    wait.abortOn(this.client.closing);
     return wait;
   }
 
   #queue(session: Session): LocalQueue | undefined {
-    const { lines, queuesLocally } = this.#options;
-    const [line] = lines;
-    return queuesLocally && line && this.connection.queues.of(session, line.prefix, queuesLocally);
+    const { waitQueues, queuesLocally } = this.#options;
+    const [waitQueue] = waitQueues;
+    return queuesLocally && waitQueue && this.client.queues.of(session, waitQueue.prefix, queuesLocally);
   }
 
   #turn(session: Session, spec: TicketSpec, wait: Wait): LocalTurn | Promise<LocalTurn> {
     const queue = this.#queue(session);
     if (!queue) return soloTurn;
     wait.waitReason = '; another task in this process holds it or is waiting for it';
-    return queue.enter(wait.ended, (ticket) => ticket.serves(spec, this.#options.lines));
+    return queue.enter(wait.ended, (ticket) => ticket.serves(spec, this.#options.waitQueues));
   }
 
   #request(session: Session, spec: TicketSpec): TicketRequest {
-    const { lines, title, views = this.connection.views } = this.#options;
-    const home = lines.length > 1 ? session.names.homeAmong(lines.map(({ prefix }) => prefix)) : undefined;
-    return { lines, home, title, session, spec, views, lock: this.#lock };
+    const { waitQueues, title, views = this.client.views } = this.#options;
+    const home =
+      waitQueues.length > 1 ? session.names.homeAmong(waitQueues.map(({ prefix }) => prefix)) : undefined;
+    return { waitQueues, home, title, session, spec, views, lock: this.#lock };
   }
 
   async #enter(session: Session, spec: TicketSpec, wait: Wait, turn: LocalTurn): Promise<Ticket> {
     const admission: Admission = this.#options.admission ?? ((ticket) => untilRuleAdmits(ticket, wait, turn));
-    const options = { keys: this.#options.lines.length, signal: wait.ended, retriesUnavailable: true };
+    const options = { keys: this.#options.waitQueues.length, signal: wait.ended, retriesUnavailable: true };
     let taking = turn.ticket
       ? Promise.resolve(turn.ticket)
-      : withRoom(session, options, (owner) => takeTicket(this.#request(owner, spec), options));
+      : withLeaseCapacity(session, options, (owner) => createTicket(this.#request(owner, spec), options));
     try {
       while (true) {
         wait.waitReason = noResponse;
@@ -250,9 +251,9 @@ export class Acquirer {
     wait: Wait,
     turn: LocalTurn,
   ): Promise<Ticket | undefined> {
-    const room = { keys: this.#options.lines.length, signal: wait.ended };
-    const taking = withRoom(session, room, (owner) =>
-      takeUnlessDelayed(this.#request(owner, spec), wait.ended),
+    const room = { keys: this.#options.waitQueues.length, signal: wait.ended };
+    const taking = withLeaseCapacity(session, room, (owner) =>
+      createUnlessDelayed(this.#request(owner, spec), wait.ended),
     );
     try {
       return await wait.race(taking);
@@ -270,7 +271,7 @@ export class Acquirer {
    */
   async #grant<H extends Hold>(ticket: Ticket, turn: LocalTurn, wait: Wait, make: MakeHold<H>): Promise<H> {
     try {
-      if (ticket.entries.some(({ line }) => line.delay))
+      if (ticket.entries.some(({ waitQueue }) => waitQueue.delay))
         await wait.race(untilLockDelaysPass(ticket, wait, () => turn.blocked()));
       if (!ticket.session.isValid()) wait.waitReason = noResponse;
       // The session check and the abort check must run in the same tick in which the hold is registered.
@@ -312,21 +313,23 @@ export class Acquirer {
 
   /** Finds a hold of an enclosing callback on any of these wait queues. */
   #enclosingHold(spec: TicketSpec): EnclosingHold | undefined {
-    const { lines, isReentrant } = this.#options;
+    const { waitQueues, isReentrant } = this.#options;
     const held = heldInContext
       .around()
-      .find(({ grant }) => grant.ticket.isInAnyOf(this.connection.store, lines));
+      .find(({ grant }) => grant.ticket.isInAnyOf(this.client.store, waitQueues));
     if (!held) return undefined;
     const { ticket } = held.grant;
-    const isSame = held.spec === spec && ticket.entries.length === lines.length;
-    const isAll = lines.every((line) => ticket.isInAnyOf(this.connection.store, [line]));
+    const isSame = held.spec === spec && ticket.entries.length === waitQueues.length;
+    const isAll = waitQueues.every((waitQueue) => ticket.isInAnyOf(this.client.store, [waitQueue]));
     const reentrantGrant = isReentrant === true && isSame && isAll ? held.grant : undefined;
     return { ticket, isSameRequest: isSame && isAll, reentrantGrant };
   }
 
   #alreadyHeld({ ticket: { entries, createRevision }, isSameRequest }: EnclosingHold): AlreadyHeldError {
-    const { isReentrant, title, lines } = this.#options;
-    const shared = entries.find(({ line }) => lines.some(({ prefix }) => prefix === line.prefix));
+    const { isReentrant, title, waitQueues } = this.#options;
+    const shared = entries.find(({ waitQueue }) =>
+      waitQueues.some(({ prefix }) => prefix === waitQueue.prefix),
+    );
     const key = shared?.key ?? '';
     const facts = { key, fencingToken: createRevision };
     const hint = hintFor({ mayBeReentrant: isReentrant !== undefined, isSameRequest });
@@ -337,29 +340,29 @@ export class Acquirer {
   }
 
   /** Reads all wait queues at one revision, with a single linearizable read. */
-  async read(): Promise<readonly LineState[]> {
-    const { connection } = this;
-    const { lines } = this.#options;
+  async read(): Promise<readonly WaitQueueState[]> {
+    const { client } = this;
+    const { waitQueues } = this.#options;
     // A callback that `close` is waiting for may need to know who is queued behind it.
     const isHolder = heldInContext
       .around()
-      .some(({ grant }) => grant.ticket.isInAnyOf(connection.store, lines));
-    if (!isHolder) connection.closing.throwIfAborted();
-    const [only, ...others] = lines;
+      .some(({ grant }) => grant.ticket.isInAnyOf(client.store, waitQueues));
+    if (!isHolder) client.closing.throwIfAborted();
+    const [only, ...others] = waitQueues;
     if (only && !only.delay && others.length === 0) {
-      const { header, kvs } = await connection.store.get(prefix(only.prefix));
+      const { header, kvs } = await client.store.get(prefix(only.prefix));
       return [only.stateOf(header.revision, kvs)];
     }
-    const { header, responses } = await connection.store.txn({ then: readsOf(lines) });
-    return statesOf(lines, { revision: header.revision, results: responses }).map(([, state]) => state);
+    const { header, responses } = await client.store.txn({ then: readsOf(waitQueues) });
+    return statesOf(waitQueues, { revision: header.revision, results: responses }).map(([, state]) => state);
   }
 }
 
 function untilRuleAdmits(ticket: Ticket, wait: Wait, turn: LocalTurn): Promise<'admitted'> {
-  const onBlocked = (older: Blockers, line: Line): void => {
+  const onBlocked = (older: Blockers, waitQueue: WaitQueue): void => {
     turn.blocked();
     if (!wait.mayTimeOut) return;
-    const start = ticket.entries.length > 1 ? `; ${line.title} is` : ';';
+    const start = ticket.entries.length > 1 ? `; ${waitQueue.title} is` : ';';
     wait.waitReason = describeBlockers(older, start, ticket.session.options.runtime.wallNow());
   };
   return untilAdmitted(ticket, wait.ended, onBlocked);
@@ -377,7 +380,7 @@ async function leftoverTicket(
   const hasGivenUp = ended.aborted;
   const ticket = await taking.catch(() => undefined);
   if (hasGivenUp || !ticket) return ticket;
-  await leaveLine(ticket);
+  await leaveWaitQueue(ticket);
   return undefined;
 }
 
@@ -394,7 +397,7 @@ async function releaseTicket(ticket: Ticket, turn: LocalTurn): Promise<boolean> 
     next = removal.next;
     return removal.existed;
   } catch (error) {
-    ticket.session.runInBackground(leaveLine(ticket));
+    ticket.session.runInBackground(leaveWaitQueue(ticket));
     throw error;
   } finally {
     void turn.end(next);

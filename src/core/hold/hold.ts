@@ -137,7 +137,7 @@ export class Hold implements AsyncDisposable {
     const { lock } = ticket.request;
     // The library acquires its own holds in the async context of an arbitrary caller.
     this.#owners = replaced ? replaced.#owners : lock ? enclosingCallbacks() : [];
-    this.#dependents = ticket.entries.map(({ key, line }) =>
+    this.#dependents = ticket.entries.map(({ key, waitQueue }) =>
       session.remember({
         key,
         createRevision: this.fencingToken,
@@ -145,7 +145,7 @@ export class Hold implements AsyncDisposable {
         stop: (reason) => this.#stop(reason),
         sessionLost: (error) => this.#lose(error),
         keyGone: () => this.keyGone(key),
-        note: line.recordsHeldSince ? grant : undefined,
+        note: waitQueue.recordsHeldSince ? grant : undefined,
       }),
     );
     grant.join();

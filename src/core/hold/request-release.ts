@@ -8,11 +8,11 @@ import { compare, type Op, prefix, put, remove } from '../../store/model/operati
 import type { KeyValue } from '../../store/model/results.js';
 import { withStoreTimeout } from '../context/with-store-timeout.js';
 import type { ClientContext } from '../context/client-context.js';
-import type { Line, LineState } from '../wait-queue/wait-queue.js';
-import { checkKind, type LineKind, lineKinds, lineOf } from '../wait-queue/kinds.js';
+import type { WaitQueue, WaitQueueState } from '../wait-queue/wait-queue.js';
+import { checkKind, type LineKind, waitQueueKinds, waitQueueOf } from '../wait-queue/kinds.js';
 import { commitExactlyOnce } from '../commit/exactly-once.js';
 import { findSessionKey } from '../session/find-session.js';
-import { withRoom } from '../session/lease-pool.js';
+import { withLeaseCapacity } from '../session/lease-pool.js';
 import { encodeMessage, type ReleaseMessage } from '../session/release-message.js';
 import { readContent, readTicket, type TicketInfo } from '../wait-queue/ticket-value.js';
 
@@ -48,26 +48,28 @@ export interface ForceReleaseOptions extends AbortOptions {
 
 /** Implements `Conclave.requestRelease`. */
 export async function requestRelease(
-  connection: ClientContext,
+  client: ClientContext,
   kind: LineKind,
   place: Place,
   options: RequestReleaseOptions,
 ): Promise<TicketInfo[]> {
-  const line = lineOf(connection.namespace, checkKind(kind), place);
-  const what = `${line.title}: requestRelease`;
+  const waitQueue = waitQueueOf(client.namespace, checkKind(kind), place);
+  const what = `${waitQueue.title}: requestRelease`;
   checkOptions(options, ['reason', 'deadlineMs', 'signal'], what);
-  const message = messageOf(connection, checkReason(options.reason, what), options.deadlineMs);
+  const message = messageOf(client, checkReason(options.reason, what), options.deadlineMs);
   const signal = checkSignal(options, what);
   let isAskingSeveral = false;
   const askHolders = async (wait: Wait): Promise<TicketInfo[]> => {
-    const { holders } = lineKinds[kind].divide(await readLine(connection, { line, kind, place }, wait));
+    const { holders } = waitQueueKinds[kind].divide(
+      await readWaitQueue(client, { waitQueue, kind, place }, wait),
+    );
     const recipients = holders.map((kv) => ({ kv, at: sessionKeyOf(kv) }));
-    for (const { kv, at } of recipients) if (!at) throw foreignTicketError(kv, line);
+    for (const { kv, at } of recipients) if (!at) throw foreignTicketError(kv, waitQueue);
     isAskingSeveral = holders.length > 1; // one transaction each, of which any may be applied
     const delivered = await Promise.all(
       recipients.map(({ kv, at = '' }) => {
         const ask = { key: messageKey(at, 'ask', ticketNameIn(toText(kv.key))), message };
-        return commitIfTicketExists(connection, kv, [], ask, wait);
+        return commitIfTicketExists(client, kv, [], ask, wait);
       }),
     );
     // Holders that released in the meantime were not asked.
@@ -76,36 +78,36 @@ export async function requestRelease(
   return abortableWrites(
     { signal, what },
     () => isAskingSeveral,
-    () => withStoreTimeout(connection, what, askHolders, signal),
+    () => withStoreTimeout(client, what, askHolders, signal),
   );
 }
 
 /** Implements `Conclave.forceRelease`. */
 export async function forceRelease(
-  connection: ClientContext,
+  client: ClientContext,
   kind: LineKind,
   place: Place,
   options: ForceReleaseOptions,
 ): Promise<TicketInfo | undefined> {
-  const line = lineOf(connection.namespace, checkKind(kind), place);
-  const what = `${line.title}: forceRelease`;
+  const waitQueue = waitQueueOf(client.namespace, checkKind(kind), place);
+  const what = `${waitQueue.title}: forceRelease`;
   checkOptions(options, ['reason', 'ticket', 'fencingToken', 'signal'], what);
-  const message = messageOf(connection, checkReason(options.reason, what));
+  const message = messageOf(client, checkReason(options.reason, what));
   const { ticket, fencingToken } = options;
-  if (ticket !== undefined) checkTicket(ticket, line, what);
+  if (ticket !== undefined) checkTicket(ticket, waitQueue, what);
   if (fencingToken !== undefined) checkInt64(fencingToken, `${what}: fencingToken`);
   const revoke = async (wait: Wait): Promise<TicketInfo | undefined> => {
-    const { tickets } = await readLine(connection, { line, kind, place }, wait);
+    const { tickets } = await readWaitQueue(client, { waitQueue, kind, place }, wait);
     const target = ticket === undefined ? tickets[0] : tickets.find(({ key }) => toText(key) === ticket);
     if (!target || (fencingToken ?? target.createRevision) !== target.createRevision) return undefined;
-    return (await revokeTicket(connection, target, message, wait)) ? readTicket(target) : undefined;
+    return (await revokeTicket(client, target, message, wait)) ? readTicket(target) : undefined;
   };
-  return withStoreTimeout(connection, what, revoke, checkSignal(options, what));
+  return withStoreTimeout(client, what, revoke, checkSignal(options, what));
 }
 
 /** Removes a ticket and notifies its owner of the loss. @returns false if the ticket was already gone */
 export async function revokeTicket(
-  connection: ClientContext,
+  client: ClientContext,
   ticket: KeyValue,
   message: ReleaseMessage,
   wait: Wait,
@@ -115,11 +117,11 @@ export async function revokeTicket(
   const revoke = (at?: string): Promise<boolean> => {
     const removals = [key, ...(at ? [messageKey(at, 'ask', name)] : [])].map((each) => remove(each));
     const mark = at ? { key: messageKey(at, 'forced', name), message } : undefined;
-    return commitIfTicketExists(connection, ticket, removals, mark, wait);
+    return commitIfTicketExists(client, ticket, removals, mark, wait);
   };
   const stated = sessionKeyOf(ticket);
   if (stated) return revoke(stated);
-  const { store, namespace } = connection;
+  const { store, namespace } = client;
   const found = await findSessionKey(store, ticket, { namespace, signal: wait.signal });
   return revoke(found).catch((error: unknown) => {
     // Permission for the path is enough to remove a candidate. Its periodic resync then detects the loss.
@@ -140,20 +142,20 @@ interface TicketNotice {
  * @returns true if the transaction was applied
  */
 async function commitIfTicketExists(
-  connection: ClientContext,
+  client: ClientContext,
   { key, createRevision }: KeyValue,
   removals: readonly Op[],
   notice: TicketNotice | undefined,
   wait: Wait,
 ): Promise<boolean> {
-  const session = await wait.race(connection.session());
+  const session = await wait.race(client.session());
   const puts = notice
     ? // Use our own lease, so that an unread message is cleaned up when our session ends.
       [put(notice.key, encodeMessage(notice.message), { lease: session.leaseId })]
     : [];
   const exists = compare.createRevision(key, '=', createRevision);
   const request = { if: [exists], then: [...removals, ...puts] };
-  const { isDone } = await withRoom(session, { keys: 1, signal: wait.ended }, (owner) =>
+  const { isDone } = await withLeaseCapacity(session, { keys: 1, signal: wait.ended }, (owner) =>
     commitExactlyOnce(owner, request, wait.signal),
   ).catch((error: unknown) => {
     if (!isConclaveError(error, 'NOT_FOUND')) throw error;
@@ -164,21 +166,21 @@ async function commitIfTicketExists(
 }
 
 interface Target {
-  readonly line: Line;
+  readonly waitQueue: WaitQueue;
   readonly kind: LineKind;
   readonly place: Place;
 }
 
-async function readLine(
+async function readWaitQueue(
   { store }: ClientContext,
-  { line, kind, place }: Target,
+  { waitQueue, kind, place }: Target,
   { signal }: Wait,
-): Promise<LineState> {
-  const { header, kvs } = await store.get(prefix(line.prefix), { signal });
+): Promise<WaitQueueState> {
+  const { header, kvs } = await store.get(prefix(waitQueue.prefix), { signal });
   // In a `{ path }` election, the value is user data. It must not be parsed as a ticket, even if it looks
   // like one.
   const isRaw = kind === 'election' && typeof place !== 'string';
-  return line.stateOf(header.revision, isRaw ? kvs.map((kv) => ({ ...kv, value: noValue })) : kvs);
+  return waitQueue.stateOf(header.revision, isRaw ? kvs.map((kv) => ({ ...kv, value: noValue })) : kvs);
 }
 
 const noValue = new Uint8Array();
@@ -209,16 +211,16 @@ export function checkReason(reason: string | undefined, what: string): string {
 }
 
 /** @throws TypeError unless the key could be a ticket in this wait queue */
-function checkTicket(ticket: string, line: Line, what: string): void {
-  const start = line.keyOf('');
+function checkTicket(ticket: string, waitQueue: WaitQueue, what: string): void {
+  const start = waitQueue.keyOf('');
   if (typeof ticket === 'string' && ticket.startsWith(start) && ticket.length > start.length) return;
   throw new TypeError(
     `${what}: ticket must be a key that starts with ${start}, got ${JSON.stringify(ticket)}`,
   );
 }
 
-function foreignTicketError({ key }: KeyValue, line: Line): UnsupportedError {
+function foreignTicketError({ key }: KeyValue, waitQueue: WaitQueue): UnsupportedError {
   return new UnsupportedError(
-    `${line.title}: ticket ${toText(key)} belongs to another program, which cannot receive release requests. Use forceRelease to remove it.`,
+    `${waitQueue.title}: ticket ${toText(key)} belongs to another program, which cannot receive release requests. Use forceRelease to remove it.`,
   );
 }

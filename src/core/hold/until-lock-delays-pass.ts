@@ -15,8 +15,12 @@ export async function untilLockDelaysPass(ticket: Ticket, wait: Wait, onDelayed:
   };
   await withOwnSignal(wait.signal, (childSignal) =>
     Promise.all(
-      entries.map(async ({ line, key, taken }) =>
-        line.delay?.pass({ session, key, createRevision, settings: taken.settings }, childSignal, onWaiting),
+      entries.map(async ({ waitQueue, key, taken }) =>
+        waitQueue.delay?.pass(
+          { session, key, createRevision, settings: taken.settings },
+          childSignal,
+          onWaiting,
+        ),
       ),
     ),
   );

@@ -83,19 +83,19 @@ export function checkWheneverHeld(work: unknown, options: WheneverHeldOptions, w
  *   the context is bound to a single session; any error that `isFinal` matches
  */
 export async function wheneverHeld<H extends Hold>(
-  connection: ClientContext,
+  client: ClientContext,
   parts: WheneverHeldParts<H>,
   options: WheneverHeldOptions,
 ): Promise<void> {
   const { title, acquire, isFinal = () => false } = parts;
   const { signal, pauseMs = 1_000, onError } = options;
-  const clientStop = parts.outlastsDrain ? connection.closing : connection.stopping;
-  connection.closing.throwIfAborted();
+  const clientStop = parts.outlastsDrain ? client.closing : client.stopping;
+  client.closing.throwIfAborted();
   if (signal?.aborted || clientStop.aborted) return;
-  const { runtime } = connection;
+  const { runtime } = client;
   const lifetime = Wait.start(runtime, { signal }, title);
   lifetime.abortOn(clientStop);
-  const drain = new Drain(connection, lifetime.signal, { ...options, callbacks: 'endless' });
+  const drain = new Drain(client, lifetime.signal, { ...options, callbacks: 'endless' });
   /** The number of consecutive errors. */
   let failures = 0;
   const backOff = (shortestMs: number): Promise<void> => {
@@ -108,9 +108,9 @@ export async function wheneverHeld<H extends Hold>(
       const hold = await acquire(lifetime.signal).catch((error: unknown) => {
         lifetime.signal.throwIfAborted();
         // CONFLICT means that another client removed the ticket. The next attempt creates a new one.
-        if (isFinal(error) || !isTransient(connection, error, 'CONFLICT')) throw error;
+        if (isFinal(error) || !isTransient(client, error, 'CONFLICT')) throw error;
       });
-      const outcome = hold && (await runWhileHeld(connection, hold, parts, drain));
+      const outcome = hold && (await runWhileHeld(client, hold, parts, drain));
       if (outcome === 'done') {
         failures = 0;
         await sleep(runtime, pauseMs, { signal: lifetime.signal });
@@ -124,7 +124,7 @@ export async function wheneverHeld<H extends Hold>(
       }
     }
   } catch (error) {
-    if (!connection.isShutdown(error) && (!signal?.aborted || error !== signal.reason)) throw error;
+    if (!client.isShutdown(error) && (!signal?.aborted || error !== signal.reason)) throw error;
   } finally {
     lifetime.end();
   }
@@ -132,20 +132,20 @@ export async function wheneverHeld<H extends Hold>(
 
 /** Runs the callback for one period of holding. Never rejects. */
 async function runWhileHeld<H extends Hold>(
-  connection: ClientContext,
+  client: ClientContext,
   hold: H,
   { title, work, awaitsCallback, outlastsDrain }: WheneverHeldParts<H>,
   drain: Drain,
 ): Promise<HoldOutcome> {
   let outcome: HoldOutcome = 'done';
   const callback = (): unknown => inOwnContext(() => work(hold));
-  const finished = connection
+  const finished = client
     .runCallback(
       () => hold.runAndRelease(callback, { stop: drain, defersRelease: true }),
       outlastsDrain ? undefined : title,
     )
     .catch((error: unknown) => {
-      const isDraining = drain.outlastsClose || connection.isShutdown(drain.stopping.reason);
+      const isDraining = drain.outlastsClose || client.isShutdown(drain.stopping.reason);
       const isExpected =
         isCausedByStop(error, hold) || (isDraining && isCausedByDrain(error, drain.stopping));
       // The loop continues, but nothing else would reveal that a healthy hold was given up.
@@ -161,7 +161,7 @@ async function runWhileHeld<H extends Hold>(
   } catch {
     // A callback that outlasts the drain releases its hold when it returns.
     await drain.wait(finished);
-    if (awaitsCallback) await raceSignal(finished, connection.closed).catch(() => {});
+    if (awaitsCallback) await raceSignal(finished, client.closed).catch(() => {});
   }
   return outcome;
 }

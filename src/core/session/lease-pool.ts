@@ -15,7 +15,7 @@ export const keysPerLeaseWithUser = 100;
 /** An extension is closed once it has been unused for one whole interval. */
 const sweepIntervalMs = 5_000;
 
-export interface RoomRequest {
+export interface CapacityRequest {
   /** The number of keys that the caller may create. */
   readonly keys: number;
   /** Aborts the wait for a new lease. */
@@ -33,9 +33,9 @@ const pools = new WeakMap<Session, LeasePool>();
  *
  * @throws UnavailableError, AuthError, SessionLostError or the signal's reason, without calling `create`
  */
-export function withRoom<T>(
+export function withLeaseCapacity<T>(
   session: Session,
-  request: RoomRequest,
+  request: CapacityRequest,
   create: (session: Session) => Promise<T>,
 ): Promise<T> {
   const { keysPerLease } = session.options;
@@ -68,10 +68,10 @@ class LeasePool {
     this.#leases.add({ session, reserved: 0, wasUsed: true });
   }
 
-  async use<T>(request: RoomRequest, create: (session: Session) => Promise<T>): Promise<T> {
+  async use<T>(request: CapacityRequest, create: (session: Session) => Promise<T>): Promise<T> {
     const { keys, signal, retriesUnavailable } = request;
     const attempt = async (): Promise<T> => {
-      const lease = this.#firstWithRoom() ?? this.#open();
+      const lease = this.#firstWithCapacity() ?? this.#open();
       lease.reserved += keys;
       lease.wasUsed = true;
       try {
@@ -88,7 +88,7 @@ class LeasePool {
     return retry(this.#session.options.runtime, attempt, { signal, backoff: fastBackoff });
   }
 
-  #firstWithRoom(): PooledLease | undefined {
+  #firstWithCapacity(): PooledLease | undefined {
     for (const lease of this.#leases) {
       const { session, reserved } = lease;
       if (reserved + (session instanceof Promise ? 0 : session.messages.keyCount) < this.#keysPerLease)

@@ -20,7 +20,7 @@ export interface SessionOptions {
   readonly ttlMs: number;
   /** Identifies this process to others as a holder or waiter. */
   readonly holder: Holder;
-  /** The number of keys at which a lease is full. See `withRoom`. @default no limit */
+  /** The number of keys at which a lease is full. See `withLeaseCapacity`. @default no limit */
   readonly keysPerLease?: number | undefined;
   /** Aborts when the session's client starts to shut down or close. @default never */
   readonly stopping?: Signal;

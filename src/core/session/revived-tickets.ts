@@ -1,12 +1,12 @@
 import { toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
-import { folderPrefix, type LineFolder, ticketNameIn } from '../../base/keys.js';
+import { folderPrefix, type WaitQueueFolder, ticketNameIn } from '../../base/keys.js';
 import { compare, remove } from '../../store/model/operations.js';
 import type { Store } from '../../store/store.js';
 import type { SessionMessages } from './ticket-messages.js';
-import { isTicketNameOf, maxLines, type TicketNames } from './ticket-names.js';
+import { isTicketNameOf, maxWaitQueues, type TicketNames } from './ticket-names.js';
 
-const ticketFolders: readonly LineFolder[] = [
+const ticketFolders: readonly WaitQueueFolder[] = [
   'lock',
   'queue',
   'rw',
@@ -55,7 +55,7 @@ export class RevivedTickets {
     const path = pathOf(key);
     this.#paths.delete(path);
     this.#paths.add(path);
-    if (this.#paths.size <= maxLines) return;
+    if (this.#paths.size <= maxWaitQueues) return;
     const [oldest = ''] = this.#paths;
     this.#paths.delete(oldest);
   }

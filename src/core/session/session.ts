@@ -313,10 +313,10 @@ export class Session {
    * no ticket with this name exists.
    *
    * @param title the resource that the ticket is for, used in error messages
-   * @param line see `TicketNames.next`
+   * @param waitQueue see `TicketNames.next`
    */
-  nextTicketName(title: string, line?: string): string {
-    const name = this.names.next(line);
+  nextTicketName(title: string, waitQueue?: string): string {
+    const name = this.names.next(waitQueue);
     this.messages.begin(name, title);
     return name;
   }

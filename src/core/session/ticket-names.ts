@@ -1,7 +1,7 @@
 import { ticketName } from '../../base/keys.js';
 
 /** The maximum number of wait queues that a session remembers. The least recently used are evicted. */
-export const maxLines = 10_000;
+export const maxWaitQueues = 10_000;
 
 /**
  * Allocates the names of a session's tickets.
@@ -29,10 +29,10 @@ export class TicketNames {
   /**
    * Returns a ticket name.
    *
-   * @param line the wait queue whose released names may be reused. @default a name that is used only once
+   * @param waitQueue the wait queue whose released names may be reused. @default a name that is used only once
    */
-  next(line?: string): string {
-    const free = line === undefined ? undefined : this.#free.get(line);
+  next(waitQueue?: string): string {
+    const free = waitQueue === undefined ? undefined : this.#free.get(waitQueue);
     return free?.pop() ?? ticketName(this.#leaseId, ++this.#counter);
   }
 
@@ -40,11 +40,13 @@ export class TicketNames {
    * Selects the wait queue whose names a ticket in several wait queues reuses. It is the most recently used
    * one, so a busy lock sees the same names even if it is combined with a different lock each time.
    */
-  homeAmong(lines: readonly string[]): string {
-    const lastCall = (line: string): number => this.#lastCalls.get(line) ?? 0;
-    const home = lines.reduce((best, line) => (lastCall(line) > lastCall(best) ? line : best));
+  homeAmong(waitQueues: readonly string[]): string {
+    const lastCall = (waitQueue: string): number => this.#lastCalls.get(waitQueue) ?? 0;
+    const home = waitQueues.reduce((best, waitQueue) =>
+      lastCall(waitQueue) > lastCall(best) ? waitQueue : best,
+    );
     this.#calls++;
-    for (const line of lines) setNewest(this.#lastCalls, line, this.#calls);
+    for (const waitQueue of waitQueues) setNewest(this.#lastCalls, waitQueue, this.#calls);
     return home;
   }
 
@@ -52,10 +54,10 @@ export class TicketNames {
    * Makes a name reusable. Call it only when the ticket is deleted and no request of this session that refers
    * to it can be in flight.
    */
-  recycle(line: string, name: string): void {
-    const free = this.#free.get(line) ?? [];
+  recycle(waitQueue: string, name: string): void {
+    const free = this.#free.get(waitQueue) ?? [];
     free.push(name);
-    setNewest(this.#free, line, free);
+    setNewest(this.#free, waitQueue, free);
   }
 
   /** Ensures that no name that has been recycled so far is used again. */
@@ -64,12 +66,12 @@ export class TicketNames {
   }
 }
 
-function setNewest<T>(byLine: Map<string, T>, line: string, value: T): void {
-  byLine.delete(line);
-  byLine.set(line, value);
-  if (byLine.size <= maxLines) return;
-  const [oldest = ''] = byLine.keys();
-  byLine.delete(oldest);
+function setNewest<T>(byWaitQueue: Map<string, T>, waitQueue: string, value: T): void {
+  byWaitQueue.delete(waitQueue);
+  byWaitQueue.set(waitQueue, value);
+  if (byWaitQueue.size <= maxWaitQueues) return;
+  const [oldest = ''] = byWaitQueue.keys();
+  byWaitQueue.delete(oldest);
 }
 
 /** Checks whether a session with this lease could have allocated the name. A yield appends `.1`, `.2`, etc. */

@@ -1,5 +1,5 @@
 import type { Signal } from '../../base/cancellation.js';
-import { leaveLine } from '../wait-queue/remove-ticket.js';
+import { leaveWaitQueue } from '../wait-queue/remove-ticket.js';
 import type { Ticket } from '../wait-queue/ticket.js';
 import { encodeTicket } from '../wait-queue/ticket-value.js';
 import {
@@ -40,7 +40,7 @@ const minLeaseGainMs = 2_000;
  */
 export class KeptTicket {
   readonly weight: number;
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   readonly #ticket: Ticket;
   readonly #rate: Rate;
   readonly #leases: BlockLeases;
@@ -48,15 +48,15 @@ export class KeptTicket {
 
   /** Moves an admitted ticket off its session's lease. On failure, removes the ticket and throws. */
   static async keep(
-    connection: ClientContext,
+    client: ClientContext,
     ticket: Ticket,
     { weight, rate, leases, signal }: Block & { readonly signal: Signal },
   ): Promise<KeptTicket> {
     const lease = await leases.acquire().catch((error: unknown) => {
-      ticket.session.runInBackground(leaveLine(ticket));
+      ticket.session.runInBackground(leaveWaitQueue(ticket));
       throw error;
     });
-    const kept = new KeptTicket(connection, ticket, { weight, rate, leases, lease });
+    const kept = new KeptTicket(client, ticket, { weight, rate, leases, lease });
     try {
       await kept.#moveToLease(signal);
       ticket.session.messages.end(ticket.key); // it no longer takes room on the session's lease
@@ -69,12 +69,12 @@ export class KeptTicket {
   }
 
   private constructor(
-    connection: ClientContext,
+    client: ClientContext,
     ticket: Ticket,
     { weight, rate, leases, lease }: Block & { readonly lease: BlockLease },
   ) {
     this.weight = weight;
-    this.#connection = connection;
+    this.#client = client;
     this.#ticket = ticket;
     this.#rate = rate;
     this.#leases = leases;
@@ -100,7 +100,7 @@ export class KeptTicket {
    * no longer needed. Makes one attempt and never rejects, because the current lease also expires.
    */
   async leaveBehind(usage: Usage): Promise<void> {
-    const { store } = this.#connection;
+    const { store } = this.#client;
     const options = { timeoutMs: this.#ticket.session.requestTimeoutMs };
     const ttlSeconds = Math.ceil(usage.keepMs / 1_000);
     const isShorter = ttlSeconds * 1_000 + minLeaseGainMs <= this.remainingMs();
@@ -117,8 +117,8 @@ export class KeptTicket {
   remove(): void {
     const { session, key } = this.#ticket;
     const removing = async (): Promise<void> => {
-      await leaveLine(this.#ticket);
-      // `leaveLine` gives up when the session ends, which deletes every ticket except a kept one.
+      await leaveWaitQueue(this.#ticket);
+      // `leaveWaitQueue` gives up when the session ends, which deletes every ticket except a kept one.
       if (!session.isAlive()) await this.#change(remove(key), this.remainingMs());
       await this.#leases.release(this.#lease);
     };
@@ -127,7 +127,7 @@ export class KeptTicket {
 
   /** Applies `op` if the ticket exists. Retries for `forMs`, or until the client closes. Never rejects. */
   async #change(op: Op, forMs: number): Promise<void> {
-    const { runtime, store, closing } = this.#connection;
+    const { runtime, store, closing } = this.#client;
     const until = runtime.now() + forMs;
     await retry(runtime, () => store.commit(txn({ if: this.#ticket.guards(), then: [op] })), {
       signal: closing,
@@ -137,7 +137,7 @@ export class KeptTicket {
   }
 
   async #moveToLease(signal: Signal): Promise<void> {
-    const { runtime, store } = this.#connection;
+    const { runtime, store } = this.#client;
     const ticket = this.#ticket;
     const move = this.#put({ weight: this.weight, keepMs: this.remainingMs() }, { lease: this.#lease.id });
     // A late duplicate must not restore the weight after `shrink`.

@@ -30,7 +30,7 @@ export interface BlockOptions {
  * 3. `retired`. The unused tokens are returned, and the ticket is removed one window after the last use.
  */
 export class TokenBlock {
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   readonly #ticket: KeptTicket;
   readonly #options: BlockOptions;
   readonly #age: Stopwatch;
@@ -48,15 +48,15 @@ export class TokenBlock {
   #shrinking: Promise<void> | undefined;
   #forgetClosing: (() => void) | undefined;
 
-  constructor(connection: ClientContext, ticket: KeptTicket, options: BlockOptions) {
-    this.#connection = connection;
+  constructor(client: ClientContext, ticket: KeptTicket, options: BlockOptions) {
+    this.#client = client;
     this.#ticket = ticket;
     this.#options = options;
-    this.#age = new Stopwatch(connection.runtime);
+    this.#age = new Stopwatch(client.runtime);
     this.#validMs = ticket.remainingMs() - options.perMs;
     this.#useMs = Math.min(options.useMs, this.#validMs);
     this.#after(this.#useMs, () => this.#end(this.#issued));
-    this.#forgetClosing = whenAborted(connection.closing, () => this.#close());
+    this.#forgetClosing = whenAborted(client.closing, () => this.#close());
   }
 
   /** The number of tokens that the block can issue now. */
@@ -110,7 +110,7 @@ export class TokenBlock {
 
   #recordUse(count: number): void {
     this.#used += count;
-    this.#usedAt = this.#connection.runtime.now();
+    this.#usedAt = this.#client.runtime.now();
   }
 
   #endIfExhausted(): void {
@@ -145,17 +145,17 @@ export class TokenBlock {
     const usage = this.#usage();
     if (!usage) return this.#remove();
     // Without a session, etcd is probably unreachable, and `close` should not wait for it.
-    if (this.#connection.openSession) void this.#connection.track(this.#ticket.leaveBehind(usage));
+    if (this.#client.openSession) void this.#client.track(this.#ticket.leaveBehind(usage));
   }
 
   /** @returns undefined if no token was used within the last window */
   #usage(): Usage | undefined {
-    const keepMs = this.#usedAt + this.#options.perMs - this.#connection.runtime.now();
+    const keepMs = this.#usedAt + this.#options.perMs - this.#client.runtime.now();
     return keepMs > 0 ? { weight: this.#used, keepMs } : undefined;
   }
 
   #after(delayMs: number, act: () => void): void {
     this.#timer?.cancel();
-    this.#timer = this.#connection.runtime.setTimer(Math.max(0, delayMs), act, { background: true });
+    this.#timer = this.#client.runtime.setTimer(Math.max(0, delayMs), act, { background: true });
   }
 }

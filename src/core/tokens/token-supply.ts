@@ -9,7 +9,7 @@ import { isTransient } from '../context/is-transient.js';
 import type { KeptTicket } from './kept-ticket.js';
 import { parts, type Rate } from './rate.js';
 import { type Reservation, TokenBlock } from './token-block.js';
-import { TokenLine, type TokenLineSpec } from './token-wait-queue.js';
+import { TokenWaitQueue, type TokenWaitQueueSpec } from './token-wait-queue.js';
 
 /**
  * The minimum lifetime of an estimate of demand, because a fifth of the window may be less than a request.
@@ -42,8 +42,8 @@ interface Waiter {
  * This class queues the calls of one process and chooses the size of each block.
  */
 export class TokenSupply {
-  readonly #connection: ClientContext;
-  readonly #line: TokenLine;
+  readonly #client: ClientContext;
+  readonly #waitQueue: TokenWaitQueue;
   readonly #rate: Rate;
   readonly #waiters = new LinkedList<Waiter>();
   #isSupplying = false;
@@ -61,12 +61,12 @@ export class TokenSupply {
   /** The wait reason shown while the rate limit is exhausted. */
   readonly #exhaustedReason: string;
 
-  constructor(connection: ClientContext, rate: Rate, line: TokenLineSpec) {
-    this.#connection = connection;
+  constructor(client: ClientContext, rate: Rate, waitQueue: TokenWaitQueueSpec) {
+    this.#client = client;
     this.#rate = rate;
     this.#share = Math.ceil(rate.max / parts);
     this.#exhaustedReason = `; the rate limit of ${rate.max} per ${rate.perMs} ms is exhausted`;
-    this.#line = new TokenLine(connection, rate, line);
+    this.#waitQueue = new TokenWaitQueue(client, rate, waitQueue);
   }
 
   /**
@@ -145,26 +145,30 @@ export class TokenSupply {
    *
    * @param wanted the tokens that this call and the calls right behind it need
    * @returns false if the rate limit is exhausted or other callers are waiting
-   * @throws the abort reason of `wait`, and the same errors as `takeTicket`
+   * @throws the abort reason of `wait`, and the same errors as `createTicket`
    */
   async tryToTake(count: number, wanted: number, wait: Wait): Promise<boolean> {
-    const line = this.#line;
+    const waitQueue = this.#waitQueue;
     for (let conflicts = 0; ;) {
       wait.ended.throwIfAborted();
       // Local waiters may only be waiting for etcd, and an outage must not look like an exhausted limit.
-      if (!this.#waiters.isEmpty && !this.#isQueued) await wait.race(line.refresh());
+      if (!this.#waiters.isEmpty && !this.#isQueued) await wait.race(waitQueue.refresh());
       if (!this.#waiters.isEmpty) return false;
       if (this.#use(count)) return true;
-      if (line.free < count) await wait.race(line.refresh());
-      if (line.free + (this.#block?.left ?? 0) < count) return false;
+      if (waitQueue.free < count) await wait.race(waitQueue.refresh());
+      if (waitQueue.free + (this.#block?.left ?? 0) < count) return false;
       if (this.#block) {
         await wait.race(this.#block.giveUp());
         continue;
       }
       // The fewer tokens are free, the more likely it is that spare tokens are missed by another process.
-      const ahead = Math.min(this.#expectedDemand(), Math.ceil(line.free / parts));
-      const size = Math.max(count, ahead, Math.min(wanted, line.free));
-      const taking = line.tryTake(size, conflicts < maxConflicts ? 'if unchanged' : 'regardless', wait.ended);
+      const ahead = Math.min(this.#expectedDemand(), Math.ceil(waitQueue.free / parts));
+      const size = Math.max(count, ahead, Math.min(wanted, waitQueue.free));
+      const taking = waitQueue.tryTake(
+        size,
+        conflicts < maxConflicts ? 'if unchanged' : 'regardless',
+        wait.ended,
+      );
       const ticket = await wait.race(taking).catch((error: unknown) => {
         taking.then((late) => late?.remove()).catch(() => {});
         throw error;
@@ -192,8 +196,8 @@ export class TokenSupply {
   }
 
   async #onError(error: unknown, failures: number): Promise<void> {
-    const { runtime } = this.#connection;
-    if (!isTransient(this.#connection, error, 'CONFLICT', 'NOT_FOUND')) {
+    const { runtime } = this.#client;
+    if (!isTransient(this.#client, error, 'CONFLICT', 'NOT_FOUND')) {
       this.#waiters.forEach(({ reject }) => reject(error));
       return;
     }
@@ -216,7 +220,7 @@ export class TokenSupply {
       this.#waiters.forEach(({ wait }) => (wait.waitReason = this.#exhaustedReason));
     };
     try {
-      this.#startBlock(await this.#line.take({ weight: size, minWeight: atLeast }, signal, onQueued));
+      this.#startBlock(await this.#waitQueue.take({ weight: size, minWeight: atLeast }, signal, onQueued));
     } finally {
       this.#isQueued = false;
     }
@@ -225,15 +229,15 @@ export class TokenSupply {
   #startBlock(ticket: KeptTicket): TokenBlock {
     void this.#block?.giveUp();
     const { perMs } = this.#rate;
-    const { isSaturated, blockCount } = this.#line;
+    const { isSaturated, blockCount } = this.#waitQueue;
     const useMs = isSaturated ? saturatedUseMs(perMs, blockCount) : perMs / parts;
     const estimateMs = isSaturated ? useMs : Math.max(minEstimateMs, useMs);
     const onEnded = (demand: number): void => {
       this.#block = undefined;
       this.#expected = demand;
-      this.#expectedUntil = this.#connection.runtime.now() + estimateMs;
+      this.#expectedUntil = this.#client.runtime.now() + estimateMs;
     };
-    this.#block = new TokenBlock(this.#connection, ticket, { perMs, useMs, onEnded });
+    this.#block = new TokenBlock(this.#client, ticket, { perMs, useMs, onEnded });
     return this.#block;
   }
 
@@ -242,7 +246,7 @@ export class TokenSupply {
   }
 
   #expectedDemand(): number {
-    return this.#connection.runtime.now() <= this.#expectedUntil ? this.#expected : 0;
+    return this.#client.runtime.now() <= this.#expectedUntil ? this.#expected : 0;
   }
 }
 

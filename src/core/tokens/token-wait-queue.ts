@@ -1,21 +1,21 @@
 import { Cancellation, type Signal } from '../../base/cancellation.js';
 import { raceSignal } from '../../base/wait.js';
-import { isAdmittedImmediately, untilLineAdmits } from '../wait-queue/admission.js';
-import { Line, type LineState, unread } from '../wait-queue/wait-queue.js';
-import { leaveLine } from '../wait-queue/remove-ticket.js';
+import { isAdmittedImmediately, untilWaitQueueAdmits } from '../wait-queue/admission.js';
+import { WaitQueue, type WaitQueueState, unread } from '../wait-queue/wait-queue.js';
+import { leaveWaitQueue } from '../wait-queue/remove-ticket.js';
 import { totalWeight, withinTotal } from '../wait-queue/rules.js';
 import type { WaitListener } from '../wait-queue/session-waiters.js';
-import { type TakeOptions, takeTicket, takeTicketIf } from '../wait-queue/create-ticket.js';
+import { type CreateTicketOptions, createTicket, createTicketIf } from '../wait-queue/create-ticket.js';
 import { Ticket, type TicketRequest } from '../wait-queue/ticket.js';
 import { ticketSpec } from '../wait-queue/ticket-spec.js';
-import { withRoom } from '../session/lease-pool.js';
+import { withLeaseCapacity } from '../session/lease-pool.js';
 import type { ClientContext } from '../context/client-context.js';
 import { BlockLeases } from './block-leases.js';
 import { KeptTicket } from './kept-ticket.js';
 import { OverdueTickets } from './overdue-tickets.js';
 import type { Rate } from './rate.js';
 
-export interface TokenLineSpec {
+export interface TokenWaitQueueSpec {
   /** The prefix of the ticket keys. */
   readonly prefix: string;
   /** Describes the rate limit in messages. */
@@ -31,9 +31,9 @@ interface BlockSize {
  * The wait queue of a rate limit. Each ticket is a block of tokens, and its weight is their number. The
  * weights of the admitted tickets add up to at most `max`.
  */
-export class TokenLine {
-  readonly #connection: ClientContext;
-  readonly #line: Line;
+export class TokenWaitQueue {
+  readonly #client: ClientContext;
+  readonly #waitQueue: WaitQueue;
   readonly #max: number;
   readonly #perMs: number;
   /** Written to each ticket for the dashboard. */
@@ -45,14 +45,14 @@ export class TokenLine {
   /** One window after a ticket last had to wait. */
   #saturatedUntil = -Infinity;
 
-  constructor(connection: ClientContext, { max, perMs }: Rate, { prefix, title }: TokenLineSpec) {
-    this.#connection = connection;
-    this.#line = new Line({ prefix, title, reusesNames: true });
+  constructor(client: ClientContext, { max, perMs }: Rate, { prefix, title }: TokenWaitQueueSpec) {
+    this.#client = client;
+    this.#waitQueue = new WaitQueue({ prefix, title, reusesNames: true });
     this.#max = max;
     this.#perMs = perMs;
     this.#rate = { max, perMs };
-    this.#leases = new BlockLeases(connection.store, perMs);
-    this.#overdue = new OverdueTickets(connection.store);
+    this.#leases = new BlockLeases(client.store, perMs);
+    this.#overdue = new OverdueTickets(client.store);
     this.#known = { revision: unread.revision, free: max };
   }
 
@@ -65,7 +65,7 @@ export class TokenLine {
 
   /** True if a ticket of this process had to wait within the last window. */
   get isSaturated(): boolean {
-    return this.#connection.runtime.now() < this.#saturatedUntil;
+    return this.#client.runtime.now() < this.#saturatedUntil;
   }
 
   /** The number of granted blocks when this process last saw the wait queue. */
@@ -75,7 +75,7 @@ export class TokenLine {
 
   /** Updates `free`, after removing any overdue tickets. */
   async refresh(): Promise<void> {
-    do this.#observe(await this.#connection.views.readCurrent(this.#line));
+    do this.#observe(await this.#client.views.readCurrent(this.#waitQueue));
     while (await this.#overdue.remove());
   }
 
@@ -86,21 +86,21 @@ export class TokenLine {
    */
   async take({ weight, minWeight }: BlockSize, signal: Signal, onQueued: () => void): Promise<KeptTicket> {
     const options = { signal, retriesUnavailable: true };
-    const ticket = await this.#withRequest(weight, options, (request) => takeTicket(request, options));
+    const ticket = await this.#withRequest(weight, options, (request) => createTicket(request, options));
     const room = this.#roomFor(ticket);
     // Under sustained demand, tokens return piece by piece, and taking each piece would fragment the blocks.
     if (room < weight && room >= Math.max(minWeight, this.isSaturated ? weight / 2 : 0)) {
-      await leaveLine(ticket);
+      await leaveWaitQueue(ticket);
       return this.take({ weight: room, minWeight }, signal, onQueued);
     }
     onQueued();
     try {
       await this.#untilAdmitted(ticket, signal);
     } catch (error) {
-      ticket.session.runInBackground(leaveLine(ticket));
+      ticket.session.runInBackground(leaveWaitQueue(ticket));
       throw error;
     }
-    return KeptTicket.keep(this.#connection, ticket, {
+    return KeptTicket.keep(this.#client, ticket, {
       weight,
       rate: this.#rate,
       leases: this.#leases,
@@ -120,9 +120,10 @@ export class TokenLine {
     strategy: 'if unchanged' | 'regardless',
     signal: Signal,
   ): Promise<KeptTicket | undefined> {
-    const conditions = strategy === 'regardless' ? [] : [this.#line.hasNoTicketAfter(this.#known.revision)];
+    const conditions =
+      strategy === 'regardless' ? [] : [this.#waitQueue.hasNoTicketAfter(this.#known.revision)];
     const taken = await this.#withRequest(weight, { signal }, (request) =>
-      takeTicketIf({ ...request, reads: 'line' }, { signal, if: conditions }),
+      createTicketIf({ ...request, reads: 'all' }, { signal, if: conditions }),
     );
     if (!(taken instanceof Ticket)) {
       for (const [, state] of taken) this.#observe(state);
@@ -130,26 +131,33 @@ export class TokenLine {
     }
     for (const { taken: state } of taken.entries) this.#observe(state);
     if (!signal.aborted && isAdmittedImmediately(taken))
-      return KeptTicket.keep(this.#connection, taken, {
+      return KeptTicket.keep(this.#client, taken, {
         weight,
         rate: this.#rate,
         leases: this.#leases,
         signal,
       });
-    await leaveLine(taken);
+    await leaveWaitQueue(taken);
     return undefined;
   }
 
   /** Calls `create` with a request for a ticket, on a session whose lease has room for it. */
   async #withRequest<T>(
     weight: number,
-    options: TakeOptions,
+    options: CreateTicketOptions,
     create: (request: TicketRequest) => Promise<T>,
   ): Promise<T> {
     const spec = ticketSpec(withinTotal(this.#max), { weight, rate: this.#rate });
-    const request = { lines: [this.#line], title: this.#line.title, spec, views: this.#connection.views };
-    const session = await raceSignal(this.#connection.session(), options.signal);
-    return withRoom(session, { ...options, keys: 1 }, (owner) => create({ ...request, session: owner }));
+    const request = {
+      waitQueues: [this.#waitQueue],
+      title: this.#waitQueue.title,
+      spec,
+      views: this.#client.views,
+    };
+    const session = await raceSignal(this.#client.session(), options.signal);
+    return withLeaseCapacity(session, { ...options, keys: 1 }, (owner) =>
+      create({ ...request, session: owner }),
+    );
   }
 
   /**
@@ -174,15 +182,15 @@ export class TokenLine {
       if (removing) void this.#overdue.keepRemoving(removing);
     };
     try {
-      await untilLineAdmits(ticket, signal, { onBlocked: () => {}, onState });
+      await untilWaitQueueAdmits(ticket, signal, { onBlocked: () => {}, onState });
     } finally {
-      this.#saturatedUntil = this.#connection.runtime.now() + this.#perMs;
+      this.#saturatedUntil = this.#client.runtime.now() + this.#perMs;
       removing?.abort(undefined);
     }
   }
 
   /** @returns the result of `OverdueTickets.observe` */
-  #observe({ revision, tickets }: LineState): boolean {
+  #observe({ revision, tickets }: WaitQueueState): boolean {
     this.#known = { revision, free: Math.max(0, this.#max - totalWeight(tickets)) };
     return this.#overdue.observe(tickets);
   }

@@ -17,14 +17,14 @@ const deniedBackoff: BackoffPolicy = { minMs: 20, maxMs: 5_000, jitter: 'half' }
  * a key with that name can only be this ticket, and a delayed duplicate of the removal has no effect.
  */
 export async function removeAbandoned(
-  { session, lines }: TicketRequest,
+  { session, waitQueues }: TicketRequest,
   keys: readonly string[],
 ): Promise<void> {
   const { store, signal, options } = session;
   const removals = keys.map((key, i) =>
     txn({
       if: [compare.createRevision(key, '>', 0n)],
-      then: [remove(key), ...(lines[i]?.opsToLeave(key) ?? [])],
+      then: [remove(key), ...(waitQueues[i]?.opsToLeave(key) ?? [])],
     }),
   );
   const name = ticketNameIn(keys[0] ?? '');

@@ -32,11 +32,11 @@ export function isAdmittedImmediately(ticket: Ticket): boolean {
  */
 export function untilAdmitted(ticket: Ticket, signal: Signal, onBlocked: OnBlocked): Promise<'admitted'> {
   if (ticket.request.spec.watches === 'predecessor') return untilFirst(ticket, signal, onBlocked);
-  return untilLineAdmits(ticket, signal, { onBlocked });
+  return untilWaitQueueAdmits(ticket, signal, { onBlocked });
 }
 
 /** Like `untilAdmitted`, for a ticket whose rule depends on more than its predecessor. */
-export async function untilLineAdmits(
+export async function untilWaitQueueAdmits(
   ticket: Ticket,
   signal: Signal,
   listener: WaitListener,
@@ -51,8 +51,8 @@ export async function untilLineAdmits(
     const registry = registries.get(session) ?? new Registry<SessionWaiters>();
     registries.set(session, registry);
     verdict = await registry.use(
-      `${request.spec.rule.id ?? ''} ${entry.line.prefix}`,
-      () => new SessionWaiters(request, entry.line),
+      `${request.spec.rule.id ?? ''} ${entry.waitQueue.prefix}`,
+      () => new SessionWaiters(request, entry.waitQueue),
       (waiters) => waiters.verdictOn(ticket, signal, listener),
     );
   }

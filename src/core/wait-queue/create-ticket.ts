@@ -7,19 +7,19 @@ import { readTogether } from '../../store/read/read-together.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { removeAbandoned } from './abandoned-ticket.js';
 import { isAdmittedImmediately } from './admission.js';
-import { leaveLine } from './remove-ticket.js';
+import { leaveWaitQueue } from './remove-ticket.js';
 import { commitAndSettle } from '../session/commit-and-settle.js';
 import { readStrategyOf } from './read-strategy.js';
 import { namePoolOf, type TicketRequest, statesOf, Ticket } from './ticket.js';
 
-export interface TakeOptions {
+export interface CreateTicketOptions {
   /** Stops further attempts. The outcome of an in-flight attempt is still determined. */
   readonly signal: Signal;
   /** If true, retries while etcd is unreachable, until `signal` aborts or the session ends. @default false */
   readonly retriesUnavailable?: boolean;
 }
 
-export interface ConditionalTake extends TakeOptions {
+export interface ConditionalCreation extends CreateTicketOptions {
   readonly if: readonly Compare[];
   /** Additional operations to run if the conditions hold. */
   readonly then?: readonly Op[];
@@ -35,8 +35,8 @@ export interface ConditionalTake extends TakeOptions {
  * @throws SessionLostError; UnavailableError if etcd is unreachable; ConflictError if a wait queue rejects
  *   the ticket; the signal's reason
  */
-export async function takeTicket(request: TicketRequest, options: TakeOptions): Promise<Ticket> {
-  const taken = await takeTicketIf(request, { ...options, if: [] });
+export async function createTicket(request: TicketRequest, options: CreateTicketOptions): Promise<Ticket> {
+  const taken = await createTicketIf(request, { ...options, if: [] });
   // Without conditions, only the wait queue itself can reject the ticket, and that throws.
   if (!(taken instanceof Ticket)) throw new TypeError('no ticket was created');
   return taken;
@@ -44,35 +44,41 @@ export async function takeTicket(request: TicketRequest, options: TakeOptions): 
 
 /**
  * The state of each wait queue when the conditions failed. It may be empty unless the request has
- * `reads: 'line'`, and is always empty for a ticket that watches only its predecessor.
+ * `reads: 'all'`, and is always empty for a ticket that watches only its predecessor.
  */
-export type NotTaken = ReturnType<typeof statesOf>;
+export type NotCreated = ReturnType<typeof statesOf>;
 
 /**
- * Creates a ticket if the conditions hold when etcd receives the request. As with `takeTicket`, a rejection
+ * Creates a ticket if the conditions hold when etcd receives the request. As with `createTicket`, a rejection
  * leaves nothing behind.
  *
  * @returns the state of the wait queues if the conditions fail. No ticket was created in that case, and no
  *   duplicate request can create one later.
  */
-export function takeTicketIf(request: TicketRequest, options: ConditionalTake): Promise<Ticket | NotTaken> {
-  const { lines, spec, isUnordered, views } = request;
-  const [line] = lines;
+export function createTicketIf(
+  request: TicketRequest,
+  options: ConditionalCreation,
+): Promise<Ticket | NotCreated> {
+  const { waitQueues, spec, isUnordered, views } = request;
+  const [waitQueue] = waitQueues;
   // `tryAcquire` must not wait, unordered tickets share transactions, and a mutex queues within the process.
   const isLimited = options.retriesUnavailable && !isUnordered && spec.watches !== 'predecessor';
-  if (!line || !isLimited) return takeWithRetries(request, options);
-  return views.takes.run(line.prefix, options.signal, () => takeWithRetries(request, options));
+  if (!waitQueue || !isLimited) return createWithRetries(request, options);
+  return views.takes.run(waitQueue.prefix, options.signal, () => createWithRetries(request, options));
 }
 
-async function takeWithRetries(request: TicketRequest, options: ConditionalTake): Promise<Ticket | NotTaken> {
-  const { session, lines } = request;
-  const line = namePoolOf(request);
-  const name = session.nextTicketName(request.title, line);
-  const keys = lines.map((line) => line.keyOf(name));
-  let taken: Ticket | NotTaken | undefined;
+async function createWithRetries(
+  request: TicketRequest,
+  options: ConditionalCreation,
+): Promise<Ticket | NotCreated> {
+  const { session, waitQueues } = request;
+  const waitQueue = namePoolOf(request);
+  const name = session.nextTicketName(request.title, waitQueue);
+  const keys = waitQueues.map((waitQueue) => waitQueue.keyOf(name));
+  let taken: Ticket | NotCreated | undefined;
   let attempts = 0;
   const { newestEnded } = session.messages;
-  const attempt = (): Promise<Ticket | NotTaken> => {
+  const attempt = (): Promise<Ticket | NotCreated> => {
     attempts++;
     return tryToTake(request, keys, options);
   };
@@ -87,11 +93,12 @@ async function takeWithRetries(request: TicketRequest, options: ConditionalTake)
   } finally {
     if (!(taken instanceof Ticket)) session.messages.end(name);
     // The only request that used this name failed its conditions, so the name can be reused.
-    if (line !== undefined && attempts === 1 && Array.isArray(taken)) session.names.recycle(line, name);
+    if (waitQueue !== undefined && attempts === 1 && Array.isArray(taken))
+      session.names.recycle(waitQueue, name);
   }
   // A snapshot restore revived an earlier ticket with this name. Its token and its value are outdated.
-  await leaveLine(taken);
-  return takeWithRetries(request, options);
+  await leaveWaitQueue(taken);
+  return createWithRetries(request, options);
 }
 
 /**
@@ -99,27 +106,27 @@ async function takeWithRetries(request: TicketRequest, options: ConditionalTake)
  * Otherwise, if the first response shows that the ticket would be admitted, a second round trip creates it.
  * In the rare case that another ticket arrived in between, the ticket is removed again.
  */
-export async function takeIfAdmitted(request: TicketRequest, signal: Signal): Promise<Ticket | undefined> {
-  const free = request.lines.flatMap((line) => line.isFree());
-  const listing: TicketRequest = { ...request, reads: 'line' }; // there is no time to wait for a view
-  const taken = await takeTicketIf(listing, { signal, if: free });
+export async function createIfAdmitted(request: TicketRequest, signal: Signal): Promise<Ticket | undefined> {
+  const free = request.waitQueues.flatMap((waitQueue) => waitQueue.emptyConditions());
+  const listing: TicketRequest = { ...request, reads: 'all' }; // there is no time to wait for a view
+  const taken = await createTicketIf(listing, { signal, if: free });
   if (taken instanceof Ticket) return keepIfAdmitted(taken);
   const { rule, ticketValue, watches } = request.spec;
   if (watches === 'predecessor') return undefined; // the wait queue is not empty
   const rejection = rejectionIn(taken);
   if (rejection) throw rejection;
   const value = toBytes(ticketValue(request.session));
-  if (!taken.every(([line, state]) => line.wouldAdmit(rule, value, state))) return undefined;
-  return keepIfAdmitted(await takeTicket(listing, { signal }));
+  if (!taken.every(([waitQueue, state]) => waitQueue.wouldAdmit(rule, value, state))) return undefined;
+  return keepIfAdmitted(await createTicket(listing, { signal }));
 }
 
 async function keepIfAdmitted(ticket: Ticket): Promise<Ticket | undefined> {
   try {
     if (isAdmittedImmediately(ticket)) return ticket;
-    await leaveLine(ticket);
+    await leaveWaitQueue(ticket);
     return undefined;
   } catch (error) {
-    await leaveLine(ticket);
+    await leaveWaitQueue(ticket);
     throw error;
   }
 }
@@ -127,17 +134,17 @@ async function keepIfAdmitted(ticket: Ticket): Promise<Ticket | undefined> {
 async function tryToTake(
   request: TicketRequest,
   keys: readonly string[],
-  { if: conditions, then = [], signal }: ConditionalTake,
-): Promise<Ticket | NotTaken> {
-  const { session, lines, spec } = request;
+  { if: conditions, then = [], signal }: ConditionalCreation,
+): Promise<Ticket | NotCreated> {
+  const { session, waitQueues, spec } = request;
   const { runtime } = session.options;
   signal.throwIfAborted();
   const value = spec.ticketValue(session);
-  const entering = lines.flatMap((line, i) =>
-    line.opsToEnter(put(keys[i] ?? '', value, { lease: session.leaseId })),
+  const entering = waitQueues.flatMap((waitQueue, i) =>
+    waitQueue.opsToEnter(put(keys[i] ?? '', value, { lease: session.leaseId })),
   );
   const strategy = readStrategyOf(request);
-  const reads = strategy.readsOnCreate(lines, keys);
+  const reads = strategy.readsOnCreate(waitQueues, keys);
   // Without conditions, the transaction fails only in the rare case that an earlier attempt already created
   // the ticket.
   const isTry = conditions.length > 0;
@@ -145,25 +152,25 @@ async function tryToTake(
   const [findAfterFence, settleOverQuota] =
     then.length > 0 ? [findTicket, keepOverQuota] : [findOrAbandon, undoOverQuota];
   const find = (): Promise<Ticket | undefined> => findAfterFence(request, keys);
-  const taking = commitAndSettle<Ticket | NotTaken>(session, {
+  const taking = commitAndSettle<Ticket | NotCreated>(session, {
     probes: ['ticket.take', 'ticket.taken'],
     if: [...keys.map((key) => compare.createRevision(key, '=', 0n)), ...conditions],
     then: [...then, ...entering, ...reads],
-    else: isTry ? strategy.readsToFind(lines, keys) : [],
-    apart: request.isUnordered ? [] : lines,
+    else: isTry ? strategy.readsToFind(waitQueues, keys) : [],
+    apart: request.isUnordered ? [] : waitQueues,
     done: ({ revision, responses }) => {
       const seen = { revision, results: responses.slice(then.length + entering.length) };
       const mine = strategy.ticketFromCreate(seen, request, keys);
       if (mine) return mine;
       throw (
-        rejectionIn(statesOf(lines, seen)) ??
+        rejectionIn(statesOf(waitQueues, seen)) ??
         new TypeError('the transaction succeeded without creating the ticket')
       );
     },
     doneBefore: ({ revision, responses }) =>
       strategy.ticketFromFind({ revision, results: responses }, request, keys),
     refused: ({ revision, responses }) =>
-      isTry ? strategy.linesIn({ revision, results: responses }, lines) : find(),
+      isTry ? strategy.waitQueuesIn({ revision, results: responses }, waitQueues) : find(),
     settle: async (error) => {
       session.assertAlive();
       const settled = await (isSpaceExceeded(error) ? settleOverQuota(request, keys, error) : find());
@@ -171,7 +178,7 @@ async function tryToTake(
       return settled;
     },
   });
-  if (strategy.isListing) for (const line of lines) request.views.markListing(line, taking);
+  if (strategy.isListing) for (const waitQueue of waitQueues) request.views.markListing(waitQueue, taking);
   return taking;
 }
 
@@ -199,7 +206,7 @@ async function keepOverQuota(
 ): Promise<Ticket> {
   const { store, signal, options } = request.session;
   const strategy = readStrategyOf(request);
-  const reads = strategy.readsToFind(request.lines, keys);
+  const reads = strategy.readsToFind(request.waitQueues, keys);
   const seen = await retry(options.runtime, () => readTogether(store, reads, { signal }), {
     signal,
     shouldRetry: (error) => !isConclaveError(error, 'CLOSED'),
@@ -214,16 +221,16 @@ async function keepOverQuota(
  */
 async function findTicket(request: TicketRequest, keys: readonly string[]): Promise<Ticket | undefined> {
   const strategy = readStrategyOf(request);
-  const reads = strategy.readsToFind(request.lines, keys);
+  const reads = strategy.readsToFind(request.waitQueues, keys);
   return strategy.ticketFromFind(await request.session.epoch.fenceThenRead(reads), request, keys);
 }
 
 /** Like `findTicket`, but gives up the ticket and throws if etcd denies the reads. */
 async function findOrAbandon(request: TicketRequest, keys: readonly string[]): Promise<Ticket | undefined> {
-  const { session, lines } = request;
+  const { session, waitQueues } = request;
   const strategy = readStrategyOf(request);
   const seen = await session.epoch
-    .fenceThenTryRead(strategy.readsToFind(lines, keys))
+    .fenceThenTryRead(strategy.readsToFind(waitQueues, keys))
     .catch((error: unknown) => {
       session.runInBackground(removeAbandoned(request, keys));
       throw error;
@@ -231,6 +238,8 @@ async function findOrAbandon(request: TicketRequest, keys: readonly string[]): P
   return strategy.ticketFromFind(seen, request, keys);
 }
 
-function rejectionIn(states: NotTaken): Error | undefined {
-  return states.map(([line, state]) => line.rejection(state)).find((rejection) => rejection !== undefined);
+function rejectionIn(states: NotCreated): Error | undefined {
+  return states
+    .map(([waitQueue, state]) => waitQueue.rejection(state))
+    .find((rejection) => rejection !== undefined);
 }

@@ -1,5 +1,5 @@
 import type { KeyValue } from '../../store/model/results.js';
-import type { LineState } from './wait-queue.js';
+import type { WaitQueueState } from './wait-queue.js';
 import { isAdmittedNow, type Rule, type RuleBySettings } from './rules.js';
 import { contentOf } from './ticket-value.js';
 
@@ -18,14 +18,14 @@ const wakeMs = 20;
  * record the same rule. Released versions mark nothing, and a client with another limit has another front.
  */
 export class Front {
-  readonly #state: LineState;
+  readonly #state: WaitQueueState;
   readonly #ruleId: string | undefined;
   /** The position of the first ticket that is not admitted. */
   readonly #firstWaiter: number;
   /** The first position that is far enough back for standby, or Infinity. */
   readonly #standbyFrom: number;
 
-  constructor(rule: Rule | RuleBySettings, state: LineState) {
+  constructor(rule: Rule | RuleBySettings, state: WaitQueueState) {
     this.#state = state;
     this.#ruleId = rule.id;
     this.#firstWaiter = countAdmitted(rule, state);
@@ -97,7 +97,7 @@ function isMarked({ version }: KeyValue): boolean {
 }
 
 /** Uses binary search, because a rule with an id admits tickets in order. */
-function countAdmitted(rule: Rule | RuleBySettings, { tickets, settings }: LineState): number {
+function countAdmitted(rule: Rule | RuleBySettings, { tickets, settings }: WaitQueueState): number {
   let [count, end] = [0, tickets.length];
   while (count < end) {
     const middle = (count + end) >>> 1;

@@ -1,14 +1,14 @@
 import { equalBytes } from '../../base/bytes.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
 import type { DeletionWatch } from './deletion-watch.js';
-import type { Line } from './wait-queue.js';
+import type { WaitQueue } from './wait-queue.js';
 
 /** How long a watch is kept after its waiter was admitted. */
 const idleMs = 1_000;
 /** The most watches to keep for one wait queue. Each one costs an event whenever its key is deleted. */
-const maxPerLine = 8;
+const maxPerWaitQueue = 8;
 /** The most wait queues to keep watches for. Thousands of waiters may be admitted together. */
-const maxLines = 256;
+const maxWaitQueues = 256;
 
 interface Idle {
   readonly watch: DeletionWatch;
@@ -23,39 +23,39 @@ interface Idle {
 export class IdleWatches {
   readonly #runtime: Runtime;
   /** The watches by the prefix of their wait queue, oldest first. No list is empty. */
-  readonly #lines = new Map<string, Idle[]>();
+  readonly #waitQueues = new Map<string, Idle[]>();
 
   constructor(runtime: Runtime) {
     this.#runtime = runtime;
   }
 
   /** Checks whether a watch is kept for this wait queue, which shows that it is contended. */
-  has({ prefix }: Line): boolean {
-    return this.#lines.has(prefix);
+  has({ prefix }: WaitQueue): boolean {
+    return this.#waitQueues.has(prefix);
   }
 
   /** Takes ownership of a watch, and ends it unless `take` returns it in time. */
-  keep(line: Line, watch: DeletionWatch): void {
-    const kept = this.#lines.get(line.prefix) ?? [];
-    if (watch.hasFailed || (kept.length === 0 && this.#lines.size >= maxLines)) return watch.end();
-    const end = (): void => this.#remove(line, (each) => each === watch)?.end();
+  keep(waitQueue: WaitQueue, watch: DeletionWatch): void {
+    const kept = this.#waitQueues.get(waitQueue.prefix) ?? [];
+    if (watch.hasFailed || (kept.length === 0 && this.#waitQueues.size >= maxWaitQueues)) return watch.end();
+    const end = (): void => this.#remove(waitQueue, (each) => each === watch)?.end();
     watch.listener = { wake: () => {}, fail: end };
     kept.push({ watch, timer: this.#runtime.setTimer(idleMs, end, { background: true }) });
-    this.#lines.set(line.prefix, kept);
-    if (kept.length > maxPerLine) this.#remove(line, () => true)?.end();
+    this.#waitQueues.set(waitQueue.prefix, kept);
+    if (kept.length > maxPerWaitQueue) this.#remove(waitQueue, () => true)?.end();
   }
 
   /** Returns the watch on this key, if one is kept. The caller then owns it. */
-  take(line: Line, key: Uint8Array): DeletionWatch | undefined {
-    return this.#remove(line, (watch) => equalBytes(watch.key, key));
+  take(waitQueue: WaitQueue, key: Uint8Array): DeletionWatch | undefined {
+    return this.#remove(waitQueue, (watch) => equalBytes(watch.key, key));
   }
 
   /** Removes the oldest watch that matches. */
-  #remove({ prefix }: Line, matches: (watch: DeletionWatch) => boolean): DeletionWatch | undefined {
-    const kept = this.#lines.get(prefix) ?? [];
+  #remove({ prefix }: WaitQueue, matches: (watch: DeletionWatch) => boolean): DeletionWatch | undefined {
+    const kept = this.#waitQueues.get(prefix) ?? [];
     const index = kept.findIndex(({ watch }) => matches(watch));
     const [idle] = index < 0 ? [] : kept.splice(index, 1);
-    if (kept.length === 0) this.#lines.delete(prefix);
+    if (kept.length === 0) this.#waitQueues.delete(prefix);
     idle?.timer.cancel();
     return idle?.watch;
   }

@@ -4,13 +4,13 @@ import type { Link } from '../../base/linked-list.js';
 import { whenAborted } from '../../base/when-aborted.js';
 import { get } from '../../store/model/operations.js';
 import { type DeletionListener, DeletionWatch } from './deletion-watch.js';
-import type { Line } from './wait-queue.js';
+import type { WaitQueue } from './wait-queue.js';
 import type { ResyncRead, PeriodicResync, Resyncable } from './resync.js';
 import type { Ticket } from './ticket.js';
 
 /** Identifies the ticket ahead. The key alone is not enough, because a later ticket may reuse it. */
 export interface Predecessor {
-  readonly line: Line;
+  readonly waitQueue: WaitQueue;
   readonly key: Uint8Array;
   readonly createRevision: bigint;
 }
@@ -70,7 +70,7 @@ export class PredecessorWatch implements Resyncable, DeletionListener {
 
   #watch(ticket: Predecessor, seenAt: bigint): Watched {
     const { request, session } = this.ticket;
-    const idle = request.views.idleWatches.take(ticket.line, ticket.key);
+    const idle = request.views.idleWatches.take(ticket.waitQueue, ticket.key);
     if (idle) idle.listener = this;
     return { ticket, watch: idle ?? new DeletionWatch(session.store, ticket.key, seenAt, this) };
   }
@@ -124,7 +124,7 @@ export class PredecessorWatch implements Resyncable, DeletionListener {
    */
   keepWatches(): void {
     const { idleWatches } = this.ticket.request.views;
-    for (const { ticket, watch } of this.#watches) idleWatches.keep(ticket.line, watch);
+    for (const { ticket, watch } of this.#watches) idleWatches.keep(ticket.waitQueue, watch);
     this.#watches = [];
   }
 

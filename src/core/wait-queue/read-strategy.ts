@@ -1,8 +1,15 @@
 import { toText } from '../../base/bytes.js';
 import { get, type GetOp } from '../../store/model/operations.js';
 import { type GetResult, kvsOf } from '../../store/model/results.js';
-import { type Line, maxShortLineKeys, unread } from './wait-queue.js';
-import { type LineReads, readsOf, type TicketEntry, statesOf, Ticket, type TicketRequest } from './ticket.js';
+import { type WaitQueue, maxShortQueueKeys, unread } from './wait-queue.js';
+import {
+  type WaitQueueReads,
+  readsOf,
+  type TicketEntry,
+  statesOf,
+  Ticket,
+  type TicketRequest,
+} from './ticket.js';
 
 /**
  * Defines what a take (the transaction that creates a ticket) reads from its wait queues, and how the
@@ -12,31 +19,34 @@ export interface ReadStrategy {
   /** True if the reads list the whole wait queue, however long it is. */
   readonly isListing: boolean;
   /** Returns the reads for the transaction that creates the ticket. */
-  readsOnCreate(lines: readonly Line[], keys: readonly string[]): readonly GetOp[];
+  readsOnCreate(waitQueues: readonly WaitQueue[], keys: readonly string[]): readonly GetOp[];
   /**
    * Builds the ticket from the results of `readsOnCreate`. @returns undefined if a wait queue rejected the
    * ticket
    */
-  ticketFromCreate(seen: LineReads, request: TicketRequest, keys: readonly string[]): Ticket | undefined;
+  ticketFromCreate(seen: WaitQueueReads, request: TicketRequest, keys: readonly string[]): Ticket | undefined;
   /** Returns the reads that find a ticket that may have been created by a request whose response was lost. */
-  readsToFind(lines: readonly Line[], keys: readonly string[]): readonly GetOp[];
+  readsToFind(waitQueues: readonly WaitQueue[], keys: readonly string[]): readonly GetOp[];
   /** Builds the ticket from the results of `readsToFind`. @returns undefined if it was not created */
-  ticketFromFind(seen: LineReads, request: TicketRequest, keys: readonly string[]): Ticket | undefined;
+  ticketFromFind(seen: WaitQueueReads, request: TicketRequest, keys: readonly string[]): Ticket | undefined;
   /** Returns the wait queue states from the results of `readsToFind`, if this strategy reads them. */
-  linesIn(seen: LineReads, lines: readonly Line[]): ReturnType<typeof statesOf>;
+  waitQueuesIn(seen: WaitQueueReads, waitQueues: readonly WaitQueue[]): ReturnType<typeof statesOf>;
 }
 
 /** The result can change between calls, so use one result for both a request and its response. */
-export function readStrategyOf({ spec, reads, lines, views }: TicketRequest): ReadStrategy {
-  if (reads === 'short line') return shortRead;
+export function readStrategyOf({ spec, reads, waitQueues, views }: TicketRequest): ReadStrategy {
+  if (reads === 'all if short') return shortRead;
   if (reads === 'nothing') return noRead;
   if (reads === 'predecessor') return predecessorRead;
   if (spec.watches === 'predecessor') {
-    const [line] = lines;
-    return line && lines.length === 1 && views.idleWatches.has(line) ? predecessorRead : positionRead;
+    const [waitQueue] = waitQueues;
+    return waitQueue && waitQueues.length === 1 && views.idleWatches.has(waitQueue)
+      ? predecessorRead
+      : positionRead;
   }
-  if (reads === 'place') return positionRead;
-  const canShare = reads === undefined && lines.every((line) => !line.delay && views.isKnown(line));
+  if (reads === 'position') return positionRead;
+  const canShare =
+    reads === undefined && waitQueues.every((waitQueue) => !waitQueue.delay && views.isKnown(waitQueue));
   return canShare ? sharedRead : fullRead;
 }
 
@@ -46,20 +56,21 @@ const fullRead: ReadStrategy = {
   ticketFromCreate: (...args) => Ticket.fromReads(...args, true),
   readsToFind: readsOf,
   ticketFromFind: (...args) => Ticket.fromReads(...args),
-  linesIn: (seen, lines) => statesOf(lines, seen),
+  waitQueuesIn: (seen, waitQueues) => statesOf(waitQueues, seen),
 };
 
 /** Reads only whether the ticket is first. A count is cheap no matter how long the wait queue is. */
 const positionRead: ReadStrategy = {
   isListing: false,
-  readsOnCreate: (lines) => lines.flatMap((line) => line.counts()),
+  readsOnCreate: (waitQueues) => waitQueues.flatMap((waitQueue) => waitQueue.countQueries()),
 
   ticketFromCreate(seen, request, keys) {
     const entries = entriesOf(request, keys, seen, 1, ([count]) => count?.count === 1);
     return new Ticket(request, entries, seen.revision, true);
   },
 
-  readsToFind: (lines, keys) => lines.flatMap((line, i) => line.finds(keys[i] ?? '')),
+  readsToFind: (waitQueues, keys) =>
+    waitQueues.flatMap((waitQueue, i) => waitQueue.ticketQueries(keys[i] ?? '')),
 
   ticketFromFind(seen, request, keys) {
     const mine = kvsOf(seen.results).find(({ key }) => keys.includes(toText(key)));
@@ -71,7 +82,7 @@ const positionRead: ReadStrategy = {
     return new Ticket(request, entries, mine.createRevision, false);
   },
 
-  linesIn: () => [],
+  waitQueuesIn: () => [],
 };
 
 /**
@@ -80,11 +91,11 @@ const positionRead: ReadStrategy = {
  */
 const predecessorRead: ReadStrategy = {
   ...positionRead,
-  readsOnCreate: (lines) =>
-    lines.flatMap((line) => [
-      line.findsNewest(2),
-      line.findsOldest(),
-      ...(line.delay ? [line.delay.read()] : []),
+  readsOnCreate: (waitQueues) =>
+    waitQueues.flatMap((waitQueue) => [
+      waitQueue.newestQuery(2),
+      waitQueue.oldestQuery(),
+      ...(waitQueue.delay ? [waitQueue.delay.read()] : []),
     ]),
 
   ticketFromCreate(seen, request, keys) {
@@ -129,10 +140,11 @@ const noRead: ReadStrategy = {
 /** Reads a short wait queue like `fullRead`, and leaves a longer one unread. */
 const shortRead: ReadStrategy = {
   ...positionRead,
-  readsOnCreate: (lines) => lines.map((line) => get(line.range, { limit: maxShortLineKeys })),
+  readsOnCreate: (waitQueues) =>
+    waitQueues.map((waitQueue) => get(waitQueue.range, { limit: maxShortQueueKeys })),
 
   ticketFromCreate(seen, request, keys) {
-    const isWhole = (seen.results as readonly GetResult[]).every(({ count }) => count <= maxShortLineKeys);
+    const isWhole = (seen.results as readonly GetResult[]).every(({ count }) => count <= maxShortQueueKeys);
     if (isWhole) return fullRead.ticketFromCreate(seen, request, keys);
     const entries = entriesOf(request, keys, seen, 1, () => false);
     return new Ticket(request, entries, seen.revision, true);
@@ -146,8 +158,8 @@ const shortRead: ReadStrategy = {
  */
 const sharedRead: ReadStrategy = {
   ...shortRead,
-  readsOnCreate: (lines, keys) => [
-    ...shortRead.readsOnCreate(lines, keys),
+  readsOnCreate: (waitQueues, keys) => [
+    ...shortRead.readsOnCreate(waitQueues, keys),
     ...keys.map((key) => get(key, { keysOnly: true })),
   ],
 
@@ -157,22 +169,22 @@ const sharedRead: ReadStrategy = {
   },
 };
 
-/** @param readsPerLine the number of results per wait queue, excluding the read of its lock-delay marker */
+/** @param readsPerWaitQueue the number of results per wait queue, excluding the read of its lock-delay marker */
 function entriesOf(
-  { lines }: TicketRequest,
+  { waitQueues }: TicketRequest,
   keys: readonly string[],
-  { results }: LineReads,
-  readsPerLine: number,
+  { results }: WaitQueueReads,
+  readsPerWaitQueue: number,
   isFirst: (results: readonly GetResult[]) => boolean,
 ): readonly TicketEntry[] {
   const responses = results as readonly GetResult[];
   let next = 0;
-  return lines.map((line, i) => {
+  return waitQueues.map((waitQueue, i) => {
     const first = next;
-    next += readsPerLine + (line.delay ? 1 : 0);
-    const settings = kvsOf(responses.slice(first + readsPerLine, next));
+    next += readsPerWaitQueue + (waitQueue.delay ? 1 : 0);
+    const settings = kvsOf(responses.slice(first + readsPerWaitQueue, next));
     return {
-      line,
+      waitQueue,
       key: keys[i] ?? '',
       taken: settings.length > 0 ? { ...unread, settings } : unread,
       isFirst: isFirst(responses.slice(first, next)),

@@ -30,7 +30,7 @@ export function removeTicket(ticket: Ticket): Promise<TicketRemoval> {
  * Leaves the wait queue. Never rejects. Any failure, such as a revoked permission, is retried until the
  * session ends, because a ticket that is left behind blocks the wait queue until then.
  */
-export async function leaveLine(ticket: Ticket): Promise<void> {
+export async function leaveWaitQueue(ticket: Ticket): Promise<void> {
   const { session } = ticket;
   await retry(session.options.runtime, () => removeTicket(ticket), {
     signal: session.signal,
@@ -48,17 +48,17 @@ export async function leaveLine(ticket: Ticket): Promise<void> {
 export async function requeueTicket(ticket: Ticket): Promise<TicketRemoval> {
   const { messages } = ticket.session;
   const name = ticket.session.nextTicketName(ticket.title, namePoolOf(ticket.request));
-  const nextKeys = ticket.entries.map(({ line }) => line.keyOf(name));
+  const nextKeys = ticket.entries.map(({ waitQueue }) => waitQueue.keyOf(name));
   let removed: TicketRemoval | undefined;
   try {
     removed = await removeWithRetry(ticket, (_, attempts) => exchangeOnce(ticket, nextKeys, attempts));
     if (!removed.next || removed.next.createRevision > ticket.createRevision) return removed;
     // A snapshot restore revived an earlier ticket with the new name. Its fencing token is outdated.
-    await leaveLine(removed.next);
+    await leaveWaitQueue(removed.next);
     return { existed: false, next: undefined };
   } catch (error) {
     // An earlier attempt may have created the next ticket, or may still do so until the old ticket is gone.
-    const removal = leaveLine(ticket).then(() => removeAbandoned(ticket.request, nextKeys));
+    const removal = leaveWaitQueue(ticket).then(() => removeAbandoned(ticket.request, nextKeys));
     ticket.session.runInBackground(ticket.session.revived.ignoreDuring(nextKeys, removal));
     throw error;
   } finally {
@@ -119,9 +119,9 @@ function isRevoked({ signal }: Ticket['session']): boolean {
  */
 async function removeOnce(ticket: Ticket): Promise<TicketRemoval> {
   const { session, entries, createRevision } = ticket;
-  const removals = entries.map(({ line, key }): TxnOp => {
+  const removals = entries.map(({ waitQueue, key }): TxnOp => {
     const mine = compare.createRevision(key, '=', createRevision);
-    const leaving = ticket.isLost && line.delay ? [] : line.opsToLeave(key);
+    const leaving = ticket.isLost && waitQueue.delay ? [] : waitQueue.opsToLeave(key);
     return { kind: 'txn', if: [mine], then: [remove(key), ...leaving], else: [] };
   });
   const [only, ...others] = removals;
@@ -146,22 +146,22 @@ async function exchangeOnce(
 ): Promise<TicketRemoval> {
   const { session, entries, request } = ticket;
   const value = request.spec.ticketValue(session);
-  const exchange = entries.flatMap(({ line, key }, i) => [
+  const exchange = entries.flatMap(({ waitQueue, key }, i) => [
     remove(key),
-    ...line.opsToLeave(key),
+    ...waitQueue.opsToLeave(key),
     ...(isOverQuota ? [] : [put(nextKeys[i] ?? '', value, { lease: session.leaseId })]),
   ]);
   const strategy = readStrategyOf(request);
-  const reads = isOverQuota ? [] : strategy.readsOnCreate(request.lines, nextKeys);
+  const reads = isOverQuota ? [] : strategy.readsOnCreate(request.waitQueues, nextKeys);
   const { requestTimeoutMs: timeoutMs, signal } = session;
   const response = await session.store.commit(
     txn({
       if: ticket.guards(),
       then: [...exchange, ticket.removeRequest(), ...reads],
       // An earlier attempt may have created the next ticket.
-      else: [...strategy.readsToFind(request.lines, nextKeys), ticket.removeMessages()],
+      else: [...strategy.readsToFind(request.waitQueues, nextKeys), ticket.removeMessages()],
     }),
-    { timeoutMs, signal, apart: request.lines, isUrgent: ticket.isContended },
+    { timeoutMs, signal, apart: request.waitQueues, isUrgent: ticket.isContended },
   );
   session.options.runtime.probe('ticket.requeued');
   const { revision } = response.header;

@@ -1,22 +1,22 @@
 import { type KeyText, keyText } from '../../store/model/key-text.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
-import { compareTickets, type Line, type LineState } from './wait-queue.js';
+import { compareTickets, type WaitQueue, type WaitQueueState } from './wait-queue.js';
 
 /** The keys of a wait queue at one revision. Tickets stay sorted, so an event costs one binary search. */
-export class LineReplica {
-  readonly #line: Line;
+export class WaitQueueReplica {
+  readonly #waitQueue: WaitQueue;
   readonly #tickets: KeyValue[];
   readonly #ticketsByKey: Map<KeyText, KeyValue>;
   readonly #settings: Map<KeyText, KeyValue>;
   #revision: bigint;
-  #snapshot: LineState;
+  #snapshot: WaitQueueState;
   /** The events since the last snapshot. */
   #events: StoreEvent[] = [];
 
-  /** @param base may come from another `Line` with the same range but a different ticket prefix */
-  constructor(line: Line, base: LineState) {
-    const state = line.stateOf(base.revision, [...base.tickets, ...base.settings]);
-    this.#line = line;
+  /** @param base may come from another `WaitQueue` with the same range but a different ticket prefix */
+  constructor(waitQueue: WaitQueue, base: WaitQueueState) {
+    const state = waitQueue.stateOf(base.revision, [...base.tickets, ...base.settings]);
+    this.#waitQueue = waitQueue;
     this.#tickets = [...state.tickets];
     this.#ticketsByKey = byKey(state.tickets);
     this.#settings = byKey(state.settings);
@@ -33,7 +33,7 @@ export class LineReplica {
   }
 
   /** An immutable snapshot. It is the same object until the next call of `apply`. */
-  get state(): LineState {
+  get state(): WaitQueueState {
     if (this.#snapshot.revision === this.#revision) return this.#snapshot;
     this.#snapshot = {
       revision: this.#revision,
@@ -51,7 +51,7 @@ export class LineReplica {
       this.#events.push(event);
       const key = keyText(event.kv.key);
       const next = event.type === 'delete' ? undefined : event.kv;
-      if (this.#line.isTicket(event.kv)) this.#setTicket(key, next);
+      if (this.#waitQueue.isTicket(event.kv)) this.#setTicket(key, next);
       else if (next) this.#settings.set(key, next);
       else this.#settings.delete(key);
     }

@@ -171,13 +171,13 @@ function countIn(settings: readonly KeyValue[], name: string): number | undefine
 }
 
 /** The contents of a wait queue at one revision. */
-export interface LineContents {
+export interface WaitQueueContents {
   readonly tickets: readonly KeyValue[];
   readonly settings: readonly KeyValue[];
 }
 
 /** A wait queue split into holders and waiters by its rule. */
-export interface LineDivision {
+export interface HoldersAndWaiters {
   readonly holders: readonly KeyValue[];
   readonly waiters: readonly KeyValue[];
 }
@@ -186,7 +186,10 @@ export interface LineDivision {
  * Splits a wait queue into holders and waiters, in order. A ticket that can never be admitted counts as a
  * waiter until its owner notices.
  */
-export function divide(rule: Rule | RuleBySettings, { tickets, settings }: LineContents): LineDivision {
+export function divide(
+  rule: Rule | RuleBySettings,
+  { tickets, settings }: WaitQueueContents,
+): HoldersAndWaiters {
   return partition(tickets, (mine, older) => isAdmittedNow(rule, older, mine, settings));
 }
 
@@ -195,7 +198,7 @@ export function divide(rule: Rule | RuleBySettings, { tickets, settings }: LineC
  * in use than it allows. An observer cannot know whether a ticket from before the change was admitted, so the
  * ticket counts as a holder if it would have fit under the previous limit.
  */
-export function dividePermits({ tickets, settings }: LineContents): LineDivision {
+export function dividePermits({ tickets, settings }: WaitQueueContents): HoldersAndWaiters {
   const before = countIn(settings, limitBefore) ?? 0;
   const changedAt = limitRevisionIn(settings);
   return partition(
@@ -209,7 +212,7 @@ export function dividePermits({ tickets, settings }: LineContents): LineDivision
 function partition(
   tickets: readonly KeyValue[],
   isHolder: (mine: KeyValue, older: readonly KeyValue[]) => boolean,
-): LineDivision {
+): HoldersAndWaiters {
   const holders: KeyValue[] = [];
   const waiters: KeyValue[] = [];
   tickets.forEach((mine, position) =>
@@ -219,9 +222,9 @@ function partition(
 }
 
 /** Like `isAdmitted`, but returns false for a ticket that can never be admitted. */
-export function isAdmittedNow(...line: Parameters<typeof isAdmitted>): boolean {
+export function isAdmittedNow(...waitQueue: Parameters<typeof isAdmitted>): boolean {
   try {
-    return isAdmitted(...line);
+    return isAdmitted(...waitQueue);
   } catch (error) {
     if (error instanceof ConflictError) return false;
     throw error;

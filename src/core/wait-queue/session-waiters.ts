@@ -3,7 +3,7 @@ import { sleep } from '../../base/runtime.js';
 import { raceSignal } from '../../base/wait.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { Front, minSessionsAhead } from './front.js';
-import { type Line, type LineState, maxShortLineKeys, positionOf, unread } from './wait-queue.js';
+import { type WaitQueue, type WaitQueueState, maxShortQueueKeys, positionOf, unread } from './wait-queue.js';
 import { markTickets, standBy } from './standby.js';
 import type { OnBlocked, Ticket, TicketRequest } from './ticket.js';
 import { contentOf } from './ticket-value.js';
@@ -17,7 +17,7 @@ type WaitMode = 'watching' | 'standby';
 export interface WaitListener {
   readonly onBlocked: OnBlocked;
   /** Receives each observed state. On standby, the next state may not arrive until the periodic resync. */
-  readonly onState?: (state: LineState, mode: WaitMode) => void;
+  readonly onState?: (state: WaitQueueState, mode: WaitMode) => void;
 }
 
 interface Waiter extends WaitListener {
@@ -40,9 +40,9 @@ interface Subscription {
  */
 export class SessionWaiters {
   readonly #request: TicketRequest;
-  readonly #line: Line;
+  readonly #waitQueue: WaitQueue;
   readonly #waiters = new Set<Waiter>();
-  #state: LineState = unread;
+  #state: WaitQueueState = unread;
   #subscription: Subscription | undefined;
   /** The last revision at which the front was crowded. Sessions may stand by behind any ticket that old. */
   #crowdedAt = 0n;
@@ -50,9 +50,9 @@ export class SessionWaiters {
   readonly #marking = new Set<bigint>();
   #stallChecks: Cancellation | undefined;
 
-  constructor(request: TicketRequest, line: Line) {
+  constructor(request: TicketRequest, waitQueue: WaitQueue) {
     this.#request = request;
-    this.#line = line;
+    this.#waitQueue = waitQueue;
   }
 
   /**
@@ -81,7 +81,7 @@ export class SessionWaiters {
   }
 
   /** @returns false if the state is not new */
-  #advance(state: LineState): boolean {
+  #advance(state: WaitQueueState): boolean {
     if (state.revision <= this.#state.revision) return false;
     this.#state = state;
     this.#update([...this.#waiters]);
@@ -125,7 +125,7 @@ export class SessionWaiters {
       if (this.#subscription?.watched.length) {
         if (skipped++ < front().checkersAfter(session.leaseId)) continue;
         skipped = 0;
-        read = await views.readCurrent(this.#line).catch(() => read);
+        read = await views.readCurrent(this.#waitQueue).catch(() => read);
       }
       const missing = front().toMarkFrom(0);
       this.#mark(missing.filter(({ createRevision }) => createRevision <= this.#crowdedAt));
@@ -137,7 +137,7 @@ export class SessionWaiters {
     if (!oldest) return;
     for (const { onState, onBlocked } of this.#waiters) {
       onState?.(this.#state, mode);
-      if (mode === 'standby') onBlocked({ oldest, others: undefined }, this.#line); // a count would go stale
+      if (mode === 'standby') onBlocked({ oldest, others: undefined }, this.#waitQueue); // a count would go stale
     }
   }
 
@@ -205,14 +205,18 @@ export class SessionWaiters {
   }
 
   async #standBy({ watched, ended }: Subscription): Promise<void> {
-    const onResync = (state: LineState): void => void this.#advance(state);
-    await standBy(this.#request, { line: this.#line, state: this.#state, watched, onResync }, ended);
+    const onResync = (state: WaitQueueState): void => void this.#advance(state);
+    await standBy(
+      this.#request,
+      { waitQueue: this.#waitQueue, state: this.#state, watched, onResync },
+      ended,
+    );
     if (!ended.aborted) this.#subscribe([]);
   }
 
   async #watch({ ended }: Subscription): Promise<void> {
-    const view = this.#request.views.view(this.#line);
-    const onState = (state: LineState): boolean => {
+    const view = this.#request.views.view(this.#waitQueue);
+    const onState = (state: WaitQueueState): boolean => {
       this.#advance(state);
       return false;
     };
@@ -227,11 +231,11 @@ export class SessionWaiters {
   #mayViewLinger(): boolean {
     const { tickets } = this.#state;
     const own = tickets.filter(({ lease }) => lease === this.#request.session.leaseId);
-    return own.length > maxShortLineKeys || !hasManySessions(this.#state);
+    return own.length > maxShortQueueKeys || !hasManySessions(this.#state);
   }
 }
 
-function hasManySessions({ tickets }: LineState): boolean {
+function hasManySessions({ tickets }: WaitQueueState): boolean {
   const leases = new Set<bigint>();
   return tickets.some(({ lease }) => leases.add(lease).size >= minSessionsAhead);
 }

@@ -4,16 +4,16 @@ import type { Session } from '../session/session.js';
 import { compare, get, put, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import type { Watch } from '../../store/watch/watch.js';
-import type { Line, LineState } from './wait-queue.js';
+import type { WaitQueue, WaitQueueState } from './wait-queue.js';
 import type { TicketRequest } from './ticket.js';
 
 export interface StandbyOptions {
-  readonly line: Line;
-  readonly state: LineState;
+  readonly waitQueue: WaitQueue;
+  readonly state: WaitQueueState;
   /** The keys of `state` to watch. */
   readonly watched: readonly KeyValue[];
   /** Receives the wait queue at each periodic resync. */
-  readonly onResync: (state: LineState) => void;
+  readonly onResync: (state: WaitQueueState) => void;
 }
 
 /**
@@ -24,16 +24,16 @@ export interface StandbyOptions {
  */
 export async function standBy(
   { session, views }: TicketRequest,
-  { line, state, watched, onResync }: StandbyOptions,
+  { waitQueue, state, watched, onResync }: StandbyOptions,
   signal: Signal,
 ): Promise<void> {
   const watches: Watch[] = [];
   const link = views.resync.add({
     resyncRead: () => ({
-      reads: [get(line.range)],
+      reads: [get(waitQueue.range)],
       keyCount: state.tickets.length,
       onResult: (readAt, [result]) => {
-        if (result) onResync(line.stateOf(readAt, result.kvs));
+        if (result) onResync(waitQueue.stateOf(readAt, result.kvs));
         for (const watch of watches) watch.skipThrough(readAt);
       },
     }),

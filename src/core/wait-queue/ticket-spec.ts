@@ -12,9 +12,9 @@ export interface TicketSpec {
    * predecessor is enough. The waiter then receives no events about other tickets, and counts the wait queue
    * instead of reading it.
    *
-   * @default 'line'
+   * @default 'all'
    */
-  readonly watches?: 'line' | 'predecessor';
+  readonly watches?: 'all' | 'predecessor';
   /**
    * Distinguishes tickets that use the same rule for different purposes.
    *

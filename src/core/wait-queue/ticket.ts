@@ -15,31 +15,31 @@ import {
 import { type KeyValue, kvsOf, type OpResult } from '../../store/model/results.js';
 import type { Store } from '../../store/store.js';
 import { isSameIntent, type TicketSpec } from './ticket-spec.js';
-import { type Line, type LineState } from './wait-queue.js';
-import type { LineViews } from './view.js';
+import { type WaitQueue, type WaitQueueState } from './wait-queue.js';
+import type { WaitQueueViews } from './view.js';
 import type { TicketMessages } from '../session/ticket-messages.js';
 import type { Session } from '../session/session.js';
 
 /** A request for one ticket that joins each of the given wait queues. */
 export interface TicketRequest {
   /** The wait queues to join. Their key ranges must not overlap. */
-  readonly lines: readonly Line[];
+  readonly waitQueues: readonly WaitQueue[];
   /** The prefix of the wait queue whose ticket names are reused. @default the first wait queue */
   readonly home?: string | undefined;
   /** Describes the primitive in messages, such as `mutex "orders/42"`. */
   readonly title: string;
   readonly spec: TicketSpec;
   readonly session: Session;
-  readonly views: LineViews;
+  readonly views: WaitQueueViews;
   /**
-   * What to read when the ticket is created. `place` reads only whether the ticket is first, and leaves the
-   * rest to a view. `short line` reads the wait queue only if it has few keys, and requires a single wait
+   * What to read when the ticket is created. `position` reads only whether the ticket is first, and leaves the
+   * rest to a view. `all if short` reads the wait queue only if it has few keys, and requires a single wait
    * queue without a lock-delay. `predecessor` reads the ticket ahead. `nothing` leaves everything to a view.
    *
-   * @default `place` if the spec watches its predecessor. Otherwise `line`, or `short line` if the client
+   * @default `position` if the spec watches its predecessor. Otherwise `all`, or `all if short` if the client
    *   already has a view of the wait queue or is listing it
    */
-  readonly reads?: 'line' | 'short line' | 'place' | 'predecessor' | 'nothing';
+  readonly reads?: 'all' | 'all if short' | 'position' | 'predecessor' | 'nothing';
   /**
    * If true, the order of the tickets does not matter, so several may be created in one batch and share a
    * create revision. Such a ticket has no fencing token. @default false
@@ -56,7 +56,7 @@ export interface TicketRequest {
 const nameReuseLimitMs = 1_000;
 
 /** The results of `readsOf` for some wait queues, at one revision. */
-export interface LineReads {
+export interface WaitQueueReads {
   readonly revision: bigint;
   readonly results: readonly OpResult[];
 }
@@ -68,17 +68,17 @@ export interface Blockers {
   readonly others: number | undefined;
 }
 
-export type OnBlocked = (older: Blockers, line: Line) => void;
+export type OnBlocked = (older: Blockers, waitQueue: WaitQueue) => void;
 
 /** A ticket's entry in one of its wait queues. */
 export interface TicketEntry {
-  readonly line: Line;
+  readonly waitQueue: WaitQueue;
   readonly key: string;
   /**
    * The wait queue as read by the transaction that created the ticket. If that transaction did not read the
    * whole wait queue, this has revision 0n and no tickets.
    */
-  readonly taken: LineState;
+  readonly taken: WaitQueueState;
   /** True if that transaction showed that no ticket is ahead. */
   readonly isFirst: boolean;
   /** The tickets ahead, if that transaction read them without listing the wait queue. */
@@ -112,15 +112,15 @@ export class Ticket {
    * @param gotResponse true if the results come from the transaction that created the ticket
    */
   static fromReads(
-    seen: LineReads,
+    seen: WaitQueueReads,
     request: TicketRequest,
     keys: readonly string[],
     gotResponse = false,
   ): Ticket | undefined {
     const mine = kvsOf(seen.results).find(({ key }) => keys.includes(toText(key)));
     if (!mine) return undefined;
-    const entries = statesOf(request.lines, seen).map(([line, taken], i): TicketEntry => {
-      return { line, taken, key: keys[i] ?? '', isFirst: false };
+    const entries = statesOf(request.waitQueues, seen).map(([waitQueue, taken], i): TicketEntry => {
+      return { waitQueue, taken, key: keys[i] ?? '', isFirst: false };
     });
     return new Ticket(request, entries, mine.createRevision, gotResponse);
   }
@@ -148,14 +148,16 @@ export class Ticket {
   }
 
   /** Checks whether the ticket is in at least one of these wait queues. */
-  isInAnyOf(store: Store, lines: readonly Line[]): boolean {
+  isInAnyOf(store: Store, waitQueues: readonly WaitQueue[]): boolean {
     if (this.session.store !== store) return false;
-    return this.entries.some((entry) => lines.some(({ prefix }) => prefix === entry.line.prefix));
+    return this.entries.some((entry) => waitQueues.some(({ prefix }) => prefix === entry.waitQueue.prefix));
   }
 
   /** Checks whether this ticket can be handed over to a request with `spec` for the same wait queues. */
-  serves(spec: TicketSpec, lines: readonly Line[]): boolean {
-    const areSame = lines.every(({ delay }, i) => delay?.delayMs === this.request.lines[i]?.delay?.delayMs);
+  serves(spec: TicketSpec, waitQueues: readonly WaitQueue[]): boolean {
+    const areSame = waitQueues.every(
+      ({ delay }, i) => delay?.delayMs === this.request.waitQueues[i]?.delay?.delayMs,
+    );
     return areSame && isSameIntent(spec, this.request.spec);
   }
 
@@ -188,7 +190,7 @@ export class Ticket {
    */
   removeMessages(): TxnOp {
     const { session, key, createRevision } = this;
-    const home = this.entries.find(({ line }) => line.prefix === this.request.home);
+    const home = this.entries.find(({ waitQueue }) => waitQueue.prefix === this.request.home);
     const isLast = compare.createRevision(home?.key ?? key, '<', createRevision + 1n);
     const forced = remove(messageKey(session.key, 'forced', ticketNameIn(key)));
     return txn({ if: [isLast], then: [this.removeRequest(), forced] });
@@ -205,12 +207,12 @@ export class Ticket {
     this.#isGone = true;
     const { names, messages } = this.session;
     messages.end(this.key);
-    const { lines } = this.request;
-    const line = namePoolOf(this.request);
+    const { waitQueues } = this.request;
+    const waitQueue = namePoolOf(this.request);
     const ageMs = this.session.options.runtime.now() - this.#takenAt;
-    const mayHaveBeenSeen = ageMs >= nameReuseLimitMs && lines.some((each) => each.isReleasableByKey);
-    if (line === undefined || !isSettled || !this.#gotResponse || mayHaveBeenSeen) return;
-    names.recycle(line, ticketNameIn(this.key));
+    const mayHaveBeenSeen = ageMs >= nameReuseLimitMs && waitQueues.some((each) => each.isReleasableByKey);
+    if (waitQueue === undefined || !isSettled || !this.#gotResponse || mayHaveBeenSeen) return;
+    names.recycle(waitQueue, ticketNameIn(this.key));
   }
 
   /**
@@ -227,22 +229,22 @@ export class Ticket {
 }
 
 /** Returns the prefix of the wait queue whose ticket names the request reuses, if it reuses any. */
-export function namePoolOf({ lines, home }: TicketRequest): string | undefined {
-  return lines.every(({ reusesNames }) => reusesNames) ? (home ?? lines[0]?.prefix) : undefined;
+export function namePoolOf({ waitQueues, home }: TicketRequest): string | undefined {
+  return waitQueues.every(({ reusesNames }) => reusesNames) ? (home ?? waitQueues[0]?.prefix) : undefined;
 }
 
-export function readsOf(lines: readonly Line[]): readonly GetOp[] {
-  return lines.flatMap((line) => line.reads());
+export function readsOf(waitQueues: readonly WaitQueue[]): readonly GetOp[] {
+  return waitQueues.flatMap((waitQueue) => waitQueue.reads());
 }
 
 export function statesOf(
-  lines: readonly Line[],
-  { revision, results }: LineReads,
-): readonly (readonly [Line, LineState])[] {
+  waitQueues: readonly WaitQueue[],
+  { revision, results }: WaitQueueReads,
+): readonly (readonly [WaitQueue, WaitQueueState])[] {
   let next = 0;
-  return lines.map((line) => {
+  return waitQueues.map((waitQueue) => {
     const first = next;
-    next += line.reads().length;
-    return [line, line.stateOf(revision, kvsOf(results.slice(first, next)))];
+    next += waitQueue.reads().length;
+    return [waitQueue, waitQueue.stateOf(revision, kvsOf(results.slice(first, next)))];
   });
 }

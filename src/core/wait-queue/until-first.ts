@@ -5,7 +5,7 @@ import { get, type GetOp } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import type { Reading } from '../../store/read/read-batcher.js';
 import { fastBackoff, isUnavailable, retry } from '../../store/request/retry.js';
-import type { Line } from './wait-queue.js';
+import type { WaitQueue } from './wait-queue.js';
 import { type Predecessor, PredecessorWatch } from './predecessor-watch.js';
 import type { Blockers, OnBlocked, TicketEntry, Ticket } from './ticket.js';
 
@@ -69,8 +69,8 @@ function untilLoopTurns({ session }: Ticket, signal: Signal): Promise<void> | un
 function aheadAtCreation({ entries: [entry] }: Ticket, onBlocked: OnBlocked): Predecessor | undefined {
   if (!entry?.ahead) return undefined;
   const { predecessor, oldest } = entry.ahead;
-  onBlocked(blockersOf(predecessor, oldest), entry.line);
-  return predecessorIn(entry.line, predecessor);
+  onBlocked(blockersOf(predecessor, oldest), entry.waitQueue);
+  return predecessorIn(entry.waitQueue, predecessor);
 }
 
 function blockersOf(predecessor: KeyValue, oldest: KeyValue): Blockers {
@@ -78,8 +78,8 @@ function blockersOf(predecessor: KeyValue, oldest: KeyValue): Blockers {
 }
 
 /** Copies the key, because a view into the response would keep the whole buffer in memory. */
-function predecessorIn(line: Line, { key, createRevision }: KeyValue): Predecessor {
-  return { line, key: key.slice(), createRevision };
+function predecessorIn(waitQueue: WaitQueue, { key, createRevision }: KeyValue): Predecessor {
+  return { waitQueue, key: key.slice(), createRevision };
 }
 
 interface CheckOptions {
@@ -114,8 +114,8 @@ async function checkAhead(
   const { createRevision, entries } = ticket;
   const reads = [
     ...entries.map(({ key }) => get(key, { keysOnly: true })),
-    ...blocked.map(({ line }) => line.findsBefore(createRevision)),
-    ...blocked.slice(0, 1).map(({ line }) => line.findsOldest()),
+    ...blocked.map(({ waitQueue }) => waitQueue.predecessorQuery(createRevision)),
+    ...blocked.slice(0, 1).map(({ waitQueue }) => waitQueue.oldestQuery()),
   ];
   const { revision, results } = await readAtLeast(ticket, reads, atLeast, signal);
   const found = results.map(({ kvs }) => kvs[0]);
@@ -125,11 +125,11 @@ async function checkAhead(
   const [next] = blocked;
   const oldest = found.at(-1);
   const isReported = predecessor !== undefined && oldest !== undefined && next !== undefined;
-  if (isReported) onBlocked(blockersOf(predecessor, oldest), next.line);
+  if (isReported) onBlocked(blockersOf(predecessor, oldest), next.waitQueue);
   return {
     revision,
     blocked: blocked.filter((_, i) => before[i]),
-    before: blocked.flatMap(({ line }, i) => (before[i] ? [predecessorIn(line, before[i])] : [])),
+    before: blocked.flatMap(({ waitQueue }, i) => (before[i] ? [predecessorIn(waitQueue, before[i])] : [])),
     ticketCount: results.at(-1)?.count ?? 0,
     isReported,
   };

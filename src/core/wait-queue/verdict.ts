@@ -1,11 +1,11 @@
-import { type LineState, positionOf } from './wait-queue.js';
+import { type WaitQueueState, positionOf } from './wait-queue.js';
 import { isAdmitted } from './rules.js';
 import type { OnBlocked, Ticket } from './ticket.js';
 
 export type Verdict = 'blocked' | 'admitted' | 'gone' | { readonly error: unknown };
 
 /** Evaluates a ticket's rule on one state of its wait queue. */
-export function evaluate(ticket: Ticket, state: LineState | undefined, onBlocked: OnBlocked): Verdict {
+export function evaluate(ticket: Ticket, state: WaitQueueState | undefined, onBlocked: OnBlocked): Verdict {
   const { createRevision, key, request } = ticket;
   // A state that predates this ticket says nothing about it.
   if (!state || state.revision < createRevision) return 'blocked';
@@ -20,7 +20,7 @@ export function evaluate(ticket: Ticket, state: LineState | undefined, onBlocked
     return { error };
   }
   const [oldest] = older;
-  const [line] = request.lines;
-  if (oldest && line) onBlocked({ oldest, others: older.length - 1 }, line);
+  const [waitQueue] = request.waitQueues;
+  if (oldest && waitQueue) onBlocked({ oldest, others: older.length - 1 }, waitQueue);
   return 'blocked';
 }

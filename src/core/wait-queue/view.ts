@@ -17,15 +17,15 @@ import type { Store } from '../../store/store.js';
 import type { Watch } from '../../store/watch/watch.js';
 import { ConcurrencyLimit } from './concurrency-limit.js';
 import { IdleWatches } from './idle-watches.js';
-import { type Line, type LineState, maxShortLineKeys, unread } from './wait-queue.js';
-import { LineReplica } from './replica.js';
+import { type WaitQueue, type WaitQueueState, maxShortQueueKeys, unread } from './wait-queue.js';
+import { WaitQueueReplica } from './replica.js';
 import { type ResyncRead, PeriodicResync, type PeriodicResyncOptions, type Resyncable } from './resync.js';
 
 interface Waiter {
-  readonly predicate: (state: LineState) => boolean;
+  readonly predicate: (state: WaitQueueState) => boolean;
   readonly reject: (error: unknown) => void;
   /** The last state passed to the predicate. */
-  seen?: LineState;
+  seen?: WaitQueueState;
 }
 
 /**
@@ -45,14 +45,14 @@ const lingerMs = 1_000;
  * serves it from a catch-up loop that runs only every 100 ms. Instead, `created` reports the revision after
  * which the watch delivers every event, and events are applied only once the view has reached that revision.
  */
-export class LineView implements Resyncable {
-  readonly #line: Line;
+export class WaitQueueView implements Resyncable {
+  readonly #waitQueue: WaitQueue;
   readonly #store: Store;
   readonly #runtime: Runtime;
   readonly #resync: PeriodicResync;
   readonly #onIdle: () => void;
   readonly #waiters = new Set<Waiter>();
-  #replica: LineReplica;
+  #replica: WaitQueueReplica;
   #isNotifyPending = false;
   #lingerTimer: Timer | undefined;
   #watch: Watch | undefined;
@@ -62,13 +62,13 @@ export class LineView implements Resyncable {
   /** Events that cannot be applied yet, because the view is older than `#completeAfter`. */
   #buffered: (readonly [revision: bigint, events: readonly StoreEvent[]])[] = [];
 
-  constructor(store: Store, resync: PeriodicResync, line: Line, onIdle: () => void) {
+  constructor(store: Store, resync: PeriodicResync, waitQueue: WaitQueue, onIdle: () => void) {
     this.#store = store;
     this.#runtime = store.runtime;
     this.#resync = resync;
-    this.#line = line;
+    this.#waitQueue = waitQueue;
     this.#onIdle = onIdle;
-    this.#replica = new LineReplica(line, unread);
+    this.#replica = new WaitQueueReplica(waitQueue, unread);
   }
 
   get #revision(): bigint {
@@ -83,7 +83,11 @@ export class LineView implements Resyncable {
    *
    * @param base the state of the wait queue from a recent response, or `unread`
    */
-  async until(base: LineState, predicate: (state: LineState) => boolean, signal: Signal): Promise<void> {
+  async until(
+    base: WaitQueueState,
+    predicate: (state: WaitQueueState) => boolean,
+    signal: Signal,
+  ): Promise<void> {
     let waiter: Waiter | undefined;
     let forget: (() => void) | undefined;
     try {
@@ -135,9 +139,9 @@ export class LineView implements Resyncable {
     this.#isNotifyPending = true;
   }
 
-  #replaceIfNewer(state: LineState): void {
+  #replaceIfNewer(state: WaitQueueState): void {
     if (state.revision <= this.#revision) return;
-    this.#replica = new LineReplica(this.#line, state);
+    this.#replica = new WaitQueueReplica(this.#waitQueue, state);
     this.#changed();
     this.#applyBuffered();
   }
@@ -146,7 +150,7 @@ export class LineView implements Resyncable {
     this.#completeAfter = undefined;
     this.#buffered = [];
     const watch: Watch = this.#store.listen(
-      this.#line.range,
+      this.#waitQueue.range,
       {},
       {
         created: (revision) => {
@@ -190,16 +194,16 @@ export class LineView implements Resyncable {
     }
   }
 
-  async #readAt(revision: bigint): Promise<LineState> {
+  async #readAt(revision: bigint): Promise<WaitQueueState> {
     try {
       // A serializable read is enough. An etcd member either returns exactly this revision or rejects the
       // request.
-      const { kvs } = await this.#store.get(this.#line.range, { revision, serializable: true });
-      return this.#line.stateOf(revision, kvs);
+      const { kvs } = await this.#store.get(this.#waitQueue.range, { revision, serializable: true });
+      return this.#waitQueue.stateOf(revision, kvs);
     } catch (error) {
       if (error instanceof FutureRevisionError) {
-        const { kvs } = await this.#store.get(this.#line.range, { revision });
-        return this.#line.stateOf(revision, kvs);
+        const { kvs } = await this.#store.get(this.#waitQueue.range, { revision });
+        return this.#waitQueue.stateOf(revision, kvs);
       }
       if (!(error instanceof CompactedError)) throw error;
       const state = await this.#read();
@@ -210,19 +214,19 @@ export class LineView implements Resyncable {
     }
   }
 
-  async #read(): Promise<LineState> {
-    const { header, kvs } = await this.#store.get(this.#line.range);
-    return this.#line.stateOf(header.revision, kvs);
+  async #read(): Promise<WaitQueueState> {
+    const { header, kvs } = await this.#store.get(this.#waitQueue.range);
+    return this.#waitQueue.stateOf(header.revision, kvs);
   }
 
   resyncRead(): ResyncRead {
     const watch = this.#watch;
     return {
-      reads: [get(this.#line.range)],
+      reads: [get(this.#waitQueue.range)],
       keyCount: Math.max(1, this.#replica.keyCount),
       onResult: (revision, [response]) => {
         if (!response || !watch || this.#watch !== watch) return;
-        this.#replaceIfNewer(this.#line.stateOf(revision, response.kvs));
+        this.#replaceIfNewer(this.#waitQueue.stateOf(revision, response.kvs));
         watch.skipThrough(revision);
       },
     };
@@ -234,7 +238,8 @@ export class LineView implements Resyncable {
     // A compaction loses only intermediate changes, so restart the watch and read the wait queue at its
     // starting revision. Reset the view's revision if necessary, because a replaced cluster may be at a lower
     // one.
-    if (error.compactRevision <= this.#revision) this.#replica = new LineReplica(this.#line, unread);
+    if (error.compactRevision <= this.#revision)
+      this.#replica = new WaitQueueReplica(this.#waitQueue, unread);
     this.#runtime.probe('line.compacted');
     this.#watch = this.#open();
   }
@@ -246,7 +251,7 @@ export class LineView implements Resyncable {
   }
 
   #idle(): void {
-    if (!this.#watch || this.#replica.keyCount <= maxShortLineKeys) return this.#close();
+    if (!this.#watch || this.#replica.keyCount <= maxShortQueueKeys) return this.#close();
     this.#lingerTimer?.cancel();
     this.#lingerTimer = this.#runtime.setTimer(lingerMs, () => this.#close(), { background: true });
   }
@@ -271,14 +276,14 @@ const maxTakesInFlight = 32;
  * The watches of one client: on single tickets, and on whole wait queues for as long as they have a local
  * waiter.
  */
-export class LineViews {
+export class WaitQueueViews {
   readonly resync: PeriodicResync;
   readonly reads: ReadBatcher;
   readonly idleWatches: IdleWatches;
   /** Limits the in-flight takes, by the prefix of their wait queue. */
   readonly takes: ConcurrencyLimit = new ConcurrencyLimit(maxTakesInFlight);
   readonly #store: Store;
-  readonly #views = new Map<string, LineView>();
+  readonly #views = new Map<string, WaitQueueView>();
   /** The wait queues that an in-flight take is listing. */
   readonly #listing = new Set<string>();
 
@@ -289,30 +294,30 @@ export class LineViews {
     this.#store = store;
   }
 
-  async readCurrent(line: Line): Promise<LineState> {
-    const { header, kvs } = await this.#store.get(line.range);
-    return line.stateOf(header.revision, kvs);
+  async readCurrent(waitQueue: WaitQueue): Promise<WaitQueueState> {
+    const { header, kvs } = await this.#store.get(waitQueue.range);
+    return waitQueue.stateOf(header.revision, kvs);
   }
 
   /** Checks whether this client has a view of the wait queue, or is listing it. */
-  isKnown(line: Line): boolean {
-    const id = idOf(line);
+  isKnown(waitQueue: WaitQueue): boolean {
+    const id = idOf(waitQueue);
     return this.#views.has(id) || this.#listing.has(id);
   }
 
   /** Records that a take is listing the wait queue, until `take` settles. */
-  markListing(line: Line, take: Promise<unknown>): void {
-    const id = idOf(line);
+  markListing(waitQueue: WaitQueue, take: Promise<unknown>): void {
+    const id = idOf(waitQueue);
     const unmark = (): boolean => this.#listing.delete(id);
     this.#listing.add(id);
     take.then(unmark, unmark);
   }
 
-  view(line: Line): LineView {
-    const id = idOf(line);
+  view(waitQueue: WaitQueue): WaitQueueView {
+    const id = idOf(waitQueue);
     const existing = this.#views.get(id);
     if (existing) return existing;
-    const view = new LineView(this.#store, this.resync, line, () => {
+    const view = new WaitQueueView(this.#store, this.resync, waitQueue, () => {
       // Two waiters that leave in the same tick both report the view as idle, and a newer view may have
       // replaced it by then.
       if (this.#views.get(id) === view) this.#views.delete(id);
@@ -322,6 +327,6 @@ export class LineViews {
   }
 }
 
-function idOf({ range }: Line): string {
+function idOf({ range }: WaitQueue): string {
   return `${keyText(range.key)} ${keyText(range.end ?? new Uint8Array())}`;
 }

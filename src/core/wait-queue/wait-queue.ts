@@ -16,7 +16,7 @@ import type { LockDelay } from './lock-delay.js';
 import { isAdmitted, type Rule, type RuleBySettings } from './rules.js';
 
 /** A snapshot of a wait queue at one revision. */
-export interface LineState {
+export interface WaitQueueState {
   readonly revision: bigint;
   /** The tickets, oldest first. They are sorted by create revision, then by key. */
   readonly tickets: readonly KeyValue[];
@@ -27,12 +27,12 @@ export interface LineState {
 }
 
 /** A wait queue with at most this many keys is cheap enough for every participant to list. */
-export const maxShortLineKeys = 16;
+export const maxShortQueueKeys = 16;
 
 /** Stands in for a wait queue that has not been read. It is older than every real state. */
-export const unread: LineState = { revision: 0n, tickets: [], settings: [] };
+export const unread: WaitQueueState = { revision: 0n, tickets: [], settings: [] };
 
-export interface LineSpec {
+export interface WaitQueueSpec {
   /** The prefix of all keys of the wait queue. Its view watches this prefix. */
   readonly prefix: string;
   /** Describes the primitive in messages, such as `mutex "orders/42"`. */
@@ -56,7 +56,7 @@ export interface LineSpec {
    * Explains why no ticket was created even though the transaction succeeded. @default a ticket is always
    * created
    */
-  readonly rejection?: (state: LineState) => Error | undefined;
+  readonly rejection?: (state: WaitQueueState) => Error | undefined;
   /** Delays the next holder after a crash. @default no delay */
   readonly delay?: LockDelay | undefined;
   /**
@@ -86,7 +86,7 @@ export interface LineSpec {
  *
  * This is an immutable value that builds the parts of transactions on the wait queue.
  */
-export class Line {
+export class WaitQueue {
   readonly prefix: string;
   readonly title: string;
   readonly delay: LockDelay | undefined;
@@ -95,11 +95,11 @@ export class Line {
   readonly recordsHeldSince: boolean;
   readonly #ticketPrefix: string;
   readonly #isOneKey: boolean;
-  readonly #opsToEnter: LineSpec['opsToEnter'];
-  readonly #opsToLeave: LineSpec['opsToLeave'];
-  readonly #rejection: LineSpec['rejection'];
+  readonly #opsToEnter: WaitQueueSpec['opsToEnter'];
+  readonly #opsToLeave: WaitQueueSpec['opsToLeave'];
+  readonly #rejection: WaitQueueSpec['rejection'];
 
-  constructor(spec: LineSpec) {
+  constructor(spec: WaitQueueSpec) {
     this.prefix = spec.prefix;
     this.title = spec.title;
     this.delay = spec.delay;
@@ -115,7 +115,7 @@ export class Line {
 
   /**
    * The range of all keys of the wait queue. Like all byte arrays here, it is computed on demand to save
-   * memory, because thousands of waiters may each have their own `Line`.
+   * memory, because thousands of waiters may each have their own `WaitQueue`.
    */
   get range(): KeyRange {
     return this.#isOneKey ? toRange(this.prefix) : prefix(this.prefix);
@@ -140,26 +140,26 @@ export class Line {
   }
 
   /** Returns reads that count the tickets, which is much cheaper than listing them. */
-  counts(): readonly GetOp[] {
+  countQueries(): readonly GetOp[] {
     return [{ ...counting, range: this.#tickets }, ...(this.delay ? [this.delay.read()] : [])];
   }
 
   /** Returns reads that fetch this ticket and the oldest ticket. */
-  finds(ticketKey: string): readonly GetOp[] {
-    return [get(ticketKey), this.findsOldest(), ...(this.delay ? [this.delay.read()] : [])];
+  ticketQueries(ticketKey: string): readonly GetOp[] {
+    return [get(ticketKey), this.oldestQuery(), ...(this.delay ? [this.delay.read()] : [])];
   }
 
-  findsOldest(): GetOp {
+  oldestQuery(): GetOp {
     return get(this.#tickets, { limit: 1, sort: ['create', 'ascend'] });
   }
 
   /** Returns a read of the `limit` newest tickets, newest first. Its `count` is the number of all tickets. */
-  findsNewest(limit: number): GetOp {
+  newestQuery(limit: number): GetOp {
     return get(this.#tickets, { limit, keysOnly: true, sort: ['create', 'descend'] });
   }
 
   /** Returns a read of the newest ticket that is older than `createRevision`. */
-  findsBefore(createRevision: bigint): GetOp {
+  predecessorQuery(createRevision: bigint): GetOp {
     const older = { maxCreateRevision: createRevision - 1n };
     return get(this.#tickets, { ...older, limit: 1, sort: ['create', 'descend'] });
   }
@@ -169,7 +169,7 @@ export class Line {
    * the values of the newer ones. The `count` of each result is the number of all tickets, because etcd counts
    * before it filters.
    */
-  findsAround(createRevision: bigint, limit: number): readonly GetOp[] {
+  neighborQueries(createRevision: bigint, limit: number): readonly GetOp[] {
     const older = { maxCreateRevision: createRevision, limit: limit + 1, keysOnly: true };
     const younger = { minCreateRevision: createRevision + 1n, limit };
     return [
@@ -183,7 +183,7 @@ export class Line {
     return this.delay ? [...entering, this.delay.mark(this.#tickets, ticket.key)] : entering;
   }
 
-  rejection(state: LineState): Error | undefined {
+  rejection(state: WaitQueueState): Error | undefined {
     return this.#rejection?.(state);
   }
 
@@ -197,7 +197,7 @@ export class Line {
   }
 
   /** Returns conditions that are true if the wait queue is empty and has no lock-delay marker. */
-  isFree(): readonly Compare[] {
+  emptyConditions(): readonly Compare[] {
     return [compare.createRevision(this.#tickets, '=', 0n), ...(this.delay ? [this.delay.isUnmarked()] : [])];
   }
 
@@ -207,7 +207,7 @@ export class Line {
   }
 
   /** Returns conditions that are true if the wait queue contains no other ticket. */
-  isOnly(ticketKey: string): readonly Compare[] {
+  onlyTicketConditions(ticketKey: string): readonly Compare[] {
     const { key, end } = this.#tickets;
     const mine = Buffer.from(ticketKey);
     const next = new Uint8Array([...mine, 0]);
@@ -221,7 +221,7 @@ export class Line {
    * Checks whether a new ticket with this value would be admitted immediately, if no other ticket is created
    * first.
    */
-  wouldAdmit(rule: Rule | RuleBySettings, value: Uint8Array, state: LineState): boolean {
+  wouldAdmit(rule: Rule | RuleBySettings, value: Uint8Array, state: WaitQueueState): boolean {
     if (this.delay?.markerIn(state.settings)) return false;
     const next = state.revision + 1n;
     const mine = {
@@ -240,7 +240,7 @@ export class Line {
   }
 
   /** Builds a snapshot from the keys in a response. */
-  stateOf(revision: bigint, kvs: readonly KeyValue[]): LineState {
+  stateOf(revision: bigint, kvs: readonly KeyValue[]): WaitQueueState {
     const range = this.#tickets;
     const tickets: KeyValue[] = [];
     const settings: KeyValue[] = [];
@@ -253,7 +253,7 @@ function isIn(range: Required<KeyRange>, key: Uint8Array): boolean {
   return compareBytes(key, range.key) >= 0 && compareBytes(key, range.end) < 0;
 }
 
-/** A template for reads that only count keys. `counts` replaces the placeholder range. */
+/** A template for reads that only count keys. `countQueries` replaces the placeholder range. */
 const counting: GetOp = get('tickets', { countOnly: true });
 
 /**

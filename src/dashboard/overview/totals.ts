@@ -2,16 +2,16 @@ import { isoTime } from '../../base/runtime.js';
 import type { LineKind } from '../../core/wait-queue/kinds.js';
 import type { Resources } from './diagnosis/diagnose.js';
 import { otherNamespacesOf, type RootCause } from './diagnosis/root-causes.js';
-import type { WaitQueue } from './resources/wait-queues.js';
+import type { DecodedWaitQueue } from './resources/wait-queues.js';
 import { sinceOf } from './resources/tickets.js';
-import type { CauseCount, LineCounts, NamespaceView, Problem } from './views.js';
+import type { CauseCount, LockCounts, NamespaceView, Problem } from './views.js';
 
 export function namespaceView(name: string, resources: Resources, sessions: number): NamespaceView {
   const { lines, queues, groups, gates, barriers, rateLimiters } = resources;
   const elections = lines.filter(({ kind }) => kind === 'election').length;
   return {
     ...{ name, sessions, elections, locks: lines.length - elections },
-    lines: lineCounts(lines),
+    lines: lockCounts(lines),
     orphanShards: sum(groups, ({ orphanShards = [] }) => orphanShards.length),
     closedGates: gates.length,
     waiters: sum(lines, ({ kind, waiters }) => (kind === 'election' ? 0 : waiters.length)),
@@ -24,7 +24,7 @@ export function namespaceView(name: string, resources: Resources, sessions: numb
   };
 }
 
-function lineCounts(lines: readonly WaitQueue[]): readonly LineCounts[] {
+function lockCounts(lines: readonly DecodedWaitQueue[]): readonly LockCounts[] {
   const kinds = new Map<LineKind, { holders: number; waiters: number; oldest: number }>();
   for (const { kind, holders, waiters } of lines) {
     const counts = kinds.get(kind) ?? { holders: 0, waiters: 0, oldest: Infinity };

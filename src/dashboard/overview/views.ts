@@ -95,7 +95,7 @@ export interface TicketView {
 }
 
 /** A lock or an election. */
-export interface LineView extends ResourceId {
+export interface LockView extends ResourceId {
   readonly kind: LineKind;
   /** The first holders and waiters, in order. `holderCount` and `waiterCount` count all. */
   readonly holders: readonly TicketView[];
@@ -366,7 +366,7 @@ export interface StoreView {
 }
 
 /** The totals of one kind of lock, or of the elections, in a namespace. */
-export interface LineCounts {
+export interface LockCounts {
   readonly kind: LineKind;
   readonly holders: number;
   readonly waiters: number;
@@ -377,7 +377,7 @@ export interface LineCounts {
 export interface NamespaceView {
   readonly name: string;
   /** The totals of each kind that is in use. */
-  readonly lines?: readonly LineCounts[];
+  readonly lines?: readonly LockCounts[];
   /** The number of shards without an owner. */
   readonly orphanShards?: number;
   readonly closedGates?: number;
@@ -431,8 +431,8 @@ export interface Page<Row> {
 
 /** The row type of each list. */
 export interface ListRows {
-  readonly locks: LineView;
-  readonly elections: LineView;
+  readonly locks: LockView;
+  readonly elections: LockView;
   readonly queues: QueueView;
   readonly groups: GroupView;
   readonly gates: GateView;
@@ -489,9 +489,9 @@ export type View = { readonly summary: Summary } & (
   | {
       readonly view: 'line';
       /** It has the first 100 holders and waiters, and none if the lock is not in use. */
-      readonly line: LineView;
+      readonly line: LockView;
       /** The locks for which its holders wait, and the locks that its waiters hold. */
-      readonly blockedBy: readonly LineView[];
+      readonly blockedBy: readonly LockView[];
       readonly circles: readonly WaitCycle[];
     }
   | {

@@ -16,12 +16,12 @@ interface Shape {
   readonly scope?: JobAction['scope'];
 }
 
-const lineKinds: readonly LineKind[] = ['mutex', 'rwLock', 'semaphore', 'election'];
+const waitQueueKinds: readonly LineKind[] = ['mutex', 'rwLock', 'semaphore', 'election'];
 const queueAction: Shape = { kinds: ['queue'], fields: [] };
 const jobAction: Shape = { kinds: ['queue'], fields: ['id'] };
 const shapes: Readonly<Record<Action['do'], Shape>> = {
-  ask: { kinds: lineKinds, fields: ['reason'] },
-  force: { kinds: lineKinds, fields: ['reason', 'key', 'fencingToken'] },
+  ask: { kinds: waitQueueKinds, fields: ['reason'] },
+  force: { kinds: waitQueueKinds, fields: ['reason', 'key', 'fencingToken'] },
   pause: queueAction,
   resume: queueAction,
   retry: { ...jobAction, scope: 'all' },

@@ -1,6 +1,6 @@
 import { fromIsoTime } from '../../base/runtime.js';
 import type { Overview } from '../overview/overview.js';
-import type { LineCounts, NamespaceView, QueueView, StoreView, Summary, View } from '../overview/views.js';
+import type { LockCounts, NamespaceView, QueueView, StoreView, Summary, View } from '../overview/views.js';
 
 /** The content type of the text that `Metrics` returns. */
 export const metricsType = 'text/plain; version=0.0.4; charset=utf-8';
@@ -138,7 +138,7 @@ const lockKinds = ['mutex', 'rwLock', 'semaphore'] as const;
 function namespaceGauges(namespaces: readonly NamespaceView[], { at }: Summary): readonly Gauge[] {
   const each = (valueOf: (namespace: NamespaceView) => number): readonly Sample[] =>
     namespaces.map((namespace) => [{ namespace: namespace.name }, valueOf(namespace)]);
-  const perLockKind = (valueOf: (counts: LineCounts) => number): readonly Sample[] =>
+  const perLockKind = (valueOf: (counts: LockCounts) => number): readonly Sample[] =>
     namespaces.flatMap((namespace) =>
       lockKinds.map((kind): Sample => [
         { namespace: namespace.name, kind },
@@ -196,7 +196,7 @@ function namespaceGauges(namespaces: readonly NamespaceView[], { at }: Summary):
   ];
 }
 
-function countsOf({ lines = [] }: NamespaceView, lockKind: LineCounts['kind']): LineCounts {
+function countsOf({ lines = [] }: NamespaceView, lockKind: LockCounts['kind']): LockCounts {
   return lines.find(({ kind }) => kind === lockKind) ?? { kind: lockKind, holders: 0, waiters: 0 };
 }
 

@@ -23,9 +23,9 @@ const recheckMs = 60_000;
  */
 export async function* abandonedSchedules(search: ScheduleSearch): AsyncGenerator<string> {
   const { conclave, queuePrefix, isDeclared, signal } = search;
-  const connection = Conclave.connectionOf(conclave);
+  const client = Conclave.contextOf(conclave);
   const undeclared = new Set<string>();
-  for await (const queue of listQueues(connection, queuePrefix)) {
+  for await (const queue of listQueues(client, queuePrefix)) {
     const name = queue.slice(queuePrefix.length);
     if (!isDeclared(name)) undeclared.add(name);
   }
@@ -42,7 +42,7 @@ export async function* abandonedSchedules(search: ScheduleSearch): AsyncGenerato
         `If you removed or renamed it, delete the schedule with: conclave queue unschedule ${operands}`
       );
     }
-    if (undeclared.size > 0) await sleep(connection.runtime, recheckMs, { signal });
+    if (undeclared.size > 0) await sleep(client.runtime, recheckMs, { signal });
   }
 }
 

@@ -167,22 +167,21 @@ export class Supervisor implements Owner {
    */
   async #letWorkFinish(): Promise<void> {
     const { runtime, drainTimeoutMs } = this.#options;
-    const connection = Conclave.connectionOf(this.conclave);
-    const untilIdle = (): Promise<void> =>
-      connection.tasks.untilCallbacksEnd().then(() => this.#untilCallsEnd());
+    const client = Conclave.contextOf(this.conclave);
+    const untilIdle = (): Promise<void> => client.tasks.untilCallbacksEnd().then(() => this.#untilCallsEnd());
     const reason = new ClosedError(shuttingDown);
     const atStart = [...this.#running.keys()];
     this.#drainDeadline = runtime.now() + drainTimeoutMs;
     this.#stop.abort(reason);
-    connection.startDrain();
+    client.startDrain();
     await settledWithin(runtime, untilIdle(), drainTimeoutMs);
-    connection.endDrain(reason);
+    client.endDrain(reason);
     // Nest may still accept requests, so a call that started during the drain is not overdue. The client's
     // callbacks include such calls.
     const overdue =
       this.#running.size > 0
         ? atStart.flatMap((work) => this.#running.get(work) ?? [])
-        : connection.tasks.runningCallbacks();
+        : client.tasks.runningCallbacks();
     if (overdue.length === 0) return;
     this.#warnOfTimeout(overdue, 'so it is aborted');
     for (const hold of this.#holds) hold.interrupt(reason);

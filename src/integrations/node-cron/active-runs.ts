@@ -10,12 +10,12 @@ const maxActive = 1_000;
  * because a run holds nothing in etcd and has no signal that could stop it.
  */
 export class ActiveRuns {
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   /** Each value aborts when its run has finished. */
   readonly #runs = new Map<string, Cancellation>();
 
-  constructor(connection: ClientContext) {
-    this.#connection = connection;
+  constructor(client: ClientContext) {
+    this.#client = client;
   }
 
   /** Returns the result of `claim`. A shutdown waits from now on, because no other process repeats a run. */
@@ -42,8 +42,8 @@ export class ActiveRuns {
   #delayShutdown(title: string): Cancellation {
     const finished = new Cancellation();
     const untilFinished = new Promise<void>((resolve) => void whenAborted(finished, resolve));
-    void this.#connection.runCallback(() => untilFinished, title);
-    const forget = whenAborted(this.#connection.closing, () => finished.abort(undefined));
+    void this.#client.runCallback(() => untilFinished, title);
+    const forget = whenAborted(this.#client.closing, () => finished.abort(undefined));
     whenAborted(finished, forget);
     return finished;
   }

@@ -47,23 +47,23 @@ export interface CronCoordinator {
 export function runCoordinator(conclave: Conclave): CronCoordinator {
   if (!(conclave instanceof Conclave))
     throw new TypeError('runCoordinator requires a Conclave. Pass the result of `await connect(...)`.');
-  const connection = Conclave.connectionOf(conclave);
-  const active = new ActiveRuns(connection);
+  const client = Conclave.contextOf(conclave);
+  const active = new ActiveRuns(client);
   const logs = new Map<string, RunLog>();
   return {
     async shouldRun(key) {
       const { task, instant } = parseKey(key);
-      const log = logs.get(task) ?? new RunLog(connection, task);
+      const log = logs.get(task) ?? new RunLog(client, task);
       if (logs.size > maxLogs) logs.clear();
       logs.set(task, log);
-      if (connection.stopping.aborted && !connection.closing.aborted) return false;
+      if (client.stopping.aborted && !client.closing.aborted) return false;
       return active.start(key, () => log.claim(instant));
     },
     onComplete(key) {
       active.finish(key);
     },
     async runs(task) {
-      return new RunLog(connection, task).list();
+      return new RunLog(client, task).list();
     },
   };
 }

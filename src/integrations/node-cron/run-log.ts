@@ -35,16 +35,16 @@ const maxRuns = 100;
  *   year.
  */
 export class RunLog {
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   readonly #prefix: string;
   readonly #title: string;
   /** The oldest key of the log, if it was full at the last read. etcd would also visit the evicted keys. */
   #oldest: string | undefined;
 
   /** Performs no I/O. @throws TypeError or RangeError for an invalid name */
-  constructor(connection: ClientContext, task: string) {
-    this.#connection = connection;
-    this.#prefix = cronPrefix(connection.namespace, task);
+  constructor(client: ClientContext, task: string) {
+    this.#client = client;
+    this.#prefix = cronPrefix(client.namespace, task);
     this.#title = `cron task ${JSON.stringify(task)}`;
   }
 
@@ -55,10 +55,10 @@ export class RunLog {
    * @returns true for at most one caller
    */
   claim(instant: string): Promise<boolean> {
-    const connection = this.#connection;
-    const { store, runtime, options } = connection;
+    const client = this.#client;
+    const { store, runtime, options } = client;
     const key = this.#prefix + instant;
-    return withStoreTimeout(connection, `${this.#title}: claim of ${instant}`, async ({ signal }) => {
+    return withStoreTimeout(client, `${this.#title}: claim of ${instant}`, async ({ signal }) => {
       for (;;) {
         const from = this.#oldest;
         const log = { ...prefix(this.#prefix), key: toBytes(from ?? this.#prefix) };
@@ -77,7 +77,7 @@ export class RunLog {
             ...dropped.map((old) => remove(old)),
           ],
         };
-        const { isDone } = await commitExactlyOnceAcrossSessions(connection, claim, signal);
+        const { isDone } = await commitExactlyOnceAcrossSessions(client, claim, signal);
         if (isDone) return true;
       }
     });
@@ -85,7 +85,7 @@ export class RunLog {
 
   /** Returns the claimed occurrences, newest first. */
   async list(): Promise<readonly CronRun[]> {
-    const { store, closing } = this.#connection;
+    const { store, closing } = this.#client;
     const { kvs } = await store.get(prefix(this.#prefix), { signal: closing });
     return kvs.toReversed().flatMap((kv) => {
       const { key, holder, since } = readTicket(kv);

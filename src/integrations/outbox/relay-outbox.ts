@@ -36,13 +36,13 @@ export function relayOutbox<T, Id extends OutboxId>(options: OutboxOptions<T, Id
   const relaying = runRelay(options);
   // Invalid options must reject the promise, as `relaying` does, instead of throwing here.
   const queue = (options as Partial<typeof options> | undefined)?.queue;
-  return queue instanceof Queue ? handledOnClose(Queue.contextOf(queue).connection, relaying) : relaying;
+  return queue instanceof Queue ? handledOnClose(Queue.contextOf(queue).client, relaying) : relaying;
 }
 
 async function runRelay<T, Id extends OutboxId>(options: OutboxOptions<T, Id>): Promise<void> {
   const checked = checkOutboxOptions(options);
   const { queue, name, signal, onError } = checked;
-  const { connection } = Queue.contextOf(queue);
+  const { client } = Queue.contextOf(queue);
   const relay = new Relay(checked);
   // Do not use the `onError` of `lead`, which resets its backoff when the callback returns. `relay.run` never
   // returns, so the backoff would keep growing even if errors were months apart.
@@ -51,9 +51,9 @@ async function runRelay<T, Id extends OutboxId>(options: OutboxOptions<T, Id>): 
       leadership.signal.throwIfAborted();
       if (error instanceof RowMismatchError) throw error;
       if (onError && !isConclaveError(error, 'AUTH')) onError(error);
-      else if (!isTransient(connection, error)) throw error;
+      else if (!isTransient(client, error)) throw error;
     });
-  const names = running.get(connection) ?? new Set();
+  const names = running.get(client) ?? new Set();
   if (names.has(name))
     throw new ConflictError(
       `${checked.title} already has a relay in this Conclave. Give each table its own name, because relays with the same name remove each other's ids.`,
@@ -64,9 +64,9 @@ async function runRelay<T, Id extends OutboxId>(options: OutboxOptions<T, Id>): 
         `Pass name: ${JSON.stringify(name)} to keep this checkpoint, and give every other table a different name.`,
       'ConclaveWarning',
     );
-  running.set(connection, names.add(name));
+  running.set(client, names.add(name));
   try {
-    await new Election(connection, `outbox/${name}`).lead(serve, { signal });
+    await new Election(client, `outbox/${name}`).lead(serve, { signal });
   } finally {
     names.delete(name);
   }

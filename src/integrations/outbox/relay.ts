@@ -47,7 +47,7 @@ const maxConflictBackoffMs = 50;
  * - Using the highest id as a cursor, which skips a row whose transaction commits late.
  */
 export class Relay<T, Id extends OutboxId> {
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   readonly #options: CheckedOutboxOptions<T, Id>;
   readonly #key: string;
   readonly #table: Table<T, Id>;
@@ -57,11 +57,11 @@ export class Relay<T, Id extends OutboxId> {
 
   /** Performs no I/O. @throws TypeError or RangeError for an invalid name */
   constructor(options: CheckedOutboxOptions<T, Id>) {
-    const { connection, layout, maxSize } = Queue.contextOf(options.queue);
-    this.#connection = connection;
+    const { client, layout, maxSize } = Queue.contextOf(options.queue);
+    this.#client = client;
     this.#options = options;
-    this.#key = outboxKey(connection.namespace, options.name);
-    this.#table = new Table(connection.runtime, options);
+    this.#key = outboxKey(client.namespace, options.name);
+    this.#table = new Table(client.runtime, options);
     this.#batches = new Batches(options);
     this.#ownership = new Ownership(options.title);
     this.#sizeLimit = maxSize === Infinity ? undefined : new SizeLimit(layout, maxSize);
@@ -69,7 +69,7 @@ export class Relay<T, Id extends OutboxId> {
 
   /** Relays rows until leadership ends or an error occurs. */
   async run(leadership: Hold): Promise<never> {
-    const { store, runtime } = this.#connection;
+    const { store, runtime } = this.#client;
     const { signal } = leadership;
     for (;;) {
       const { kvs } = await store.get(this.#key, { signal });
@@ -92,14 +92,14 @@ export class Relay<T, Id extends OutboxId> {
     if (this.#ownership.verify(unverified, rows)) return checkpoint;
     const batch = await this.#prepare(rows, signal);
     const isDrained = batch.length === 0 && rows.length < limit;
-    const now = this.#connection.runtime.now();
+    const now = this.#client.runtime.now();
     const kept = isDrained ? this.#ownership.keepMissing(unverified, now) : unverified;
-    const capacity = this.#connection.store.txnLimit.scale(jobsPerTransaction);
+    const capacity = this.#client.store.txnLimit.scale(jobsPerTransaction);
     const admitted = await this.#admit(batch.slice(0, capacity), signal);
     // With no jobs, this shrinks the checkpoint, so an idle relay leaves no ids for the next leader.
     if (admitted.jobs.length > 0 || kept.length < checkpoint.entries.length)
       return this.#commit(admitted, kept, checkpoint, leadership);
-    await sleep(this.#connection.runtime, this.#options.pollMs, { signal });
+    await sleep(this.#client.runtime, this.#options.pollMs, { signal });
     return checkpoint;
   }
 
@@ -133,7 +133,7 @@ export class Relay<T, Id extends OutboxId> {
   async #admit(batch: readonly RowJob<Id>[], signal: AbortSignal): Promise<Admitted<Id>> {
     const limit = this.#sizeLimit;
     if (!limit || batch.length === 0) return { jobs: batch, if: [], then: [] };
-    const { results } = await readTogether(this.#connection.store, limit.readsFor([]), { signal });
+    const { results } = await readTogether(this.#client.store, limit.readsFor([]), { signal });
     const size = limit.sizeIn(results);
     if (size.jobs >= limit.maxSize) return { jobs: [], if: [], then: [] };
     const jobs = batch.slice(0, limit.maxSize - size.jobs);
@@ -156,7 +156,7 @@ export class Relay<T, Id extends OutboxId> {
     const sending = jobs[0] && beginSending(jobs[0].context, prepared);
     try {
       const puts = await toQueues(jobs.filter(({ job }) => prepared.includes(job)));
-      const { succeeded, header } = await this.#connection.store.txn(
+      const { succeeded, header } = await this.#client.store.txn(
         {
           if: [unchanged, ...leadership.guard(), ...room.if, ...puts.if],
           then: [put(this.#key, encodeCheckpoint(entries)), ...room.then, ...puts.then],

@@ -32,10 +32,10 @@ export function unlessTaken({ layout }: QueueContext, id: string, enqueue: Move)
 }
 
 /** Returns where a new job starts. */
-export function firstTarget({ connection }: QueueContext, job: PreparedJob, position: Position): Target {
+export function firstTarget({ client }: QueueContext, job: PreparedJob, position: Position): Target {
   const { after, runAt } = job;
   if (after) return { kind: 'held', after, runAt, index: position.index ?? 0 };
-  return whenDue(job, connection.runtime.wallNow(), position);
+  return whenDue(job, client.runtime.wallNow(), position);
 }
 
 /** Returns the move that creates the job unless its id is taken. */

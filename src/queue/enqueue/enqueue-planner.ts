@@ -52,13 +52,13 @@ export class EnqueuePlanner {
 
   /** See `ExactlyOnceRequest` for `reached` and `latest`. A witness is read last if a comparison fails. */
   plan(draft: Draft, reached: bigint, latest: Witness | undefined): EnqueuePlan {
-    const { connection, layout } = this.#context;
+    const { client, layout } = this.#context;
     const { jobs, room, reads } = draft;
     const witness = draft.mayUseWitness && latest && latest.revision > reached ? latest : undefined;
     const bodies = jobs.map(({ body }) => body);
     const floors = draft.floors ?? assumedFloors(layout, bodies, witness?.revision ?? reached);
     const targets = this.#targets(jobs, floors);
-    const maxFlat = connection.store.txnLimit.scale(plainJobsPerTransaction); // one comparison per job
+    const maxFlat = client.store.txnLimit.scale(plainJobsPerTransaction); // one comparison per job
     const isFlat = draft.mayBeFlat && jobs.length <= maxFlat && jobs.every(isPlain);
     const enqueues = jobs.map((job, i) => {
       const to = targets[i];
@@ -81,7 +81,7 @@ export class EnqueuePlanner {
 
   /** Lets the first job of each group that may be idle take a slot immediately. */
   #targets(jobs: readonly PreparedJob[], floors: Floors): readonly Target[] {
-    const now = this.#context.connection.runtime.now();
+    const now = this.#context.client.runtime.now();
     for (const [group, until] of this.#busyUntil) {
       if (until > now) break;
       this.#busyUntil.delete(group);
@@ -108,7 +108,7 @@ export class EnqueuePlanner {
     if (choice?.succeeded) return [];
     if (choice) {
       this.#busyUntil.delete(group);
-      this.#busyUntil.set(group, this.#context.connection.runtime.now() + busyGroupMs);
+      this.#busyUntil.set(group, this.#context.client.runtime.now() + busyGroupMs);
     }
     return [group];
   }

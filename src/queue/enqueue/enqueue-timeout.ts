@@ -8,9 +8,9 @@ import type { CreateRequest } from './create-request.js';
 const backlogs = new WeakMap<ClientContext, Backlog>();
 
 /** Returns the backlog of a client's enqueues. */
-export function enqueueBacklog(connection: ClientContext): Backlog {
-  let backlog = backlogs.get(connection);
-  if (!backlog) backlogs.set(connection, (backlog = newBacklog(connection)));
+export function enqueueBacklog(client: ClientContext): Backlog {
+  let backlog = backlogs.get(client);
+  if (!backlog) backlogs.set(client, (backlog = newBacklog(client)));
   return backlog;
 }
 
@@ -25,7 +25,7 @@ export class EnqueueTimeout implements BacklogCall {
 
   constructor(context: QueueContext) {
     this.#context = context;
-    this.cancel = enqueueBacklog(context.connection).add(this);
+    this.cancel = enqueueBacklog(context.client).add(this);
   }
 
   onTimeout(): void {
@@ -42,7 +42,7 @@ export class EnqueueTimeout implements BacklogCall {
   }
 
   #message(advice: string): string {
-    const { connection, layout } = this.#context;
-    return `${layout.title}: enqueue: timed out after ${connection.store.timeoutMs} ms: etcd is not responding. ${advice}`;
+    const { client, layout } = this.#context;
+    return `${layout.title}: enqueue: timed out after ${client.store.timeoutMs} ms: etcd is not responding. ${advice}`;
   }
 }

@@ -79,9 +79,9 @@ export class Enqueuer {
    * enqueuer while it has pending calls, because their transactions would otherwise conflict.
    */
   enqueue(jobs: readonly PreparedJob[], limits: CallLimits): Promise<readonly JobResult[]> {
-    const { connection, layout } = this.#context;
-    const enqueuers = active.get(connection) ?? new Map<string, Enqueuer>();
-    active.set(connection, enqueuers);
+    const { client, layout } = this.#context;
+    const enqueuers = active.get(client) ?? new Map<string, Enqueuer>();
+    active.set(client, enqueuers);
     const shared = enqueuers.get(layout.prefix) ?? this;
     enqueuers.set(layout.prefix, shared);
     const coalesced = limits.abort ? undefined : shared.#coalesce(jobs, this.#creator);
@@ -149,13 +149,13 @@ export class Enqueuer {
   async #send(): Promise<void> {
     this.#isSending = true;
     while (this.#calls.length > 0) {
-      await this.#context.connection.store.untilNextBatch(); // lets the calls until then join the transaction
+      await this.#context.client.store.untilNextBatch(); // lets the calls until then join the transaction
       const calls = this.#nextBatch();
       if (!calls[0]) break;
       await calls[0].creator.create(calls);
     }
     this.#isSending = false;
-    if (this.#replacing.size === 0) active.get(this.#context.connection)?.delete(this.#context.layout.prefix);
+    if (this.#replacing.size === 0) active.get(this.#context.client)?.delete(this.#context.layout.prefix);
   }
 
   /** Removes the first calls that fit in one transaction, except those that must wait for a replacement. */
@@ -198,7 +198,7 @@ export class Enqueuer {
     this.#replacing.add(job.id);
     try {
       const outcome = await replaceJob(this.#context, job, create);
-      enqueueBacklog(this.#context.connection).advance();
+      enqueueBacklog(this.#context.client).advance();
       return outcome;
     } catch (error) {
       return { error };

@@ -62,29 +62,29 @@ export class JobCreator {
   capacityFor(jobs: readonly PreparedJob[]): number {
     // The size limit of every release assumes that a transaction adds at most `jobsPerTransaction` jobs.
     const capacity = !this.#limit && jobs.every(isPlain) ? plainJobsPerTransaction : jobsPerTransaction;
-    return this.#context.connection.store.txnLimit.scale(capacity);
+    return this.#context.client.store.txnLimit.scale(capacity);
   }
 
   /** Settles every request, and never rejects. The jobs must fit in one transaction. */
   async create(all: readonly CreateRequest[]): Promise<void> {
-    const { connection, layout } = this.#context;
+    const { client, layout } = this.#context;
     const requests = rejectWithdrawn(all);
     if (requests.length === 0) return;
     try {
       const what = `${layout.title}: enqueue`;
-      const toResend = await withStoreTimeout(connection, what, (wait) => this.#create(requests, wait));
-      enqueueBacklog(connection).advance();
+      const toResend = await withStoreTimeout(client, what, (wait) => this.#create(requests, wait));
+      enqueueBacklog(client).advance();
       for (const request of toResend) await this.create([request]);
     } catch (error) {
       for (const { reject } of requests) reject(error);
-      if (!isUnavailableOrUnknown(error)) enqueueBacklog(connection).advance();
+      if (!isUnavailableOrUnknown(error)) enqueueBacklog(client).advance();
     }
   }
 
   /** Repeats the transaction until it has no conflict. @returns the requests to resend one by one */
   async #create(requests: readonly CreateRequest[], wait: Wait): Promise<readonly CreateRequest[]> {
-    const { connection, layout } = this.#context;
-    const { runtime, store } = connection;
+    const { client, layout } = this.#context;
+    const { runtime, store } = client;
     const { signal } = wait;
     const bodies = jobsOf(requests).map(({ body }) => body);
     const lanes = lanesOf(layout, bodies);
@@ -115,7 +115,7 @@ export class JobCreator {
       // Another producer enqueued jobs, a floor moved, or a lane has no floor yet.
       seen = { revision: result.revision, results: result.responses as readonly GetResult[] };
       if (attempt === 1) continue;
-      enqueueBacklog(connection).advance(); // contention fails only this transaction
+      enqueueBacklog(client).advance(); // contention fails only this transaction
       wait.waitReason = keptConflicting;
       await sleep(runtime, backoffMs(runtime, attempt, conflictBackoff), { signal });
       seen = await readTogether(store, reads, { signal });
@@ -133,15 +133,15 @@ export class JobCreator {
     draft: Draft,
     signal: AbortSignal,
   ): Promise<ExactlyOnceResult | 'withdrawn' | 'rejected'> {
-    const { connection } = this.#context;
+    const { client } = this.#context;
     let plan: EnqueuePlan | undefined;
     const build: ExactlyOnceRequest = (reached, latest) => {
       if (requests.some(isWithdrawn)) throw rebuild;
       for (const request of requests) request.mayBeApplied = true;
       return (plan = this.#planner.plan(draft, reached, latest));
     };
-    const result = await connection.store.txnLimit
-      .adapt(() => commitExactlyOnceAcrossSessions(connection, build, signal))
+    const result = await client.store.txnLimit
+      .adapt(() => commitExactlyOnceAcrossSessions(client, build, signal))
       .catch((error: unknown) => {
         if (error === rebuild) return 'withdrawn' as const;
         if (requests.length > 1 && isConclaveError(error, 'INVALID_REQUEST', 'AUTH'))
@@ -177,10 +177,10 @@ export class JobCreator {
     jobs: readonly PreparedJob[],
     { revision, responses }: ExactlyOnceResult,
   ): Promise<readonly (KnownJobState | undefined)[]> {
-    const { connection, layout } = this.#context;
+    const { client, layout } = this.#context;
     if (responses) return jobs.map((_, i) => existingIn(responses[i]));
     if (!jobs.some(({ body }) => body.isNamed)) return jobs.map(() => undefined);
-    const reads = jobs.map(({ id }) => readTogether(connection.store, knownStateReads(layout, id, revision)));
+    const reads = jobs.map(({ id }) => readTogether(client.store, knownStateReads(layout, id, revision)));
     const past = await Promise.all(reads).catch((error: unknown) => {
       // Any other error would imply that nothing was enqueued.
       const why = isConclaveError(error, 'COMPACTED') ? 'the revision was compacted' : String(error);

@@ -45,7 +45,7 @@ const encodingBytes = 200;
 /** Validates the follow-up jobs of an acknowledgment. Performs no I/O. */
 export async function prepareNext(
   next: readonly NextJob[],
-  { connection, layout }: QueueContext,
+  { client, layout }: QueueContext,
   acked: { readonly id: string; readonly result: unknown },
 ): Promise<readonly JobToPut[]> {
   if (!Array.isArray(next) || !next.every((each) => each instanceof NextJob))
@@ -57,7 +57,7 @@ export async function prepareNext(
   const jobs = await Promise.all(next.map((each) => each.prepare()));
   if (jobs.some(({ job }) => job.replaces))
     throw new TypeError('a next job cannot use replace. Use reuseId, or enqueue the job after the ack.');
-  if (jobs.some(({ context }) => context.connection.store !== connection.store))
+  if (jobs.some(({ context }) => context.client.store !== client.store))
     throw new TypeError(
       'a next job must belong to a queue of the same Conclave, because it is enqueued in the same transaction',
     );
@@ -105,7 +105,7 @@ export async function enqueueWith(
 export async function toQueues(jobs: readonly JobToPut[]): Promise<Move> {
   const [first] = jobs;
   if (!first) return noMove;
-  return enqueueAll(jobs, await readFloors(first.context.connection.store, lanesOfAll(jobs)));
+  return enqueueAll(jobs, await readFloors(first.context.client.store, lanesOfAll(jobs)));
 }
 
 /** Measures the largest move that `toQueues` can build, which is the move that creates every floor. */

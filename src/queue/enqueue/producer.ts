@@ -159,12 +159,12 @@ export class Producer {
   /** @param options not validated yet @returns undefined if the call replaces no job */
   #takeTurn(options: readonly (EnqueueOptions<JobId> | null)[], preparing: unknown): Turn | undefined {
     if (!options.some((each) => each?.replace)) return undefined;
-    const { connection, layout } = this.#context;
+    const { client, layout } = this.#context;
     const keys = options.flatMap((each) =>
       each?.replace && each.id !== undefined ? layout.prefix + String(each.id) : [],
     );
-    const latest = submitting.get(connection) ?? new Map<string, Progress>();
-    submitting.set(connection, latest);
+    const latest = submitting.get(client) ?? new Map<string, Progress>();
+    submitting.set(client, latest);
     const pending = keys.flatMap((key) => latest.get(key) ?? []);
     const earlier = pending.length > 0 ? allOf(pending) : undefined;
     let end = (): void => {};

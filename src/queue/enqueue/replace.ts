@@ -29,9 +29,9 @@ export function replaceJob(
   requested: PreparedJob,
   create: (job: PreparedJob) => Promise<readonly JobOutcome[]>,
 ): Promise<JobOutcome> {
-  const { connection, layout } = context;
-  const { runtime } = connection;
-  return withStoreTimeout(connection, `${layout.title}: enqueue`, async (wait) => {
+  const { client, layout } = context;
+  const { runtime } = client;
+  return withStoreTimeout(client, `${layout.title}: enqueue`, async (wait) => {
     const { signal } = wait;
     for (let conflicts = 0; ; conflicts++) {
       const job = conflicts === 0 ? requested : restartDelay(requested, runtime.wallNow());
@@ -66,7 +66,7 @@ async function replaceWaiting(
 }
 
 async function setNextRun(
-  { connection, layout }: QueueContext,
+  { client, layout }: QueueContext,
   job: PreparedJob,
   from: RunningLocation,
   signal: AbortSignal,
@@ -77,7 +77,7 @@ async function setNextRun(
   const next = { ...body, ...(hasDependents && { hasDependents }) };
   const nextRun = { next, ...(runAt !== undefined && { runAt }) };
   const move = transition(layout, { cause: 'setNextRun', from, nextRun });
-  const { isDone } = await commitExactlyOnceAcrossSessions(connection, move, signal);
+  const { isDone } = await commitExactlyOnceAcrossSessions(client, move, signal);
   if (!isDone) return undefined;
   return { existing: 'running', groups: [], isNextRun: true };
 }
@@ -87,7 +87,7 @@ async function setNextRun(
  * unchanged, so frequent replacements that left it pending would keep it from ever starting.
  */
 async function replaceNextRun(
-  { connection, layout }: QueueContext,
+  { client, layout }: QueueContext,
   job: PreparedJob,
   from: JobLocation,
   signal: AbortSignal,
@@ -95,10 +95,10 @@ async function replaceNextRun(
   const replaced = from.nextRun?.body;
   const run = debounced(job, replaced);
   const body = replaced?.hasDependents ? { ...run.body, hasDependents: replaced.hasDependents } : run.body;
-  const floors = await readFloors(connection.store, lanesOf(layout, [body]), { signal });
-  const to = whenDue(run, connection.runtime.wallNow(), floors.at(0));
+  const floors = await readFloors(client.store, lanesOf(layout, [body]), { signal });
+  const to = whenDue(run, client.runtime.wallNow(), floors.at(0));
   const move = combineMoves([transition(layout, { cause: 'replaceNextRun', from, to, body }), floors]);
-  const { isDone } = await commitExactlyOnceAcrossSessions(connection, move, signal);
+  const { isDone } = await commitExactlyOnceAcrossSessions(client, move, signal);
   return isDone ? { existing: 'waiting', groups: body.group === undefined ? [] : [body.group] } : undefined;
 }
 

@@ -5,13 +5,13 @@ import { maxTraceBytes, type PreparedJob } from '../model/prepare-job.js';
 export type Sending = Activity<Activities['enqueue']>;
 
 export function beginSending(
-  { connection, layout }: QueueContext,
+  { client, layout }: QueueContext,
   jobs: readonly PreparedJob[],
 ): Sending | undefined {
-  return Activity.start('enqueue', connection.runtime, () => ({
-    namespace: connection.namespace,
+  return Activity.start('enqueue', client.runtime, () => ({
+    namespace: client.namespace,
     queue: layout.name,
-    endpoint: connection.store.endpoint,
+    endpoint: client.store.endpoint,
     ids: jobs.map(({ id }) => id),
     trace: {},
   }));

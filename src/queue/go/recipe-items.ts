@@ -26,17 +26,17 @@ export interface RecipeItemsOptions {
  */
 export class RecipeItems {
   readonly title: string;
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   readonly #prefix: string;
   readonly #range: KeyRange;
   readonly #finder: NextItemFinder;
 
-  constructor(connection: ClientContext, options: RecipeItemsOptions) {
+  constructor(client: ClientContext, options: RecipeItemsOptions) {
     this.title = options.title;
-    this.#connection = connection;
+    this.#client = client;
     this.#prefix = options.prefix;
     this.#range = prefix(options.prefix);
-    this.#finder = new NextItemFinder(connection.store, this.#range, options.order);
+    this.#finder = new NextItemFinder(client.store, this.#range, options.order);
   }
 
   /**
@@ -47,13 +47,13 @@ export class RecipeItems {
    */
   add(key: string, attempt: (wait: Wait) => Promise<boolean>, signal?: AbortSignal): Promise<void> {
     const call = { key, what: `${this.title}: enqueue`, signal };
-    return writeInOrder(this.#connection, call, (wait) => this.#tryKeys(attempt, wait));
+    return writeInOrder(this.#client, call, (wait) => this.#tryKeys(attempt, wait));
   }
 
   /** Removes the first item and returns its value. Waits while the queue is empty. */
   async dequeue(options: WaitOptions): Promise<Uint8Array> {
-    const wait = Wait.start(this.#connection.runtime, options, `${this.title}: dequeue`);
-    wait.abortOn(this.#connection.closing);
+    const wait = Wait.start(this.#client.runtime, options, `${this.title}: dequeue`);
+    wait.abortOn(this.#client.closing);
     try {
       if (wait.immediate) return await this.#dequeueFirst(wait);
       return await this.#dequeueInTurn(wait);
@@ -64,7 +64,7 @@ export class RecipeItems {
 
   /** Commits a transaction at most once. @returns false if its comparisons failed */
   async commitOnce(parts: ExactlyOnceParts, signal: AbortSignal): Promise<boolean> {
-    const { isDone } = await commitExactlyOnceAcrossSessions(this.#connection, parts, signal);
+    const { isDone } = await commitExactlyOnceAcrossSessions(this.#client, parts, signal);
     return isDone;
   }
 
@@ -72,14 +72,14 @@ export class RecipeItems {
     const tryOnce = async (): Promise<void> => {
       if (!(await attempt(wait))) throw tryAgain;
     };
-    return retry(this.#connection.runtime, tryOnce, { signal: wait.signal });
+    return retry(this.#client.runtime, tryOnce, { signal: wait.signal });
   }
 
   /** Runs the calls in this process in call order, so that they do not compete for the same key. */
   async #dequeueInTurn(wait: Wait): Promise<Uint8Array> {
-    const session = await this.#retryWhileWaiting(wait, () => wait.race(this.#connection.session()));
-    if (this.#connection.isForOneSession) wait.abortOn(session.signal);
-    const queue = this.#connection.queues.of(session, `${this.#prefix} dequeue`);
+    const session = await this.#retryWhileWaiting(wait, () => wait.race(this.#client.session()));
+    if (this.#client.isForOneSession) wait.abortOn(session.signal);
+    const queue = this.#client.queues.of(session, `${this.#prefix} dequeue`);
     if (queue.isBusy) wait.waitReason = '; other calls in this process are also waiting for the queue';
     const turn = await queue.enter(wait.signal);
     wait.waitReason = '';
@@ -91,7 +91,7 @@ export class RecipeItems {
   }
 
   async #dequeueFirst(wait: Wait): Promise<Uint8Array> {
-    const { store, runtime } = this.#connection;
+    const { store, runtime } = this.#client;
     const arrivals = new Arrivals(store, runtime, this.#range);
     try {
       while (true) {
@@ -136,14 +136,14 @@ export class RecipeItems {
    */
   async #claimOverQuota(removal: ExactlyOnceParts, error: unknown): Promise<true> {
     if (!isSpaceExceeded(error)) throw error;
-    const { succeeded } = await this.#connection.store.txn(removal);
+    const { succeeded } = await this.#client.store.txn(removal);
     if (!succeeded) throw error;
     return true;
   }
 
   /** Runs `work` at least once, and retries while etcd is unavailable until `wait` times out or aborts. */
   async #retryWhileWaiting<T>(wait: Wait, work: () => Promise<T>): Promise<T> {
-    const result = await retry(this.#connection.runtime, work, {
+    const result = await retry(this.#client.runtime, work, {
       signal: wait.signal,
       shouldRetry: (error) => {
         wait.waitReason = `; ${String(error)}`;

@@ -20,7 +20,7 @@ const maxPriority = 65_535;
  * serialized through the key `__<path>/<priority>`, which is outside `<path>/` and is never deleted.
  */
 export class RecipePriorityQueue {
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   readonly #path: string;
   readonly #items: RecipeItems;
 
@@ -30,11 +30,11 @@ export class RecipePriorityQueue {
    * @internal
    * @throws TypeError for an invalid path
    */
-  constructor(connection: ClientContext, path: string) {
-    this.#connection = connection;
+  constructor(client: ClientContext, path: string) {
+    this.#client = client;
     this.#path = path;
     const title = `priority queue ${JSON.stringify(path)}`;
-    this.#items = new RecipeItems(connection, { prefix: itemPrefix(path), order: 'name', title });
+    this.#items = new RecipeItems(client, { prefix: itemPrefix(path), order: 'name', title });
   }
 
   /**
@@ -83,7 +83,7 @@ export class RecipePriorityQueue {
     { range, start }: PriorityKeys,
     signal: AbortSignal,
   ): Promise<{ readonly revision: bigint; readonly name: string }> {
-    const { store } = this.#connection;
+    const { store } = this.#client;
     const last = { sort: ['key', 'descend'], limit: 1, keysOnly: true, signal } as const;
     const { header, kvs } = await store.get(range, last);
     const key = kvs[0] && toText(kvs[0].key);

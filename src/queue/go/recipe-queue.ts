@@ -31,7 +31,7 @@ import { itemName, itemPrefix } from './recipe-keys.js';
  * that *starts* with its name, so a queue named `q` also drains `q1`.
  */
 export class RecipeQueue {
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   readonly #prefix: string;
   readonly #items: RecipeItems;
 
@@ -41,11 +41,11 @@ export class RecipeQueue {
    * @internal
    * @throws TypeError for an invalid path
    */
-  constructor(connection: ClientContext, path: string) {
-    this.#connection = connection;
+  constructor(client: ClientContext, path: string) {
+    this.#client = client;
     this.#prefix = itemPrefix(path);
     const title = `queue ${JSON.stringify(path)}`;
-    this.#items = new RecipeItems(connection, { prefix: this.#prefix, order: 'age', title });
+    this.#items = new RecipeItems(client, { prefix: this.#prefix, order: 'age', title });
   }
 
   /**
@@ -64,7 +64,7 @@ export class RecipeQueue {
   async enqueue(value: Bytes, options?: AbortOptions): Promise<void> {
     const bytes = toBytes(value);
     const abort = signalOf(options, `${this.#items.title}: enqueue`);
-    const { runtime } = this.#connection;
+    const { runtime } = this.#client;
     const attempt = async ({ signal }: Wait): Promise<boolean> => {
       const key = this.#prefix + itemName(runtime.wallNow(), runtime.random());
       const isFree = compare.createRevision(key, '=', 0n);

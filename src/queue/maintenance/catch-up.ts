@@ -52,7 +52,7 @@ export class MaintenanceCatchUp {
 
   /** Calls `receive`, and calls it again if it found no job while maintenance was behind. */
   async poll<T>(wait: Wait, receive: () => Promise<T>): Promise<T> {
-    const { connection, groups } = this.#context;
+    const { client, groups } = this.#context;
     // Decided before the search, which can miss the result of work that finishes while it is in flight.
     const steps = [
       ...(groups.isFilling ? [() => groups.untilFilled()] : []),
@@ -76,7 +76,7 @@ export class MaintenanceCatchUp {
           .then(() => (step = undefined));
       }
       wait.waitReason = "; no job is ready, and the queue's maintenance has not caught up";
-      if (step) await settledWithin(connection.runtime, wait.race(step), searchEveryMs);
+      if (step) await settledWithin(client.runtime, wait.race(step), searchEveryMs);
       wait.ended.throwIfAborted();
       wait.waitReason = '';
     }
@@ -91,10 +91,10 @@ export class MaintenanceCatchUp {
   }
 
   async #run(): Promise<void> {
-    const { connection, groups } = this.#context;
+    const { client, groups } = this.#context;
     const isFirst = !this.#session?.isAlive();
     const hasWritten = this.#hasWritten;
-    this.#session = connection.openSession;
+    this.#session = client.openSession;
     this.#hasWritten = false;
     this.#isRunning = true;
     try {
@@ -112,8 +112,8 @@ export class MaintenanceCatchUp {
   }
 
   async #promote(scope: 'all' | 'unblocked'): Promise<void> {
-    const { connection, layout, signal } = this.#context;
-    const { store, runtime } = connection;
+    const { client, layout, signal } = this.#context;
+    const { store, runtime } = client;
     const reads = [
       get(prefix(layout.maintenance), { sort: ['create', 'ascend'], limit: 1 }),
       get(prefix(layout.held), { countOnly: true }),

@@ -39,8 +39,8 @@ const pauseAfterReading = (delayed: number): number => Math.min(10 * everyMs, 10
  */
 export function checkGroups(loop: Loop): Pass {
   const { context } = loop;
-  const { connection, layout, signal } = context;
-  const { runtime, store } = connection;
+  const { client, layout, signal } = context;
+  const { runtime, store } = client;
   const floors = prefix(layout.groups);
   const counted = [
     layout.groups,
@@ -117,12 +117,12 @@ async function checkSample(
 
 /** Omits the groups that have delayed jobs: an older release cannot promote a job whose floor is missing. */
 async function withoutDelayedJobs(
-  { connection, layout, signal }: MaintenanceContext,
+  { client, layout, signal }: MaintenanceContext,
   lanes: readonly GroupLane[],
   revision: bigint,
 ): Promise<readonly GroupLane[]> {
   const groups = new Set<string | undefined>();
-  for await (const page of scan(connection.store, prefix(layout.delayed), {
+  for await (const page of scan(client.store, prefix(layout.delayed), {
     pageSize: 1_000,
     revision,
     signal,
@@ -147,7 +147,7 @@ async function removeFloors(
   { revision, delayed }: { readonly revision: bigint; readonly delayed: number },
 ): Promise<number> {
   const { layout, signal } = context;
-  const { runtime, store } = context.connection;
+  const { runtime, store } = context.client;
   const isCompared = delayed <= maxCompared;
   // By mod revision, because `replace` can move a delayed job to another group without changing its key.
   const noNewDelayed = isCompared ? [compare.modRevision(prefix(layout.delayed), '<', revision + 1n)] : [];
@@ -176,7 +176,7 @@ async function removeFloors(
 
 /** Re-creates the floors that jobs delayed after `revision` need. @returns their number */
 async function restoreFloors(
-  { connection: { store }, layout }: MaintenanceContext,
+  { client: { store }, layout }: MaintenanceContext,
   lanes: readonly GroupLane[],
   revision: bigint,
 ): Promise<number> {
@@ -207,7 +207,7 @@ async function freeLostSlots(
   range: KeyRange,
   revision: bigint,
 ): Promise<ReadonlySet<string>> {
-  const { connection, layout, signal } = context;
+  const { client, layout, signal } = context;
   const read = (keys: readonly string[]): Promise<readonly (KeyValue | undefined)[]> =>
     readEach(
       context,
@@ -216,7 +216,7 @@ async function freeLostSlots(
   const keepsSlot = (kv: KeyValue): boolean =>
     layout.parse(toText(kv.key))?.role !== 'delayed' || delayIn(layout, kv)?.slot !== undefined;
   const busy = new Set<string>();
-  for await (const slots of scan(connection.store, range, { pageSize: perRequest, revision, signal })) {
+  for await (const slots of scan(client.store, range, { pageSize: perRequest, revision, signal })) {
     const ids = slots.flatMap(({ value }) =>
       ifReadable(() => layout.job(toText(value))) ? [toText(value)] : [],
     );
@@ -236,7 +236,7 @@ async function freeLostSlots(
       busy.add(layout.groupOfSlot(toText(key)));
       return [];
     });
-    if (removals.length > 0) await connection.store.txn({ then: removals }, { signal });
+    if (removals.length > 0) await client.store.txn({ then: removals }, { signal });
   }
   return busy;
 }

@@ -148,8 +148,8 @@ async function fire(
   context: MaintenanceContext,
   batch: readonly Firing[],
 ): Promise<readonly KeyValue[] | undefined> {
-  const { connection, layout, groups, signal } = context;
-  const { runtime, store } = connection;
+  const { client, layout, groups, signal } = context;
+  const { runtime, store } = client;
   const { firings, floors } = await refresh(context, batch);
   if (firings.length === 0) return [];
   const updated = firings.map(({ kv, record, occurrences, upTo }) => ({
@@ -188,7 +188,7 @@ async function fire(
 
 /** Reads the floors, drops the schedules that have changed, and applies `overlap: 'skip'`. */
 async function refresh(
-  { connection, layout, signal }: MaintenanceContext,
+  { client, layout, signal }: MaintenanceContext,
   batch: readonly Firing[],
 ): Promise<{ readonly firings: readonly Firing[]; readonly floors: Floors }> {
   const lanes = lanesOf(
@@ -200,7 +200,7 @@ async function refresh(
     get(layout.job(firedId(nameIn(kv, layout.schedules), record.last ?? 0)), { countOnly: true }),
   ];
   const reads = [...batch.flatMap(readsOf), ...floorReads(lanes)];
-  const { revision, results } = await readTogether(connection.store, reads, { signal });
+  const { revision, results } = await readTogether(client.store, reads, { signal });
   const firings = batch.flatMap((firing, i) => {
     const [stored, lastJob] = results.slice(2 * i);
     if (stored?.kvs[0]?.modRevision !== firing.kv.modRevision) return [];

@@ -41,9 +41,9 @@ export async function promoteWaiting(
 
 /** Calls `promoteWaiting` for all lanes. @returns the empty lanes */
 export async function promoteAllWaiting(context: MaintenanceContext): Promise<readonly GroupLane[]> {
-  const { connection, layout, signal } = context;
+  const { client, layout, signal } = context;
   const empty: GroupLane[] = [];
-  for await (const page of scan(connection.store, prefix(layout.groups), { pageSize: 1_000, signal }))
+  for await (const page of scan(client.store, prefix(layout.groups), { pageSize: 1_000, signal }))
     empty.push(...(await promoteWaiting(context, lanesIn(context, page))));
   return empty;
 }

@@ -3,7 +3,7 @@ import { sleep } from '../../base/runtime.js';
 import { Acquirer } from '../../core/hold/acquirer.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { Hold } from '../../core/hold/hold.js';
-import { Line } from '../../core/wait-queue/wait-queue.js';
+import { WaitQueue } from '../../core/wait-queue/wait-queue.js';
 import { exclusive } from '../../core/wait-queue/ticket-spec.js';
 import { get, prefix } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
@@ -53,17 +53,17 @@ export class Maintenance {
   readonly #acquirer: Acquirer;
 
   constructor(context: QueueContext, options: Pick<MaintenanceContext, 'maxCrashes' | 'groups'>) {
-    const { connection, layout } = context;
-    const line = new Line({ prefix: layout.maintenance, title: `maintenance of ${layout.title}` });
-    this.#context = { ...context, ...options, dueBy: () => connection.runtime.wallNow() };
-    const { idleViews: views } = connection;
-    this.#acquirer = new Acquirer(connection, { lines: [line], title: line.title, views });
+    const { client, layout } = context;
+    const waitQueue = new WaitQueue({ prefix: layout.maintenance, title: `maintenance of ${layout.title}` });
+    this.#context = { ...context, ...options, dueBy: () => client.runtime.wallNow() };
+    const { idleViews: views } = client;
+    this.#acquirer = new Acquirer(client, { waitQueues: [waitQueue], title: waitQueue.title, views });
   }
 
   /** Undefined unless this connection takes part in the queue's maintenance, as it does during a `use`. */
   get catchUp(): MaintenanceCatchUp | undefined {
-    const { connection, layout } = this.#context;
-    return candidaciesOf.get(connection)?.get(layout.prefix)?.catchUp;
+    const { client, layout } = this.#context;
+    return candidaciesOf.get(client)?.get(layout.prefix)?.catchUp;
   }
 
   /**
@@ -72,14 +72,14 @@ export class Maintenance {
    * @returns a function that ends this use. Without a call, the process stays until the connection closes.
    */
   use(): () => void {
-    const { connection, layout } = this.#context;
-    const candidacies = candidaciesOf.get(connection) ?? new Map<string, Candidacy>();
-    candidaciesOf.set(connection, candidacies);
+    const { client, layout } = this.#context;
+    const candidacies = candidaciesOf.get(client) ?? new Map<string, Candidacy>();
+    candidaciesOf.set(client, candidacies);
     const candidacy = candidacies.get(layout.prefix) ?? {
       uses: 0,
       usedAt: -Infinity,
       stop: new AbortController(),
-      catchUp: new MaintenanceCatchUp({ ...this.#context, signal: connection.closing }),
+      catchUp: new MaintenanceCatchUp({ ...this.#context, signal: client.closing }),
     };
     if (!candidacies.has(layout.prefix)) {
       candidacies.set(layout.prefix, candidacy);
@@ -89,14 +89,14 @@ export class Maintenance {
     candidacy.uses++;
     return () => {
       candidacy.uses--;
-      candidacy.usedAt = connection.runtime.now();
+      candidacy.usedAt = client.runtime.now();
     };
   }
 
   /** Never rejects. */
   async #stopWhenUnused(candidacy: Candidacy, unregister: () => void): Promise<void> {
-    const { connection, layout } = this.#context;
-    const { closing, runtime, store } = connection;
+    const { client, layout } = this.#context;
+    const { closing, runtime, store } = client;
     const isEmpty = async (): Promise<boolean> => {
       const prefixes = [layout.jobs, layout.schedules, layout.held];
       const reads = prefixes.map((start) => get(prefix(start), { limit: 1, keysOnly: true }));
@@ -122,19 +122,19 @@ export class Maintenance {
   async #campaign(candidacy: Candidacy): Promise<void> {
     const stop = candidacy.stop.signal;
     const { loops } = candidacy.catchUp;
-    const { connection } = this.#context;
-    const { closing, runtime } = connection;
+    const { client } = this.#context;
+    const { closing, runtime } = client;
     let failures = 0;
     while (!closing.aborted && !stop.aborted) {
       try {
         const hold = await this.#acquirer.acquire(exclusive, { signal: stop }, (grant) => new Hold(grant));
         failures = 0;
         const context = { ...this.#context, signal: AbortSignal.any([hold.signal, stop]) };
-        await connection.track(
+        await client.track(
           hold.runAndRelease(() => Promise.all(tasks.map((task) => reconcile(context, task, loops)))),
         );
       } catch (error) {
-        if (isConclaveError(error, 'SESSION_LOST') && connection.isForOneSession) return;
+        if (isConclaveError(error, 'SESSION_LOST') && client.isForOneSession) return;
         const options = { signal: AbortSignal.any([closing, stop]), background: true };
         await sleep(runtime, backoffMs(runtime, failures++, restartBackoff), options).catch(() => {});
       }

@@ -36,7 +36,7 @@ export async function moveJobs(
   const conflicts = new Set<string>();
   const commitOrSplit = async (batch: readonly PlannedMove[]): Promise<void> => {
     const suspect = batch.length === 1 ? `job ${JSON.stringify(batch[0]?.id)}` : 'a batch of jobs';
-    const outcomes = await context.connection.store.txnLimit
+    const outcomes = await context.client.store.txnLimit
       .adapt(() => commit(context, batch))
       .catch(skipBadJob(context, suspect));
     if (outcomes?.length !== batch.length && batch.length > 1) {
@@ -54,7 +54,7 @@ export async function moveJobs(
 
 /** @returns whether each move was applied, or nothing if a floor changed */
 async function commit(
-  { connection: { store }, layout, signal }: MaintenanceContext,
+  { client: { store }, layout, signal }: MaintenanceContext,
   batch: readonly PlannedMove[],
 ): Promise<readonly boolean[]> {
   const lanes = lanesOf(
@@ -75,21 +75,21 @@ export async function withBodies<Location extends WaitingLocation | RunningLocat
   context: MaintenanceContext,
   locations: readonly Location[],
 ): Promise<readonly Location[]> {
-  const { connection, layout, signal } = context;
+  const { client, layout, signal } = context;
   const jobs = locations.filter(({ id }) => ifReadable(() => layout.job(id)));
   const reads = jobs.map(({ id }) => [get(layout.job(id))]);
-  const bodies = await new ReadPacer(connection.store).readAll(reads, { signal });
+  const bodies = await new ReadPacer(client.store).readAll(reads, { signal });
   return jobs.flatMap((job, i) => ifReadable(() => withBody(job, bodies[i]?.kvs[0])) ?? []);
 }
 
 /** Returns the first key that each read finds. */
 export async function readEach(
-  { connection, signal }: MaintenanceContext,
+  { client, signal }: MaintenanceContext,
   reads: readonly GetOp[],
 ): Promise<readonly (KeyValue | undefined)[]> {
   const found: (KeyValue | undefined)[] = [];
   for (const chunk of chunks(reads, 100))
-    found.push(...(await readTogether(connection.store, chunk, { signal })).results.map(({ kvs }) => kvs[0]));
+    found.push(...(await readTogether(client.store, chunk, { signal })).results.map(({ kvs }) => kvs[0]));
   return found;
 }
 

@@ -25,7 +25,7 @@ export async function planRecoveries(
   context: MaintenanceContext,
   orphans: readonly RunningLocation[],
 ): Promise<ReadonlyMap<string, Recovery>> {
-  const { runtime, options, reconnectedAt } = context.connection;
+  const { runtime, options, reconnectedAt } = context.client;
   const mayBeEarly = runtime.now() < reconnectedAt + reconnectMs;
   const excused = await excusesFor(context, orphans);
   // The lost process gets time to restart before the job can crash the next one.

@@ -41,8 +41,8 @@ const toleranceMs = 1_000;
  * of this process explains the difference.
  */
 export function promoteDelayed(loop: Loop): Pass {
-  const { connection, layout, signal } = loop.context;
-  const promotion = new DelayedPromotion(loop, StallDetector.of(connection, signal));
+  const { client, layout, signal } = loop.context;
+  const promotion = new DelayedPromotion(loop, StallDetector.of(client, signal));
   loop.watch(layout.delayed, { exclude: ['delete'] }, (events, revision) =>
     promotion.onPuts(
       events.map(({ kv }) => kv),
@@ -91,8 +91,8 @@ class DelayedPromotion {
   }
 
   async run(): Promise<void> {
-    const { connection, layout, signal, dueBy } = this.#loop.context;
-    const { store } = connection;
+    const { client, layout, signal, dueBy } = this.#loop.context;
+    const { store } = client;
     await this.#correctSkew();
     const now = dueBy();
     const start = this.#startOfSearch(now);
@@ -133,7 +133,7 @@ class DelayedPromotion {
 
   /** @returns false if some of the jobs remain */
   async #promote(jobs: readonly WaitingLocation[]): Promise<boolean> {
-    const { connection, layout } = this.#loop.context;
+    const { client, layout } = this.#loop.context;
     // A read can overtake the watch. A job that the watch has not reported yet has just arrived.
     for (const job of jobs) if (job.modRevision > (this.#watchedTo ?? Infinity)) this.#detectSkew(job);
     const due = jobs.filter(({ id }) => !this.#skewed.has(id));
@@ -141,7 +141,7 @@ class DelayedPromotion {
       routing: from.routing,
       build: (position) => transition(layout, { cause: 'becomeDue', from, to: { kind: 'lane', position } }),
     }));
-    if (due.length > 0) connection.runtime.probe('queue.promoted');
+    if (due.length > 0) client.runtime.probe('queue.promoted');
     return areMoved && due.length === jobs.length;
   }
 
@@ -149,7 +149,7 @@ class DelayedPromotion {
   #detectSkew(job: WaitingLocation): void {
     const { ms, until = 0 } = job.record.delay ?? {};
     if (typeof ms !== 'number') return;
-    const runAt = this.#loop.context.connection.runtime.wallNow() + ms;
+    const runAt = this.#loop.context.client.runtime.wallNow() + ms;
     const earliest = runAt - (this.#stalls?.maxLagMs ?? 0);
     if (until >= earliest - toleranceMs && until <= runAt + toleranceMs) return;
     this.#skewed.set(job.id, { ...job, runAt });
@@ -157,11 +157,11 @@ class DelayedPromotion {
   }
 
   async #correctSkew(): Promise<void> {
-    const { connection, signal } = this.#loop.context;
+    const { client, signal } = this.#loop.context;
     const jobs = new Map(this.#skewed);
     this.#skewed.clear();
     // Retried here, because the corrected times would be lost if the task restarted.
-    await retry(connection.runtime, () => this.#correct(jobs), {
+    await retry(client.runtime, () => this.#correct(jobs), {
       signal,
       shouldRetry: (error) => !signal.aborted && isUnavailableOrUnknown(error),
     });

@@ -51,8 +51,8 @@ export class GroupPromotion {
   constructor(context: QueueContext, concurrency: number) {
     this.#context = context;
     this.#concurrency = concurrency;
-    this.#queues = fillingsOf.get(context.connection) ?? new Map<string, Fillings>();
-    fillingsOf.set(context.connection, this.#queues);
+    this.#queues = fillingsOf.get(context.client) ?? new Map<string, Fillings>();
+    fillingsOf.set(context.client, this.#queues);
   }
 
   /** Whether this connection is filling any group of the queue. */
@@ -71,22 +71,22 @@ export class GroupPromotion {
    * one further check.
    */
   promote(group: string | undefined): void {
-    const { connection, layout } = this.#context;
-    if (group === undefined || connection.closed.aborted) return;
+    const { client, layout } = this.#context;
+    if (group === undefined || client.closed.aborted) return;
     const fillings: Fillings = this.#queues.get(layout.prefix) ?? { latest: new Map(), due: new Set() };
     this.#queues.set(layout.prefix, fillings);
     const key = JSON.stringify([group, this.#concurrency, this.isWorker]);
     if (fillings.due.has(key)) return;
     fillings.due.add(key);
-    fillings.latest.set(key, connection.track(this.#promote(group, key, fillings)));
+    fillings.latest.set(key, client.track(this.#promote(group, key, fillings)));
   }
 
   /** Calls `promote` for the groups that have a free slot, without a request for each of the others. */
   async promoteUnlessFull(groups: readonly string[], signal: AbortSignal): Promise<void> {
-    const { connection, layout } = this.#context;
+    const { client, layout } = this.#context;
     for (const chunk of chunks(groups, perRead)) {
       const reads = chunk.map((group) => get(prefix(layout.slotsOf(group)), { limit: 1 }));
-      const { results } = await readTogether(connection.store, reads, { signal });
+      const { results } = await readTogether(client.store, reads, { signal });
       const holders = results.flatMap(({ kvs }) => kvs.map(({ value }) => toText(value)));
       const ofWorkers = this.isWorker ? 0 : await slotsOfWorkers(this.#context, holders, signal);
       for (const [i, { count }] of results.entries())
@@ -100,14 +100,14 @@ export class GroupPromotion {
    * @returns the search, which saves the next check from reading the floors first
    */
   async #promote(group: string, key: string, fillings: Fillings): Promise<Search | undefined> {
-    const { connection, layout } = this.#context;
-    const { runtime, store, closed: signal } = connection;
+    const { client, layout } = this.#context;
+    const { runtime, store, closed: signal } = client;
     const previous = fillings.latest.get(key);
     let search = previous && (await previous);
     fillings.due.delete(key);
     const fill = async (): Promise<void> =>
       this.#fill(group, (search ??= new Search(store, layout.group(group))), signal);
-    const shouldRetry = (error: unknown): boolean => isWorthRetrying(connection, error);
+    const shouldRetry = (error: unknown): boolean => isWorthRetrying(client, error);
     while (await fill().then(() => false, shouldRetry))
       await (fillings.retrying ??= retry(runtime, fill, { signal, shouldRetry, isBackground: true })
         .catch(() => {})
@@ -120,7 +120,7 @@ export class GroupPromotion {
   async #fill(group: string, search: Search, signal: AbortSignal): Promise<void> {
     let concurrency = this.#concurrency;
     let conflicts = 0;
-    const { txnLimit } = this.#context.connection.store;
+    const { txnLimit } = this.#context.client.store;
     while (conflicts < maxConflicts) {
       const { promoted, holders } = await txnLimit.adapt(() =>
         tryToPromote(this.#context, search, { group, concurrency }, signal),
@@ -154,13 +154,13 @@ interface Promotion {
 }
 
 async function tryToPromote(
-  { connection, layout }: QueueContext,
+  { client, layout }: QueueContext,
   search: Search,
   { group, concurrency }: { readonly group: string; readonly concurrency: number },
   signal: AbortSignal,
 ): Promise<Promotion> {
   const slots = get(prefix(layout.slotsOf(group)));
-  const count = Math.min(concurrency, connection.store.txnLimit.scale(maxPromoted));
+  const count = Math.min(concurrency, client.store.txnLimit.scale(maxPromoted));
   const { revision, jobs, others } = await search.first(count, signal, [slots]);
   const taken = others[0]?.kvs ?? [];
   const occupied = new Set(taken.map(({ key }) => toText(key)));
@@ -181,8 +181,8 @@ async function tryToPromote(
     });
   const moves = promoted.map(promote);
   // Atomically, or a job could overtake an earlier job whose slot was filled concurrently.
-  const { succeeded } = await connection.store.commit(txn(combineMoves(moves)), {
-    timeoutMs: connection.openSession?.requestTimeoutMs ?? connection.store.timeoutMs,
+  const { succeeded } = await client.store.commit(txn(combineMoves(moves)), {
+    timeoutMs: client.openSession?.requestTimeoutMs ?? client.store.timeoutMs,
   });
   void search.moveFloors();
   return { promoted: succeeded ? promoted.length : 0, holders: [] };
@@ -190,12 +190,12 @@ async function tryToPromote(
 
 /** Returns the largest `groupConcurrency` that the workers of these jobs recorded, or 0 for none. */
 async function slotsOfWorkers(
-  { connection, layout }: QueueContext,
+  { client, layout }: QueueContext,
   ids: readonly string[],
   signal: AbortSignal,
 ): Promise<number> {
   const reads = ids.slice(0, perRead).flatMap((id) => ifReadable(() => get(layout.activeOf(id))) ?? []);
-  const { results } = await readTogether(connection.store, reads, { signal });
+  const { results } = await readTogether(client.store, reads, { signal });
   return Math.max(
     0,
     ...results.flatMap(({ kvs }) =>

@@ -69,7 +69,7 @@ export async function reconcile(
   loops: Map<Task, Loop>,
 ): Promise<void> {
   const { signal } = context;
-  const { runtime } = context.connection;
+  const { runtime } = context.client;
   let failures = 0;
   while (!signal.aborted) {
     const startedAt = runtime.now();
@@ -129,7 +129,7 @@ export class Loop {
 
   /** Whether a pass is running or due. */
   get isBusy(): boolean {
-    return !this.#hasEnded && (!this.#rearm || this.#wakeAt <= this.context.connection.runtime.wallNow());
+    return !this.#hasEnded && (!this.#rearm || this.#wakeAt <= this.context.client.runtime.wallNow());
   }
 
   /** False if the latest pass failed or left work to retry. */
@@ -154,12 +154,12 @@ export class Loop {
 
   /** Requests a resync, and a pass after it, within this time. Each resync discards the earlier requests. */
   resyncWithin(ms: number): void {
-    this.#resyncAt = Math.min(this.#resyncAt, this.context.connection.runtime.now() + ms);
+    this.#resyncAt = Math.min(this.#resyncAt, this.context.client.runtime.now() + ms);
   }
 
   /** Requests a pass after a backoff, because a comparison failed. */
   retry(): void {
-    const { runtime } = this.context.connection;
+    const { runtime } = this.context.client;
     this.#hasConflict = true;
     this.wakeAt(runtime.wallNow() + backoffMs(runtime, this.#conflicts, retryBackoff));
   }
@@ -177,7 +177,7 @@ export class Loop {
   ): () => void {
     if (this.#hasEnded) return () => {};
     let createdAt = 0n;
-    const watch = this.context.connection.store.listen(prefix(start), options, {
+    const watch = this.context.client.store.listen(prefix(start), options, {
       created: (revision) => {
         createdAt = revision;
         if (options.startRevision === undefined) onEvents([], revision, true);
@@ -198,10 +198,10 @@ export class Loop {
     intervals: ResyncIntervals,
     onChanges: (changes: readonly Change[], revision: bigint) => void,
   ): Promise<void> {
-    const { connection, signal } = this.context;
-    const { header, count } = await connection.store.get(prefix(start), { countOnly: true, signal });
+    const { client, signal } = this.context;
+    const { header, count } = await client.store.get(prefix(start), { countOnly: true, signal });
     const { revision } = header;
-    const pages = count > 0 ? scan(connection.store, prefix(start), { pageSize: 500, revision, signal }) : [];
+    const pages = count > 0 ? scan(client.store, prefix(start), { pageSize: 500, revision, signal }) : [];
     const listed: Change[] = [];
     for await (const page of pages) for (const kv of page) listed.push({ key: toText(kv.key), kv });
     const modRevisions = new Map<string, bigint>();
@@ -220,14 +220,14 @@ export class Loop {
 
   /** Settles when the task has to restart, or the signal has aborted. */
   async run(task: Task): Promise<void> {
-    const { connection, signal } = this.context;
+    const { client, signal } = this.context;
     const stopListening = whenAborted(signal, () => this.#end());
     try {
       const pass = await task(this);
       while (!this.#hasEnded) {
-        const isResync = connection.runtime.now() >= this.#resyncAt;
+        const isResync = client.runtime.now() >= this.#resyncAt;
         if (isResync && !(await this.#isInSync())) return;
-        const startedAt = connection.runtime.wallNow();
+        const startedAt = client.runtime.wallNow();
         this.#wakeAt = Infinity;
         await pass(isResync);
         this.#conflicts = this.#hasConflict ? this.#conflicts + 1 : 0;
@@ -252,9 +252,9 @@ export class Loop {
     this.#resyncAt = Infinity;
     const mirror = this.#mirror;
     if (!mirror) return true;
-    const { connection, signal } = this.context;
+    const { client, signal } = this.context;
     const options = { keysOnly: true, minModRevision: mirror.verifiedAt + 1n, signal };
-    const { header, kvs, count } = await connection.store.get(prefix(mirror.prefix), options);
+    const { header, kvs, count } = await client.store.get(prefix(mirror.prefix), options);
     mirror.verifiedAt = header.revision;
     this.resyncWithin(count > 0 ? mirror.everyMs : mirror.whileEmptyMs);
     const isKnown = (kv: KeyValue): boolean => mirror.modRevisions.get(toText(kv.key)) === kv.modRevision;
@@ -263,7 +263,7 @@ export class Loop {
 
   /** Waits until a pass is due, or until the wall clock has jumped back before `since`. */
   async #sleep(since: number): Promise<void> {
-    const { runtime } = this.context.connection;
+    const { runtime } = this.context.client;
     const remainingMs = (): number =>
       this.#hasEnded || runtime.wallNow() < since
         ? 0

@@ -37,7 +37,7 @@ export async function rescueOrphans(loop: Loop): Promise<Pass> {
     const ids = [...suspects];
     suspects.clear();
     const orphans = await orphansAmong(context, ids);
-    if (orphans.length > 0) context.connection.runtime.probe('queue.orphans');
+    if (orphans.length > 0) context.client.runtime.probe('queue.orphans');
     const recoveries = await planRecoveries(context, orphans);
     for (const chunk of chunks(orphans, bodiesPerRead))
       for (const id of await rescue(context, chunk, recoveries)) suspects.add(id);
@@ -66,7 +66,7 @@ async function rescue(
   orphans: readonly RunningLocation[],
   recoveries: ReadonlyMap<string, Recovery>,
 ): Promise<ReadonlySet<string>> {
-  const { connection, layout, retention } = context;
+  const { client, layout, retention } = context;
   const undecided = orphans.flatMap(({ id }) => (recoveries.has(id) ? [] : [id]));
   const jobs = await withBodies(
     context,
@@ -85,7 +85,7 @@ async function rescue(
     if (isConclaveError(error, 'NOT_FOUND')) retention.forget(); // These moves use no other lease.
     throw error;
   });
-  connection.runtime.probe('queue.reclaimed');
+  client.runtime.probe('queue.reclaimed');
   return new Set([...undecided, ...conflicts]);
 }
 
@@ -98,7 +98,7 @@ function moveOf(
   const { layout } = context;
   const { id, body, record, routing } = from;
   const { holder } = record;
-  const at = context.connection.runtime.wallNow();
+  const at = context.client.runtime.wallNow();
   const build: PlannedMove['build'] = (position) => {
     if (!body) return discard(layout, from);
     if (from.cancelRevision)

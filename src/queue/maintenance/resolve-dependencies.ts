@@ -36,7 +36,7 @@ const checksWhileIdle = 100;
  */
 export async function resolveDependencies(loop: Loop): Promise<Pass> {
   const { context } = loop;
-  const { connection, layout, signal } = context;
+  const { client, layout, signal } = context;
   const graph = new DependencyGraph(layout);
   let deletionWatches: readonly (() => void)[] = [];
   /** The numbers of jobs and dead letters at the last resync, unless there has been an event since. */
@@ -50,7 +50,7 @@ export async function resolveDependencies(loop: Loop): Promise<Pass> {
     });
   const readCounts = async (): Promise<string> => {
     const reads = [layout.jobs, layout.dead].map((start) => get(prefix(start), { countOnly: true }));
-    return (await readTogether(connection.store, reads, { signal })).results.map(({ count }) => count).join();
+    return (await readTogether(client.store, reads, { signal })).results.map(({ count }) => count).join();
   };
 
   await loop.mirror(layout.held, { everyMs: 60_000, whileEmptyMs: 600_000 }, (changes, revision) => {
@@ -88,11 +88,11 @@ export async function resolveDependencies(loop: Loop): Promise<Pass> {
 
 /** Resolves the held jobs from their stored state, without watches. */
 export async function resolveOnce(context: MaintenanceContext): Promise<void> {
-  const { connection, layout, signal } = context;
+  const { client, layout, signal } = context;
   // A dependent that fails can unblock its own dependents.
   for (let heldBefore = Infinity; ;) {
     const graph = new DependencyGraph(layout);
-    for await (const page of scan(connection.store, prefix(layout.held), { pageSize: 500, signal }))
+    for await (const page of scan(client.store, prefix(layout.held), { pageSize: 500, signal }))
       for (const kv of page) graph.apply({ key: toText(kv.key), kv });
     if (graph.isEmpty || graph.size >= heldBefore) return;
     heldBefore = graph.size;
@@ -104,11 +104,11 @@ export async function resolveOnce(context: MaintenanceContext): Promise<void> {
 }
 
 async function readNotes(
-  { connection, layout, signal }: MaintenanceContext,
+  { client, layout, signal }: MaintenanceContext,
   graph: DependencyGraph,
 ): Promise<void> {
   const options = { pageSize: 1_000, keysOnly: true, signal };
-  for await (const notes of scan(connection.store, prefix(layout.ended), options))
+  for await (const notes of scan(client.store, prefix(layout.ended), options))
     for (const { key, modRevision } of notes) graph.applyNote(...layout.noteIn(toText(key)), modRevision);
 }
 
@@ -137,7 +137,7 @@ async function resolve(
     ...(await failDependents(context, failed)),
   ]);
   const moved = [...ready, ...failed.keys()];
-  if (moved.length > 0) context.connection.runtime.probe('queue.released');
+  if (moved.length > 0) context.client.runtime.probe('queue.released');
   for (const { location, noted } of moved.filter(({ location }) => !conflicts.has(location.id))) {
     noted.clear();
     graph.leftovers.delete(location.id);
@@ -148,12 +148,12 @@ async function resolve(
   const leftovers = [...graph.leftovers].map((id) => removeNotes(context, id));
   graph.leftovers.clear();
   await moveJobs(context, [...notes, ...leftovers]);
-  if (notes.length > 0) context.connection.runtime.probe('queue.noted');
+  if (notes.length > 0) context.client.runtime.probe('queue.noted');
   return { conflicts: moved.filter(({ location }) => conflicts.has(location.id)), failures: failed.size };
 }
 
 function release(
-  { connection, layout, dueBy }: MaintenanceContext,
+  { client, layout, dueBy }: MaintenanceContext,
   { location, nextRun, after }: Dependent,
 ): PlannedMove {
   const { id, record } = location;
@@ -167,7 +167,7 @@ function release(
         to,
         body: nextRun.body,
       });
-    const compared = guarded.slice(0, connection.store.txnLimit.scale(maxGuarded));
+    const compared = guarded.slice(0, client.store.txnLimit.scale(maxGuarded));
     const areFinished = { if: compared.flatMap((other) => isFinished(layout, other)), then: [] };
     return combineMoves([areFinished, transition(layout, { cause: 'unblock', from: location, to })]);
   };
@@ -180,7 +180,7 @@ async function failDependents(
   context: MaintenanceContext,
   failed: ReadonlyMap<Dependent, Failure>,
 ): Promise<readonly string[]> {
-  const { connection, layout } = context;
+  const { client, layout } = context;
   const conflicts: string[] = [];
   for (const chunk of chunks([...failed], bodiesPerRead)) {
     const jobs = await withBodies(
@@ -190,7 +190,7 @@ async function failDependents(
     const moves = jobs.map(({ failure: { cause, error }, ...from }) => {
       const build = (): Move => {
         if (!from.body) return discard(layout, from);
-        const to = { kind: 'dead', reason: 'failed', at: connection.runtime.wallNow() } as const;
+        const to = { kind: 'dead', reason: 'failed', at: client.runtime.wallNow() } as const;
         const wasNotRetried = { if: cause === undefined ? [] : isFinished(layout, cause), then: [] };
         return combineMoves([wasNotRetried, transition(layout, { cause: 'failDependent', from, to, error })]);
       };

@@ -18,9 +18,9 @@ export class StallDetector {
   #timer: Timer | undefined;
 
   /** Returns the connection's detector, which runs at least until the signal aborts. */
-  static of(connection: ClientContext, signal: AbortSignal): StallDetector {
-    const detector = detectors.get(connection) ?? new StallDetector(connection.runtime);
-    detectors.set(connection, detector);
+  static of(client: ClientContext, signal: AbortSignal): StallDetector {
+    const detector = detectors.get(client) ?? new StallDetector(client.runtime);
+    detectors.set(client, detector);
     if (!detector.#users.has(signal)) void detector.#runUntil(signal);
     return detector;
   }

@@ -34,8 +34,8 @@ export class ClaimWatch {
    * visits the keys of all jobs that ran since its last compaction.
    */
   async scan(): Promise<void> {
-    const { connection, layout, signal } = this.#loop.context;
-    const { header, kvs } = await connection.store.get(prefix(layout.active), { keysOnly: true, signal });
+    const { client, layout, signal } = this.#loop.context;
+    const { header, kvs } = await client.store.get(prefix(layout.active), { keysOnly: true, signal });
     this.#report(kvs, 'running');
     this.#loop.resyncWithin(kvs.length > 0 ? intervals.everyMs : intervals.whileEmptyMs);
     // A quiet queue keeps its watch, because a new watch on an idle stream would need a new login.
@@ -61,7 +61,7 @@ export class ClaimWatch {
   }
 
   #watchSessions(startRevision: bigint): void {
-    const sessions = sessionPrefix(this.#loop.context.connection.namespace);
+    const sessions = sessionPrefix(this.#loop.context.client.namespace);
     const mayDeleteClaims = ({ type, kv }: StoreEvent): boolean =>
       type === 'delete' || toText(kv.key).includes(messageKey('', 'forced', ''), sessions.length);
     this.#switchTo(sessions, { startRevision }, (events, revision) => {

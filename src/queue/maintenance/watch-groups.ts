@@ -55,14 +55,14 @@ export class GroupWatch {
   /** Checks the groups that have changed, if it is time. Every pass must call it. */
   async check(): Promise<void> {
     const { context } = this.#loop;
-    const { connection, layout, signal } = context;
-    if (connection.runtime.now() < this.#checkAt) {
+    const { client, layout, signal } = context;
+    if (client.runtime.now() < this.#checkAt) {
       this.#requestPass();
       return;
     }
     this.#checkAt = Infinity;
     if (this.#changed === 'all') {
-      const { header, count } = await connection.store.get(prefix(layout.groups), {
+      const { header, count } = await client.store.get(prefix(layout.groups), {
         countOnly: true,
         signal,
       });
@@ -76,7 +76,7 @@ export class GroupWatch {
       const reads = groups.flatMap(
         (group) => ifReadable(() => get(prefix(layout.group(group).floors))) ?? [],
       );
-      const { results } = await readTogether(connection.store, reads, { signal });
+      const { results } = await readTogether(client.store, reads, { signal });
       const floors = results.flatMap(({ kvs }) => kvs);
       await promoteWaiting(context, lanesIn(context, floors));
     }
@@ -84,7 +84,7 @@ export class GroupWatch {
 
   #onEvents(events: readonly StoreEvent[], groupIn: (key: string) => string | undefined): void {
     if (this.#changed === 'all') return;
-    this.#checkAt = Math.min(this.#checkAt, this.#loop.context.connection.runtime.now() + collectMs);
+    this.#checkAt = Math.min(this.#checkAt, this.#loop.context.client.runtime.now() + collectMs);
     this.#requestPass();
     if (this.#changed.length + events.length > maxEvents(this.#lanes)) {
       this.#changed = 'all';
@@ -93,7 +93,7 @@ export class GroupWatch {
   }
 
   #requestPass(): void {
-    const { runtime } = this.#loop.context.connection;
+    const { runtime } = this.#loop.context.client;
     this.#loop.wakeAt(runtime.wallNow() + Math.ceil(this.#checkAt - runtime.now()));
   }
 

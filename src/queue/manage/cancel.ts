@@ -29,10 +29,10 @@ export async function cancel(
   id: string,
   abort?: AbortSignal,
 ): Promise<CancelledJob | undefined> {
-  const { connection, layout, retention } = context;
+  const { client, layout, retention } = context;
   encodeName(id); // rejects an invalid id before any I/O
   return withStoreTimeout(
-    connection,
+    client,
     `${layout.title}: cancel`,
     async ({ signal }) => {
       while (true) {
@@ -56,27 +56,27 @@ function cancelAt(context: QueueContext, from: JobLocation, signal: AbortSignal)
   if (from.state === 'running') return requestStop(context, from, signal);
   if (isWaiting(from)) return removeWaiting(context, from, signal);
   return removeAllExactlyOnce(
-    context.connection,
+    context.client,
     transition(context.layout, { cause: 'dropNextRun', from }),
     signal,
   );
 }
 
 async function removeWaiting(
-  { connection, layout, retention }: QueueContext,
+  { client, layout, retention }: QueueContext,
   from: WaitingLocation,
   signal: AbortSignal,
 ): Promise<boolean> {
-  const at = connection.runtime.wallNow();
+  const at = client.runtime.wallNow();
   const move = (lease: bigint | undefined): Move =>
     transition(layout, { cause: 'cancel', from, to: { kind: 'cancelled', at, lease } });
   try {
     const lease = await retention.leaseIfRetained();
-    return (await commitExactlyOnceAcrossSessions(connection, move(lease), signal)).isDone;
+    return (await commitExactlyOnceAcrossSessions(client, move(lease), signal)).isDone;
   } catch (error) {
     if (!isSpaceExceeded(error)) throw error;
     // Freeing space matters more than retaining the outcome.
-    return removeAllExactlyOnce(connection, move(undefined), signal);
+    return removeAllExactlyOnce(client, move(undefined), signal);
   }
 }
 
@@ -86,22 +86,22 @@ async function requestStop(
   from: RunningLocation,
   signal: AbortSignal,
 ): Promise<boolean> {
-  const { connection, layout } = context;
+  const { client, layout } = context;
   const notices = await noticeTo(context, from);
   const move = transition(layout, {
     cause: 'requestCancel',
     from,
-    cancelledAt: connection.runtime.wallNow(),
+    cancelledAt: client.runtime.wallNow(),
   });
   const request = { if: move.if, then: [...move.then, ...notices] };
-  return (await commitExactlyOnceAcrossSessions(connection, request, signal)).isDone;
+  return (await commitExactlyOnceAcrossSessions(client, request, signal)).isDone;
 }
 
-async function noticeTo({ connection }: QueueContext, { claim }: RunningLocation): Promise<readonly Op[]> {
-  const { options, runtime } = connection;
+async function noticeTo({ client }: QueueContext, { claim }: RunningLocation): Promise<readonly Op[]> {
+  const { options, runtime } = client;
   const namespace = claim?.kv && readContent(claim.kv)?.holder?.ns;
   if (!claim?.kv || namespace === undefined) return [];
-  const { leaseId } = await connection.session();
+  const { leaseId } = await client.session();
   const key = messageKey(sessionKey(namespace, claim.kv.lease), 'ask', ticketNameIn(claim.key));
   const message = encodeMessage({ by: options.holder, reason: 'cancelled', at: runtime.wallNow() });
   return [put(key, message, { lease: leaseId })];

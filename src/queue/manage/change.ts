@@ -23,23 +23,18 @@ export async function changeJob(
   { id, signal: abort }: AbortOptions & { readonly id: string },
   change: JobChange,
 ): Promise<readonly string[] | undefined> {
-  const { connection, layout } = context;
+  const { client, layout } = context;
   const what = `${layout.title}: change`;
   checkOptions(change, ['value', 'runAt', 'delayMs', 'priority'], what);
   const { value, ...rest } = change;
-  const { runAt, delayMs } = checkEnqueueOptions(
-    { id, ...rest },
-    options,
-    connection.runtime.wallNow(),
-    what,
-  );
+  const { runAt, delayMs } = checkEnqueueOptions({ id, ...rest }, options, client.runtime.wallNow(), what);
   const { priority } = rest;
   const validate = async (): Promise<{ readonly value: unknown } | undefined> =>
     value === undefined
       ? undefined
       : snapshotValue(options, value, maxValueBytes, { call: what, what: `${what}: value` });
   const call = { key: layout.job(id), what, validate, signal: abort };
-  return writeValidatedInOrder(connection, call, async (snapshot, { signal }) => {
+  return writeValidatedInOrder(client, call, async (snapshot, { signal }) => {
     const update = {
       ...(snapshot && { value: snapshot.value }),
       ...(priority !== undefined && { priority }),

@@ -47,12 +47,12 @@ export async function clear(
   options: ClearOptions,
   onGroup: (group: string) => void,
 ): Promise<number> {
-  const { connection, layout } = context;
+  const { client, layout } = context;
   const what = `${layout.title}: clear`;
   checkOptions(options, ['olderThanMs', 'signal'], what);
   const olderThanMs = checkDuration(options.olderThanMs ?? 0, `${what}: olderThanMs`);
   const signal = checkSignal(options, what);
-  const latest = olderThanMs === 0 ? Infinity : connection.runtime.wallNow() - olderThanMs;
+  const latest = olderThanMs === 0 ? Infinity : client.runtime.wallNow() - olderThanMs;
   const clearing = new Clearing(context, { latest, signal }, onGroup);
   await abortableWrites(
     { signal, what },
@@ -78,7 +78,7 @@ class Clearing {
     onGroup: (group: string) => void,
   ) {
     this.#context = context;
-    this.#bodies = new ReadPacer(context.connection.store);
+    this.#bodies = new ReadPacer(context.client.store);
     this.#latest = latest;
     this.#signal = signal;
     this.#onGroup = onGroup;
@@ -86,15 +86,15 @@ class Clearing {
 
   /** Sends no write after the signal aborts. */
   async run(): Promise<void> {
-    const { connection, layout } = this.#context;
+    const { client, layout } = this.#context;
     // In this order, a job that advances is found in its next state, and dependents are removed before the
     // removal of their dependencies could dead-letter them.
     for (const state of waitingStates) {
-      connection.closing.throwIfAborted();
-      const pages = scan(connection.store, prefix(layout.prefixOf(state)), { pageSize: jobsPerTransaction });
+      client.closing.throwIfAborted();
+      const pages = scan(client.store, prefix(layout.prefixOf(state)), { pageSize: jobsPerTransaction });
       for await (const page of pages) {
         await this.#clear(page);
-        connection.closing.throwIfAborted();
+        client.closing.throwIfAborted();
         this.#signal?.throwIfAborted();
       }
     }
@@ -137,7 +137,7 @@ class Clearing {
 
   /** @returns the removals whose jobs had moved */
   async #commit(removals: readonly Removal[]): Promise<readonly Removal[]> {
-    const { store, runtime, closing } = this.#context.connection;
+    const { store, runtime, closing } = this.#context.client;
     this.#signal?.throwIfAborted();
     this.hasSent = true;
     const then = removals.map(({ move }) => txn(move));

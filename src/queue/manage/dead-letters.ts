@@ -83,11 +83,11 @@ export class DeadLetters {
   /** The signature without options, for use as a callback. @hidden */
   get(id: string): Promise<DeadLetter | undefined>;
   async get(id: JobId, options?: AbortOptions): Promise<DeadLetter | undefined> {
-    const { connection, layout } = this.#context;
-    connection.closing.throwIfAborted();
+    const { client, layout } = this.#context;
+    client.closing.throwIfAborted();
     const what = this.#title('get');
     const key = layout.deadOf(toJobId(id, what));
-    const { kvs } = await connection.store.get(key, { signal: signalOf(options, what) });
+    const { kvs } = await client.store.get(key, { signal: signalOf(options, what) });
     return kvs[0] && letterIn(kvs[0]);
   }
 
@@ -181,11 +181,11 @@ export class DeadLetters {
    * @throws the same errors as `retry`. Jobs from earlier pages are already deleted.
    */
   async dropAll(options: DropOptions = {}): Promise<number> {
-    const { connection } = this.#context;
+    const { client } = this.#context;
     const what = this.#title('dropAll');
     checkOptions(options, ['olderThanMs', 'signal'], what);
     const olderThanMs = checkDuration(options.olderThanMs ?? 0, `${what}: olderThanMs`);
-    const latest = olderThanMs === 0 ? Infinity : connection.runtime.wallNow() - olderThanMs;
+    const latest = olderThanMs === 0 ? Infinity : client.runtime.wallNow() - olderThanMs;
     const call = { what, signal: checkSignal(options, what) };
     const drop = (jobs: readonly DeadLocation[]): Promise<boolean> =>
       this.#withStoreTimeout(call, (signal) => this.#drop(jobs, signal));
@@ -212,16 +212,16 @@ export class DeadLetters {
 
   /** Deletes the jobs atomically. @returns false if one of them has changed since it was read */
   #drop(jobs: readonly DeadLocation[], signal: AbortSignal): Promise<boolean> {
-    const { connection, layout } = this.#context;
+    const { client, layout } = this.#context;
     const moves = jobs.map((from) => transition(layout, { cause: 'dropDead', from, to: { kind: 'absent' } }));
-    return removeAllExactlyOnce(connection, combineMoves(moves), signal);
+    return removeAllExactlyOnce(client, combineMoves(moves), signal);
   }
 
   /** Retries the jobs atomically. @returns false if one of them or a floor has changed since it was read */
   async #retry(jobs: readonly DeadLocation[], signal: AbortSignal): Promise<boolean> {
-    const { connection, layout } = this.#context;
+    const { client, layout } = this.#context;
     const bodies = jobs.flatMap(({ letter }) => letter?.body ?? []);
-    const floors = await readFloors(connection.store, lanesOf(layout, bodies), { signal });
+    const floors = await readFloors(client.store, lanesOf(layout, bodies), { signal });
     const moves = [];
     for (const [index, from] of jobs.entries()) {
       const after = await this.#unresolved(from.letter?.record.after ?? [], signal);
@@ -232,7 +232,7 @@ export class DeadLetters {
       moves.push(transition(layout, { cause: 'retryDead', from, to }));
     }
     const { isDone } = await commitExactlyOnceAcrossSessions(
-      connection,
+      client,
       combineMoves([floors, ...moves]),
       signal,
     );
@@ -245,13 +245,13 @@ export class DeadLetters {
    * be retried next, so its current dead letter must not fail the job again.
    */
   async #unresolved(after: readonly Prerequisite[], signal: AbortSignal): Promise<readonly Prerequisite[]> {
-    const { connection, layout } = this.#context;
+    const { client, layout } = this.#context;
     const unresolved: Prerequisite[] = [];
     for (let start = 0; start < after.length; start += dependenciesPerRead) {
       const some = after.slice(start, start + dependenciesPerRead);
       const keys = some.flatMap(({ id }) => [layout.job(id), layout.heldOf(id), layout.deadOf(id)]);
       const reads = keys.map((key) => get(key, { keysOnly: true }));
-      const { results } = await readTogether(connection.store, reads, { signal });
+      const { results } = await readTogether(client.store, reads, { signal });
       for (const [i, { id, ifFailed, failsAfter }] of some.entries()) {
         const [body, nextRun, dead] = results.slice(3 * i, 3 * i + 3).map(({ kvs }) => kvs[0]);
         const policy = failsAfter === undefined ? ifFailed : 'fail';
@@ -263,16 +263,16 @@ export class DeadLetters {
   }
 
   async #read(id: string, signal: AbortSignal): Promise<KeyValue | undefined> {
-    const { connection, layout } = this.#context;
-    return (await connection.store.get(layout.deadOf(id), { signal })).kvs[0];
+    const { client, layout } = this.#context;
+    return (await client.store.get(layout.deadOf(id), { signal })).kvs[0];
   }
 
   async *#pages(signal: AbortSignal | undefined): AsyncGenerator<readonly KeyValue[], void, undefined> {
-    const { connection, layout } = this.#context;
-    connection.closing.throwIfAborted();
-    for await (const page of scan(connection.store, prefix(layout.dead), { pageSize, signal })) {
+    const { client, layout } = this.#context;
+    client.closing.throwIfAborted();
+    for await (const page of scan(client.store, prefix(layout.dead), { pageSize, signal })) {
       yield page;
-      connection.closing.throwIfAborted();
+      client.closing.throwIfAborted();
     }
   }
 
@@ -280,7 +280,7 @@ export class DeadLetters {
     { what, signal }: AbortableCall,
     work: (signal: AbortSignal) => Promise<T>,
   ): Promise<T> {
-    return withStoreTimeout(this.#context.connection, what, (wait) => work(wait.signal), signal);
+    return withStoreTimeout(this.#context.client, what, (wait) => work(wait.signal), signal);
   }
 
   #title(method: string): string {

@@ -7,20 +7,20 @@ import type { QueueContext } from '../model/context.js';
 
 /** Implements `Queue.forceRelease`. */
 export async function forceRelease(
-  { connection, layout }: QueueContext,
+  { client, layout }: QueueContext,
   id: string,
   options: AbortOptions & { readonly reason?: string },
 ): Promise<boolean> {
   const claims = prefix(layout.claimsOf(id)); // rejects an invalid id before any I/O
   const what = `${layout.title}: forceRelease`;
   checkOptions(options, ['reason', 'signal'], what);
-  const message = messageOf(connection, checkReason(options.reason, what));
+  const message = messageOf(client, checkReason(options.reason, what));
   return withStoreTimeout(
-    connection,
+    client,
     what,
     async (wait) => {
-      const { kvs } = await connection.store.get(claims, { signal: wait.signal });
-      return kvs[0] !== undefined && revokeTicket(connection, kvs[0], message, wait);
+      const { kvs } = await client.store.get(claims, { signal: wait.signal });
+      return kvs[0] !== undefined && revokeTicket(client, kvs[0], message, wait);
     },
     checkSignal(options, what),
   );

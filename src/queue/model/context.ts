@@ -4,7 +4,7 @@ import type { Retention } from './retention.js';
 
 /** The dependencies that all components of one queue share. */
 export interface QueueContext {
-  readonly connection: ClientContext;
+  readonly client: ClientContext;
   readonly layout: QueueLayout;
   readonly retention: Retention;
 }

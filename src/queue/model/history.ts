@@ -88,11 +88,11 @@ export async function finishedAt(
  * @returns undefined if a revision is compacted
  */
 export async function readHistory<const Ops extends readonly GetOp[]>(
-  { connection }: QueueContext,
+  { client }: QueueContext,
   reads: Ops,
   signal: AbortSignal,
 ): Promise<{ readonly [I in keyof Ops]: GetResult } | undefined> {
-  const { runtime, store } = connection;
+  const { runtime, store } = client;
   try {
     const { results } = await retry(runtime, () => readTogether(store, reads, { signal }), {
       signal,

@@ -1,4 +1,4 @@
-import { decodeName, encodeName, linePrefix, placeText } from '../../base/keys.js';
+import { decodeName, encodeName, waitQueuePrefix, placeText } from '../../base/keys.js';
 import { type KeyRange, range } from '../../store/model/operations.js';
 import { Lane } from './lane.js';
 import type { State, WaitingState } from './state.js';
@@ -75,7 +75,7 @@ export class QueueLayout {
   /** @throws TypeError or RangeError for an invalid name */
   constructor(namespace: string, name: string) {
     if (typeof name !== 'string') throw new TypeError('the queue name must be a string');
-    const prefix = linePrefix(namespace, 'queue', name);
+    const prefix = waitQueuePrefix(namespace, 'queue', name);
     this.prefix = prefix;
     this.name = name;
     this.title = `queue ${placeText(name)}`;

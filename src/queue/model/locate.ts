@@ -26,7 +26,7 @@ export interface AtRevision<Location> {
 
 /** The part of a `QueueContext` that `locate` needs. */
 export interface LocateContext extends Pick<QueueContext, 'layout'> {
-  readonly connection: Pick<QueueContext['connection'], 'store' | 'closing'>;
+  readonly client: Pick<QueueContext['client'], 'store' | 'closing'>;
 }
 
 /**
@@ -41,7 +41,7 @@ export async function locate(
   id: string,
   options: { readonly signal?: AbortSignal } = {},
 ): Promise<AtRevision<JobLocation>> {
-  const { connection, layout } = context;
+  const { client, layout } = context;
   const reads = [
     get(layout.job(id)),
     get(layout.placeOf(id)),
@@ -49,8 +49,8 @@ export async function locate(
     get(prefix(layout.claimsOf(id))),
     ...finishedReads(layout, id),
   ];
-  connection.closing.throwIfAborted();
-  const { revision, results } = await readTogether(connection.store, reads, options);
+  client.closing.throwIfAborted();
+  const { revision, results } = await readTogether(client.store, reads, options);
   const [body, pointer, active, claim, held] = results.map(({ kvs }) => kvs[0]);
   if (!body) return { revision, location: finishedIn(id, results.slice(4)) };
   const nextRun = nextRunIn(held);
@@ -60,7 +60,7 @@ export async function locate(
   if (!waitingAt(layout, key, undefined)) return { revision, location: { id, state: 'absent' } };
   try {
     const isHeld = key === layout.heldOf(id);
-    const kv = isHeld ? held : (await connection.store.get(key, { ...options, revision })).kvs[0];
+    const kv = isHeld ? held : (await client.store.get(key, { ...options, revision })).kvs[0];
     const waiting = waitingAt(layout, key, kv);
     return {
       revision,
@@ -80,12 +80,12 @@ export interface FinishedLookup extends AtRevision<FinishedLocation | AbsentLoca
 
 /** Finds out whether a job has finished, and how, in one read that does not transfer its body. */
 export async function locateFinished(
-  { connection, layout }: QueueContext,
+  { client, layout }: QueueContext,
   id: string,
   signal: AbortSignal,
 ): Promise<FinishedLookup> {
   const reads = [get(layout.job(id), { keysOnly: true }), ...finishedReads(layout, id)];
-  const { revision, results } = await readTogether(connection.store, reads, { signal });
+  const { revision, results } = await readTogether(client.store, reads, { signal });
   return { revision, body: results[0]?.kvs[0], location: finishedIn(id, results.slice(1)) };
 }
 

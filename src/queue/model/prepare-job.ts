@@ -48,16 +48,16 @@ export async function prepareJob(
 
 /** The synchronous part of `prepareJob`, which is all of it for a queue that has no schema. */
 export function prepareWithoutSchema(
-  { layout, connection }: QueueContext,
+  { layout, client }: QueueContext,
   queueOptions: CheckedQueueOptions,
   value: unknown,
   options: EnqueueOptions<JobId>,
 ): PreparedJob {
-  const now = connection.runtime.wallNow();
+  const now = client.runtime.wallNow();
   const call = `${layout.title}: enqueue`;
   const checked = checkEnqueueOptions(options, queueOptions, now, call);
   const { replace = false, reuseId = false } = options;
-  connection.closing.throwIfAborted();
+  client.closing.throwIfAborted();
   const snapshot = snapshotOf(value, maxValueBytes, { call, what: `value for ${layout.title}` });
   const { id: name, priority, attempts, backoff, group, expiresAt, timeoutMs } = checked;
   const body = {
@@ -71,7 +71,7 @@ export function prepareWithoutSchema(
     ...(timeoutMs !== undefined && { timeoutMs }),
     ...(name !== undefined && { isNamed: true as const }),
   };
-  const id = name ?? connection.runtime.id().toString(16).padStart(16, '0');
+  const id = name ?? client.runtime.id().toString(16).padStart(16, '0');
   return {
     id,
     body,

@@ -24,7 +24,7 @@ export const maxProgressReads = 25;
 
 /** Reads the progress of jobs, by id, each at one revision. Transfers no bodies or dead letters. */
 export async function readProgress(
-  { connection, layout }: QueueContext,
+  { client, layout }: QueueContext,
   ids: readonly string[],
   signal: AbortSignal,
 ): Promise<ReadonlyMap<string, Progress>> {
@@ -34,7 +34,7 @@ export async function readProgress(
     ),
     get(layout.result(id)),
   ]);
-  const found = await new ReadPacer(connection.store).readAll(reads, { signal });
+  const found = await new ReadPacer(client.store).readAll(reads, { signal });
   return new Map(
     ids.map((id, i) => {
       const { revision = 0n, kvs = [] } = found[i] ?? {};

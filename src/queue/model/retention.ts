@@ -12,7 +12,7 @@ const retentions = new WeakMap<ClientContext, Map<number, Retention>>();
  */
 export class Retention {
   readonly keepMs: number;
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   #lease: Promise<bigint> | undefined;
   /** An upper bound on the number of keys attached to the lease. */
   #keys = 0;
@@ -21,17 +21,17 @@ export class Retention {
   #grantedAtWall = -Infinity;
 
   /** Returns the retention that a client's queues share, even if it creates a `Queue` for each call. */
-  static of(connection: ClientContext, keepMs: number): Retention {
-    const known = retentions.get(connection) ?? new Map<number, Retention>();
-    retentions.set(connection, known);
-    const retention = known.get(keepMs) ?? new Retention(connection, keepMs);
+  static of(client: ClientContext, keepMs: number): Retention {
+    const known = retentions.get(client) ?? new Map<number, Retention>();
+    retentions.set(client, known);
+    const retention = known.get(keepMs) ?? new Retention(client, keepMs);
     known.set(keepMs, retention);
     return retention;
   }
 
   /** @param keepMs 0 to retain nothing */
-  constructor(connection: ClientContext, keepMs: number) {
-    this.#connection = connection;
+  constructor(client: ClientContext, keepMs: number) {
+    this.#client = client;
     this.keepMs = keepMs;
   }
 
@@ -42,7 +42,7 @@ export class Retention {
 
   /** Returns a lease for one key, with at least `keepMs` left and at most a tenth more. */
   lease(): Promise<bigint> {
-    const { runtime, store, options } = this.#connection;
+    const { runtime, store, options } = this.#client;
     const { keysPerLease = maxKeysPerLease } = options;
     const now = runtime.now();
     const wallNow = runtime.wallNow();

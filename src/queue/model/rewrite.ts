@@ -31,26 +31,20 @@ export async function rewriteWaiting(
   { routing, runAt, delayMs, ...rewrite }: Rewrite,
   signal: AbortSignal,
 ): Promise<readonly string[] | undefined> {
-  const { connection, layout } = context;
+  const { client, layout } = context;
   const targetAt = (position: Position): Target => {
     if (from.state === 'held') return heldTarget(context, from, runAt);
     if (runAt === undefined && from.runAt !== undefined) return { kind: 'delayed', runAt: from.runAt };
-    return whenDue({ runAt, delayMs }, connection.runtime.wallNow(), position);
+    return whenDue({ runAt, delayMs }, client.runtime.wallNow(), position);
   };
   // A lane that the job is not in may have no floor yet.
   const isRerouted = routing.priority !== from.routing.priority || routing.group !== from.routing.group;
   const joinsGroup =
     from.state === 'delayed' && routing.group !== undefined && targetAt({ revision }).kind === 'lane';
   const floors =
-    isRerouted || joinsGroup
-      ? [await readFloors(connection.store, lanesOf(layout, [routing]), { signal })]
-      : [];
+    isRerouted || joinsGroup ? [await readFloors(client.store, lanesOf(layout, [routing]), { signal })] : [];
   const move = transition(layout, { ...rewrite, from, to: targetAt(floors[0]?.at(0) ?? { revision }) });
-  const { isDone } = await commitExactlyOnceAcrossSessions(
-    connection,
-    combineMoves([move, ...floors]),
-    signal,
-  );
+  const { isDone } = await commitExactlyOnceAcrossSessions(client, combineMoves([move, ...floors]), signal);
   return isDone
     ? [...new Set([from.routing.group, routing.group])].flatMap((group) => group ?? [])
     : undefined;

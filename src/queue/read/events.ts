@@ -16,12 +16,12 @@ export type QueueEvent = { readonly revision: bigint } & (
 
 /** See `Queue.events`. */
 export async function* queueEvents(
-  { connection, layout }: QueueContext,
+  { client, layout }: QueueContext,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<QueueEvent, void, undefined> {
-  const { store, runtime } = connection;
+  const { store, runtime } = client;
   const wait = Wait.start(runtime, { signal }, `${layout.title}: events`);
-  wait.abortOn(connection.closing);
+  wait.abortOn(client.closing);
   let startRevision = 0n;
   try {
     while (true) {

@@ -28,9 +28,9 @@ export interface QueueState {
 }
 
 /** See `Queue.inspect`. Costs one read, in which etcd counts the waiting jobs. */
-export async function inspect({ connection, layout }: QueueContext): Promise<QueueState> {
-  connection.closing.throwIfAborted();
-  const { revision, results } = await readTogether(connection.store, [
+export async function inspect({ client, layout }: QueueContext): Promise<QueueState> {
+  client.closing.throwIfAborted();
+  const { revision, results } = await readTogether(client.store, [
     get(prefix(layout.active)),
     get(layout.paused, { keysOnly: true }),
     ...countReads(layout),

@@ -22,10 +22,10 @@ interface Seen {
  * reads the outcome at the revision of the deletion, where a later run cannot have replaced it yet.
  */
 export async function waitFor(context: QueueContext, id: string, options: WaitOptions): Promise<JobEnd> {
-  const { connection, layout } = context;
+  const { client, layout } = context;
   const title = `${layout.title}: waitFor ${JSON.stringify(id)}`;
   const key = layout.job(id); // rejects an invalid id before any I/O
-  return withWait(connection, options, title, async (wait) => {
+  return withWait(client, options, title, async (wait) => {
     const { signal } = wait;
     let found = await find(context, id, wait);
     const { nextRun } = found.location;
@@ -50,7 +50,7 @@ export async function waitFor(context: QueueContext, id: string, options: WaitOp
 }
 
 function find(context: QueueContext, id: string, { signal, immediate }: Wait): Promise<FinishedLookup> {
-  return retry(context.connection.runtime, () => locateFinished(context, id, signal), {
+  return retry(context.client.runtime, () => locateFinished(context, id, signal), {
     signal,
     shouldRetry: (error) => !immediate && !signal.aborted && isUnavailable(error),
   });
@@ -100,7 +100,7 @@ async function waitForDeletion(
   };
   const options = { signal, known: { revision: start, kvs: [kv] }, keysOnly: true, latestOnly: true };
   let from = start;
-  for await (const { kvs, revision, readAt } of mirror(context.connection.store, key, options)) {
+  for await (const { kvs, revision, readAt } of mirror(context.client.store, key, options)) {
     if (kvs[0]?.createRevision === createRevision) from = revision;
     else if (readAt === undefined && kvs.length === 0) return revision;
     else return deletionOf(context, key, { from, to: revision }, signal);

@@ -94,14 +94,14 @@ export class Schedules {
     value: unknown,
     options: ScheduleOptions & AbortOptions,
   ): Promise<Schedule> {
-    const { connection, layout } = this.#context;
+    const { client, layout } = this.#context;
     const key = layout.schedule(name);
     const label = this.#label(name);
     checkOptions(options, [...optionNames, 'signal'], label);
     const { signal, ...rest } = options;
     checkSignal({ signal }, label);
     const validate = (): Promise<ScheduleDefinition> => this.#definition(name, timing, value, rest);
-    return writeValidatedInOrder(connection, { key, what: label, validate, signal }, (definition, wait) =>
+    return writeValidatedInOrder(client, { key, what: label, validate, signal }, (definition, wait) =>
       this.#put(name, definition, wait.signal),
     );
   }
@@ -112,7 +112,7 @@ export class Schedules {
     schedules: readonly AnyEntry[],
     signal?: AbortSignal,
   ): Promise<readonly Schedule[]> {
-    const { connection, layout } = this.#context;
+    const { client, layout } = this.#context;
     const what = `${layout.title}: scheduleAll`;
     const validate = (): Promise<Definitions> => this.#definitions(set, schedules);
     const stored: Schedule[] = [];
@@ -132,7 +132,7 @@ export class Schedules {
     return abortableWrites(
       { signal, what },
       () => stored.length > 0 || hasRemoved,
-      () => writeValidatedInOrder(connection, { key: layout.schedules, what, validate, signal }, write),
+      () => writeValidatedInOrder(client, { key: layout.schedules, what, validate, signal }, write),
     );
   }
 
@@ -158,16 +158,16 @@ export class Schedules {
   }
 
   async #put(name: string, definition: ScheduleDefinition, signal: AbortSignal): Promise<Schedule> {
-    const { connection, layout } = this.#context;
+    const { client, layout } = this.#context;
     const key = layout.schedule(name);
     while (true) {
-      const { kvs } = await connection.store.get(key, { signal });
+      const { kvs } = await client.store.get(key, { signal });
       const [kv] = kvs;
       const old = kv && scheduleIn(kv);
-      const record = updatedSchedule(old, definition, connection.runtime.wallNow());
+      const record = updatedSchedule(old, definition, client.runtime.wallNow());
       if (record === old) return this.#describe(name, record);
       const { isDone } = await commitExactlyOnceAcrossSessions(
-        connection,
+        client,
         {
           if: [compare.modRevision(key, '=', kv?.modRevision ?? 0n)],
           then: [put(key, encode(record))],
@@ -179,20 +179,20 @@ export class Schedules {
   }
 
   async remove(name: string, abort?: AbortSignal): Promise<boolean> {
-    const { connection, layout } = this.#context;
+    const { client, layout } = this.#context;
     const key = layout.schedule(name); // validates the name before any I/O
     const call = { key, what: `${layout.title}: unschedule`, signal: abort };
-    return writeInOrder(connection, call, async ({ signal }) => {
-      const { kvs } = await connection.store.get(key, { signal });
-      return kvs[0] ? removeExactlyOnce(connection, kvs[0], signal) : false;
+    return writeInOrder(client, call, async ({ signal }) => {
+      const { kvs } = await client.store.get(key, { signal });
+      return kvs[0] ? removeExactlyOnce(client, kvs[0], signal) : false;
     });
   }
 
   async list(): Promise<readonly Schedule[]> {
-    const { connection, layout } = this.#context;
-    connection.closing.throwIfAborted();
+    const { client, layout } = this.#context;
+    client.closing.throwIfAborted();
     const schedules: Schedule[] = [];
-    for await (const page of scan(connection.store, prefix(layout.schedules), { pageSize: 10_000 }))
+    for await (const page of scan(client.store, prefix(layout.schedules), { pageSize: 10_000 }))
       for (const kv of page) {
         const record = scheduleIn(kv);
         if (record) schedules.push(await this.#describe(nameIn(kv, layout.schedules), record));
@@ -207,7 +207,7 @@ export class Schedules {
     value: unknown,
     options: ScheduleOptions,
   ): Promise<ScheduleDefinition> {
-    const { connection } = this.#context;
+    const { client } = this.#context;
     const label = this.#label(name);
     encodeName(name);
     encodeName(firedId(name, 0)); // the name becomes part of job ids, whose length is limited
@@ -221,10 +221,10 @@ export class Schedules {
       throw new RangeError(
         `${label}: overlap must be one of ${overlaps.join(', ')}; got ${JSON.stringify(overlap)}`,
       );
-    const now = connection.runtime.wallNow();
+    const now = client.runtime.wallNow();
     const { priority, attempts, backoff, group } = checkEnqueueOptions(jobOptions, this.#options, now, label);
     const timing = await checkTiming(when, now, label);
-    connection.closing.throwIfAborted();
+    client.closing.throwIfAborted();
     const call = `${this.#context.layout.title}: schedule`;
     warnOfOptionsInValue(value, when, call);
     const snapshot = await snapshotValue(this.#options, value ?? null, maxValueBytes, {
@@ -236,8 +236,8 @@ export class Schedules {
   }
 
   async #describe(name: string, record: ScheduleRecord): Promise<Schedule> {
-    const { connection, layout } = this.#context;
-    const after = Math.max(record.upTo, connection.runtime.wallNow());
+    const { client, layout } = this.#context;
+    const after = Math.max(record.upTo, client.runtime.wallNow());
     const next = await calendarOf(record.timing, record.since, layout.title).then(
       (calendar) => calendar.next(after),
       () => undefined,

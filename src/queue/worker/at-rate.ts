@@ -11,15 +11,15 @@ import type { TokenSupply } from '../../core/tokens/token-supply.js';
  */
 export class StartToken {
   readonly supply: TokenSupply;
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   #reservation: Reservation | undefined;
   /** The wait for a reservation, while there is one. */
   #wait: Wait | undefined;
   /** The number of consecutive reservations that expired between the claim and the start of the handler. */
   #expiries = 0;
 
-  constructor(connection: ClientContext, supply: TokenSupply) {
-    this.#connection = connection;
+  constructor(client: ClientContext, supply: TokenSupply) {
+    this.#client = client;
     this.supply = supply;
   }
 
@@ -43,8 +43,8 @@ export class StartToken {
    */
   async reserve(onRetry: (error: unknown) => void): Promise<boolean> {
     if (this.#wait) return false;
-    const wait = (this.#wait = Wait.start(this.#connection.runtime, {}, 'rate'));
-    wait.abortOn(this.#connection.closing);
+    const wait = (this.#wait = Wait.start(this.#client.runtime, {}, 'rate'));
+    wait.abortOn(this.#client.closing);
     try {
       const reservation = await this.supply.reserve(wait, onRetry);
       if (wait.ended.aborted) reservation.refund();
@@ -85,7 +85,7 @@ export class StartToken {
    */
   async spendLate(...signals: readonly Signal[]): Promise<boolean> {
     if (this.#expiries < 2) return false;
-    const wait = Wait.start(this.#connection.runtime, {}, 'rate');
+    const wait = Wait.start(this.#client.runtime, {}, 'rate');
     for (const signal of signals) wait.abortOn(signal);
     try {
       await this.supply.take(1, wait);

@@ -22,7 +22,7 @@ export class BodyReader {
 
   constructor(context: QueueContext) {
     this.#context = context;
-    this.#pacer = new ReadPacer(context.connection.store);
+    this.#pacer = new ReadPacer(context.client.store);
   }
 
   /** The number of jobs that the next claim may take. */
@@ -63,7 +63,7 @@ export class BodyReader {
   }
 
   #readSome(signal: AbortSignal): Promise<readonly ReadItem[]> {
-    const { connection, layout } = this.#context;
+    const { client, layout } = this.#context;
     const items = this.#wanted.map(({ job }) => [
       get(job.ticket.key, { keysOnly: true }),
       get(layout.job(job.id)),
@@ -71,6 +71,6 @@ export class BodyReader {
     // Without a timeout, the attempts get longer until even a very slow link delivers one body.
     const attempt = (): Promise<readonly ReadItem[]> =>
       this.#pacer.readSome(items, { signal, timeoutMs: Infinity });
-    return retry(connection.runtime, attempt, { signal, shouldRetry: () => !signal.aborted });
+    return retry(client.runtime, attempt, { signal, shouldRetry: () => !signal.aborted });
   }
 }

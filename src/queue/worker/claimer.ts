@@ -1,7 +1,7 @@
 import { isConclaveError } from '../../base/errors.js';
 import type { Hold } from '../../core/hold/hold.js';
 import { noOlderTicket } from '../../core/wait-queue/rules.js';
-import { withRoom } from '../../core/session/lease-pool.js';
+import { withLeaseCapacity } from '../../core/session/lease-pool.js';
 import type { Session } from '../../core/session/session.js';
 import { compare } from '../../store/model/operations.js';
 import type { QueueContext } from '../model/context.js';
@@ -85,7 +85,7 @@ export class Claimer {
   }
 
   async #claim(receives: readonly PendingReceive[], request: PlannedClaim): Promise<readonly ClaimedJob[]> {
-    const { connection, layout, options, pending, bodies } = this.#context;
+    const { client, layout, options, pending, bodies } = this.#context;
     const spec = workerTicketSpec(this.#context, noOlderTicket, options.maxRunning);
     const count = Math.min(receives.length, bodies.limit);
     const conditions = [
@@ -94,15 +94,15 @@ export class Claimer {
       ...receives.flatMap(({ permit }) => permit?.guard() ?? []),
     ];
     const onOverQuota = (error: unknown): void => pending.setFailure(error, receives);
-    const sentAt = connection.runtime.now();
-    const claimed = await withRoom(
+    const sentAt = client.runtime.now();
+    const claimed = await withLeaseCapacity(
       request.session,
       { keys: count, signal: request.session.signal },
       (session) =>
-        claim(connection, { ...request, session, layout, spec, count, options, if: conditions, onOverQuota }),
+        claim(client, { ...request, session, layout, spec, count, options, if: conditions, onOverQuota }),
     );
     const report = {
-      roundTripMs: connection.runtime.now() - sentAt,
+      roundTripMs: client.runtime.now() - sentAt,
       mayLeaveJobs: request.mayLeaveJobs || count < receives.length,
     };
     bodies.recordClaim(claimed, report.roundTripMs);
@@ -115,7 +115,7 @@ export class Claimer {
 
   /** Delivers the job to `receive`, or to the next pending call if that one was aborted. Never rejects. */
   async #deliver(claimed: ClaimedJob, receive: PendingReceive | undefined): Promise<void> {
-    const { connection, pending, onChange } = this.#context;
+    const { client, pending, onChange } = this.#context;
     const { session } = claimed.ticket;
     const untrack = this.#track(claimed, session);
     this.running++;
@@ -124,13 +124,12 @@ export class Claimer {
       untrack();
       onChange(putBack);
     };
-    const claimedAt = connection.runtime.now();
+    const claimedAt = client.runtime.now();
     let receiver = receive;
     try {
       const job = await readJob(this.#context, claimed, receive);
       if (job) {
-        if (receive?.wait.ended.aborted)
-          receive.worker?.listener?.missed(connection.runtime.now() - claimedAt);
+        if (receive?.wait.ended.aborted) receive.worker?.listener?.missed(client.runtime.now() - claimedAt);
         // Nothing is granted while the session is in doubt.
         if (!session.isValid()) await session.untilValid(session.signal);
         if (receive?.wait.ended.aborted) {

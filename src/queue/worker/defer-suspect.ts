@@ -12,7 +12,7 @@ import { transition } from '../model/transition.js';
  * @returns the job at its new location, or undefined if it was no longer ready
  */
 export async function deferSuspect(
-  { connection: { store }, layout }: QueueContext,
+  { client: { store }, layout }: QueueContext,
   job: WaitingJob,
   due: Pick<DelayedTarget, 'runAt' | 'delayMs'>,
 ): Promise<WaitingJob | undefined> {

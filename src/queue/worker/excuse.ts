@@ -34,14 +34,14 @@ function startCounting(session: Session): Map<QueueContext, number> {
 }
 
 /** Retries until the client is closed. Never rejects: without an excuse, the loss counts as a crash. */
-async function writeExcuse({ connection, layout }: QueueContext, session: Session): Promise<void> {
-  const { runtime, store, closed: signal } = connection;
-  const retention = Retention.of(connection, keepMs);
+async function writeExcuse({ client, layout }: QueueContext, session: Session): Promise<void> {
+  const { runtime, store, closed: signal } = client;
+  const retention = Retention.of(client, keepMs);
   const key = layout.excuseOf(session.id);
   const put = async (): Promise<unknown> => store.put(key, encode({}), { lease: await retention.lease() });
   const write = async (): Promise<void> => {
     // An interrupted write leaves its lease behind, so it starts only once etcd responds, and `close` awaits it.
-    if ((await store.get(key, { signal })).count === 0) await connection.track(put());
+    if ((await store.get(key, { signal })).count === 0) await client.track(put());
   };
   const shouldRetry = (error: unknown): boolean => {
     if (!isConclaveError(error, 'NOT_FOUND')) return isUnavailableOrUnknown(error);

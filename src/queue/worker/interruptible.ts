@@ -8,7 +8,7 @@ import type { PendingReceives } from './pending-receives.js';
 import type { ReceiveCall } from './receive-call.js';
 
 export interface InterruptionContext {
-  readonly connection: ClientContext;
+  readonly client: ClientContext;
   readonly pending: PendingReceives;
 }
 
@@ -30,7 +30,7 @@ export interface UndeliveredJob {
  * @throws WaitTimeoutError after `timeoutMs`; the error of the step
  */
 export async function interruptible<T>(
-  { connection: { runtime, closing }, pending }: InterruptionContext,
+  { client: { runtime, closing }, pending }: InterruptionContext,
   { ticket, call, timeoutMs = Infinity, signal }: UndeliveredJob,
   step: (interrupted: Cancellation) => Promise<T>,
 ): Promise<{ readonly result: T } | undefined> {

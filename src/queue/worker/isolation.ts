@@ -45,7 +45,7 @@ export class Isolation {
   #yieldsUntil = -Infinity;
 
   constructor(context: QueueContext, maxCrashes: number) {
-    const { store } = context.connection;
+    const { store } = context.client;
     this.#context = context;
     this.#maxCrashes = maxCrashes;
     this.#process = processes.get(store) ?? { runs: new Set() };
@@ -70,8 +70,8 @@ export class Isolation {
 
   /** Defers the suspects among these jobs, and reserves the first if it has waited long enough. */
   async defer(jobs: readonly WaitingJob[]): Promise<void> {
-    const { connection, layout } = this.#context;
-    const { runtime } = connection;
+    const { client, layout } = this.#context;
+    const { runtime } = client;
     const now = runtime.wallNow();
     const deferOne = async (ready: WaitingJob, index: number): Promise<void> => {
       const waitedMs = Math.min(sinceCrashMs(ready.record, now), suspectMs);
@@ -137,11 +137,11 @@ export class Isolation {
   }
 
   #isSuspect({ record }: Pick<WaitingJob, 'record'>): boolean {
-    const { runtime } = this.#context.connection;
+    const { runtime } = this.#context.client;
     return record.crashes > 0 && isSuspect(record, this.#maxCrashes, runtime.wallNow());
   }
 
   #now(): number {
-    return this.#context.connection.runtime.now();
+    return this.#context.client.runtime.now();
   }
 }

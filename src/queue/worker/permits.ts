@@ -5,7 +5,7 @@ import type { Wait } from '../../base/wait.js';
 import { whenAborted } from '../../base/when-aborted.js';
 import { Acquirer } from '../../core/hold/acquirer.js';
 import { Hold } from '../../core/hold/hold.js';
-import { Line } from '../../core/wait-queue/wait-queue.js';
+import { WaitQueue } from '../../core/wait-queue/wait-queue.js';
 import { amongTheFirst } from '../../core/wait-queue/rules.js';
 import type { TicketSpec } from '../../core/wait-queue/ticket-spec.js';
 import { isTransient } from '../../core/context/is-transient.js';
@@ -35,15 +35,15 @@ export class Permits {
 
   /** With a `maxRunning` of Infinity, no permits are needed. */
   constructor(context: QueueContext, maxRunning: number) {
-    const { connection, layout } = context;
+    const { client, layout } = context;
     const title = `permit of ${layout.title}`;
     const prefix = layout.permits;
-    const line = new Line({ prefix, ticketPrefix: `${prefix}t/`, title, reusesNames: true });
+    const waitQueue = new WaitQueue({ prefix, ticketPrefix: `${prefix}t/`, title, reusesNames: true });
     this.#maxRunning = maxRunning;
     this.#context = context;
     const rule = amongTheFirst(maxRunning);
     this.#spec = workerTicketSpec(context, rule, maxRunning, { rule: rule.id });
-    this.#acquirer = new Acquirer(connection, { lines: [line], title, queuesLocally: 'until granted' });
+    this.#acquirer = new Acquirer(client, { waitQueues: [waitQueue], title, queuesLocally: 'until granted' });
   }
 
   /**
@@ -102,13 +102,13 @@ export class Permits {
    */
   async #acquireWithRetries(call: ReceiveCall): Promise<Hold> {
     const { wait } = call;
-    const { runtime } = this.#context.connection;
+    const { runtime } = this.#context.client;
     for (let failures = 0; ; failures++) {
       try {
         return await (wait.immediate ? this.#tryAcquire(wait) : this.#acquire(wait));
       } catch (error) {
         wait.signal.throwIfAborted();
-        if (!isTransient(this.#context.connection, error, 'COMPACTED')) throw error;
+        if (!isTransient(this.#context.client, error, 'COMPACTED')) throw error;
         noteRetry(call, this.#context.layout.title, error);
         if (wait.immediate && !isConclaveError(error, 'SESSION_LOST')) throw wait.timeout();
         await sleep(runtime, backoffMs(runtime, failures, defaultBackoff), { signal: wait.signal });
@@ -118,7 +118,7 @@ export class Permits {
 
   async #acquire(wait: Wait): Promise<Hold> {
     if (wait.waitReason !== '') {
-      await wait.race(this.#context.connection.session());
+      await wait.race(this.#context.client.session());
       wait.waitReason = ''; // the error has passed
     }
     const { signal } = wait;

@@ -39,7 +39,7 @@ export async function readJob(
   claimed: ClaimedJob,
   call: ReceiveCall | undefined,
 ): Promise<ReadJob | undefined> {
-  const { connection, options, bodies } = context;
+  const { client, options, bodies } = context;
   let kv = claimed.body;
   if (kv === 'unread') {
     // A cancellation has to wait for the body, which names the group whose slot it frees.
@@ -62,7 +62,7 @@ export async function readJob(
     const error = "the job's data is missing or was written by another application";
     return drop(context, job, { kind: 'dead', reason: 'unreadable', error });
   }
-  if (connection.runtime.wallNow() > (body.expiresAt ?? Infinity))
+  if (client.runtime.wallNow() > (body.expiresAt ?? Infinity))
     return drop(context, job, { kind: 'dead', reason: 'expired' });
   const value = typeof body.value === 'object' ? bodyIn(kv)?.value : body.value;
   return options.schema ? validateJob(context, { job, value, schema: options.schema }, call) : { job, value };
@@ -73,7 +73,7 @@ async function validateJob(
   { job, value, schema }: ReadJob & { readonly schema: StandardSchema },
   call: ReceiveCall | undefined,
 ): Promise<ReadJob | undefined> {
-  const { connection, layout, options } = context;
+  const { client, layout, options } = context;
   const { id, record, ticket, body } = job;
   try {
     const output = validateMaybeSync(schema, value, ticket.title);
@@ -86,7 +86,7 @@ async function validateJob(
     beginProcessing(context, job)?.fail(error).end();
     call?.worker?.onError(error);
     const reason = isConclaveError(error, 'WAIT_TIMEOUT') ? 'failed' : 'unreadable';
-    return drop(context, job, afterFailure(connection.runtime, job, { error, reason }));
+    return drop(context, job, afterFailure(client.runtime, job, { error, reason }));
   }
   return drop(context, job, returned);
 }

@@ -4,7 +4,7 @@ import {
   OutcomeUnknownError,
   ResourceExhaustedError,
 } from '../../base/errors.js';
-import { leaveLine } from '../../core/wait-queue/remove-ticket.js';
+import { leaveWaitQueue } from '../../core/wait-queue/remove-ticket.js';
 import type { Ticket } from '../../core/wait-queue/ticket.js';
 import { get, txn } from '../../store/model/operations.js';
 import { type KeyValue, kvsOf } from '../../store/model/results.js';
@@ -95,7 +95,7 @@ async function settleAlone(settlement: Settlement, ticket: Ticket, onEnd: () => 
         session.isAlive() &&
         !(mayPostpone && isSpaceExceeded(error) && !settlement.dropOutcome()),
     }).catch((error: unknown) => {
-      if (!isSpaceExceeded(error) && session.isAlive()) session.runInBackground(leaveLine(ticket));
+      if (!isSpaceExceeded(error) && session.isAlive()) session.runInBackground(leaveWaitQueue(ticket));
       throw error;
     });
     session.messages.end(ticket.key);
@@ -185,13 +185,13 @@ class Settlement {
   }
 
   async #commit(move: Move): Promise<Result> {
-    const { layout, connection, retention } = this.#context;
+    const { layout, client, retention } = this.#context;
     const { ticket, id, body } = this.#job;
     const { session } = ticket;
     session.assertAlive(); // from here on, the request may be sent
     const keysToRead = [ticket.key, layout.cancelOf(id), session.key, layout.activeOf(id)];
     const { floorKey } = layout.ready.lane(body.priority);
-    const response = await connection.store
+    const response = await client.store
       .commit(
         txn({
           if: move.if,
@@ -278,10 +278,10 @@ class Settlement {
   }
 
   async #readInputs(): Promise<Inputs> {
-    const { connection, layout, retention } = this.#context;
+    const { client, layout, retention } = this.#context;
     const disposition = this.#disposition;
     if (disposition.kind === 'requeue' && disposition.delayMs <= 0) {
-      const { header } = await connection.store.get(layout.paused, { keysOnly: true });
+      const { header } = await client.store.get(layout.paused, { keysOnly: true });
       return { revision: header.revision };
     }
     const next = disposition.kind === 'completed' ? await disposition.next?.() : undefined;
@@ -300,7 +300,7 @@ class Settlement {
 
   #transition(from: RunningLocation, { lease, revision }: Inputs): Transition {
     const disposition = this.#disposition;
-    const at = this.#context.connection.runtime.wallNow();
+    const at = this.#context.client.runtime.wallNow();
     switch (disposition.kind) {
       case 'completed':
         return { cause: 'ack', from, to: { kind: 'completed', result: disposition.result, at, lease } };

@@ -92,9 +92,9 @@ export class Steps {
 
   /** Warns once per queue, since all its jobs usually run the same code. */
   #warnOnce(kind: string, text: string): void {
-    const { connection, layout } = this.#context;
-    const emitted = warned.get(connection) ?? new Set<string>();
-    warned.set(connection, emitted);
+    const { client, layout } = this.#context;
+    const emitted = warned.get(client) ?? new Set<string>();
+    warned.set(client, emitted);
     if (!emitted.has(`${kind} ${layout.prefix}`))
       process.emitWarning(`${this.#title}: ${text}`, 'ConclaveWarning');
     emitted.add(`${kind} ${layout.prefix}`);

@@ -42,20 +42,20 @@ export class Supervisor {
 
   /** @throws TypeError, RangeError for an invalid option */
   constructor(context: QueueContext, options: SupervisorOptions, title: string) {
-    const { connection, layout } = context;
+    const { client, layout } = context;
     const { rate, drainTimeoutMs = defaultDrainTimeoutMs, onError } = options;
     this.#context = context;
     this.#options = options;
-    this.#warnings = new ErrorWarnings(connection.runtime, title);
+    this.#warnings = new ErrorWarnings(client.runtime, title);
     this.title = title;
     checkDrainOptions(options, title);
-    this.drain = new Drain(connection, this.stop.signal, { ...options, callbacks: 'finite' });
+    this.drain = new Drain(client, this.stop.signal, { ...options, callbacks: 'finite' });
     this.drainTimeoutMs = drainTimeoutMs;
     if (onError !== undefined && typeof onError !== 'function')
       throw new TypeError('onError must be a function');
     const supply = { prefix: layout.rate, title: `${layout.title}: rate` };
     this.#rate = rate === undefined ? undefined : checkRate(rate, supply.title);
-    if (this.#rate) this.tokens = new TokenSupply(connection, this.#rate, supply);
+    if (this.#rate) this.tokens = new TokenSupply(client, this.#rate, supply);
   }
 
   /**
@@ -64,15 +64,15 @@ export class Supervisor {
    * @param concurrency the number of jobs that the loops can run concurrently
    */
   async run(concurrency: number, start: () => readonly Promise<void>[]): Promise<void> {
-    const { connection } = this.#context;
+    const { client } = this.#context;
     const { signal } = this.#options;
-    connection.closing.throwIfAborted();
-    if (signal?.aborted || connection.stopping.aborted) return;
+    client.closing.throwIfAborted();
+    if (signal?.aborted || client.stopping.aborted) return;
 
-    const { runtime } = connection;
+    const { runtime } = client;
     const lifetime = Wait.start(runtime, { signal }, this.title);
     const keepAlive = keepProcessAlive(runtime);
-    lifetime.abortOn(connection.stopping);
+    lifetime.abortOn(client.stopping);
     abortWith(this.stop, lifetime.signal);
     const removeWorker = WorkerStats.addWorker(this.#context, { concurrency, rate: this.#rate });
     const loops = start();
@@ -81,7 +81,7 @@ export class Supervisor {
     } catch (error) {
       // A handler that outlasts this wait still settles its job. `close` may cut the wait short.
       await this.drain.wait(Promise.allSettled(loops));
-      if (!connection.isShutdown(error) && (!signal?.aborted || error !== signal.reason)) throw error;
+      if (!client.isShutdown(error) && (!signal?.aborted || error !== signal.reason)) throw error;
     } finally {
       removeWorker();
       keepAlive.cancel();
@@ -107,7 +107,7 @@ export class Supervisor {
   /** Reports an error after which the worker keeps waiting for a job. */
   reportWhileWaiting(error: unknown): void {
     if (isSpaceExceeded(error)) {
-      const now = this.#context.connection.runtime.now();
+      const now = this.#context.client.runtime.now();
       if (now - this.#quotaReportedAt < quotaReportMs) return;
       this.#quotaReportedAt = now;
     }
@@ -136,6 +136,6 @@ export class Supervisor {
   /** Checks whether an error stops the worker. An error that concerns only one delivery never does. */
   #isFatal(error: unknown, delivery: Delivery | undefined): boolean {
     if (delivery && !isConclaveError(error, 'AUTH', 'CLOSED', 'SESSION_LOST')) return false;
-    return !isTransient(this.#context.connection, error, 'HOLD_LOST', 'CONFLICT');
+    return !isTransient(this.#context.client, error, 'HOLD_LOST', 'CONFLICT');
   }
 }

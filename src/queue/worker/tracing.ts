@@ -16,7 +16,7 @@ export function reportReceiving<T extends object>(
   receive: () => Promise<T>,
 ): Promise<T> {
   const facts = (): Activities['receive'] => ({ ...factsOf(context), hold: undefined });
-  const receiving = Activity.start('receive', context.connection.runtime, facts);
+  const receiving = Activity.start('receive', context.client.runtime, facts);
   const received = receive();
   receiving?.endWith(
     received.catch((error: unknown) => {
@@ -30,7 +30,7 @@ export function reportReceiving<T extends object>(
 
 export function beginProcessing(context: QueueContext, job: OwnedJob, hold?: object): Processing | undefined {
   const { id, record, body } = job;
-  return Activity.start('delivery', context.connection.runtime, () => ({
+  return Activity.start('delivery', context.client.runtime, () => ({
     ...factsOf(context),
     hold,
     id,
@@ -69,8 +69,8 @@ export function reportSettling(
   });
 }
 
-function factsOf({ connection, layout }: QueueContext): QueueFacts {
-  return { namespace: connection.namespace, queue: layout.name, endpoint: connection.store.endpoint };
+function factsOf({ client, layout }: QueueContext): QueueFacts {
+  return { namespace: client.namespace, queue: layout.name, endpoint: client.store.endpoint };
 }
 
 function howOf({ kind, failure }: Verdict): Activities['settle']['how'] {

@@ -143,11 +143,11 @@ class Worker<T> {
 
   /** Runs jobs sequentially until `stop` aborts. Never rejects. */
   async runSlot(): Promise<void> {
-    const { connection } = this.#context;
+    const { client } = this.#context;
     const supervisor = this.#supervisor;
     const { signal } = supervisor.stop;
     const isStopped = (): boolean => signal.aborted;
-    const token = supervisor.tokens && new StartToken(connection, supervisor.tokens);
+    const token = supervisor.tokens && new StartToken(client, supervisor.tokens);
     // The consumer is shared, so it runs in the async context of whichever call started it.
     const onError = AsyncResource.bind((error: unknown) => supervisor.reportWhileWaiting(error));
     const slot: WorkerSlot = { token, onError, keepsProcessAlive: true, stop: signal };
@@ -192,8 +192,8 @@ class Worker<T> {
         // Do not back off after a lost delivery, or if the next job may already be claimed.
         if (next || isConclaveError(error, 'HOLD_LOST')) continue;
         token?.refund();
-        const delayMs = backoffMs(connection.runtime, failures++, restartBackoff);
-        await sleep(connection.runtime, delayMs, { signal }).catch(() => {});
+        const delayMs = backoffMs(client.runtime, failures++, restartBackoff);
+        await sleep(client.runtime, delayMs, { signal }).catch(() => {});
       }
     }
     token?.refund();
@@ -215,10 +215,10 @@ class Worker<T> {
   }
 
   async #handle(delivery: Delivery<T>, onHandled: () => void): Promise<void> {
-    const { connection } = this.#context;
+    const { client } = this.#context;
     const supervisor = this.#supervisor;
     const handling = { stop: supervisor.drain, graceMs: supervisor.drainTimeoutMs, onHandled };
-    const trouble = await connection.runCallback(
+    const trouble = await client.runCallback(
       () => delivery.handle(this.#handler, handling),
       supervisor.title,
     );

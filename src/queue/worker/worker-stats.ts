@@ -37,14 +37,14 @@ export class WorkerStats {
   #lastFailure: { readonly id: string; readonly error: string | undefined } | undefined;
 
   /** Returns the statistics of a queue. Do not keep the result, because an unused queue is forgotten. */
-  static of({ connection, layout: { prefix } }: QueueContext): WorkerStats {
-    const { working, recent } = statsOf(connection);
+  static of({ client, layout: { prefix } }: QueueContext): WorkerStats {
+    const { working, recent } = statsOf(client);
     return working.get(prefix) ?? remember(recent, prefix, recent.get(prefix) ?? new WorkerStats());
   }
 
   /** Counts the capacity of a call until the returned function is called. */
   static addWorker(context: QueueContext, capacity: Capacity): () => void {
-    const { working, recent } = statsOf(context.connection);
+    const { working, recent } = statsOf(context.client);
     const { prefix } = context.layout;
     const stats = WorkerStats.of(context);
     recent.delete(prefix);
@@ -107,11 +107,11 @@ function emptyWindow(): { attempts: number; totalMs: number; longestMs: number }
   return { attempts: 0, totalMs: 0, longestMs: 0 };
 }
 
-function statsOf(connection: ClientContext): ClientStats {
-  const known = clients.get(connection);
+function statsOf(client: ClientContext): ClientStats {
+  const known = clients.get(client);
   if (known) return known;
   const stats: ClientStats = { working: new Map(), recent: new Map() };
-  clients.set(connection, stats);
+  clients.set(client, stats);
   return stats;
 }
 

@@ -43,7 +43,7 @@ export interface ConfigWatcherSpec {
 export class ConfigWatcher {
   /** Aborts when the watcher closes. */
   readonly signal: AbortSignal;
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   readonly #spec: ConfigWatcherSpec;
   /** Broadcasts each state after `onChange` has processed it. */
   readonly #states = new Broadcast<ProcessedState>(1);
@@ -60,8 +60,8 @@ export class ConfigWatcher {
   #confirmedAt = -Infinity;
 
   /** Performs no I/O. */
-  constructor(connection: ClientContext, spec: ConfigWatcherSpec) {
-    this.#connection = connection;
+  constructor(client: ClientContext, spec: ConfigWatcherSpec) {
+    this.#client = client;
     this.#spec = spec;
     this.signal = this.#controller.signal;
     setMaxListeners(0, this.signal); // every reader adds a listener, so many listeners are not a leak
@@ -84,7 +84,7 @@ export class ConfigWatcher {
    * An upper bound on how long `lastState` has been out of date, in milliseconds. Infinity before the first state.
    */
   get staleMs(): number {
-    return this.#connection.runtime.now() - this.#confirmedAt;
+    return this.#client.runtime.now() - this.#confirmedAt;
   }
 
   /**
@@ -94,7 +94,7 @@ export class ConfigWatcher {
    *   reason; ClosedError; TypeError, RangeError
    */
   async ready(options: WaitOptions): Promise<void> {
-    await withWait(this.#connection, options, `${this.#spec.title}: ready`, async (wait) => {
+    await withWait(this.#client, options, `${this.#spec.title}: ready`, async (wait) => {
       await wait.race(this.#start());
       const states = this.#states.read(wait.signal);
       await states.next();
@@ -122,8 +122,8 @@ export class ConfigWatcher {
   /** Resolves once the state at this revision has been processed, or after a timeout. Never rejects. */
   async untilProcessed(revision: bigint): Promise<void> {
     if (!this.#running || this.signal.aborted) return;
-    const options = { timeoutMs: this.#connection.store.timeoutMs };
-    const processed = withWait(this.#connection, options, this.#spec.title, async ({ signal }) => {
+    const options = { timeoutMs: this.#client.store.timeoutMs };
+    const processed = withWait(this.#client, options, this.#spec.title, async ({ signal }) => {
       for await (const state of this.#states.read(signal)) if (state.revision >= revision) return;
     });
     await processed.catch(() => {}); // The write succeeded even if the watch has not reported it.
@@ -136,16 +136,16 @@ export class ConfigWatcher {
   }
 
   async #start(): Promise<void> {
-    const { closing } = this.#connection;
+    const { closing } = this.#client;
     const prepared = this.#spec.prepare?.(); // async validation may never settle
     if (prepared) await raceSignal(raceSignal(prepared, this.signal), closing);
     closing.throwIfAborted();
     this.signal.throwIfAborted();
-    this.#running ??= this.#connection.track(this.#run());
+    this.#running ??= this.#client.track(this.#run());
   }
 
   async #run(): Promise<void> {
-    const { closing, runtime } = this.#connection;
+    const { closing, runtime } = this.#client;
     const { key, broadcasts } = this.#spec;
     const forget = whenAborted(closing, () => this.#end(closing.reason));
     while (!this.#hasEnded()) {
@@ -163,7 +163,7 @@ export class ConfigWatcher {
 
   async #watch(): Promise<void> {
     const onConfirmed = (readAt: number): void => void (this.#confirmedAt = readAt);
-    const { store } = this.#connection;
+    const { store } = this.#client;
     const states = mirrorChanges(store, this.#spec.target, { signal: this.signal, onConfirmed });
     for await (const state of states) {
       // After the cluster is replaced, the first state always comes from a read. The new cluster may reuse

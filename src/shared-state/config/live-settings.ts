@@ -111,19 +111,19 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
    * @internal Performs no I/O.
    * @throws TypeError, RangeError for an invalid name, path or option
    */
-  constructor(connection: ClientContext, place: Place, options: SettingsOptions = {}) {
+  constructor(client: ClientContext, place: Place, options: SettingsOptions = {}) {
     this.#title = `settings ${placeText(place)}`;
-    this.prefix = `${configKey(connection.namespace, place)}/`;
+    this.prefix = `${configKey(client.namespace, place)}/`;
     checkConfigOptions(options, ['schema'], this.#title);
     this.#codec = new Codec(options.schema, this.#title);
-    this.#watcher = new ConfigWatcher(connection, {
+    this.#watcher = new ConfigWatcher(client, {
       target: prefix(this.prefix),
       key: this.prefix,
       title: this.#title,
       onChange: (state) => this.#applyChange(state),
       broadcasts: [this.#changes, this.#problems],
     });
-    this.#writer = new ConfigWriter(connection, this.#watcher, this.#title);
+    this.#writer = new ConfigWriter(client, this.#watcher, this.#title);
   }
 
   /**

@@ -65,13 +65,13 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
    * @internal Performs no I/O.
    * @throws TypeError, RangeError for an invalid name, path or option
    */
-  constructor(connection: ClientContext, place: Place, options: ConfigOptions = {}) {
+  constructor(client: ClientContext, place: Place, options: ConfigOptions = {}) {
     this.#title = `config ${placeText(place)}`;
-    this.key = configKey(connection.namespace, place);
+    this.key = configKey(client.namespace, place);
     checkConfigOptions(options, ['schema', 'fallback'], this.#title);
     this.#codec = new Codec(options.schema, this.#title);
     this.#fallback = new Fallback(this.#codec, options.fallback);
-    this.#watcher = new ConfigWatcher(connection, {
+    this.#watcher = new ConfigWatcher(client, {
       target: this.key,
       key: this.key,
       title: this.#title,
@@ -79,7 +79,7 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
       onChange: (state) => this.#applyChange(state),
       broadcasts: [this.#changes, this.#problems],
     });
-    this.#writer = new ConfigWriter(connection, this.#watcher, this.#title);
+    this.#writer = new ConfigWriter(client, this.#watcher, this.#title);
   }
 
   /**

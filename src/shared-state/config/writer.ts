@@ -54,14 +54,14 @@ const nestedOrders = new CallbackContext<CallOrder>();
  * that this object has not seen. The writes of one connection to one key are applied in call order.
  */
 export class ConfigWriter {
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   readonly #watcher: ConfigWatcher;
   readonly #title: string;
   /** This object's writes that its watch has not reported yet, by key. */
   readonly #own = new Map<string, OwnWrite>();
 
-  constructor(connection: ClientContext, watcher: ConfigWatcher, title: string) {
-    this.#connection = connection;
+  constructor(client: ClientContext, watcher: ConfigWatcher, title: string) {
+    this.#client = client;
     this.#watcher = watcher;
     this.#title = title;
   }
@@ -77,7 +77,7 @@ export class ConfigWriter {
     const expected = this.#expected(key, options, 'set');
     const guard = expected === undefined ? [] : [compare.modRevision(key, '=', expected)];
     const { isDone, revision, found } = await writeValidatedInOrder(
-      this.#connection,
+      this.#client,
       { ...this.#call('set', key, options), validate: encode },
       (text, wait) => this.#commitOnce(key, guard, put(key, text), wait),
     );
@@ -94,7 +94,7 @@ export class ConfigWriter {
     const expected = this.#expected(key, options, 'delete');
     const isExpected = compare.modRevision(key, expected === undefined ? '!=' : '=', expected ?? 0n);
     const { isDone, revision, found } = await writeInOrder(
-      this.#connection,
+      this.#client,
       this.#call('delete', key, options),
       (wait) => this.#commitOnce(key, [isExpected], remove(key), wait),
     );
@@ -112,11 +112,11 @@ export class ConfigWriter {
     options: WaitOptions,
     next: (kv: KeyValue | undefined) => Promise<string>,
   ): Promise<bigint> {
-    const { store, runtime } = this.#connection;
-    return withWait(this.#connection, options, `${this.#title}: update`, async (whole) => {
+    const { store, runtime } = this.#client;
+    return withWait(this.#client, options, `${this.#title}: update`, async (whole) => {
       const call = this.#call('update', key, whole);
       whole.waitReason = '; an earlier write to this key has not finished';
-      const revision = await writeInOrder(this.#connection, call, (wait, backlog) => {
+      const revision = await writeInOrder(this.#client, call, (wait, backlog) => {
         const { signal } = wait;
         whole.waitReason = '';
         const attempt = async (): Promise<bigint> => {
@@ -149,7 +149,7 @@ export class ConfigWriter {
   async #commitOnce(key: string, guard: readonly Compare[], op: Op, { signal }: Wait): Promise<Commit> {
     const parts = { if: guard, then: [op], else: [get(key)] };
     const { isDone, revision, responses } = await commitExactlyOnceAcrossSessions(
-      this.#connection,
+      this.#client,
       parts,
       signal,
     );
@@ -181,7 +181,7 @@ export class ConfigWriter {
   #knownRevision(key: string): bigint {
     const { lastState } = this.#watcher;
     const own = this.#own.get(key);
-    const isOfThisStore = own?.generation === this.#connection.store.generation;
+    const isOfThisStore = own?.generation === this.#client.store.generation;
     if (own && isOfThisStore && (!lastState || lastState.revision < own.revision)) return own.modRevision;
     this.#own.delete(key);
     return this.#watcher.modRevisionOf(key);
@@ -189,7 +189,7 @@ export class ConfigWriter {
 
   /** Records a write, and resolves once the watch has reported it. */
   async #recordWrite(key: string, revision: bigint, modRevision: bigint): Promise<bigint> {
-    const { generation } = this.#connection.store;
+    const { generation } = this.#client.store;
     this.#own.set(key, { revision, modRevision, generation });
     await this.#watcher.untilProcessed(revision);
     return revision;

@@ -12,11 +12,11 @@ type Calls = readonly Batched<Change, Result>[];
 /** Applies the changes of one counter in call order, with one transaction for all that are pending. */
 export class CounterWriter {
   readonly stored: StoredNumber;
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   readonly #batcher = new Batcher<Change, Result>((calls) => this.#serve(calls));
 
-  constructor(connection: ClientContext, stored: StoredNumber) {
-    this.#connection = connection;
+  constructor(client: ClientContext, stored: StoredNumber) {
+    this.#client = client;
     this.stored = stored;
   }
 
@@ -24,7 +24,7 @@ export class CounterWriter {
   write(change: Change, signal?: AbortSignal): Promise<Result> {
     const { key, title } = this.stored;
     const call = { key, what: `${title}: ${change.kind}`, signal };
-    return withBacklogTimeout(this.#connection, call, (wait) => this.#batcher.add(change, wait));
+    return withBacklogTimeout(this.#client, call, (wait) => this.#batcher.add(change, wait));
   }
 
   /** A `set` must succeed even if the stored value is unreadable, so the calls before it commit separately. */
@@ -44,7 +44,7 @@ export class CounterWriter {
     const changes = calls.map(({ input }) => input);
     const kind = changes[0]?.kind;
     try {
-      const before = await withWait(this.#connection, {}, stored.title, async (wait) => {
+      const before = await withWait(this.#client, {}, stored.title, async (wait) => {
         share(wait, calls);
         const fromZero = kind === 'set' && updateOf(changes, 0n); // does not depend on the stored value
         if (!fromZero) return stored.update((value) => updateOf(changes, value), wait);

@@ -4,7 +4,7 @@ import { counterKey } from '../../base/keys.js';
 import { serializable } from '../../base/serializable.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { observe } from '../../core/context/observe.js';
-import { keepRecent, type PerConnection, perConnection } from '../../core/context/per-client.js';
+import { keepRecent, type PerClient, perClient } from '../../core/context/per-client.js';
 import type { Change } from './change.js';
 import { CounterWriter } from './counter-writer.js';
 import { readNumber, toInt64 } from './number-value.js';
@@ -17,7 +17,7 @@ export interface CounterState {
 }
 
 /** @internal The writers, by key. */
-export const counterWriters: PerConnection<CounterWriter> = perConnection(keepRecent);
+export const counterWriters: PerClient<CounterWriter> = perClient(keepRecent);
 
 /**
  * A distributed counter, shared by every process that uses the same name. It starts at 0 and persists until
@@ -36,16 +36,16 @@ export const counterWriters: PerConnection<CounterWriter> = perConnection(keepRe
  * Under contention, so do the changes of different processes. Each still gets its own result.
  */
 export class Counter {
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   /** The writer that this object last used. It keeps the cached value if the connection forgets the name. */
   #writer: CounterWriter;
 
   /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name */
-  constructor(connection: ClientContext, name: string) {
-    this.#connection = connection;
-    const key = counterKey(connection.namespace, name);
-    const stored = new StoredNumber(connection, key, `counter ${JSON.stringify(name)}`);
-    this.#writer = new CounterWriter(connection, stored);
+  constructor(client: ClientContext, name: string) {
+    this.#client = client;
+    const key = counterKey(client.namespace, name);
+    const stored = new StoredNumber(client, key, `counter ${JSON.stringify(name)}`);
+    this.#writer = new CounterWriter(client, stored);
   }
 
   /**
@@ -129,7 +129,7 @@ export class Counter {
   ): AsyncGenerator<CounterState, void, undefined> {
     const { key, title } = this.#writer.stored;
     let last: bigint | undefined;
-    for await (const { kvs, revision } of observe(this.#connection, key, options, `${title}: observe`)) {
+    for await (const { kvs, revision } of observe(this.#client, key, options, `${title}: observe`)) {
       const value = readNumber(kvs[0], title);
       if (value === last) continue;
       last = value;
@@ -142,7 +142,7 @@ export class Counter {
   }
 
   #withWriter<T>(work: (writer: CounterWriter) => Promise<T>): Promise<T> {
-    return counterWriters(this.#connection).use(
+    return counterWriters(this.#client).use(
       this.#writer.stored.key,
       () => this.#writer,
       (shared) => work((this.#writer = shared)),

@@ -19,7 +19,7 @@ interface Waiting {
 
 /** Reserves blocks of IDs, and issues the IDs in increasing order. */
 export class IdPool {
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   readonly #stored: StoredNumber;
   readonly #block: number;
   readonly #blocks: Block[] = [];
@@ -28,8 +28,8 @@ export class IdPool {
   #floor = 1n;
   #isReserving = false;
 
-  constructor(connection: ClientContext, stored: StoredNumber, block: number) {
-    this.#connection = connection;
+  constructor(client: ClientContext, stored: StoredNumber, block: number) {
+    this.#client = client;
     this.#stored = stored;
     this.#block = block;
   }
@@ -80,7 +80,7 @@ export class IdPool {
     };
     const { title } = this.#stored;
     try {
-      const before = await withStoreTimeout(this.#connection, `${title}: reserve`, (wait) =>
+      const before = await withStoreTimeout(this.#client, `${title}: reserve`, (wait) =>
         this.#stored.update(plan, wait),
       );
       const first = before < min ? min : before;

@@ -4,7 +4,7 @@ import { checkIntegerRange } from '../../base/numbers.js';
 import { serializable } from '../../base/serializable.js';
 import { checkOptions } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
-import { keepRecent, type PerConnection, perConnection } from '../../core/context/per-client.js';
+import { keepRecent, type PerClient, perClient } from '../../core/context/per-client.js';
 import { IdPool } from './id-pool.js';
 import { StoredNumber } from './stored-number.js';
 
@@ -21,7 +21,7 @@ export interface IdsOptions {
 const maxBatchSize = 1_000_000;
 
 /** @internal The pools, by block size and key. */
-export const idPools: PerConnection<IdPool> = perConnection(keepRecent);
+export const idPools: PerClient<IdPool> = perClient(keepRecent);
 
 /**
  * A generator of unique integer IDs, starting at 1 and shared by every process that uses the same name.
@@ -42,20 +42,20 @@ export const idPools: PerConnection<IdPool> = perConnection(keepRecent);
  * `next` rarely waits. Within one Conclave, the objects with the same name and `block` share their blocks.
  */
 export class Ids {
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   readonly #block: number;
   readonly #stored: StoredNumber;
   /** Chosen by the first call and never replaced, because another pool may hold lower IDs. */
   #pool: IdPool | undefined;
 
   /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name or option */
-  constructor(connection: ClientContext, name: string, options: IdsOptions = {}) {
+  constructor(client: ClientContext, name: string, options: IdsOptions = {}) {
     const title = `ids ${JSON.stringify(name)}`;
-    const key = idsKey(connection.namespace, name);
+    const key = idsKey(client.namespace, name);
     checkOptions(options, ['block'], title);
-    this.#connection = connection;
+    this.#client = client;
     this.#block = checkIntegerRange(options.block ?? 100, 'block', { max: maxBatchSize });
-    this.#stored = new StoredNumber(connection, key, title);
+    this.#stored = new StoredNumber(client, key, title);
   }
 
   /**
@@ -89,10 +89,10 @@ export class Ids {
 
   /** An aborted call leaves a gap, because its IDs are issued anyway. */
   #take(count: number): Promise<bigint[]> {
-    this.#connection.closing.throwIfAborted();
-    return idPools(this.#connection).use(
+    this.#client.closing.throwIfAborted();
+    return idPools(this.#client).use(
       `${this.#block} ${this.#stored.key}`,
-      () => this.#pool ?? new IdPool(this.#connection, this.#stored, this.#block),
+      () => this.#pool ?? new IdPool(this.#client, this.#stored, this.#block),
       (shared) => (this.#pool ??= shared).take(count),
     );
   }

@@ -4,7 +4,7 @@ import { serializable } from '../../base/serializable.js';
 import { raceSignal, type Wait } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { commitExactlyOnceAcrossSessions } from '../../core/commit/exactly-once.js';
-import { withRoom } from '../../core/session/lease-pool.js';
+import { withLeaseCapacity } from '../../core/session/lease-pool.js';
 import type { Session } from '../../core/session/session.js';
 import { compare, get, type GetOp, prefix, put } from '../../store/model/operations.js';
 import { type KeyValue, kvsOf } from '../../store/model/results.js';
@@ -43,7 +43,7 @@ export class StoredNumber implements NumberKeys {
   readonly key: string;
   readonly proposalPrefix: string;
   readonly title: string;
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   #cached = absent;
   /** The `store.generation` in which `#cached` was read. */
   #generation = 0;
@@ -53,9 +53,9 @@ export class StoredNumber implements NumberKeys {
   /** A proposal whose outcome is unknown, and which another process may still apply. */
   #abandoned: Proposal | undefined;
 
-  constructor(connection: ClientContext, key: string, title: string) {
-    this.#connection = connection;
-    this.namespace = connection.namespace;
+  constructor(client: ClientContext, key: string, title: string) {
+    this.#client = client;
+    this.namespace = client.namespace;
     this.key = key;
     this.proposalPrefix = proposalPrefix(key);
     this.title = title;
@@ -63,8 +63,8 @@ export class StoredNumber implements NumberKeys {
 
   /** Reads the value with one request. @throws ConflictError if the stored value is not a number */
   async read(): Promise<{ readonly value: bigint; readonly revision: bigint }> {
-    this.#connection.closing.throwIfAborted();
-    const { kvs, header } = await this.#connection.store.get(this.key);
+    this.#client.closing.throwIfAborted();
+    const { kvs, header } = await this.#client.store.get(this.key);
     return serializable({ value: this.#remember(kvs[0]).value, revision: header.revision });
   }
 
@@ -77,14 +77,14 @@ export class StoredNumber implements NumberKeys {
    */
   async update(plan: Plan, wait: Wait): Promise<bigint> {
     const { signal } = wait;
-    const { runtime } = this.#connection;
+    const { runtime } = this.#client;
     if (this.#abandoned) await this.#withdrawAbandoned(signal);
     const swapAlone: Write = (update, seen) => this.#swap(update, seen, { count: [], signal });
     if (runtime.now() < this.#deniedUntil) return this.#retry(plan, wait, [swapAlone, swapAlone]);
     // The winner counts too, or a process that never loses would never notice the proposals.
     const count = [get(prefix(this.proposalPrefix), { countOnly: true })];
     const swap: Write = (update, seen) => this.#swap(update, seen, { count, signal });
-    const propose: Write = (update) => this.#connection.track(this.#propose(update, signal));
+    const propose: Write = (update) => this.#client.track(this.#propose(update, signal));
     try {
       return await this.#retry(plan, wait, [swap, propose]);
     } catch (error) {
@@ -101,7 +101,7 @@ export class StoredNumber implements NumberKeys {
   async overwrite(value: bigint, wait: Wait): Promise<void> {
     if (this.#abandoned) await this.#withdrawAbandoned(wait.signal);
     const result = await commitExactlyOnceAcrossSessions(
-      this.#connection,
+      this.#client,
       { if: [], then: [put(this.key, String(value))] },
       wait.signal,
     );
@@ -121,12 +121,12 @@ export class StoredNumber implements NumberKeys {
         if (isContended) throw tryAgain;
       }
     };
-    return retry(this.#connection.runtime, attempt, { signal, backoff: updateBackoff });
+    return retry(this.#client.runtime, attempt, { signal, backoff: updateBackoff });
   }
 
   /** @returns undefined after a conflict, in which case `#cached` is up to date */
   async #try(plan: Plan, write: Write, signal: AbortSignal): Promise<bigint | undefined> {
-    const { store } = this.#connection;
+    const { store } = this.#client;
     if (this.#generation !== store.generation) this.#cached = absent;
     this.#generation = store.generation;
     let seen = this.#cached;
@@ -148,7 +148,7 @@ export class StoredNumber implements NumberKeys {
     const { modRevision } = seen;
     const value = seen.value + amount;
     const result = await commitExactlyOnceAcrossSessions(
-      this.#connection,
+      this.#client,
       {
         if: [compare.modRevision(this.key, '=', modRevision)],
         then: [put(this.key, String(value)), ...count],
@@ -170,9 +170,9 @@ export class StoredNumber implements NumberKeys {
   }
 
   async #propose(update: Update, signal: AbortSignal): Promise<bigint | undefined> {
-    const session = await raceSignal(this.#connection.session(), signal);
+    const session = await raceSignal(this.#client.session(), signal);
     try {
-      const { before, failure } = await withRoom(session, { keys: 3, signal }, (owner) =>
+      const { before, failure } = await withLeaseCapacity(session, { keys: 3, signal }, (owner) =>
         this.#proposeIn(owner, update, signal),
       );
       if (before === undefined && failure) throw failure.error;
@@ -184,9 +184,7 @@ export class StoredNumber implements NumberKeys {
   }
 
   #proposeIn(session: Session, update: Update, signal: AbortSignal): Promise<Outcome> {
-    const slot = Math.floor(
-      this.#connection.runtime.random() * (minSlots + slotsPerProposal * this.#proposals),
-    );
+    const slot = Math.floor(this.#client.runtime.random() * (minSlots + slotsPerProposal * this.#proposals));
     const onRead = (stored: KeyValue | undefined, proposals: number): void => {
       const value = parseNumber(stored);
       this.#cached = stored && value !== undefined ? { value, modRevision: stored.modRevision } : absent;

@@ -1,5 +1,5 @@
 import { decodeName, encodeName, folderPrefix } from '../../base/keys.js';
-import { Line } from '../../core/wait-queue/wait-queue.js';
+import { WaitQueue } from '../../core/wait-queue/wait-queue.js';
 import { type KeyRange, prefix } from '../../store/model/operations.js';
 
 /** The key layout of a group. Each id has its own wait queue, and the oldest ticket in it is the member. */
@@ -26,9 +26,9 @@ export class GroupLayout {
    *
    * @throws TypeError, RangeError for an invalid id
    */
-  lineOf(id: string): Line {
+  waitQueueOf(id: string): WaitQueue {
     const title = `member ${JSON.stringify(id)} of ${this.title}`;
-    return new Line({ prefix: `${this.prefix}${encodeName(id)}/`, title });
+    return new WaitQueue({ prefix: `${this.prefix}${encodeName(id)}/`, title });
   }
 
   /** Returns the id that a ticket key belongs to, or undefined for any other key. */

@@ -58,7 +58,7 @@ export interface JoinOptions extends WaitOptions {
  * @typeParam T the value type, as in `Group<Address>`, or the schema that validates the values
  */
 export class Group<T = StandardSchema<string>> {
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   readonly #layout: GroupLayout;
   readonly #values: Values;
 
@@ -66,9 +66,9 @@ export class Group<T = StandardSchema<string>> {
    * @internal Performs no I/O.
    * @throws TypeError, RangeError for an invalid name or option
    */
-  constructor(connection: ClientContext, name: string, options: GroupOptions) {
-    this.#connection = connection;
-    this.#layout = new GroupLayout(connection.namespace, name);
+  constructor(client: ClientContext, name: string, options: GroupOptions) {
+    this.#client = client;
+    this.#layout = new GroupLayout(client.namespace, name);
     checkOptions(options, ['schema'], this.#layout.title);
     const { schema } = options;
     this.#values = new Values(schema && checkSchema(schema, `${this.#layout.title}: schema`));
@@ -86,20 +86,20 @@ export class Group<T = StandardSchema<string>> {
   async join(value: InputOf<T>, options: JoinOptions = {}): Promise<Membership<T>> {
     const { title } = this.#layout;
     checkOptions(options, ['id', 'timeoutMs', 'signal'], `${title}: join`);
-    const connection = this.#connection;
-    const { id = connection.runtime.id().toString(16), ...wait } = options;
-    const line = this.#layout.lineOf(id);
-    const checking = Wait.start(connection.runtime, wait, `${line.title}: join`);
-    checking.abortOn(connection.closing);
+    const client = this.#client;
+    const { id = client.runtime.id().toString(16), ...wait } = options;
+    const waitQueue = this.#layout.waitQueueOf(id);
+    const checking = Wait.start(client.runtime, wait, `${waitQueue.title}: join`);
+    checking.abortOn(client.closing);
     // Async validation may be slow or never settle.
     const text = await checking
-      .race(this.#values.write(value, `the value of ${line.title}`))
+      .race(this.#values.write(value, `the value of ${waitQueue.title}`))
       .finally(() => checking.end());
-    const memberValue = new MemberValue(connection, text);
-    const acquirer = new Acquirer(connection, { lines: [line], title: line.title });
+    const memberValue = new MemberValue(client, text);
+    const acquirer = new Acquirer(client, { waitQueues: [waitQueue], title: waitQueue.title });
     const acquire = (waitOptions: WaitOptions): Promise<Registration> =>
       acquirer.acquire(memberValue.spec, waitOptions, (grant) => new Registration(grant, memberValue));
-    const parts = { connection, id, title: line.title, values: this.#values, memberValue, acquire };
+    const parts = { client, id, title: waitQueue.title, values: this.#values, memberValue, acquire };
     const { timeoutMs } = wait;
     const left = timeoutMs === undefined ? {} : { timeoutMs: Math.max(0, timeoutMs - checking.waitedMs()) };
     return new Membership(parts, await acquire({ ...wait, ...left }));
@@ -114,9 +114,9 @@ export class Group<T = StandardSchema<string>> {
   /** The signature without options, for use as a callback. @hidden */
   members(): Promise<MemberList<OutputOf<T>>>;
   async members(options?: AbortOptions): Promise<MemberList<OutputOf<T>>> {
-    this.#connection.closing.throwIfAborted();
+    this.#client.closing.throwIfAborted();
     const signal = signalOf(options, 'group.members');
-    const { header, kvs } = await this.#connection.store.get(this.#layout.range, { signal });
+    const { header, kvs } = await this.#client.store.get(this.#layout.range, { signal });
     const { revision, members, unreadable } = await this.#reader().reset(header.revision, kvs);
     return serializable({ revision, members, unreadable });
   }
@@ -135,14 +135,14 @@ export class Group<T = StandardSchema<string>> {
     checkOptions(options, ['signal'], `${this.#layout.title}: watch`);
     const reader = this.#reader();
     let isFirst = true;
-    const wait = Wait.start(this.#connection.runtime, options, `${this.#layout.title}: watch`);
-    wait.abortOn(this.#connection.closing);
+    const wait = Wait.start(this.#client.runtime, options, `${this.#layout.title}: watch`);
+    wait.abortOn(this.#client.closing);
     try {
       const { signal } = wait;
-      const changes = mirrorChanges(this.#connection.store, this.#layout.range, { signal });
+      const changes = mirrorChanges(this.#client.store, this.#layout.range, { signal });
       for await (const { revision, events, kvs } of changes) {
         // Each change copies the member list, so a backlog must not be processed in one event loop turn.
-        await this.#connection.runtime.untilLoopTurns?.();
+        await this.#client.runtime.untilLoopTurns?.();
         const reading = events ? reader.apply(revision, events) : reader.reset(revision, kvs.values());
         const change = await wait.race(reading); // async validation may never settle
         if (isFirst || change.joined.length + change.updated.length + change.left.length > 0) yield change;
@@ -162,10 +162,10 @@ export class Group<T = StandardSchema<string>> {
    */
   shards(count: number): Shards<Membership<T>> {
     const { title } = this.#layout;
-    const connection = this.#connection;
+    const client = this.#client;
     checkIntegerRange(count, `${title}: the number of shards`, { max: maxShards });
-    const layout = new ShardsLayout(connection.namespace, this.#layout, count);
-    return new Shards(connection, layout, async (signal) => {
+    const layout = new ShardsLayout(client.namespace, this.#layout, count);
+    return new Shards(client, layout, async (signal) => {
       if (!this.#values.areText)
         throw new TypeError(
           `${title}: run requires { member } because the group has a schema. Call join() first and pass its result`,

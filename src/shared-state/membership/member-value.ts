@@ -23,7 +23,7 @@ interface PendingUpdate extends Update {
  * The two are kept apart so that an update that etcd rejects leaves no trace.
  */
 export class MemberValue {
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   readonly #since: number;
   #confirmed: Update;
   /** In call order, and all later than `#confirmed`. */
@@ -32,9 +32,9 @@ export class MemberValue {
   #lastSequence = 0;
   #onUpdate: (() => void) | undefined;
 
-  constructor(connection: ClientContext, text: string) {
-    this.#connection = connection;
-    this.#since = connection.runtime.wallNow();
+  constructor(client: ClientContext, text: string) {
+    this.#client = client;
+    this.#since = client.runtime.wallNow();
     this.#confirmed = { sequence: 0, text };
   }
 
@@ -99,7 +99,7 @@ export class MemberValue {
   }
 
   encode({ text }: Update): string {
-    return encodeTicket(this.#connection.options.holder, this.#since, { value: text });
+    return encodeTicket(this.#client.options.holder, this.#since, { value: text });
   }
 
   #remove(matches: (update: Update) => boolean): readonly PendingUpdate[] {

@@ -11,7 +11,7 @@ import type { Registration } from './registration.js';
 import type { Values } from './values.js';
 
 export interface MembershipParts {
-  readonly connection: ClientContext;
+  readonly client: ClientContext;
   readonly id: string;
   /** The name used in messages. */
   readonly title: string;
@@ -82,8 +82,8 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
    *   still written, no later than the next registration
    */
   async update(value: InputOf<T>, options: WaitOptions = {}): Promise<void> {
-    const { connection, title, values, memberValue } = this.#parts;
-    const wait = Wait.start(connection.runtime, options, `${title}: update`);
+    const { client, title, values, memberValue } = this.#parts;
+    const wait = Wait.start(client.runtime, options, `${title}: update`);
     wait.abortOn(this.signal);
     wait.abortOn(this.#leaving.signal);
     const sequence = memberValue.nextSequence();
@@ -103,7 +103,7 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
    */
   async leave(): Promise<void> {
     // A client that is closing keeps the member registered while it waits for callbacks.
-    if (this.signal.aborted && this.signal.reason !== this.#parts.connection.closing.reason) return;
+    if (this.signal.aborted && this.signal.reason !== this.#parts.client.closing.reason) return;
     this.#leaving.abort(new ClosedError(`${this.#parts.title} has left`));
     await this.#lifecycle.catch((error: unknown) => {
       // A Conclave that is closing removes the member too.
@@ -122,10 +122,10 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
   }
 
   async #keepRegistered(first: Registration): Promise<void> {
-    const { connection, title } = this.#parts;
+    const { client, title } = this.#parts;
     let initialRegistration: Registration | undefined = first;
     await wheneverHeld(
-      connection,
+      client,
       {
         title,
         acquire: async (signal) => {
@@ -160,7 +160,7 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
   async #untilEnded(registration: Registration): Promise<void> {
     this.#registration = registration;
     await registration.writeUpdates();
-    const { closing, tasks } = this.#parts.connection;
+    const { closing, tasks } = this.#parts.client;
     if (closing.aborted && !this.#leaving.signal.aborted) {
       // Running callbacks may rely on the member's id, so it stays registered while `close` waits for them.
       this.#controller.abort(closing.reason);

@@ -3,7 +3,7 @@ import { Pipe } from '../../base/pipe.js';
 import { raceSignal } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import type { Hold } from '../../core/hold/hold.js';
-import { Line } from '../../core/wait-queue/wait-queue.js';
+import { WaitQueue } from '../../core/wait-queue/wait-queue.js';
 import { get } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { retry, whileUnavailable } from '../../store/request/retry.js';
@@ -12,15 +12,15 @@ import type { ShardsLayout } from './shards-layout.js';
 
 /** Watches the plan of a group's shards. All members on one connection share one watch. */
 export class PlanWatch {
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   readonly #layout: ShardsLayout;
-  readonly #line: Line;
+  readonly #waitQueue: WaitQueue;
 
   /** Performs no I/O. */
-  constructor(connection: ClientContext, layout: ShardsLayout) {
-    this.#connection = connection;
+  constructor(client: ClientContext, layout: ShardsLayout) {
+    this.#client = client;
     this.#layout = layout;
-    this.#line = new Line({ prefix: layout.planKey, title: layout.title, isOneKey: true });
+    this.#waitQueue = new WaitQueue({ prefix: layout.planKey, title: layout.title, isOneKey: true });
   }
 
   /**
@@ -59,7 +59,7 @@ export class PlanWatch {
    * @throws the reason of `hold.signal`; ClosedError; AuthError
    */
   async confirmCount({ fencingToken, signal }: Pick<Hold, 'fencingToken' | 'signal'>): Promise<void> {
-    const { runtime, views } = this.#connection;
+    const { runtime, views } = this.#client;
     const { planKey, shards } = this.#layout;
     const read = async (): Promise<bigint> => {
       const { revision, results } = await raceSignal(
@@ -84,10 +84,10 @@ export class PlanWatch {
     predicate: (plan: KeyValue | undefined, revision: bigint) => boolean,
     signal: AbortSignal,
   ): Promise<void> {
-    const line = this.#line;
-    const unread = line.stateOf(0n, []);
-    return this.#connection.views
-      .view(line)
+    const waitQueue = this.#waitQueue;
+    const unread = waitQueue.stateOf(0n, []);
+    return this.#client.views
+      .view(waitQueue)
       .until(unread, ({ settings, revision }) => predicate(settings[0], revision), signal);
   }
 }

@@ -4,7 +4,7 @@ import { withOwnSignal } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { type TicketSpec, ticketSpec } from '../../core/wait-queue/ticket-spec.js';
 import type { Hold } from '../../core/hold/hold.js';
-import { type LineState, unread } from '../../core/wait-queue/wait-queue.js';
+import { type WaitQueueState, unread } from '../../core/wait-queue/wait-queue.js';
 import { noOlderTicket, type Rule } from '../../core/wait-queue/rules.js';
 import { contentOf } from '../../core/wait-queue/ticket-value.js';
 import { compare, put } from '../../store/model/operations.js';
@@ -52,32 +52,32 @@ export function candidateSpec(layout: ShardsLayout, id: string): TicketSpec {
  * Assigns shards to members for as long as this process is the leader. Plans again when the members change,
  * and when another client deletes or overwrites the plan.
  */
-export async function plan(connection: ClientContext, layout: ShardsLayout, hold: Hold): Promise<void> {
+export async function plan(client: ClientContext, layout: ShardsLayout, hold: Hold): Promise<void> {
   const { candidates, shards } = layout;
   const { signal } = hold;
   // The shared view saves each successive planner in a process from listing all candidates again. A state in
   // which this planner is the oldest candidate is newer than any that an earlier planner saw while it led.
   let state = unread;
-  const isOldest = (now: LineState): boolean => {
+  const isOldest = (now: WaitQueueState): boolean => {
     state = now;
     return now.tickets[0]?.createRevision === hold.fencingToken;
   };
-  await connection.views.view(candidates).until(state, isOldest, signal);
-  const plans = new PlanWatch(connection, layout);
+  await client.views.view(candidates).until(state, isOldest, signal);
+  const plans = new PlanWatch(client, layout);
   let last: Assignment = [];
   while (true) {
     const members = membersIn(state, shards);
-    const { assignment, modRevision } = await writePlan(connection, layout, { members, last }, hold);
+    const { assignment, modRevision } = await writePlan(client, layout, { members, last }, hold);
     last = assignment;
-    await sleep(connection.runtime, minIntervalMs, { signal });
-    const hasChanged = (now: LineState): boolean => {
+    await sleep(client.runtime, minIntervalMs, { signal });
+    const hasChanged = (now: WaitQueueState): boolean => {
       if (JSON.stringify(membersIn(now, shards)) === JSON.stringify(members)) return false;
       state = now;
       return true;
     };
     await withOwnSignal(signal, (ended) =>
       Promise.race([
-        connection.views.view(candidates).until(state, hasChanged, ended),
+        client.views.view(candidates).until(state, hasChanged, ended),
         plans.untilReplaced(modRevision, ended),
       ]),
     );
@@ -143,7 +143,7 @@ function isRetryable(error: unknown): boolean {
  * tickets and is counted once. A member with a different number of shards is skipped, because it is about to
  * be rejected.
  */
-function membersIn({ tickets }: LineState, shards: number): readonly string[] {
+function membersIn({ tickets }: WaitQueueState, shards: number): readonly string[] {
   const contents = tickets.map(contentOf).filter((content) => content?.parties === shards);
   return [...new Set(contents.map((content) => content?.value))].filter((id) => id !== undefined);
 }

@@ -25,7 +25,7 @@ export async function untilOtherCountsRelease(
   layout: ShardsLayout,
   { planned = layout.shards, signal }: RecountOptions,
 ): Promise<Compare> {
-  const tickets = prefix(layout.linesPrefix);
+  const tickets = prefix(layout.waitQueuesPrefix);
   const isOther = (ticket: KeyValue): boolean =>
     layout.shardIn(toText(ticket.key)) !== undefined &&
     (contentOf(ticket)?.parties ?? planned) !== layout.shards;

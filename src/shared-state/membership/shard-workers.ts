@@ -27,7 +27,7 @@ const turnMs = 100;
  * its mutex is held.
  */
 export class ShardWorkers {
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   readonly #layout: ShardsLayout;
   readonly #options: ShardWorkersOptions;
   readonly #spec: TicketSpec;
@@ -35,8 +35,8 @@ export class ShardWorkers {
   readonly #running = new Map<number, { readonly stop: AbortController; readonly ended: Promise<void> }>();
   #wanted: ReadonlySet<number> = new Set();
 
-  constructor(connection: ClientContext, layout: ShardsLayout, options: ShardWorkersOptions) {
-    this.#connection = connection;
+  constructor(client: ClientContext, layout: ShardsLayout, options: ShardWorkersOptions) {
+    this.#client = client;
     this.#layout = layout;
     this.#options = options;
     // The count is recorded so that a planner can tell it even if the plan was deleted.
@@ -74,10 +74,10 @@ export class ShardWorkers {
 
   async #run(shard: number, signal: AbortSignal): Promise<void> {
     const { work } = this.#options;
-    const line = this.#layout.lineOf(shard);
-    const title = `shard ${shard}: ${line.title}`;
-    const acquirer = new Acquirer(this.#connection, {
-      lines: [line],
+    const waitQueue = this.#layout.waitQueueOf(shard);
+    const title = `shard ${shard}: ${waitQueue.title}`;
+    const acquirer = new Acquirer(this.#client, {
+      waitQueues: [waitQueue],
       title,
       lock: { kind: 'shard', name: this.#layout.nameOf(shard) },
       queuesLocally: 'until released',
@@ -87,11 +87,11 @@ export class ShardWorkers {
       const acquiring = acquirer.acquire(this.#spec, { signal: acquireSignal }, (grant) => new Hold(grant));
       // Free the request slot after at most `turnMs`. Otherwise, shards that other members are slow to
       // release would delay the requests for free shards.
-      void settledWithin(this.#connection.runtime, acquiring, turnMs).then(release);
+      void settledWithin(this.#client.runtime, acquiring, turnMs).then(release);
       return acquiring;
     };
     await wheneverHeld(
-      this.#connection,
+      this.#client,
       // The next run on this shard must not start while its work is still running.
       { title, acquire, work: (hold) => work(shard, hold), awaitsCallback: true },
       { ...this.#options, signal },

@@ -1,6 +1,6 @@
 import { decodeName, encodeName, folderPrefix } from '../../base/keys.js';
-import type { Line } from '../../core/wait-queue/wait-queue.js';
-import { lineOf } from '../../core/wait-queue/kinds.js';
+import type { WaitQueue } from '../../core/wait-queue/wait-queue.js';
+import { waitQueueOf } from '../../core/wait-queue/kinds.js';
 import type { GroupLayout } from './group-layout.js';
 
 /**
@@ -13,7 +13,7 @@ export class ShardsLayout {
   /** The number of shards. */
   readonly shards: number;
   /** The wait queue of members that accept shards. The oldest member is the planner. */
-  readonly candidates: Line;
+  readonly candidates: WaitQueue;
   /** The key of the latest plan, which assigns shards to members. */
   readonly planKey: string;
   readonly #namespace: string;
@@ -24,9 +24,9 @@ export class ShardsLayout {
     this.#name = `${group.name}/shards`;
     this.shards = shards;
     this.title = `shards of ${group.title}`;
-    this.candidates = lineOf(namespace, 'election', this.#name);
+    this.candidates = waitQueueOf(namespace, 'election', this.#name);
     this.planKey = `${namespace}/shards/${encodeName(group.name)}`;
-    this.lineOf(shards); // throws if the name is too long
+    this.waitQueueOf(shards); // throws if the name is too long
   }
 
   /** Returns the name of a shard's mutex. */
@@ -35,18 +35,18 @@ export class ShardsLayout {
   }
 
   /** Returns a shard's wait queue. The first ticket belongs to the owner. */
-  lineOf(shard: number): Line {
-    return lineOf(this.#namespace, 'mutex', this.nameOf(shard));
+  waitQueueOf(shard: number): WaitQueue {
+    return waitQueueOf(this.#namespace, 'mutex', this.nameOf(shard));
   }
 
   /** The common key prefix of all shard wait queues. Other mutexes may share it. */
-  get linesPrefix(): string {
+  get waitQueuesPrefix(): string {
     return `${folderPrefix(this.#namespace, 'lock')}${encodeName(`${this.#name}/`)}`;
   }
 
   /** Returns the shard that a ticket key belongs to under any count, or undefined for any other key. */
   shardIn(key: string): number | undefined {
-    const [name, ticket, ...others] = key.slice(this.linesPrefix.length).split('/');
+    const [name, ticket, ...others] = key.slice(this.waitQueuesPrefix.length).split('/');
     const text = name && ticket && others.length === 0 ? decodeName(name) : '';
     return /^(0|[1-9]\d*)$/.test(text) ? Number(text) : undefined;
   }

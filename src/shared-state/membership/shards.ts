@@ -76,7 +76,7 @@ export interface ShardState {
  * is deleted, the work continues and the leader writes it again.
  */
 export class Shards<Membership extends ShardMember = ShardMember> {
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   readonly #layout: ShardsLayout;
   readonly #plans: PlanWatch;
   readonly #join: (signal: AbortSignal | undefined) => Promise<Membership>;
@@ -86,13 +86,13 @@ export class Shards<Membership extends ShardMember = ShardMember> {
    * @param join called when `run` is not given a member
    */
   constructor(
-    connection: ClientContext,
+    client: ClientContext,
     layout: ShardsLayout,
     join: (signal: AbortSignal | undefined) => Promise<Membership>,
   ) {
-    this.#connection = connection;
+    this.#client = client;
     this.#layout = layout;
-    this.#plans = new PlanWatch(connection, layout);
+    this.#plans = new PlanWatch(client, layout);
     this.#join = join;
   }
 
@@ -114,7 +114,7 @@ export class Shards<Membership extends ShardMember = ShardMember> {
    *   arguments, before any I/O
    */
   run(work: ShardWork, options: ShardRunOptions<Membership> = {}): Promise<void> {
-    return handledOnClose(this.#connection, this.#run(work, options));
+    return handledOnClose(this.#client, this.#run(work, options));
   }
 
   async #run(work: ShardWork, options: ShardRunOptions<Membership>): Promise<void> {
@@ -127,8 +127,8 @@ export class Shards<Membership extends ShardMember = ShardMember> {
     const { member, ...others } = options;
     checkWheneverHeld(work, others, 'run');
     const { signal } = others;
-    this.#connection.closing.throwIfAborted();
-    if (signal?.aborted || this.#connection.stopping.aborted) return;
+    this.#client.closing.throwIfAborted();
+    if (signal?.aborted || this.#client.stopping.aborted) return;
     const joined = member ?? (await this.#joinUnless(signal));
     if (!joined) return;
     try {
@@ -151,11 +151,11 @@ export class Shards<Membership extends ShardMember = ShardMember> {
   async inspect(
     options?: AbortOptions,
   ): Promise<{ readonly revision: bigint; readonly shards: readonly ShardState[] }> {
-    const { planKey, linesPrefix, shards } = this.#layout;
-    const { store, closing } = this.#connection;
+    const { planKey, waitQueuesPrefix, shards } = this.#layout;
+    const { store, closing } = this.#client;
     closing.throwIfAborted();
     const { revision, results } = await abortableRead(options, 'shards.inspect', () =>
-      readTogether(store, [get(planKey), get(prefix(linesPrefix), { sort: ['create', 'ascend'] })]),
+      readTogether(store, [get(planKey), get(prefix(waitQueuesPrefix), { sort: ['create', 'ascend'] })]),
     );
     const [planned, tickets] = results;
     const assignment = readPlan(planned.kvs[0], shards);
@@ -178,19 +178,18 @@ export class Shards<Membership extends ShardMember = ShardMember> {
    * @returns undefined if the signal aborted before this process joined
    */
   async #joinUnless(signal: AbortSignal | undefined): Promise<Membership | undefined> {
-    const connection = this.#connection;
-    const wait = Wait.start(connection.runtime, { signal }, this.#layout.title);
-    wait.abortOn(connection.stopping);
+    const client = this.#client;
+    const wait = Wait.start(client.runtime, { signal }, this.#layout.title);
+    wait.abortOn(client.stopping);
     try {
-      return await retry(connection.runtime, () => this.#join(signal), {
+      return await retry(client.runtime, () => this.#join(signal), {
         signal: wait.ended,
         backoff: restartBackoff,
-        shouldRetry: (error) => isTransient(connection, error, 'CONFLICT'),
+        shouldRetry: (error) => isTransient(client, error, 'CONFLICT'),
       });
     } catch (error) {
       // An attempt that is in flight during a shutdown fails only when the client closes, with another error.
-      if (connection.isShutdown(connection.stopping.reason) && isConclaveError(error, 'CLOSED'))
-        return undefined;
+      if (client.isShutdown(client.stopping.reason) && isConclaveError(error, 'CLOSED')) return undefined;
       if (signal?.aborted && error === signal.reason) return undefined;
       throw error;
     } finally {
@@ -200,8 +199,8 @@ export class Shards<Membership extends ShardMember = ShardMember> {
 
   async #runAs(member: ShardMember, work: ShardWork, options: WheneverHeldOptions): Promise<void> {
     const { signal, ...others } = options;
-    const connection = this.#connection;
-    const { stopping } = connection;
+    const client = this.#client;
+    const { stopping } = client;
     const controller = new AbortController();
     let failure: { readonly error: unknown } | undefined;
     const end = (error: unknown): void => {
@@ -211,12 +210,12 @@ export class Shards<Membership extends ShardMember = ShardMember> {
     };
     const forgetStop = signal && whenAborted(signal, () => controller.abort(signal.reason));
     const forgetShutdown = whenAborted(stopping, () => {
-      if (connection.isShutdown(stopping.reason)) controller.abort(stopping.reason);
+      if (client.isShutdown(stopping.reason)) controller.abort(stopping.reason);
     });
     const forgetLeft = whenAborted(member.ending, () =>
       member.signal.aborted ? end(member.signal.reason) : controller.abort(left),
     );
-    const workers = new ShardWorkers(this.#connection, this.#layout, {
+    const workers = new ShardWorkers(this.#client, this.#layout, {
       ...others,
       work: (shard, hold) => this.#workOn(shard, hold, work),
       onFailed: end,
@@ -230,7 +229,7 @@ export class Shards<Membership extends ShardMember = ShardMember> {
     forgetStop?.();
     forgetLeft();
     forgetShutdown();
-    const drain = new Drain(connection, controller.signal, { ...options, callbacks: 'endless' });
+    const drain = new Drain(client, controller.signal, { ...options, callbacks: 'endless' });
     await drain.wait(Promise.all([participating, workers.ended()]));
     if (failure) throw failure.error;
   }
@@ -246,16 +245,16 @@ export class Shards<Membership extends ShardMember = ShardMember> {
   /** Campaigns while this member accepts shards, and writes plans while it is the leader. */
   async #campaign(id: string, signal: AbortSignal): Promise<void> {
     const { candidates, title } = this.#layout;
-    const connection = this.#connection;
-    const acquirer = new Acquirer(connection, { lines: [candidates], title });
+    const client = this.#client;
+    const acquirer = new Acquirer(client, { waitQueues: [candidates], title });
     const spec = candidateSpec(this.#layout, id);
     await wheneverHeld(
-      connection,
+      client,
       {
         title,
         acquire: (acquireSignal) =>
           acquirer.acquire(spec, { signal: acquireSignal }, (grant) => new Hold(grant)),
-        work: (hold) => plan(connection, this.#layout, hold),
+        work: (hold) => plan(client, this.#layout, hold),
         isFinal: (error) => error instanceof ShardCountMismatchError,
       },
       { signal },

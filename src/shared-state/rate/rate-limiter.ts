@@ -1,8 +1,8 @@
-import { linePrefix } from '../../base/keys.js';
+import { waitQueuePrefix } from '../../base/keys.js';
 import { checkIntegerRange } from '../../base/numbers.js';
 import { checkOptions, checkSignal, type Wait, type WaitOptions } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
-import { keepRecent, type PerConnection, perConnection } from '../../core/context/per-client.js';
+import { keepRecent, type PerClient, perClient } from '../../core/context/per-client.js';
 import { checkRate, type Rate } from '../../core/tokens/rate.js';
 import { isTransient } from '../../core/context/is-transient.js';
 import { withWait } from '../../core/context/with-wait.js';
@@ -14,7 +14,7 @@ export interface TakeOptions extends WaitOptions {
 }
 
 /** @internal The sources, by rate and key prefix. */
-export const tokenSources: PerConnection<TokenSource> = perConnection(keepRecent);
+export const tokenSources: PerClient<TokenSource> = perClient(keepRecent);
 
 /**
  * A distributed rate limiter, shared by every process that uses the same name. Each operation takes a token,
@@ -38,7 +38,7 @@ export const tokenSources: PerConnection<TokenSource> = perConnection(keepRecent
  * requests.
  */
 export class RateLimiter {
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   readonly #title: string;
   readonly #max: number;
   readonly #sourceName: string;
@@ -46,15 +46,15 @@ export class RateLimiter {
   #source: TokenSource;
 
   /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name or rate */
-  constructor(connection: ClientContext, name: string, rate: Rate) {
-    const prefix = linePrefix(connection.namespace, 'rate', name);
+  constructor(client: ClientContext, name: string, rate: Rate) {
+    const prefix = waitQueuePrefix(client.namespace, 'rate', name);
     const title = `rate limiter ${JSON.stringify(name)}`;
     const { max, perMs } = checkRate(rate, title);
-    this.#connection = connection;
+    this.#client = client;
     this.#title = title;
     this.#max = max;
     this.#sourceName = `${max} ${perMs} ${prefix}`;
-    this.#source = new TokenSource(connection, { max, perMs }, { prefix, title });
+    this.#source = new TokenSource(client, { max, perMs }, { prefix, title });
   }
 
   /**
@@ -68,7 +68,7 @@ export class RateLimiter {
   async take(options: TakeOptions = {}): Promise<void> {
     const { tokens, ...wait } = this.#checked(options, ['tokens', 'timeoutMs', 'signal']);
     return this.#withSource((source) =>
-      withWait(this.#connection, wait, this.#title, (call) =>
+      withWait(this.#client, wait, this.#title, (call) =>
         call.immediate ? this.#takeImmediately(source, tokens, call) : source.supply.take(tokens, call),
       ),
     );
@@ -81,7 +81,7 @@ export class RateLimiter {
       call.waitReason = '; the rate limit is exhausted';
     } catch (error) {
       call.ended.throwIfAborted();
-      if (!isTransient(this.#connection, error)) throw error;
+      if (!isTransient(this.#client, error)) throw error;
       call.waitReason = `; ${String(error)}`;
     }
     throw call.timeout();
@@ -103,7 +103,7 @@ export class RateLimiter {
   }
 
   #withSource<T>(work: (source: TokenSource) => Promise<T>): Promise<T> {
-    return tokenSources(this.#connection).use(
+    return tokenSources(this.#client).use(
       this.#sourceName,
       () => this.#source,
       (shared) => work((this.#source = shared)),

@@ -4,7 +4,7 @@ import { isConclaveError } from '../../base/errors.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { isTransient } from '../../core/context/is-transient.js';
 import type { Rate } from '../../core/tokens/rate.js';
-import type { TokenLineSpec } from '../../core/tokens/token-wait-queue.js';
+import type { TokenWaitQueueSpec } from '../../core/tokens/token-wait-queue.js';
 import { TokenSupply } from '../../core/tokens/token-supply.js';
 import { withBacklogTimeout, withStoreTimeout } from '../../core/context/with-store-timeout.js';
 import { retry } from '../../store/request/retry.js';
@@ -18,14 +18,14 @@ interface Attempt {
 /** The tokens and the pending calls that the rate limiters of one name and rate share. */
 export class TokenSource {
   readonly supply: TokenSupply;
-  readonly #connection: ClientContext;
-  readonly #line: TokenLineSpec;
+  readonly #client: ClientContext;
+  readonly #waitQueue: TokenWaitQueueSpec;
   readonly #attempts = new Batcher<Attempt, boolean>((batch) => this.#serve(batch));
 
-  constructor(connection: ClientContext, rate: Rate, line: TokenLineSpec) {
-    this.supply = new TokenSupply(connection, rate, line);
-    this.#connection = connection;
-    this.#line = line;
+  constructor(client: ClientContext, rate: Rate, waitQueue: TokenWaitQueueSpec) {
+    this.supply = new TokenSupply(client, rate, waitQueue);
+    this.#client = client;
+    this.#waitQueue = waitQueue;
   }
 
   /**
@@ -34,10 +34,10 @@ export class TokenSource {
    * @param signal rejects the call, after which no token is taken for it
    */
   async tryTake(tokens: number, signal?: Signal): Promise<boolean> {
-    this.#connection.closing.throwIfAborted();
+    this.#client.closing.throwIfAborted();
     if (this.supply.takeReserved(tokens)) return true;
-    const { prefix: key, title: what } = this.#line;
-    return withBacklogTimeout(this.#connection, { key, what }, (wait) => {
+    const { prefix: key, title: what } = this.#waitQueue;
+    return withBacklogTimeout(this.#client, { key, what }, (wait) => {
       if (signal) wait.abortOn(signal);
       return wait.race(this.#attempts.add({ tokens, signal }, wait));
     });
@@ -61,15 +61,15 @@ export class TokenSource {
 
   /** Has a timeout of its own, because after an outage under load, the oldest call is always about to expire. */
   async #tryToTake({ tokens, signal }: Attempt, wanted: number): Promise<boolean> {
-    const connection = this.#connection;
+    const client = this.#client;
     try {
-      return await withStoreTimeout(connection, this.#line.title, (wait) => {
+      return await withStoreTimeout(client, this.#waitQueue.title, (wait) => {
         if (signal) wait.abortOn(signal);
-        return retry(connection.runtime, () => this.supply.tryToTake(tokens, wanted, wait), {
+        return retry(client.runtime, () => this.supply.tryToTake(tokens, wanted, wait), {
           signal: wait.ended,
           // A lost session, lease, ticket or response spoils only one attempt.
           shouldRetry: (error) =>
-            isTransient(connection, error, 'CONFLICT', 'NOT_FOUND') &&
+            isTransient(client, error, 'CONFLICT', 'NOT_FOUND') &&
             !isConclaveError(error, 'UNAVAILABLE', 'RESOURCE_EXHAUSTED'),
         });
       });

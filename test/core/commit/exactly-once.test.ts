@@ -373,7 +373,7 @@ describe('a transaction under withSession whose session ends', () => {
   const ended = async (fate: 'dropReply' | 'dropRequest'): Promise<unknown> => {
     await using world = await World.open();
     await using at = await stage(world);
-    const { connection } = await at.connection.withSession(ttlMs);
+    const { client: connection } = await at.connection.withSession(ttlMs);
     const fault = world[fate](at.peer, { method: 'txn', where: isWork, isSilent: true });
     const doing = outcome(commitExactlyOnceAcrossSessions(connection, mark, never));
     await world.settle();

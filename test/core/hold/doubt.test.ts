@@ -113,7 +113,7 @@ describe.each(Object.entries(starts))('%s', (_, start) => {
       await using world = await World.open();
       world.allowKeys('conclave/');
       const client = await world.client();
-      const { runtime } = Conclave.connectionOf(client);
+      const { runtime } = Conclave.contextOf(client);
       const read = runtime[clock].bind(runtime);
       let elapsedMs = 0;
       runtime[clock] = () => read() + elapsedMs;

@@ -112,7 +112,7 @@ describe('the timeout of an ordered write', () => {
 describe('run, if the session comes into doubt between the grant and the callback,', () => {
   async function doubting(world: World): Promise<Conclave> {
     const client = await world.client({ sessionTtlMs: 60_000 });
-    const { runtime } = Conclave.connectionOf(client);
+    const { runtime } = Conclave.contextOf(client);
     const wallNow = runtime.wallNow.bind(runtime);
     world.onProbe(
       'hold.granted',

@@ -2,7 +2,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { toText } from '../../../src/base/bytes.js';
 import { Conclave, type Hold, prefix } from '../../../src/index.js';
-import { keysPerLeaseWithUser, withRoom } from '../../../src/core/session/lease-pool.js';
+import { keysPerLeaseWithUser, withLeaseCapacity } from '../../../src/core/session/lease-pool.js';
 import { Session } from '../../../src/core/session/session.js';
 import { World } from '../../../src/testing/index.js';
 
@@ -311,7 +311,7 @@ describe('an extension', () => {
     const settings = { runtime, namespace: 'conclave', ttlMs: 6_000, holder, keysPerLease: 1 };
     const session = await Session.open(client.store, settings, new AbortController().signal);
     const areAlive = await times(2, () =>
-      withRoom(session, { keys: 1, signal: session.signal }, async (owner) => {
+      withLeaseCapacity(session, { keys: 1, signal: session.signal }, async (owner) => {
         await world.sleep(client, 2 * idleMs);
         return owner.isAlive();
       }),

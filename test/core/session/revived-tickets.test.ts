@@ -4,7 +4,7 @@ import { ticketNameIn } from '../../../src/base/keys.js';
 import { Conclave, get, prefix } from '../../../src/index.js';
 import { Engine, type EngineOptions } from '../../../src/transport/memory/engine.js';
 import { MemoryTransport } from '../../../src/transport/memory/transport.js';
-import { maxLines } from '../../../src/core/session/ticket-names.js';
+import { maxWaitQueues } from '../../../src/core/session/ticket-names.js';
 import { put } from '../../../src/store/model/operations.js';
 import { type Method, type Transport, TransportError } from '../../../src/store/transport.js';
 import { World } from '../../../src/testing/index.js';
@@ -264,7 +264,7 @@ describe('after a restore that the session survives', () => {
   it('only the most recently used paths are remembered #revived-bounded', async () => {
     const old = await client.mutex({ path: '/old' }).acquire();
     const recent = await client.mutex({ path: '/recent' }).acquire();
-    for (let i = 1; i < maxLines; i++) old.session.revived.recordLocation(`/${i}/ticket`);
+    for (let i = 1; i < maxWaitQueues; i++) old.session.revived.recordLocation(`/${i}/ticket`);
     await undo(() => Promise.all([old.release(), recent.release()]));
     await pass(sweepMs);
     expect(tickets()).toEqual([old.key]);

@@ -3,11 +3,11 @@ import { toBytes } from '../../../src/base/bytes.js';
 import { AuthError, CompactedError } from '../../../src/index.js';
 import { DeletionWatch } from '../../../src/core/wait-queue/deletion-watch.js';
 import { IdleWatches } from '../../../src/core/wait-queue/idle-watches.js';
-import { Line } from '../../../src/core/wait-queue/wait-queue.js';
+import { WaitQueue } from '../../../src/core/wait-queue/wait-queue.js';
 import { World } from '../../../src/testing/index.js';
 
-const lineOf = (name: string): Line => new Line({ prefix: `${name}/`, title: name });
-const line = lineOf('a');
+const waitQueueOf = (name: string): WaitQueue => new WaitQueue({ prefix: `${name}/`, title: name });
+const line = waitQueueOf('a');
 
 async function start(world: World) {
   const client = await world.client();
@@ -68,7 +68,7 @@ it('a client keeps 8 idle watches per wait queue, for 256 wait queues #idle-watc
   const { client, open, idle } = await start(world);
 
   for (let i = 0; i < 20; i++) idle.keep(line, open(`a/${i}`));
-  for (let i = 0; i < 300; i++) idle.keep(lineOf(`b${i}`), open(`b${i}/1`));
+  for (let i = 0; i < 300; i++) idle.keep(waitQueueOf(`b${i}`), open(`b${i}/1`));
   await world.settle();
 
   expect(world.watches(client)).toHaveLength(8 + 255);

@@ -5,7 +5,7 @@ interface Ticket {
   readonly permits: number;
 }
 
-interface Line {
+interface WaitQueue {
   /** The tickets, oldest first. */
   readonly tickets: readonly Ticket[];
   /** The limit of a semaphore. */
@@ -18,7 +18,7 @@ interface Line {
  */
 export interface ModelRule {
   /** Returns whether this ticket is admitted. */
-  readonly mayPass: (line: Line, mine: Ticket) => boolean;
+  readonly mayPass: (line: WaitQueue, mine: Ticket) => boolean;
   /**
    * Returns whether these tickets may all hold concurrently, given the limit under which the last one was
    * admitted.

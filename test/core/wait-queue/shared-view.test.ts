@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { type Conclave, toText } from '../../../src/index.js';
-import { Line, type LineState, unread } from '../../../src/core/wait-queue/wait-queue.js';
-import { LineView, LineViews } from '../../../src/core/wait-queue/view.js';
+import { WaitQueue, type WaitQueueState, unread } from '../../../src/core/wait-queue/wait-queue.js';
+import { WaitQueueView, WaitQueueViews } from '../../../src/core/wait-queue/view.js';
 import { SessionWaiters } from '../../../src/core/wait-queue/session-waiters.js';
 import { prefix, put, remove } from '../../../src/store/model/operations.js';
 import { kvsOf, type OpResult } from '../../../src/store/model/results.js';
@@ -27,9 +27,9 @@ async function costOf(count: number, crowd: Crowd): Promise<{ keys: number; stat
     cost.keys += kvs.length + kvsOf(responses).length;
     return response;
   }) satisfies typeof execute;
-  const until = Reflect.get(LineView.prototype, 'until');
-  const spy = vi.spyOn(LineView.prototype, 'until').mockImplementation(function (
-    this: LineView,
+  const until = Reflect.get(WaitQueueView.prototype, 'until');
+  const spy = vi.spyOn(WaitQueueView.prototype, 'until').mockImplementation(function (
+    this: WaitQueueView,
     base,
     predicate,
     signal,
@@ -152,14 +152,14 @@ describe('a ticket that leaves a long wait queue to the view', () => {
 });
 
 describe('a view', () => {
-  const line = new Line({ prefix: 'line/', ticketPrefix: 'line/t/', title: 'line' });
+  const line = new WaitQueue({ prefix: 'line/', ticketPrefix: 'line/t/', title: 'line' });
 
   it('equals a read after every change', async () => {
     await using world = await World.open();
     const { store } = world;
     let seen = unread;
     const stop = new AbortController();
-    const view = new LineViews(store, store.runtime).view(line);
+    const view = new WaitQueueViews(store, store.runtime).view(line);
     const waiting = outcome(view.until(unread, (state) => (seen = state) === unread, stop.signal));
     const changes = [
       [put('line/t/c', '1')],
@@ -185,8 +185,8 @@ describe('a view', () => {
     const { store } = world;
     const turns: (() => void)[] = [];
     Object.assign(store.runtime, { afterArrivals: (callback: () => void) => void turns.push(callback) });
-    const states: LineState[] = [];
-    const view = new LineViews(store, store.runtime).view(line);
+    const states: WaitQueueState[] = [];
+    const view = new WaitQueueViews(store, store.runtime).view(line);
     const waiting = view.until(unread, (state) => states.push(state) === 2, new AbortController().signal);
     await world.settle();
     turns.shift()?.();

@@ -1,4 +1,4 @@
-import { linePrefix } from '../../../src/base/keys.js';
+import { waitQueuePrefix } from '../../../src/base/keys.js';
 import { grouped } from '../workload/grouped.js';
 import { textOf } from './facts.js';
 import { judgeHolding } from './invariants/holding.js';
@@ -44,6 +44,6 @@ const folders = {
 
 /** Returns the prefix of a lock's tickets. */
 export function lineOf({ name: kind }: LockKind, namespace: string, name: string): string {
-  const line = linePrefix(namespace, folders[kind], name);
+  const line = waitQueuePrefix(namespace, folders[kind], name);
   return kind === 'semaphore' ? `${line}t/` : line;
 }

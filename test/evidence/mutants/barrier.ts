@@ -130,15 +130,15 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'barrier: a party that closes after the trip is rejected while the others pass',
     file: 'src/barrier/arrival.ts',
-    find: 'this.connection.closed.throwIfAborted();',
-    replace: 'this.connection.closing.throwIfAborted();',
+    find: 'this.client.closed.throwIfAborted();',
+    replace: 'this.client.closing.throwIfAborted();',
     test: 'barrier-sweep',
     simulation: { workload: 'barrier', size: 'micro', rule: 'I6' },
   },
   {
     name: 'barrier: a callback starts after close has returned',
     file: 'src/barrier/arrival.ts',
-    find: 'this.connection.closed.throwIfAborted();',
+    find: 'this.client.closed.throwIfAborted();',
     replace: '',
     test: 'barrier-after-close',
   },
@@ -230,7 +230,7 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'barrier: a party that cannot leave normally keeps its ticket',
     file: 'src/barrier/barrier-entry.ts',
-    find: 'if (taken === undefined) return leaveLine(this.#ticket);',
+    find: 'if (taken === undefined) return leaveWaitQueue(this.#ticket);',
     replace: 'if (taken === undefined) return;',
     test: 'barrier-16',
   },
@@ -259,8 +259,8 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'barrier: every party in a process reads the whole wait queue',
     file: 'src/barrier/barrier-wait-queue.ts',
-    find: "isFirst ? 'line' : 'nothing'",
-    replace: "'line'",
+    find: "isFirst ? 'all' : 'nothing'",
+    replace: "'all'",
     test: 'barrier-29',
   },
   {
@@ -491,14 +491,14 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'latch: every waiter lists all arrivals',
     file: 'src/barrier/latch-reader.ts',
-    find: 'limit: maxShortLineKeys, ',
+    find: 'limit: maxShortQueueKeys, ',
     replace: '',
     test: 'line-linear',
   },
   {
     name: 'latch: arrivals outlive a count that an operator deleted',
     file: 'src/barrier/latch.ts',
-    find: "remove(prefix(this.#line.keyOf(''))), ",
+    find: "remove(prefix(this.#waitQueue.keyOf(''))), ",
     replace: '',
     test: 'latch-count-deleted',
   },
@@ -547,15 +547,15 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'gate: closing the Conclave is reported as a session loss',
     file: 'src/barrier/gate.ts',
-    find: 'this.#connection.closing.throwIfAborted();',
+    find: 'this.#client.closing.throwIfAborted();',
     replace: '{}',
     test: 'gate-closed-error',
   },
   {
     name: 'latch: a delayed reset deletes the next latch',
     file: 'src/barrier/latch.ts',
-    find: '{ if: [isThis], then: [remove(this.#line.range)] }',
-    replace: '{ if: [], then: [remove(this.#line.range)] }',
+    find: '{ if: [isThis], then: [remove(this.#waitQueue.range)] }',
+    replace: '{ if: [], then: [remove(this.#waitQueue.range)] }',
     test: 'barrier-20',
   },
   {
@@ -687,7 +687,7 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'barrier arrival: an eviction looks like a crash',
     file: 'src/barrier/eviction.ts',
-    find: 'deleteAsWithdrawn(keys, { line, key }, record)',
+    find: 'deleteAsWithdrawn(keys, { waitQueue, key }, record)',
     replace: 'remove(key)',
     test: 'barrier-retry-margin',
   },
@@ -748,8 +748,8 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'barrier arrival: a callback starts a tick after the deadline was checked',
     file: 'src/barrier/arrival.ts',
-    find: 'return use({ line, ticket, result, id: call.id });',
-    replace: 'return await Promise.resolve({ line, ticket, result, id: call.id }).then(use);',
+    find: 'return use({ waitQueue, ticket, result, id: call.id });',
+    replace: 'return await Promise.resolve({ waitQueue, ticket, result, id: call.id }).then(use);',
     test: 'barrier-deadline',
   },
   {

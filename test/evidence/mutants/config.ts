@@ -11,9 +11,9 @@ export const configMutants: readonly Mutant[] = [
   {
     name: 'config: an unconfirmed value is reported as fresh',
     file: 'src/shared-state/config/config-watcher.ts',
-    find: 'return this.#connection.runtime.now() - this.#confirmedAt;',
+    find: 'return this.#client.runtime.now() - this.#confirmedAt;',
     replace:
-      'return Math.min(this.#connection.runtime.now() - this.#confirmedAt, this.#lastState ? 1 : Infinity);',
+      'return Math.min(this.#client.runtime.now() - this.#confirmedAt, this.#lastState ? 1 : Infinity);',
     test: 'config-6',
   },
   {

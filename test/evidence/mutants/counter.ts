@@ -33,7 +33,7 @@ export const counterMutants: readonly Mutant[] = [
     name: 'ids: each object has its own pool',
     file: 'src/shared-state/counter/ids.ts',
     find: '(this.#pool ??= shared)',
-    replace: '(this.#pool ??= new IdPool(this.#connection, this.#stored, this.#block))',
+    replace: '(this.#pool ??= new IdPool(this.#client, this.#stored, this.#block))',
     test: 'ids-shared',
   },
   {

@@ -216,8 +216,8 @@ export const electionMutants: readonly Mutant[] = [
   {
     name: 'a callback cannot list the candidates during close',
     file: 'src/core/hold/acquirer.ts',
-    find: 'if (!isHolder) connection.closing',
-    replace: 'connection.closing',
+    find: 'if (!isHolder) client.closing',
+    replace: 'client.closing',
     test: 'transfer-at-shutdown',
   },
   {
@@ -281,7 +281,7 @@ export const electionMutants: readonly Mutant[] = [
   {
     name: 'a transfer does not check that its target is a candidate',
     file: 'src/election/transfer.ts',
-    find: 'if (!target) throw new NotFoundError(`candidate ${key} is not waiting in ${line.title}`);',
+    find: 'if (!target) throw new NotFoundError(`candidate ${key} is not waiting in ${waitQueue.title}`);',
     replace: 'if (!target) return;',
     test: 'election-45',
   },
@@ -295,8 +295,8 @@ export const electionMutants: readonly Mutant[] = [
   {
     name: 'an observer reads the shared view, which skips short leaderships',
     file: 'src/election/election.ts',
-    find: 'const [ticket] = this.#line.stateOf(revision, kvs).tickets;',
-    replace: 'const [ticket] = (await this.#connection.views.readCurrent(this.#line)).tickets;',
+    find: 'const [ticket] = this.#waitQueue.stateOf(revision, kvs).tickets;',
+    replace: 'const [ticket] = (await this.#client.views.readCurrent(this.#waitQueue)).tickets;',
     test: 'observe-short-term',
   },
 ];

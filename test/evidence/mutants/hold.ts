@@ -25,8 +25,8 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'shared state: a child connection uses the state of another connection',
     file: 'src/core/context/per-client.ts',
-    find: '  return (connection) => {',
-    replace: '  return ({ store: connection }) => {',
+    find: '  return (client) => {',
+    replace: '  return ({ store: client }) => {',
     test: 'counter-child',
   },
   {
@@ -67,7 +67,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'rate: tryTake creates a ticket that does not fit',
     file: 'src/core/tokens/token-wait-queue.ts',
-    find: '[this.#line.hasNoTicketAfter(this.#known.revision)]',
+    find: '[this.#waitQueue.hasNoTicketAfter(this.#known.revision)]',
     replace: '[]',
     test: 'try-take-race',
   },
@@ -109,7 +109,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'a loop of failed tryAcquire calls starves timers',
     file: 'src/core/hold/acquirer.ts',
-    find: 'store.timeoutMs }); try { const turning = this.connection.runtime.untilLoopTurns?.();',
+    find: 'store.timeoutMs }); try { const turning = this.client.runtime.untilLoopTurns?.();',
     replace: 'store.timeoutMs }); try { const turning = undefined;',
     test: 'memory-3',
   },
@@ -123,7 +123,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'waiters are not aborted on close',
     file: 'src/core/hold/acquirer.ts',
-    find: 'wait.abortOn(this.connection.closing);',
+    find: 'wait.abortOn(this.client.closing);',
     replace: '',
     test: 'lock-55',
   },
@@ -193,7 +193,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'a mutex reenters a multi-lock',
     file: 'src/core/hold/acquirer.ts',
-    find: 'held.spec === spec && ticket.entries.length === lines.length',
+    find: 'held.spec === spec && ticket.entries.length === waitQueues.length',
     replace: 'held.spec === spec',
     test: 'lock-88',
   },
@@ -230,7 +230,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'conclave.atomically commits without a receipt',
     file: 'src/core/commit/atomically-exactly-once.ts',
-    find: 'await commitExactlyOnceAcrossSessions(connection, parts, signal);',
+    find: 'await commitExactlyOnceAcrossSessions(client, parts, signal);',
     replace:
       'await store.txn(parts).then((done) => ({ isDone: done.succeeded, responses: done.responses }));',
     test: 'store-8',
@@ -295,8 +295,8 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'exactly once: close does not wait until the outcome is known',
     file: 'src/core/commit/exactly-once.ts',
-    find: 'connection.track(commitAcrossSessions(connection, request, signal))',
-    replace: 'commitAcrossSessions(connection, request, signal)',
+    find: 'client.track(commitAcrossSessions(client, request, signal))',
+    replace: 'commitAcrossSessions(client, request, signal)',
     test: 'hold-7',
   },
   {
@@ -392,13 +392,13 @@ export const holdMutants: readonly Mutant[] = [
     name: 'health: a closed Conclave sends a request',
     file: 'src/client/health.ts',
     find: 'if (closing.aborted)',
-    replace: 'if (!connection)',
+    replace: 'if (!client)',
     test: 'hold-10',
   },
   {
     name: 'a multi-lock monitors only its first ticket',
     file: 'src/core/hold/hold.ts',
-    find: 'ticket.entries.map(({ key, line }) =>\n      session.remember({',
+    find: 'ticket.entries.map(({ key, waitQueue }) =>\n      session.remember({',
     replace: 'ticket.entries.slice(0, 1).map(({ key }) =>\n      session.remember({',
     test: 'lock-70',
   },
@@ -556,7 +556,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'a ticket with no local successor is not removed',
     file: 'src/core/context/local-queue.ts',
-    find: 'if (left && !canHandOver) await leaveLine(left);',
+    find: 'if (left && !canHandOver) await leaveWaitQueue(left);',
     replace: '',
     test: 'lock-54',
   },
@@ -584,7 +584,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'release request: holders are notified even though another application is also a holder',
     file: 'src/core/hold/request-release.ts',
-    find: 'for (const { kv, at } of recipients) if (!at) throw foreignTicketError(kv, line);',
+    find: 'for (const { kv, at } of recipients) if (!at) throw foreignTicketError(kv, waitQueue);',
     replace: '',
     test: 'hold-23',
   },
@@ -703,28 +703,28 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'close does not wait for a callback that has lost its leadership',
     file: 'src/core/hold/whenever-held.ts',
-    find: 'connection\n    .runCallback(',
+    find: 'client\n    .runCallback(',
     replace: '({ runCallback: (start: () => Promise<unknown>, _?: string) => start() })\n    .runCallback(',
     test: 'election-22',
   },
   {
     name: 'lead keeps waiting after close has finished',
     file: 'src/core/context/drain.ts',
-    find: 'raceSignal(finished, connection.closed)',
+    find: 'raceSignal(finished, client.closed)',
     replace: 'finished',
     test: 'election-21',
   },
   {
     name: 'lead does not wait for an aborted callback',
     file: 'src/core/context/drain.ts',
-    find: 'else await settledWithin(connection.runtime, draining, drainTimeoutMs);',
+    find: 'else await settledWithin(client.runtime, draining, drainTimeoutMs);',
     replace: '',
     test: 'election-6',
   },
   {
     name: 'lead waits forever for an aborted callback',
     file: 'src/core/context/drain.ts',
-    find: 'else await settledWithin(connection.runtime, draining, drainTimeoutMs);',
+    find: 'else await settledWithin(client.runtime, draining, drainTimeoutMs);',
     replace: 'else await draining.catch(() => {});',
     test: 'election-7',
   },
@@ -851,7 +851,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'rate: an outage looks like an exhausted limit',
     file: 'src/core/tokens/token-supply.ts',
-    find: 'if (!this.#waiters.isEmpty && !this.#isQueued) await wait.race(line.refresh());',
+    find: 'if (!this.#waiters.isEmpty && !this.#isQueued) await wait.race(waitQueue.refresh());',
     replace: '',
     test: 'try-take-outage',
   },

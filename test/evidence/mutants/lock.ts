@@ -145,9 +145,9 @@ export const lockMutants: readonly Mutant[] = [
   {
     name: 'a resize is retried without a receipt',
     file: 'src/lock/semaphore.ts',
-    find: 'await commitExactlyOnceAcrossSessions(\n      this.#connection,\n      { if: [limitKey], then: settings },\n      signal,\n    );',
+    find: 'await commitExactlyOnceAcrossSessions(\n      this.#client,\n      { if: [limitKey], then: settings },\n      signal,\n    );',
     replace:
-      'await this.#connection.store.txn({ then: settings }).catch(() => this.#connection.store.txn({ then: settings })).then(() => ({ isDone: true }));',
+      'await this.#client.store.txn({ then: settings }).catch(() => this.#client.store.txn({ then: settings })).then(() => ({ isDone: true }));',
     simulation: { workload: 'resized-semaphore', size: 'micro', rule: 'I3' },
   },
   {

@@ -5,7 +5,7 @@ import { counterMutants } from './counter.js';
 import { electionMutants } from './election.js';
 import { holdMutants } from './hold.js';
 import { leasePoolMutants } from './lease-pool.js';
-import { lineMutants } from './wait-queue.js';
+import { waitQueueMutants } from './wait-queue.js';
 import { lockMutants } from './lock.js';
 import { membershipMutants } from './membership.js';
 import { memoryMutants } from './memory.js';
@@ -27,7 +27,7 @@ export const mutants: readonly Mutant[] = [
   ...sessionMutants,
   ...leasePoolMutants,
   ...threadMutants,
-  ...lineMutants,
+  ...waitQueueMutants,
   ...holdMutants,
   ...lockMutants,
   ...electionMutants,

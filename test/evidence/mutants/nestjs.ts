@@ -18,7 +18,7 @@ export const nestjsMutants: readonly Mutant[] = [
   {
     name: 'nestjs: a provider is destroyed before its own job is aborted',
     file: 'src/integrations/nestjs/supervisor.ts',
-    find: 'connection.endDrain(reason);',
+    find: 'client.endDrain(reason);',
     replace: '',
     test: 'nest-own-worker',
   },

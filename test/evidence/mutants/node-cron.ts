@@ -11,7 +11,7 @@ export const nodeCronMutants: readonly Mutant[] = [
   {
     name: 'node-cron: a replica that is shutting down claims an occurrence',
     file: 'src/integrations/node-cron/run-coordinator.ts',
-    find: 'if (connection.stopping.aborted && !connection.closing.aborted) return false;',
+    find: 'if (client.stopping.aborted && !client.closing.aborted) return false;',
     replace: '',
     test: 'node-cron-drain',
   },

@@ -573,7 +573,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a burst of enqueues times out after etcd has returned',
     file: 'src/queue/enqueue/job-creator.ts',
-    find: 'enqueueBacklog(connection).advance(); for',
+    find: 'enqueueBacklog(client).advance(); for',
     replace: 'for',
     test: 'enqueue-outage-ends',
   },
@@ -671,7 +671,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a rejected settlement leaks its claim',
     file: 'src/queue/worker/settle.ts',
-    find: 'session.runInBackground(leaveLine(ticket));',
+    find: 'session.runInBackground(leaveWaitQueue(ticket));',
     replace: 'void 0;',
     test: 'claim-not-leaked',
   },
@@ -734,8 +734,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a change overtakes one that is being validated',
     file: 'src/core/commit/write-in-order.ts',
-    find: 'return inTurn(connection, call, wait, async',
-    replace: 'return inTurn(connection, { ...call, key: String(connection.runtime.id()) }, wait, async',
+    find: 'return inTurn(client, call, wait, async',
+    replace: 'return inTurn(client, { ...call, key: String(client.runtime.id()) }, wait, async',
     test: 'change-order',
   },
   {
@@ -748,8 +748,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: unschedule overtakes schedule',
     file: 'src/queue/schedule/schedules.ts',
-    find: 'writeInOrder(connection, call,',
-    replace: "writeInOrder(connection, { ...call, key: '' },",
+    find: 'writeInOrder(client, call,',
+    replace: "writeInOrder(client, { ...call, key: '' },",
     test: 'schedule-order',
   },
   {
@@ -937,8 +937,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a cancel does not compare the key of the waiting job',
     file: 'src/queue/manage/cancel.ts',
-    find: '(connection, move(lease), signal)',
-    replace: '(connection, { ...move(lease), if: [] }, signal)',
+    find: '(client, move(lease), signal)',
+    replace: '(client, { ...move(lease), if: [] }, signal)',
     simulation: { workload: 'managed-queue', size: 'micro', rule: 'I5' },
   },
   {
@@ -992,8 +992,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: progress: a closing process fills no slot',
     file: 'src/queue/maintenance/promote-grouped.ts',
-    find: 'group === undefined || connection.closed.aborted',
-    replace: 'group === undefined || connection.closing.aborted',
+    find: 'group === undefined || client.closed.aborted',
+    replace: 'group === undefined || client.closing.aborted',
     simulation: { workload: 'progress-deploys', size: 'micro', rule: 'progress', maxSeeds: 1_000 },
   },
   {
@@ -1652,14 +1652,14 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'Go queue: a waiting consumer ignores close',
     file: 'src/queue/go/recipe-items.ts',
-    find: 'wait.abortOn(this.#connection.closing);',
+    find: 'wait.abortOn(this.#client.closing);',
     replace: '',
     test: 'queue-28',
   },
   {
     name: 'Go queue: a consumer keeps waiting after its dedicated session is lost',
     file: 'src/queue/go/recipe-items.ts',
-    find: 'if (this.#connection.isForOneSession) wait.abortOn(session.signal);',
+    find: 'if (this.#client.isForOneSession) wait.abortOn(session.signal);',
     replace: '',
     test: 'queue-36',
   },
@@ -1680,8 +1680,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: each pending write waits for its own timeout',
     file: 'src/core/context/with-store-timeout.ts',
-    find: 'await runTimed(connection, backlog, call, work)',
-    replace: 'await runTimed(connection, backlog, call, work).finally(() => backlog.advance())',
+    find: 'await runTimed(client, backlog, call, work)',
+    replace: 'await runTimed(client, backlog, call, work).finally(() => backlog.advance())',
     test: 'write-backlog',
   },
   {
@@ -1703,7 +1703,7 @@ export const queueMutants: readonly Mutant[] = [
     name: 'Go queue: an item is dequeued without a receipt',
     file: 'src/queue/go/recipe-items.ts',
     find: 'return await this.commitOnce(removal, signal).catch(',
-    replace: 'return await this.#connection.store.txn(removal).then(({ succeeded }) => succeeded).catch(',
+    replace: 'return await this.#client.store.txn(removal).then(({ succeeded }) => succeeded).catch(',
     test: 'queue-24',
   },
   {
@@ -2115,7 +2115,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a wait for a permit fails on a transient error',
     file: 'src/queue/worker/permits.ts',
-    find: "if (!isTransient(this.#context.connection, error, 'COMPACTED')) throw error;",
+    find: "if (!isTransient(this.#context.client, error, 'COMPACTED')) throw error;",
     replace: 'if (isConclaveError(error)) throw error;',
     test: 'queue-permit-retry',
   },

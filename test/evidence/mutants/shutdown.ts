@@ -4,28 +4,28 @@ export const shutdownMutants: readonly Mutant[] = [
   {
     name: 'shutdown: close crashes a process that has not awaited work()',
     file: 'src/queue/queue.ts',
-    find: 'handledOnClose(this.#connection, this.#work(handler, options))',
+    find: 'handledOnClose(this.#client, this.#work(handler, options))',
     replace: 'this.#work(handler, options)',
     test: 'shutdown-1',
   },
   {
     name: 'shutdown: close crashes a process that has not awaited lead()',
     file: 'src/election/election.ts',
-    find: 'handledOnClose(this.#connection, leading)',
+    find: 'handledOnClose(this.#client, leading)',
     replace: 'leading',
     test: 'shutdown-1',
   },
   {
     name: 'shutdown: close crashes a process that has not awaited its shards',
     file: 'src/shared-state/membership/shards.ts',
-    find: 'handledOnClose(this.#connection, this.#run(work, options))',
+    find: 'handledOnClose(this.#client, this.#run(work, options))',
     replace: 'this.#run(work, options)',
     test: 'shutdown-1',
   },
   {
     name: 'shutdown: close crashes a process that has not awaited its outbox relay',
     file: 'src/integrations/outbox/relay-outbox.ts',
-    find: 'handledOnClose(Queue.contextOf(queue).connection, relaying)',
+    find: 'handledOnClose(Queue.contextOf(queue).client, relaying)',
     replace: 'relaying',
     test: 'shutdown-1',
   },
@@ -74,7 +74,7 @@ export const shutdownMutants: readonly Mutant[] = [
   {
     name: 'shutdown: a callback with drain: true outlasts the drain timeout',
     file: 'src/core/context/drain.ts',
-    find: 'whenAborted(connection.drained, interrupt)',
+    find: 'whenAborted(client.drained, interrupt)',
     replace: '() => {}',
     test: 'shutdown-timeout',
   },
@@ -124,7 +124,7 @@ export const shutdownMutants: readonly Mutant[] = [
     name: 'shutdown: the drain ends before the onDrain of the same turn',
     file: 'src/client/shutdown/shutdown.ts',
     find: 'do await raceSignal(',
-    replace: 'do if (connection.tasks.runningCallbacks().length > 0) await raceSignal(',
+    replace: 'do if (client.tasks.runningCallbacks().length > 0) await raceSignal(',
     test: 'shutdown-joined',
   },
   {
@@ -137,7 +137,7 @@ export const shutdownMutants: readonly Mutant[] = [
   {
     name: 'shutdown: a callback that starts after the last check is interrupted',
     file: 'src/client/shutdown/shutdown.ts',
-    find: 'while (!ended.aborted && connection.tasks.runningCallbacks().length > 0);',
+    find: 'while (!ended.aborted && client.tasks.runningCallbacks().length > 0);',
     replace: 'while (false);',
     test: 'shutdown-next-callback',
   },
@@ -172,8 +172,8 @@ export const shutdownMutants: readonly Mutant[] = [
   {
     name: 'shutdown: shards.run rejects if it is still joining',
     file: 'src/shared-state/membership/shards.ts',
-    find: 'connection.isShutdown(connection.stopping.reason)',
-    replace: 'connection.isShutdown(error)',
+    find: 'client.isShutdown(client.stopping.reason)',
+    replace: 'client.isShutdown(error)',
     test: 'shutdown-starting',
   },
   {

@@ -1,17 +1,17 @@
 import type { Mutant } from './mutant.js';
 
-export const lineMutants: readonly Mutant[] = [
+export const waitQueueMutants: readonly Mutant[] = [
   {
     name: 'a rejected requeue leaves its new ticket behind',
     file: 'src/core/wait-queue/remove-ticket.ts',
-    find: 'leaveLine(ticket).then(() => removeAbandoned(ticket.request, nextKeys))',
-    replace: 'leaveLine(ticket)',
+    find: 'leaveWaitQueue(ticket).then(() => removeAbandoned(ticket.request, nextKeys))',
+    replace: 'leaveWaitQueue(ticket)',
     test: 'rejected-requeue',
   },
   {
     name: 'the new ticket of a rejected requeue is removed while it can still be created',
     file: 'src/core/wait-queue/remove-ticket.ts',
-    find: 'leaveLine(ticket).then(() => removeAbandoned(ticket.request, nextKeys))',
+    find: 'leaveWaitQueue(ticket).then(() => removeAbandoned(ticket.request, nextKeys))',
     replace: 'removeAbandoned(ticket.request, nextKeys)',
     test: 'late-requeue',
   },
@@ -69,7 +69,7 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'the view of a long wait queue closes between two waves of tickets',
     file: 'src/core/wait-queue/view.ts',
-    find: 'if (!this.#watch || this.#replica.keyCount <= maxShortLineKeys) return',
+    find: 'if (!this.#watch || this.#replica.keyCount <= maxShortQueueKeys) return',
     replace: 'return',
     test: 'line-linear',
   },
@@ -90,7 +90,7 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'tryAcquire leaves a long wait queue unread',
     file: 'src/core/wait-queue/create-ticket.ts',
-    find: "{ ...request, reads: 'line' }",
+    find: "{ ...request, reads: 'all' }",
     replace: 'request',
     test: 'line-try-lists',
   },
@@ -229,15 +229,15 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'a take sorts a wait queue that is not contended',
     file: 'src/core/wait-queue/read-strategy.ts',
-    find: ' && views.idleWatches.has(line)',
+    find: ' && views.idleWatches.has(waitQueue)',
     replace: '',
     test: 'turns-idle',
   },
   {
     name: 'every waiter opens a new watch on its predecessor',
     file: 'src/core/wait-queue/predecessor-watch.ts',
-    find: 'request.views.idleWatches.take(ticket.line, ticket.key)',
-    replace: 'request.views.idleWatches.take(ticket.line, new Uint8Array())',
+    find: 'request.views.idleWatches.take(ticket.waitQueue, ticket.key)',
+    replace: 'request.views.idleWatches.take(ticket.waitQueue, new Uint8Array())',
     test: 'turns-three-requests',
   },
   {
@@ -271,14 +271,14 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'a wait queue keeps any number of idle watches',
     file: 'src/core/wait-queue/idle-watches.ts',
-    find: 'kept.length > maxPerLine',
+    find: 'kept.length > maxPerWaitQueue',
     replace: 'false',
     test: 'idle-watch-limits',
   },
   {
     name: 'any number of wait queues keep idle watches',
     file: 'src/core/wait-queue/idle-watches.ts',
-    find: 'this.#lines.size >= maxLines',
+    find: 'this.#waitQueues.size >= maxWaitQueues',
     replace: 'false',
     test: 'idle-watch-limits',
   },
@@ -467,7 +467,7 @@ export const lineMutants: readonly Mutant[] = [
     file: 'src/core/wait-queue/remove-ticket.ts',
     find: 'if: [mine], then: [remove(key), ...leaving], else: []',
     replace:
-      'if: [], then: [remove({ key: Buffer.from(line.prefix), end: Buffer.from(`${line.prefix}~`) })], else: []',
+      'if: [], then: [remove({ key: Buffer.from(waitQueue.prefix), end: Buffer.from(`${waitQueue.prefix}~`) })], else: []',
     test: 'lock-32',
     simulation: { workload: 'mutex', size: 'micro', rule: 'I10' },
   },
@@ -569,7 +569,7 @@ export const lineMutants: readonly Mutant[] = [
     file: 'src/core/wait-queue/create-ticket.ts',
     find: 'return tryToTake(request, keys, options);',
     replace:
-      'return tryToTake(request, lines.map((each) => each.keyOf(session.nextTicketName(request.title))), options);',
+      'return tryToTake(request, waitQueues.map((each) => each.keyOf(session.nextTicketName(request.title))), options);',
     also: {
       file: 'src/core/wait-queue/create-ticket.ts',
       find: 'const settled = await (isSpaceExceeded(error) ? settleOverQuota(request, keys, error) : find());',
@@ -587,7 +587,7 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'tryAcquire does not check the existing tickets before it writes',
     file: 'src/core/wait-queue/create-ticket.ts',
-    find: 'if (!taken.every(([line, state]) => line.wouldAdmit(rule, value, state))) return undefined;',
+    find: 'if (!taken.every(([waitQueue, state]) => waitQueue.wouldAdmit(rule, value, state))) return undefined;',
     replace: '',
     test: 'lock-97',
   },
@@ -609,7 +609,7 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'a take that fails over quota leaves its marker behind',
     file: 'src/core/wait-queue/abandoned-ticket.ts',
-    find: '[remove(key), ...(lines[i]?.opsToLeave(key) ?? [])]',
+    find: '[remove(key), ...(waitQueues[i]?.opsToLeave(key) ?? [])]',
     replace: '[remove(key)]',
     test: 'lock-66',
   },
@@ -865,7 +865,7 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'standby: there is no resync',
     file: 'src/core/wait-queue/standby.ts',
-    find: 'if (result) onResync(line.stateOf(readAt, result.kvs));',
+    find: 'if (result) onResync(waitQueue.stateOf(readAt, result.kvs));',
     replace: '',
     test: 'standby-resync',
   },

@@ -1,14 +1,9 @@
 import type { Conclave } from '../../../src/index.js';
-import type { Session } from '../../../src/core/session/session.js';
 import type { Peer, World } from '../../../src/testing/index.js';
+import { contextOf } from '../workload/client-context.js';
 
 /** The tolerance for rounding and for a request in flight. */
 const slackMs = 5;
-
-/** Private state of the client that shows what it believes about its lease. */
-interface Insight {
-  readonly connection: { readonly openSession: Session | undefined };
-}
 
 /**
  * S3: checks that a process trusts its lease no longer than etcd will keep it if no further renewal succeeds.
@@ -22,7 +17,7 @@ export function overtrust(
   conclave: Conclave,
   clockRate: number,
 ): string | undefined {
-  const session = (conclave as unknown as Insight).connection.openSession;
+  const session = contextOf(conclave).openSession;
   if (session === undefined || (peer.thread?.runtime ?? peer).activity !== 'running') return undefined;
   const leftMs = world.engine.leaseLeftMs(session.leaseId);
   const trustedMs = session.remainingMs / clockRate;

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { LineReplica } from '../../../src/core/wait-queue/replica.js';
-import { LineView } from '../../../src/core/wait-queue/view.js';
+import { WaitQueueReplica } from '../../../src/core/wait-queue/replica.js';
+import { WaitQueueView } from '../../../src/core/wait-queue/view.js';
 import { ReadBatcher } from '../../../src/store/read/read-batcher.js';
 import { Store } from '../../../src/store/store.js';
 import { Random, World } from '../../../src/testing/index.js';
@@ -33,12 +33,12 @@ describe.each([
   });
 
   it('a waiter that is notified once of several changes', async () => {
-    const applied = vi.spyOn(LineReplica.prototype, 'apply').mock;
-    const states = vi.spyOn(LineReplica.prototype, 'state', 'get').mock;
-    const until = Reflect.get(LineView.prototype, 'until');
+    const applied = vi.spyOn(WaitQueueReplica.prototype, 'apply').mock;
+    const states = vi.spyOn(WaitQueueReplica.prototype, 'state', 'get').mock;
+    const until = Reflect.get(WaitQueueView.prototype, 'until');
     let hasSkipped = false;
-    vi.spyOn(LineView.prototype, 'until').mockImplementation(function (
-      this: LineView,
+    vi.spyOn(WaitQueueView.prototype, 'until').mockImplementation(function (
+      this: WaitQueueView,
       base,
       predicate,
       signal,

@@ -55,7 +55,7 @@ async function main(): Promise<void> {
   while (!(child = (await blocking.inspect()).running[0]?.progress)) await sleep(50);
   const blocked = await threaded.mutex('blocked').run((hold) => {
     let mostRemainingMs = 0;
-    const session = threaded.connection.openSession;
+    const session = threaded.client.openSession;
     for (let i = 0; i < 900; i++, block(10)) mostRemainingMs = Math.max(mostRemainingMs, session.remainingMs);
     // More than the TTL less its safety margin would mean that the thread's clock is ahead.
     return { isHeld: hold.isHeld(), isDeadlineSafe: mostRemainingMs <= 6_400, isChildRunning: isRunning(child) };

@@ -83,7 +83,7 @@ describe('a counter', () => {
     const kept = client.counter('c');
     await kept.add();
     await Promise.all(Array.from({ length: 300 }, (_, i) => client.counter(`idle-${i}`).get()));
-    expect(counterWriters(Primitives.connectionOf(client)).size).toBe(keepRecent.maxIdle);
+    expect(counterWriters(Primitives.contextOf(client)).size).toBe(keepRecent.maxIdle);
     expect(await cost(world, client, () => kept.add())).toBe(1);
   });
 

@@ -71,7 +71,7 @@ describe('ids', () => {
     const [early, late] = [client.ids('i'), client.ids('i')];
     expect(await early.next()).toBe(1n);
     await forgetAll();
-    expect(idPools(Primitives.connectionOf(client)).size).toBe(keepRecent.maxIdle);
+    expect(idPools(Primitives.contextOf(client)).size).toBe(keepRecent.maxIdle);
     expect(await late.next()).toBe(101n);
     await forgetAll();
     expect([await early.next(), await late.next()]).toEqual([2n, 102n]);

@@ -185,7 +185,7 @@ describe('a rate limiter', () => {
     await Promise.allSettled(
       Array.from({ length: 300 }, (_, i) => client.rateLimiter(`${i}`, rate).take({ signal })),
     );
-    expect(tokenSources(Primitives.connectionOf(client)).size).toBe(keepRecent.maxIdle);
+    expect(tokenSources(Primitives.contextOf(client)).size).toBe(keepRecent.maxIdle);
   });
 
   it('serves a waiter whose ticket was deleted', async () => {

@@ -2,7 +2,7 @@ import { exactDurationText, numberText } from '../../../base/format.js';
 import type {
   BarrierView,
   TopRows,
-  LineView,
+  LockView,
   Page,
   Summary,
   ResourceId,
@@ -97,7 +97,7 @@ const barrierKinds: Readonly<Record<BarrierView['kind'], string>> = {
   latch: 'latch',
 };
 
-function waitersOf({ waiterCount, waiters }: Pick<LineView, 'waiterCount' | 'waiters'>, now: number): string {
+function waitersOf({ waiterCount, waiters }: Pick<LockView, 'waiterCount' | 'waiters'>, now: number): string {
   return [unlessZero(waiterCount), ageOf(waiters[0]?.since, now)].filter(Boolean).join(', for ');
 }
 
@@ -105,7 +105,7 @@ function unlessZero(number: number): string {
   return number === 0 ? '' : numberText(number);
 }
 
-function holdersOf({ holders: [first], holderCount }: LineView): string {
+function holdersOf({ holders: [first], holderCount }: LockView): string {
   if (!first) return 'none';
   const name = first.holder?.name ?? 'another program';
   return holderCount > 1 ? `${name} +${numberText(holderCount - 1)}` : name;
@@ -114,7 +114,7 @@ function holdersOf({ holders: [first], holderCount }: LineView): string {
 /**
  * A holder records `heldSince` only after a few seconds. Until then, the age of its ticket is an upper bound.
  */
-function heldFor({ holders: [first] }: LineView, now: number): string {
+function heldFor({ holders: [first] }: LockView, now: number): string {
   if (first?.heldSince !== undefined) return ageOf(first.heldSince, now);
   return first?.since === undefined ? '' : `≤ ${ageOf(first.since, now)}`;
 }

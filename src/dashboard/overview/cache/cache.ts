@@ -7,7 +7,7 @@ import { FirstSeen } from '../first-seen.js';
 import { readEtcdState, unknownEtcd } from '../etcd-members.js';
 import type { Histories } from '../queues/history.js';
 import { type Snapshot, snapshotOf } from '../snapshot.js';
-import { predecodeLines } from '../resources/wait-queues.js';
+import { predecodeWaitQueues } from '../resources/wait-queues.js';
 import { Namespaces, type Scope } from './namespaces.js';
 
 /** The polling intervals for the data that is not watched. */
@@ -116,7 +116,7 @@ export class Cache {
     await this.#namespaces.ready();
     // A wait queue that cannot be decoded fails the snapshot instead, where the error reaches the caller.
     for (const { cache } of this.#namespaces.shown)
-      await predecodeLines(cache, this.#runtime).catch(() => {});
+      await predecodeWaitQueues(cache, this.#runtime).catch(() => {});
   }
 
   async #countJobs(): Promise<void> {

@@ -2,7 +2,7 @@ import { counted } from '../../../base/format.js';
 import { contentOf } from '../../../core/wait-queue/ticket-value.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { idOf, isSame, processKey } from '../resource-id.js';
-import type { WaitQueue } from '../resources/wait-queues.js';
+import type { DecodedWaitQueue } from '../resources/wait-queues.js';
 import { holderOf, holdersOf, leaseOf, sinceOf } from '../resources/tickets.js';
 import type { ResourceId } from '../views.js';
 import { ageText, type Finding, listText, longWaitMs, nameOf } from './finding.js';
@@ -25,7 +25,7 @@ interface Activities extends Pick<LockContext, 'waits' | 'now'> {
 }
 
 /** Reports deadlocks, and the locks that have been waited for a long time. */
-export function checkLocks(lines: readonly WaitQueue[], context: LockContext): readonly Finding[] {
+export function checkLocks(lines: readonly DecodedWaitQueue[], context: LockContext): readonly Finding[] {
   const inCycles = new Map<string, Set<string>>();
   for (const { links, leases } of context.cycles)
     for (const id of links.map(({ thing }) => idOf(thing)))
@@ -78,7 +78,7 @@ function deadlockFinding({ links, ageMs }: AgedCycle, index: number, all: readon
 }
 
 /** Thousands of locks can have a finding, so it is built without object spreads, which are slow. */
-function waitFinding(line: WaitQueue, waiters: readonly KeyValue[], activities: Activities): Finding {
+function waitFinding(line: DecodedWaitQueue, waiters: readonly KeyValue[], activities: Activities): Finding {
   const ageMs = waitMsOf(waiters, activities.now);
   const first = waiters.slice(0, 1);
   const behind = waiters.length > 1 ? ` (${counted(waiters.length - 1, 'more waiter')})` : '';
@@ -107,7 +107,7 @@ function waitFinding(line: WaitQueue, waiters: readonly KeyValue[], activities: 
 
 /** @returns the part of the finding that depends on the holders. `text` continues the description of the wait */
 function describeHolders(
-  line: WaitQueue,
+  line: DecodedWaitQueue,
   activities: Activities,
 ): Pick<Finding, 'title' | 'text' | 'advice' | 'causedBy' | 'resources'> &
   Partial<Pick<Finding, 'severity'>> {
@@ -149,7 +149,7 @@ function describeHolders(
 /** Finds what probably keeps a holder from releasing: a later wait of its process, or an earlier hung job. */
 function blockerOf(
   hold: KeyValue,
-  line: WaitQueue,
+  line: DecodedWaitQueue,
   { waits, hung, now }: Activities,
 ): { readonly condition: string; readonly resource: ResourceId; readonly text: string } | undefined {
   const process = holderOf(hold);

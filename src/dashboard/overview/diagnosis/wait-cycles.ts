@@ -1,6 +1,6 @@
 import type { KeyValue } from '../../../store/model/results.js';
 import { processKey } from '../resource-id.js';
-import type { WaitQueue } from '../resources/wait-queues.js';
+import type { DecodedWaitQueue } from '../resources/wait-queues.js';
 import { heldSinceOf, holderOf, holdersOf, leaseOf, sinceOf } from '../resources/tickets.js';
 import type { WaitCycle } from '../views.js';
 
@@ -25,7 +25,7 @@ export interface AgedCycle extends WaitCycle {
 }
 
 /** Finds processes that wait for each other. Returns each cycle once, the shortest first. */
-export function findCycles(lines: readonly WaitQueue[], now: number): readonly AgedCycle[] {
+export function findCycles(lines: readonly DecodedWaitQueue[], now: number): readonly AgedCycle[] {
   const graph = new Map<string, Edge[]>();
   for (const edge of edgesIn(lines, now)) {
     const own = graph.get(edge.from) ?? [];
@@ -53,7 +53,7 @@ export function findCycles(lines: readonly WaitQueue[], now: number): readonly A
 }
 
 /** Only processes that both hold and wait can be part of a cycle. */
-function edgesIn(lines: readonly WaitQueue[], now: number): readonly Edge[] {
+function edgesIn(lines: readonly DecodedWaitQueue[], now: number): readonly Edge[] {
   const isOld = (since: number | undefined): boolean => since !== undefined && now - since >= minAgeMs;
   const contended = lines
     .filter(({ kind, waiters }) => kind !== 'election' && waiters.length > 0) // a candidate is not blocked

@@ -74,7 +74,7 @@ export class JobReader implements PageReader<JobRequest, JobPage> {
     const claim = claims?.kvs[0];
     const version = [claim?.createRevision, ...others.flatMap(({ kvs }) => kvs.map(versionId))].join();
     if (version !== this.#known?.version) {
-      const context = { layout, connection: { store: this.#store, closing: this.#closing } };
+      const context = { layout, client: { store: this.#store, closing: this.#closing } };
       const located = await locate(context, id).catch(unlessNewerVersion);
       this.#known = { version, job: located ? storedOf(located.location) : 'unreadable' };
     }

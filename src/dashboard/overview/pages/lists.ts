@@ -1,7 +1,7 @@
 import type { KeyValue } from '../../../store/model/results.js';
 import { compareIds, compareStrings, idOf, processKey } from '../resource-id.js';
 import { barrierView } from '../resources/barriers.js';
-import { lineView } from '../resources/wait-queues.js';
+import { lockView } from '../resources/wait-queues.js';
 import { rateLimiterView } from '../resources/rate-limiters.js';
 import { holderOf } from '../resources/tickets.js';
 import type { Snapshot } from '../snapshot.js';
@@ -90,7 +90,7 @@ function listsOf(snapshot: Snapshot, { namespace, search = '' }: ListRequest, se
       {
         namesOf: ({ holders, waiters }) => namesIn([...holders, ...waiters]),
         sizeOf: ({ waiters }) => waiters.length,
-        rowOf: (line) => lineView(line, maxInRow),
+        rowOf: (line) => lockView(line, maxInRow),
       },
     );
   return {

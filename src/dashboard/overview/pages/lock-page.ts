@@ -1,7 +1,7 @@
 import type { LineKind } from '../../../core/wait-queue/kinds.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { isSame, resourceOf } from '../resource-id.js';
-import { lineView, type WaitQueue } from '../resources/wait-queues.js';
+import { lockView, type DecodedWaitQueue } from '../resources/wait-queues.js';
 import type { Snapshot } from '../snapshot.js';
 import type { ResourceId, View } from '../views.js';
 import { maxInRow, maxOnPage, withProblem } from './rows.js';
@@ -11,7 +11,7 @@ const maxRelatedLocks = 20;
 /** Returns a lock or an election, with the locks for which its holders wait and those that its waiters hold. */
 export function lockPage(snapshot: Snapshot, resource: ResourceId): View {
   const { summary, cycles, lines } = snapshot;
-  const line: WaitQueue = lines.find((each) => isSame(each, resource)) ?? {
+  const line: DecodedWaitQueue = lines.find((each) => isSame(each, resource)) ?? {
     ...{ ...resourceOf(resource), kind: resource.kind as LineKind },
     ...{ holders: [], waiters: [], limit: undefined },
   };
@@ -25,8 +25,8 @@ export function lockPage(snapshot: Snapshot, resource: ResourceId): View {
   const shown = [...line.holders.slice(0, maxOnPage), ...line.waiters.slice(0, maxOnPage)];
   const leases = shown.map(({ lease }) => lease);
   return {
-    ...{ view: 'line', summary, line: withProblem(snapshot, lineView(line, maxOnPage)) },
-    blockedBy: related.slice(0, maxRelatedLocks).map((other) => lineView(other, maxInRow, leases)),
+    ...{ view: 'line', summary, line: withProblem(snapshot, lockView(line, maxOnPage)) },
+    blockedBy: related.slice(0, maxRelatedLocks).map((other) => lockView(other, maxInRow, leases)),
     circles: cycles.filter(({ links }) => links.some((link) => isSame(link.thing, resource))),
   };
 }

@@ -3,7 +3,7 @@ import type { Holder } from '../../../core/session/holder.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import type { NamespaceCache } from '../cache/namespace-cache.js';
 import { decodeEntries } from './decode-entries.js';
-import type { WaitQueue } from './wait-queues.js';
+import type { DecodedWaitQueue } from './wait-queues.js';
 import { holderOf } from './tickets.js';
 
 interface SessionLease {
@@ -30,7 +30,7 @@ export class Sessions {
   }
 
   /** Returns the wait queue with each ticket's lease replaced by the lease of its session. */
-  attribute(line: WaitQueue): WaitQueue {
+  attribute(line: DecodedWaitQueue): DecodedWaitQueue {
     if (this.#extended.size === 0) return line;
     const toSession = (ticket: KeyValue): KeyValue => {
       const lease = this.#extended.get(ticket.lease);

@@ -1,45 +1,48 @@
 import { decodeName } from '../../../base/keys.js';
 import type { Runtime } from '../../../base/runtime.js';
-import { lineAt, type LineKind, lineKinds } from '../../../core/wait-queue/kinds.js';
+import { waitQueueAt, type LineKind, waitQueueKinds } from '../../../core/wait-queue/kinds.js';
 import { limitIn } from '../../../core/wait-queue/rules.js';
 import { contentOf } from '../../../core/wait-queue/ticket-value.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import type { Entry, NamespaceCache } from '../cache/namespace-cache.js';
-import type { LineView, ResourceId, TicketView } from '../views.js';
+import type { LockView, ResourceId, TicketView } from '../views.js';
 import { ticketView, weightOf } from './tickets.js';
 
 /** The wait queue of a lock or an election, divided into holders and waiters. */
-export interface WaitQueue extends ResourceId {
+export interface DecodedWaitQueue extends ResourceId {
   readonly kind: LineKind;
   readonly holders: readonly KeyValue[];
   readonly waiters: readonly KeyValue[];
   readonly limit: number | undefined;
 }
 
-const kinds = Object.keys(lineKinds) as readonly LineKind[];
+const kinds = Object.keys(waitQueueKinds) as readonly LineKind[];
 
-const decoded = new WeakMap<Entry, WaitQueue>();
+const decoded = new WeakMap<Entry, DecodedWaitQueue>();
 
 /** Returns the locks and elections of a namespace that have a holder or a waiter. */
-export function linesIn(cache: NamespaceCache): readonly WaitQueue[] {
-  return [...decodeLines(cache)];
+export function linesIn(cache: NamespaceCache): readonly DecodedWaitQueue[] {
+  return [...decodeWaitQueues(cache)];
 }
 
 /**
  * Decodes all wait queues and their tickets ahead of use, and yields to the event loop in between. Otherwise the
  * first snapshot and the first search would each decode thousands of them in one block.
  */
-export async function predecodeLines(cache: NamespaceCache, runtime: Runtime): Promise<void> {
-  for (const { holders, waiters } of decodeLines(cache)) {
+export async function predecodeWaitQueues(cache: NamespaceCache, runtime: Runtime): Promise<void> {
+  for (const { holders, waiters } of decodeWaitQueues(cache)) {
     for (const ticket of [...holders, ...waiters]) contentOf(ticket);
     const turn = runtime.untilLoopTurns?.();
     if (turn) await turn;
   }
 }
 
-function* decodeLines({ name: namespace, folders }: NamespaceCache): Generator<WaitQueue, void, undefined> {
+function* decodeWaitQueues({
+  name: namespace,
+  folders,
+}: NamespaceCache): Generator<DecodedWaitQueue, void, undefined> {
   for (const kind of kinds) {
-    const { folder } = lineKinds[kind] as { readonly folder: 'lock' | 'rw' | 'semaphore' | 'election' };
+    const { folder } = waitQueueKinds[kind] as { readonly folder: 'lock' | 'rw' | 'semaphore' | 'election' };
     for (const [name, entry] of folders[folder]) {
       let line = decoded.get(entry);
       if (!line) decoded.set(entry, (line = divide(namespace, kind, name, entry)));
@@ -48,9 +51,9 @@ function* decodeLines({ name: namespace, folders }: NamespaceCache): Generator<W
   }
 }
 
-function divide(namespace: string, kind: LineKind, name: string, { kvs }: Entry): WaitQueue {
-  const { folder, divide: byRule } = lineKinds[kind];
-  const line = lineAt(kind, { prefix: `${namespace}/${folder}/${name}/`, title: name });
+function divide(namespace: string, kind: LineKind, name: string, { kvs }: Entry): DecodedWaitQueue {
+  const { folder, divide: byRule } = waitQueueKinds[kind];
+  const line = waitQueueAt(kind, { prefix: `${namespace}/${folder}/${name}/`, title: name });
   const state = line.stateOf(0n, [...kvs.values()]);
   const limit = kind === 'semaphore' ? limitIn(state.settings) : undefined;
   return { namespace, kind, name: decodeName(name), limit, ...byRule(state) };
@@ -60,11 +63,11 @@ function divide(namespace: string, kind: LineKind, name: string, { kvs }: Entry)
  * @param maxTickets the number of holders, and of waiters, to show
  * @param leases sessions of which one ticket is shown regardless of its position
  */
-export function lineView(
-  { holders, waiters, limit, ...resource }: WaitQueue,
+export function lockView(
+  { holders, waiters, limit, ...resource }: DecodedWaitQueue,
   maxTickets: number,
   leases: readonly bigint[] = [],
-): LineView {
+): LockView {
   const show = (tickets: readonly KeyValue[]): readonly TicketView[] => {
     const missing = new Set(leases);
     return tickets

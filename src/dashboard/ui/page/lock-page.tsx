@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { counted, numberText } from '../../../base/format.js';
-import type { LineView, TicketView, View } from '../../overview/views.js';
+import type { LockView, TicketView, View } from '../../overview/views.js';
 import type { Target } from '../action.js';
 import { Age } from './age.js';
 import { blockingChain, WaitChain, WaitCycles, hasLease } from './wait-chain.js';
@@ -51,7 +51,7 @@ export function LockPage({
 }
 
 /** Summarizes the holders and waiters in a sentence. */
-function Lead({ line }: { readonly line: LineView }): JSX.Element {
+function Lead({ line }: { readonly line: LockView }): JSX.Element {
   const { holders, holderCount, waiters, waiterCount, limit, used = holderCount } = line;
   const [first] = holders;
   const label = line.kind === 'election' ? 'Led by' : 'Held by';
@@ -79,7 +79,7 @@ function Lead({ line }: { readonly line: LineView }): JSX.Element {
   );
 }
 
-function RequestRelease({ line }: { readonly line: LineView }): JSX.Element | null {
+function RequestRelease({ line }: { readonly line: LockView }): JSX.Element | null {
   const [first] = line.holders;
   if (first === undefined) return null;
   const recipients =
@@ -112,11 +112,11 @@ function RequestRelease({ line }: { readonly line: LineView }): JSX.Element | nu
   );
 }
 
-function targetOf({ namespace, kind, name }: LineView): Target {
+function targetOf({ namespace, kind, name }: LockView): Target {
   return { namespace, kind, name };
 }
 
-function holderColumns(line: LineView, others: readonly LineView[]): Column<TicketView>[] {
+function holderColumns(line: LockView, others: readonly LockView[]): Column<TicketView>[] {
   return [
     { title: 'Process', cell: ({ holder }) => <HolderName holder={holder} /> },
     { title: 'Held for', cell: (ticket) => <HeldFor ticket={ticket} /> },
@@ -127,7 +127,7 @@ function holderColumns(line: LineView, others: readonly LineView[]): Column<Tick
   ];
 }
 
-function waiterColumns(line: LineView, others: readonly LineView[]): Column<TicketView>[] {
+function waiterColumns(line: LockView, others: readonly LockView[]): Column<TicketView>[] {
   return [
     { title: 'Process', cell: ({ holder }) => <HolderName holder={holder} /> },
     { title: 'Wait time', cell: ({ since }) => since && <Age since={since} /> },
@@ -136,7 +136,7 @@ function waiterColumns(line: LineView, others: readonly LineView[]): Column<Tick
   ];
 }
 
-function kindColumns({ kind }: LineView): Column<TicketView>[] {
+function kindColumns({ kind }: LockView): Column<TicketView>[] {
   if (kind === 'rwLock') return [{ title: 'Mode', cell: ({ mode }) => mode }];
   if (kind === 'semaphore') return [{ title: 'Permits', isNumber: true, cell: ({ permits }) => permits }];
   if (kind === 'election')
@@ -145,7 +145,7 @@ function kindColumns({ kind }: LineView): Column<TicketView>[] {
 }
 
 /** Shows the other locks that the ticket's session holds or waits for. */
-function otherLocks({ lease }: TicketView, others: readonly LineView[]): JSX.Element | undefined {
+function otherLocks({ lease }: TicketView, others: readonly LockView[]): JSX.Element | undefined {
   const held = others.filter(({ holders }) => hasLease(holders, lease));
   const wanted = others.filter(({ waiters }) => hasLease(waiters, lease));
   if (held.length + wanted.length === 0) return undefined;
@@ -174,7 +174,7 @@ function ForceRelease({
   line,
   ticket,
 }: {
-  readonly line: LineView;
+  readonly line: LockView;
   readonly ticket: TicketView;
 }): JSX.Element {
   const { key, fencingToken } = ticket;

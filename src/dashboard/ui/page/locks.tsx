@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { counted, numberText } from '../../../base/format.js';
-import type { LineView, TicketView } from '../../overview/views.js';
+import type { LockView, TicketView } from '../../overview/views.js';
 import { Age } from './age.js';
 import { HolderName, kindLabels, ResourceLink } from './names.js';
 import { whyColumn } from './problems.js';
@@ -10,7 +10,7 @@ import { type Column, Table } from './table.js';
 /** The maximum number of dots that illustrate the number of waiters. */
 const maxDots = 8;
 
-export function LockTable({ locks }: { readonly locks: readonly LineView[] }): JSX.Element {
+export function LockTable({ locks }: { readonly locks: readonly LockView[] }): JSX.Element {
   return (
     <Table
       label="Locks"
@@ -21,7 +21,7 @@ export function LockTable({ locks }: { readonly locks: readonly LineView[] }): J
   );
 }
 
-export function ElectionTable({ elections }: { readonly elections: readonly LineView[] }): JSX.Element {
+export function ElectionTable({ elections }: { readonly elections: readonly LockView[] }): JSX.Element {
   return (
     <Table
       label="Elections"
@@ -33,9 +33,9 @@ export function ElectionTable({ elections }: { readonly elections: readonly Line
 }
 
 function columns(
-  rows: readonly LineView[],
+  rows: readonly LockView[],
   [name, holder, waiters]: readonly [string, string, string],
-): Column<LineView>[] {
+): Column<LockView>[] {
   return [
     {
       title: name,
@@ -73,7 +73,7 @@ export function HeldFor({ ticket }: { readonly ticket: TicketView | undefined })
 function HeldBy({
   line: { holders, holderCount, limit, used = holderCount },
 }: {
-  readonly line: LineView;
+  readonly line: LockView;
 }): JSX.Element {
   const [first] = holders;
   if (first === undefined) return <span class="muted">none</span>;
@@ -94,7 +94,7 @@ export function permitsText(used: number, limit: number): string {
 export function Waiters({
   of: { waiters, waiterCount },
 }: {
-  readonly of: Pick<LineView, 'waiters' | 'waiterCount'>;
+  readonly of: Pick<LockView, 'waiters' | 'waiterCount'>;
 }): JSX.Element {
   const [first] = waiters;
   return (

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { plural } from '../../../base/format.js';
-import type { WaitCycle, LineView, ResourceId } from '../../overview/views.js';
+import type { WaitCycle, LockView, ResourceId } from '../../overview/views.js';
 import type { Holder } from '../../../core/session/holder.js';
 import { HolderName, ResourceLink } from './names.js';
 
@@ -69,13 +69,13 @@ export function WaitCycles({ cycles }: { readonly cycles: readonly WaitCycle[] }
 }
 
 /** Returns the chain from a lock to the lock for which its holder waits, and so on. */
-export function blockingChain(line: LineView, others: readonly LineView[]): Link[] {
+export function blockingChain(line: LockView, others: readonly LockView[]): Link[] {
   const links: Link[] = [];
-  const seen = new Set<LineView>();
-  for (let current: LineView | undefined = line; current !== undefined && !seen.has(current);) {
+  const seen = new Set<LockView>();
+  for (let current: LockView | undefined = line; current !== undefined && !seen.has(current);) {
     seen.add(current);
-    const holds: LineView = current;
-    const next: readonly [LineView, LineView['holders'][number]] | undefined = firstWait(holds, others);
+    const holds: LockView = current;
+    const next: readonly [LockView, LockView['holders'][number]] | undefined = firstWait(holds, others);
     const holder = next?.[1] ?? holds.holders[0];
     if (holder === undefined) break;
     links.push({ holder: holder.holder, lease: holder.lease, holds, waitsFor: next?.[0] });
@@ -85,9 +85,9 @@ export function blockingChain(line: LineView, others: readonly LineView[]): Link
 }
 
 function firstWait(
-  line: LineView,
-  others: readonly LineView[],
-): readonly [LineView, LineView['holders'][number]] | undefined {
+  line: LockView,
+  others: readonly LockView[],
+): readonly [LockView, LockView['holders'][number]] | undefined {
   for (const holder of line.holders) {
     const wanted = holder.lease && others.find((other) => hasLease(other.waiters, holder.lease));
     if (wanted) return [wanted, holder];
@@ -95,6 +95,6 @@ function firstWait(
   return undefined;
 }
 
-export function hasLease(tickets: LineView['holders'], lease: string | undefined): boolean {
+export function hasLease(tickets: LockView['holders'], lease: string | undefined): boolean {
   return lease !== undefined && tickets.some((ticket) => ticket.lease === lease);
 }

@@ -46,7 +46,7 @@ export class BatchBuffer<T> {
     this.#receive = receive;
     this.#supervisor = supervisor;
     this.#onChange = onChange;
-    this.expected = new ExpectedJobs(context.connection.runtime, onChange);
+    this.expected = new ExpectedJobs(context.client.runtime, onChange);
     this.#pauses = new PauseWatch(context, () => this.#releasePaused());
     // The consumer is shared, so it runs in the async context of whichever call started it.
     this.#onError = AsyncResource.bind((error: unknown) => supervisor.reportWhileWaiting(error));
@@ -78,7 +78,7 @@ export class BatchBuffer<T> {
    * spent, so nothing may be awaited before the handler starts.
    */
   take(count: number): Delivery<T>[] {
-    const now = this.#context.connection.runtime.wallNow();
+    const now = this.#context.client.runtime.wallNow();
     const batch: Delivery<T>[] = [];
     this.expected.batchStarted();
     for (const job of this.#jobs.splice(0, count)) {
@@ -120,7 +120,7 @@ export class BatchBuffer<T> {
   #keep(job: Job<T>): void {
     this.#pauses.cover(job.delivery);
     if (this.#pauses.affects(job.delivery)) this.#release(job);
-    else this.#jobs.push({ ...job, arrivedAt: this.#context.connection.runtime.now() });
+    else this.#jobs.push({ ...job, arrivedAt: this.#context.client.runtime.now() });
   }
 
   #releasePaused(): void {
@@ -133,10 +133,10 @@ export class BatchBuffer<T> {
 
   /** Claims a job. After an error, backs off and returns undefined. */
   async #claim(): Promise<Job<T> | undefined> {
-    const { connection } = this.#context;
+    const { client } = this.#context;
     const supervisor = this.#supervisor;
     const { signal } = this.#unneeded;
-    const token = supervisor.tokens && new StartToken(connection, supervisor.tokens);
+    const token = supervisor.tokens && new StartToken(client, supervisor.tokens);
     const slot = {
       token,
       onError: this.#onError,
@@ -157,10 +157,10 @@ export class BatchBuffer<T> {
       // One error can reject all pending receives, and counts only once.
       if (error !== this.#lastError) {
         this.#lastError = error;
-        this.#delayMs = backoffMs(connection.runtime, this.#failures++, restartBackoff);
+        this.#delayMs = backoffMs(client.runtime, this.#failures++, restartBackoff);
         supervisor.stopOrReport(error);
       }
-      await sleep(connection.runtime, this.#delayMs, { signal }).catch(() => {});
+      await sleep(client.runtime, this.#delayMs, { signal }).catch(() => {});
       return undefined;
     }
   }

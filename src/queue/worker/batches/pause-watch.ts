@@ -19,7 +19,7 @@ export class PauseWatch {
   /** Watches from the claim of this job, unless the watch is already running. */
   cover({ fencingToken: claimedAt }: Delivery): void {
     if (this.#watch) return;
-    const { connection, layout } = this.#context;
+    const { client, layout } = this.#context;
     const listener: WatchListener = {
       created: () => {},
       events: (revision) => {
@@ -32,7 +32,7 @@ export class PauseWatch {
       },
     };
     const options = { startRevision: claimedAt + 1n, exclude: ['delete'] } as const;
-    this.#watch = connection.store.listen(layout.paused, options, listener);
+    this.#watch = client.store.listen(layout.paused, options, listener);
   }
 
   /** Checks whether a covered job must go back to the queue. That is also the case if the watch has failed. */

@@ -60,7 +60,7 @@ export async function runBatch<T>(deliveries: readonly Delivery<T>[], run: Batch
   };
   const grace = { signal: unwanted, graceMs: supervisor.drainTimeoutMs };
   const running = inOwnContext(call);
-  const failure = await raceWithGrace(context.connection.runtime, running, grace).catch((error: unknown) => ({
+  const failure = await raceWithGrace(context.client.runtime, running, grace).catch((error: unknown) => ({
     error,
   }));
   if (unwanted.aborted) detachCallback(running);

@@ -120,7 +120,7 @@ class BatchWorker<T> {
 
   /** Runs batches until the worker stops and their jobs are settled. Never rejects. */
   async run(): Promise<void> {
-    const { runtime } = this.#context.connection;
+    const { runtime } = this.#context.client;
     const { signal } = this.#supervisor.stop;
     whenAborted(signal, () => this.#wake());
     while (!signal.aborted) {
@@ -138,7 +138,7 @@ class BatchWorker<T> {
   #advance(): number {
     const { maxBatchSize, waitMs, freeFillMs } = this.#settings;
     const buffer = this.#buffer;
-    const now = this.#context.connection.runtime.now();
+    const now = this.#context.client.runtime.now();
     if (this.#free === 0) {
       if (this.#handlerMs < lingerMs && now < this.#startedAt + lingerMs)
         return this.#startedAt + lingerMs - now;
@@ -162,27 +162,27 @@ class BatchWorker<T> {
   }
 
   #start(deliveries: readonly Delivery<T>[]): void {
-    const { connection } = this.#context;
+    const { client } = this.#context;
     this.#free--;
-    const startedAt = (this.#startedAt = connection.runtime.now());
+    const startedAt = (this.#startedAt = client.runtime.now());
     // The next claim is requested in the turn that settles this batch, so that one request does both.
     const onHandled = (): void => {
       this.#free++;
-      this.#handlerMs = connection.runtime.now() - startedAt;
+      this.#handlerMs = client.runtime.now() - startedAt;
       this.#buffer.expected.batchHandled(deliveries);
       this.#wake();
     };
     const { handler } = this.#settings;
     const run = { context: this.#context, supervisor: this.#supervisor, handler, onHandled };
     // One callback covers all jobs, so that `close` does not wait for any of them if the handler calls it.
-    const batch = connection.runCallback(() => runBatch(deliveries, run), this.#supervisor.title);
+    const batch = client.runCallback(() => runBatch(deliveries, run), this.#supervisor.title);
     this.#batches.add(batch);
     void batch.then(() => this.#batches.delete(batch));
   }
 
   /** Lets all jobs of a claim arrive before deciding whether a batch is due. */
   #wakeAfterThisTurn(): void {
-    const { runtime } = this.#context.connection;
+    const { runtime } = this.#context.client;
     if (this.#isWakeScheduled) return;
     this.#isWakeScheduled = true;
     const wake = (): void => {

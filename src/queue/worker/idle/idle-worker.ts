@@ -1,11 +1,11 @@
 import { whenAborted } from '../../../base/when-aborted.js';
-import { Line } from '../../../core/wait-queue/wait-queue.js';
-import { leaveLine } from '../../../core/wait-queue/remove-ticket.js';
+import { WaitQueue } from '../../../core/wait-queue/wait-queue.js';
+import { leaveWaitQueue } from '../../../core/wait-queue/remove-ticket.js';
 import { noOlderTicket } from '../../../core/wait-queue/rules.js';
-import { takeTicket } from '../../../core/wait-queue/create-ticket.js';
+import { createTicket } from '../../../core/wait-queue/create-ticket.js';
 import type { TicketSpec } from '../../../core/wait-queue/ticket-spec.js';
 import type { Ticket } from '../../../core/wait-queue/ticket.js';
-import { withRoom } from '../../../core/session/lease-pool.js';
+import { withLeaseCapacity } from '../../../core/session/lease-pool.js';
 import type { Session } from '../../../core/session/session.js';
 import { compare, remove } from '../../../store/model/operations.js';
 import type { Move } from '../../model/batch.js';
@@ -23,19 +23,19 @@ export class IdleWorker {
 
   constructor(context: QueueContext, search: Search, maxRunning: number) {
     const { workers, waiting, title } = context.layout;
-    const line = new Line({ prefix: workers, ticketPrefix: waiting, title, reusesNames: true });
-    this.#context = { ...context, search, line };
+    const waitQueue = new WaitQueue({ prefix: workers, ticketPrefix: waiting, title, reusesNames: true });
+    this.#context = { ...context, search, waitQueue };
     this.#spec = workerTicketSpec(context, noOlderTicket, maxRunning, { backup: true });
   }
 
   /** Joins the back of the wait queue, unless the process has a position. */
   async join(session: Session, signal: AbortSignal): Promise<Ticket> {
     if (this.#ticket?.session.signal.aborted) this.leave();
-    const { connection, line } = this.#context;
-    const title = `worker of ${line.title}`;
-    const request = { lines: [line], title, spec: this.#spec, views: connection.idleViews };
-    return (this.#ticket ??= await withRoom(session, { keys: 1, signal }, (owner) =>
-      takeTicket({ ...request, reads: 'predecessor', session: owner }, { signal }),
+    const { client, waitQueue } = this.#context;
+    const title = `worker of ${waitQueue.title}`;
+    const request = { waitQueues: [waitQueue], title, spec: this.#spec, views: client.idleViews };
+    return (this.#ticket ??= await withLeaseCapacity(session, { keys: 1, signal }, (owner) =>
+      createTicket({ ...request, reads: 'predecessor', session: owner }, { signal }),
     ));
   }
 
@@ -79,7 +79,7 @@ export class IdleWorker {
 
   /** Leaves the wait queue without a job, in the background. */
   leave(): void {
-    this.#ticket?.session.runInBackground(leaveLine(this.#ticket));
+    this.#ticket?.session.runInBackground(leaveWaitQueue(this.#ticket));
     this.#ticket = undefined;
   }
 }

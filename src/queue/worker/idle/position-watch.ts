@@ -40,7 +40,7 @@ export class PositionWatch implements Resyncable {
     this.#ticket = ticket;
     this.#listener = listener;
     this.#watchKey(ticket.key);
-    this.#link = context.connection.idleViews.resync.add(this);
+    this.#link = context.client.idleViews.resync.add(this);
   }
 
   /** Replaces the other keys with those that were read at `revision`, while the worker was asleep. */
@@ -65,7 +65,7 @@ export class PositionWatch implements Resyncable {
   /** Keeps an existing watch as it is. Claims only save a backup its check, and double the events. */
   watchJobs({ withClaims }: { readonly withClaims: boolean }): void {
     const { changed, ended } = this.#listener;
-    this.#jobs ??= this.#context.connection.store.listen(
+    this.#jobs ??= this.#context.client.store.listen(
       prefix(this.#context.layout.ready.prefix),
       { exclude: withClaims ? [] : ['delete'] },
       {
@@ -84,7 +84,7 @@ export class PositionWatch implements Resyncable {
   close(): void {
     this.unwatchJobs();
     for (const watch of this.#watches.values()) watch.cancel();
-    this.#context.connection.idleViews.resync.remove(this.#link);
+    this.#context.client.idleViews.resync.remove(this.#link);
   }
 
   /** Also probes for jobs, because etcd may drop events, and all workers that watch the jobs may be stalled. */
@@ -108,14 +108,14 @@ export class PositionWatch implements Resyncable {
     };
     const events = (revision: bigint): void => this.#keyChanged(key, revision);
     const { ended } = this.#listener;
-    this.#watches.set(key, this.#context.connection.store.listen(key, {}, { created, events, ended }));
+    this.#watches.set(key, this.#context.client.store.listen(key, {}, { created, events, ended }));
   }
 
   #checkGap(): void {
     const starts = [...this.#starts.values()];
     if (starts.length !== this.#known.keys.size || starts.every((at) => at <= this.#known.revision)) return;
     const { reads, onResult } = this.#keysRead();
-    this.#context.connection.idleViews.reads
+    this.#context.client.idleViews.reads
       .read(reads)
       .then(({ revision, results }) => onResult(revision, results), this.#listener.ended);
   }

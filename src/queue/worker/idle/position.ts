@@ -1,5 +1,5 @@
 import { UnavailableError } from '../../../base/errors.js';
-import type { Line } from '../../../core/wait-queue/wait-queue.js';
+import type { WaitQueue } from '../../../core/wait-queue/wait-queue.js';
 import type { Ticket } from '../../../core/wait-queue/ticket.js';
 import { get } from '../../../store/model/operations.js';
 import type { KeyValue } from '../../../store/model/results.js';
@@ -14,7 +14,7 @@ export const maxSharedJobs = 256;
 
 export interface IdleContext extends QueueContext {
   readonly search: Search;
-  readonly line: Line;
+  readonly waitQueue: WaitQueue;
 }
 
 /** An idle worker's surroundings in the wait queue, and the first ready jobs, at one revision. */
@@ -47,11 +47,11 @@ export function isAsleep(ticket: KeyValue): boolean {
 
 /** @throws SessionLostError; ConflictError if another client removed the ticket */
 export async function readPosition(
-  { layout, line, search }: IdleContext,
+  { layout, waitQueue, search }: IdleContext,
   ticket: Ticket,
   signal: AbortSignal,
 ): Promise<Position> {
-  const reads = [get(layout.paused), ...line.findsAround(ticket.createRevision, maxNeighbors)];
+  const reads = [get(layout.paused), ...waitQueue.neighborQueries(ticket.createRevision, maxNeighbors)];
   const { revision, jobs, others } = await search.first(maxSharedJobs, signal, reads);
   // Some etcd versions serve stale reads (3.4.20 to 3.4.41).
   if (revision < ticket.createRevision)

@@ -88,7 +88,7 @@ export class TurnWait {
   }
 
   async #read(signal: AbortSignal): Promise<Position> {
-    const { runtime } = this.#context.connection;
+    const { runtime } = this.#context.client;
     this.#changes.length = 0;
     const sentAt = runtime.now();
     const position = await readPosition(this.#context, this.#ticket, signal);
@@ -150,7 +150,7 @@ export class TurnWait {
   #checkLater(earlier: StallCheck['earlier']): void {
     if (this.#check?.earlier) return;
     this.#cancelCheck();
-    const timer = this.#context.connection.runtime.setTimer(this.#stallMs, () => {
+    const timer = this.#context.client.runtime.setTimer(this.#stallMs, () => {
       check.isDue = true;
       this.#notify();
     });

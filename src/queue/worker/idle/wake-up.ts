@@ -10,7 +10,7 @@ const rewritesPerRequest = 100;
  * Wakes a successor of the first worker for each `count` jobs that its claim leaves. The last of these workers
  * needs no wake-up, because it becomes first. A failure is ignored, because then they all do, one by one.
  */
-export function wakeSuccessors({ connection }: QueueContext, position: Position, count: number): void {
+export function wakeSuccessors({ client }: QueueContext, position: Position, count: number): void {
   if (position.isWoken || position.predecessor) return;
   const { jobs, claiming, successors } = position;
   const left = jobs.slice(count + claiming.length, (maxNeighbors + 2) * count);
@@ -22,17 +22,14 @@ export function wakeSuccessors({ connection }: QueueContext, position: Position,
       ? [advance(ticket, ticketVersions.woken, compare.modRevision(job.key, '=', job.modRevision))]
       : [];
   });
-  if (then.length > 0) connection.store.commitAlone({ then }).catch(() => {});
+  if (then.length > 0) client.store.commitAlone({ then }).catch(() => {});
 }
 
 /**
  * Wakes the workers that were idle at `revision`, and marks them as stalled. Those that respond leave, and no
  * job is left for the others.
  */
-export async function wakeAll(
-  { connection: { store }, layout }: QueueContext,
-  revision: bigint,
-): Promise<void> {
+export async function wakeAll({ client: { store }, layout }: QueueContext, revision: bigint): Promise<void> {
   const { kvs } = await store.get(prefix(layout.waiting), { keysOnly: true, maxCreateRevision: revision });
   // A transaction can write a key only once.
   for (const version of [ticketVersions.woken, ticketVersions.stalled]) {

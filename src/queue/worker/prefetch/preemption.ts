@@ -31,7 +31,7 @@ export class Preemption {
     if (priority >= this.#priority) return;
     this.#cancelWatches();
     this.#priority = priority;
-    const { connection, layout } = this.#context;
+    const { client, layout } = this.#context;
     const options = { startRevision: oldest.fencingToken + 1n, exclude: ['delete'] } as const;
     const listener: WatchListener = {
       created: () => {},
@@ -43,7 +43,7 @@ export class Preemption {
     };
     const lanes = layout.ready.above(priority);
     const targets = lanes ? [layout.paused, lanes] : [layout.paused];
-    this.#watches = targets.map((target) => connection.store.listen(target, options, listener));
+    this.#watches = targets.map((target) => client.store.listen(target, options, listener));
   }
 
   /** Checks whether a covered job must go back to the queue. That is also the case if a watch has failed. */

@@ -90,7 +90,7 @@ export class Prefetcher<T> {
 
   /** Checks the clock as well, because handlers that block the event loop delay the timer and the watches. */
   #mayStart({ delivery, deadline }: Prefetched<T>): boolean {
-    const { runtime } = this.#context.connection;
+    const { runtime } = this.#context.client;
     const { expiresAt = Infinity } = delivery.job.body;
     return runtime.now() < deadline && runtime.wallNow() <= expiresAt && delivery.isHeld();
   }
@@ -161,7 +161,7 @@ export class Prefetcher<T> {
 
   /** Sets the timer unless it is running. It is not moved for each job; `#onTimer` sets it again instead. */
   #setTimer(delayMs: number): void {
-    this.#timer ??= this.#context.connection.runtime.setTimer(delayMs, () => this.#onTimer());
+    this.#timer ??= this.#context.client.runtime.setTimer(delayMs, () => this.#onTimer());
   }
 
   #onTimer(): void {
@@ -174,6 +174,6 @@ export class Prefetcher<T> {
   }
 
   #now(): number {
-    return this.#context.connection.runtime.now();
+    return this.#context.client.runtime.now();
   }
 }

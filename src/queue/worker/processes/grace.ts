@@ -11,11 +11,11 @@ const afterDrainMs = 3_000;
 
 /** Decides when the process of a handler that ignores its `signal` is killed. */
 export class Grace {
-  readonly #connection: ClientContext;
+  readonly #client: ClientContext;
   readonly #options: DrainOptions;
 
-  constructor(connection: ClientContext, options: DrainOptions) {
-    this.#connection = connection;
+  constructor(client: ClientContext, options: DrainOptions) {
+    this.#client = client;
     this.#options = options;
   }
 
@@ -24,7 +24,7 @@ export class Grace {
    * own `drainTimeoutMs`, which only aborts their `signal`.
    */
   get isExtended(): boolean {
-    return this.#options.drain !== false && this.#connection.isShutdown(this.#connection.stopping.reason);
+    return this.#options.drain !== false && this.#client.isShutdown(this.#client.stopping.reason);
   }
 
   /**
@@ -33,14 +33,14 @@ export class Grace {
    * @returns a function to call when the handler has finished
    */
   enforce(signal: AbortSignal, kill: () => void): () => void {
-    const connection = this.#connection;
+    const client = this.#client;
     const { drainTimeoutMs: graceMs = defaultDrainTimeoutMs } = this.#options;
     const timers: Timer[] = [];
-    const killAfter = (delayMs: number): void => void timers.push(connection.runtime.setTimer(delayMs, kill));
+    const killAfter = (delayMs: number): void => void timers.push(client.runtime.setTimer(delayMs, kill));
     const forgetSignal = whenAborted(signal, () => {
-      if (!this.isExtended || !connection.isShutdown(signal.reason)) killAfter(graceMs);
+      if (!this.isExtended || !client.isShutdown(signal.reason)) killAfter(graceMs);
     });
-    const forgetDrain = whenAborted(connection.drained, () => killAfter(Math.min(graceMs, afterDrainMs)));
+    const forgetDrain = whenAborted(client.drained, () => killAfter(Math.min(graceMs, afterDrainMs)));
     return () => {
       forgetSignal();
       forgetDrain();

@@ -31,8 +31,8 @@ export async function workInProcesses<T>(
   checkExecArgv(execArgv, title);
   if (maxJobs !== Infinity) checkIntegerRange(maxJobs, `${title}: maxJobsPerProcess`);
 
-  const { runtime } = context.connection;
-  const grace = new Grace(context.connection, options);
+  const { runtime } = context.client;
+  const grace = new Grace(context.client, options);
   const pool = new Pool({ runtime, queue: context.layout.title, url: module.href, execArgv, maxJobs });
   /** The processes assigned to jobs whose handlers have not started yet. */
   const reserved = new Map<Delivery, HandlerProcess>();
@@ -81,7 +81,7 @@ export async function workInProcesses<T>(
       return await running;
     } finally {
       endGrace();
-      if (!options.signal?.aborted && !context.connection.stopping.aborted) unsettled.delete(delivery);
+      if (!options.signal?.aborted && !context.client.stopping.aborted) unsettled.delete(delivery);
       pool.release(child);
     }
   };
@@ -91,7 +91,7 @@ export async function workInProcesses<T>(
   } finally {
     const interrupted = [...unsettled.keys()];
     if (grace.isExtended)
-      await raceSignal(Promise.allSettled(unsettled.values()), context.connection.closed).catch(() => {});
+      await raceSignal(Promise.allSettled(unsettled.values()), context.client.closed).catch(() => {});
     await pool.close();
     const released = Promise.allSettled(interrupted.map((each) => each.release()));
     await settledWithin(runtime, released, releaseTimeoutMs);

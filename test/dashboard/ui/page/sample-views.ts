@@ -2,7 +2,7 @@ import type {
   GateView,
   GroupView,
   JobView,
-  LineView,
+  LockView,
   Page,
   Problem,
   QueueView,
@@ -39,7 +39,7 @@ export function lock(
   name: string,
   holders: readonly TicketView[],
   waiters: readonly TicketView[] = [],
-): LineView {
+): LockView {
   return {
     namespace: 'shop',
     kind: 'mutex',

@@ -1,5 +1,5 @@
 import type { BarrierEntry, WaitOptions } from '../../../../src/index.js';
-import { Primitives } from '../../../../src/client/primitives.js';
+import { contextOf } from '../client-context.js';
 import { checkCallers } from '../../history/invariants/callers.js';
 import { patience } from '../patience.js';
 import type { Workload } from '../workload.js';
@@ -54,7 +54,7 @@ function partyIdOf(app: Application): string {
 async function enterAndLeave(app: Application, wait: WaitOptions): Promise<void> {
   const barrier = app.conclave.doubleBarrier(name, { parties });
   const callback = ({ key }: BarrierEntry): Promise<void> => {
-    const session = Primitives.connectionOf(app.conclave).openSession;
+    const session = contextOf(app.conclave).openSession;
     app.note('callback', { key, isOverdue: !session || !key.includes(session.leaseId.toString(16)) });
     return work(app, undefined, { depth: 0, isInCallback: true });
   };

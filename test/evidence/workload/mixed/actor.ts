@@ -1,7 +1,7 @@
-import type { Runtime } from '../../../../src/base/runtime.js';
 import { type Conclave, isConclaveError, type Queue } from '../../../../src/index.js';
 import type { Payload, PayloadOptions } from '../../history/jobs/payload.js';
 import type { Facts } from '../../history/record.js';
+import { contextOf } from '../client-context.js';
 import type { Library } from '../library.js';
 import type { Desk } from '../workload.js';
 
@@ -17,11 +17,6 @@ export interface ActorOptions {
   readonly isCareless: boolean;
   /** @default the queue of the mixed workload */
   readonly queue?: Queue;
-}
-
-/** Private state of the client, which has its clock. */
-interface Insight {
-  readonly connection: { readonly runtime: Runtime };
 }
 
 const queues = new WeakMap<Conclave, Queue>();
@@ -58,7 +53,7 @@ export class Actor {
   }
 
   wallNow(): number {
-    return (this.desk.conclave as unknown as Insight).connection.runtime.wallNow();
+    return contextOf(this.desk.conclave).runtime.wallNow();
   }
 
   /** Returns a new value with random options. */
