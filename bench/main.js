@@ -1,9 +1,4 @@
-// `npm run bench` compares Conclave's locks with other libraries, `npm run bench -- production` does so on a
-// cluster with TLS and a role, `npm run bench -- coordination` compares its elections and barriers, and
-// `npm run bench -- queue` its job queues. `npm run bench -- transport` measures the cost of a request,
-// `npm run bench -- fleet` how queues, permits, tokens and counters scale with the number of processes,
-// `npm run bench -- failover` the delay when an etcd member fails, `npm run bench -- dashboard` the cost of
-// the dashboard, and `npm run bench -- startup` the time to load the package.
+// `npm run bench`. README.md describes the benchmarks and their options.
 import { existsSync } from 'node:fs';
 import { main as compare } from './comparison/main.js';
 

@@ -8,7 +8,7 @@ import { writePage } from './comparison/page.js';
 import { machine, table } from './comparison/report.js';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
-const release = '5411ad2';
+const release = { commit: '5411ad2', title: 'Conclave 0.1 build 3' };
 const evaluate = (code) => ['--input-type=module', '--eval', code];
 const programs = {
   "`import 'conclave'`": evaluate("import 'conclave'"),
@@ -20,7 +20,7 @@ export function main(args) {
   const { values } = parseArgs({ args, options: { tiny: flag, full: flag, write: flag } });
   if (values.write && (!values.full || values.tiny)) throw new Error('--write needs --full');
   const rounds = values.tiny ? 1 : values.full ? 11 : 5;
-  const released = unpackRelease(root, release);
+  const released = unpackRelease(root, release.commit);
   const rows = Object.entries(programs).map(([title, program]) => {
     const measureRound = () => [timeMs(root, evaluate('')), timeMs(root, program), timeMs(released, program)];
     measureRound(); // fills the page cache
@@ -31,7 +31,7 @@ export function main(args) {
   });
   const parts = {
     'startup machine': machine([]),
-    'startup times': table([['Program', 'Conclave', `Release ${release}`, 'Ratio'], ...rows]),
+    'startup times': table([['Program', 'Conclave', release.title, 'Ratio'], ...rows]),
   };
   console.log(Object.values(parts).join('\n\n'));
   if (values.write) writePage(parts);

@@ -1,4 +1,4 @@
-// Compares the cost of a request over Conclave's HTTP/2 transport with grpc-js, which release 493d73e uses,
+// Compares the cost of a request over Conclave's HTTP/2 transport with grpc-js, which 0.1 build 1 uses,
 // and prints the medians. Each transport runs in its own process. They alternate on one etcd, so that
 // background load affects them equally.
 import { execFileSync, fork } from 'node:child_process';

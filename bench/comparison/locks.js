@@ -12,5 +12,5 @@ export const locks = {
   sizes,
   scenarios,
   extremes,
-  plot: 'performance.svg',
+  plot: 'locks.svg',
 };

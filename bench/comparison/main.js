@@ -13,17 +13,17 @@ import { compare } from './rounds.js';
  * A benchmark suite.
  *
  * @typedef {object} Subject
- * @property {string} marks the prefix of the suite's markers in the manual
+ * @property {string} marks the prefix of the suite's markers in results.md
  * @property {Record<string, import('./field.js').Peer>} peers
  * @property {typeof import('./servers.js').servers} [servers] starts the servers, if they are not the usual
  *   single processes
  * @property {new (command: string[], server: import('./server.js').Server) => import('./side.js').Side} Side
  * @property {Record<'tiny' | 'short' | 'full', { rounds: number }>} sizes workload sizes for tests, quick
- *   runs and the manual
+ *   runs and results.md
  * @property {(size: object) => import('./scenarios.js').Scenario[]} scenarios
  * @property {(size: object) => import('./extremes.js').Extreme[]} extremes
  * @property {string} [baseline] the peer to which the report relates Conclave's times
- * @property {string} [plot] the file name of the throughput chart in the manual
+ * @property {string} [plot] the file name of the throughput chart
  */
 
 /** @param {string[]} args @param {Subject} subject */
@@ -73,11 +73,11 @@ function choose(args, { peers, sizes, scenarios, extremes }) {
   const { values } = parseArgs({
     args,
     options: {
-      full: { type: 'boolean', default: false }, // The size used in the manual.
+      full: { type: 'boolean', default: false }, // The size used in results.md.
       tiny: { type: 'boolean', default: false }, // For testing the benchmark itself.
       only: { type: 'string' }, // Comma-separated names of scenarios.
       peers: { type: 'string', default: Object.keys(peers).join(',') },
-      write: { type: 'boolean', default: false }, // Writes the results to the manual.
+      write: { type: 'boolean', default: false }, // Writes the results to results.md.
     },
   });
   const { full, tiny, write } = values;

@@ -1,10 +1,9 @@
-// Updates the performance page of the manual. The text between each pair of markers is generated; do not edit
-// it by hand.
+// Updates results.md, in which the text between each pair of markers is generated.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
-const folder = new URL('../../docs/reference/', import.meta.url);
-const page = fileURLToPath(new URL('performance.md', folder));
+const folder = new URL('../', import.meta.url);
+const page = fileURLToPath(new URL('results.md', folder));
 
 /** @param {string} text @param {Record<string, string>} parts the generated text, by marker name */
 export function fillIn(text, parts) {
@@ -12,7 +11,7 @@ export function fillIn(text, parts) {
     const [start, end] = [`<!-- measured: ${name} -->\n`, `\n<!-- end -->`];
     const from = before.indexOf(start);
     const to = before.indexOf(end, from);
-    if (from < 0 || to < 0) throw new Error(`performance.md has no markers for ${name}`);
+    if (from < 0 || to < 0) throw new Error(`results.md has no markers for ${name}`);
     return `${before.slice(0, from + start.length)}\n${part}\n${before.slice(to)}`;
   }, text);
 }

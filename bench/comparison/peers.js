@@ -13,7 +13,7 @@ export const peers = {
     command: () => [process.execPath, worker, 'conclave'],
   },
   eed2243: {
-    title: 'Conclave eed2243',
+    title: 'Conclave 0.1 build 2',
     server: 'etcd',
     command() {
       unpack('eed2243');

@@ -1,4 +1,5 @@
-// Formats the results as Markdown, with one part per marker on the performance page.
+// Formats the results as Markdown, with one part per marker in results.md.
+import { readFileSync } from 'node:fs';
 import { cpus, release } from 'node:os';
 import { inShort } from './median.js';
 
@@ -108,6 +109,7 @@ export function table([heading, ...rows]) {
 }
 
 export function machine(versions) {
+  const { version } = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8'));
   const programs = [`Node ${process.version}`, ...versions];
-  return `${cpus().length} cores (${cpus()[0].model}), Linux ${release()}, ${programs.join(', ')}`;
+  return `Conclave ${version}, ${cpus().length} cores (${cpus()[0].model}), Linux ${release()}, ${programs.join(', ')}`;
 }

@@ -1,6 +1,6 @@
 // The lock scenarios and Conclave's goals for them. Each `task` is run by bench/peers/worker.js.
 
-/** Workload sizes: `tiny` for testing the benchmark, `short` for a quick run, and `full` for the manual. */
+/** Workload sizes: `tiny` for testing the benchmark, `short` for a quick run, and `full` for results.md. */
 export const sizes = {
   tiny: { rounds: 1, processes: 2, forMs: 100, tasks: 20, uses: 160, waiters: 30, idleMs: 100 },
   short: { rounds: 5, processes: 8, forMs: 300, tasks: 300, uses: 12_000, waiters: 1_000, idleMs: 3_000 },

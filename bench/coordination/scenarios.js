@@ -13,7 +13,7 @@ const full = {
   barrierRounds: 3,
 };
 
-/** Workload sizes: `tiny` for testing the benchmark, `short` for a quick run, and `full` for the manual. */
+/** Workload sizes: `tiny` for testing the benchmark, `short` for a quick run, and `full` for results.md. */
 export const sizes = {
   tiny: {
     rounds: 1,

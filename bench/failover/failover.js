@@ -16,7 +16,7 @@ const worker = fileURLToPath(new URL('worker.js', import.meta.url));
 const peers = {
   conclave: { title: 'Conclave', command: () => [process.execPath, worker, 'conclave'] },
   eed2243: {
-    title: 'Conclave eed2243',
+    title: 'Conclave 0.1 build 2',
     command() {
       unpack('eed2243');
       return [process.execPath, worker, 'eed2243'];

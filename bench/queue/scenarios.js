@@ -1,6 +1,6 @@
 // The queue scenarios and Conclave's goals for them. Each `task` is run by bench/queue/worker.js.
 
-/** Workload sizes: `tiny` for testing the benchmark, `short` for a quick run, and `full` for the manual. */
+/** Workload sizes: `tiny` for testing the benchmark, `short` for a quick run, and `full` for results.md. */
 export const sizes = {
   tiny: { rounds: 1, forMs: 100, leadInMs: 0, warmUpMs: 0, processes: 2, few: 20, backlog: 200 },
   short: { rounds: 3, forMs: 400, leadInMs: 100, warmUpMs: 3_000, processes: 4, few: 100, backlog: 100_000 },

@@ -19,8 +19,8 @@ it('the benchmark runs every queue scenario with all available peers', { timeout
   expect(said).toMatch(/^\| Memory of .+ \| [\d.]+ MB and [\d.]+ MB of heap/m);
 
   const [heading = ''] = /^\| Operations per second .*$/m.exec(said) ?? [];
-  const variants = ['Conclave, prefetch', 'Conclave, batch handler', 'Conclave eed2243'];
+  const variants = ['Conclave, prefetch', 'Conclave, batch handler', 'Conclave 0.1 build 2'];
   for (const peer of [...variants, 'BullMQ', 'pg-boss', 'graphile-worker'])
     expect(heading).toContain(`| ${peer} |`);
-  expect(said, 'a fault of the released version').not.toMatch(/^\| Conclave eed2243 \|/m);
+  expect(said, 'a fault of the released version').not.toMatch(/^\| Conclave 0\.1 build 2 \|/m);
 });

@@ -18,7 +18,7 @@ export function allDocuments(): Document[] {
   const top = readdirSync(root).filter((name) => name.endsWith('.md'));
   return [
     ...top.sort().map((file) => document(file, root)),
-    ...['deploy', 'docs', 'examples', 'test'].flatMap((below) => documentsBelow(below, root)),
+    ...['bench', 'deploy', 'docs', 'examples', 'test'].flatMap((below) => documentsBelow(below, root)),
   ];
 }
 

@@ -1,4 +1,4 @@
-// The adapter for release eed2243 of Conclave.
+// The adapter for Conclave 0.1 build 2.
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { unpack } from '../../comparison/cache.js';
