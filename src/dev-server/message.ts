@@ -25,7 +25,7 @@ export interface Field<T, S = T> {
 type Fields = Readonly<Record<string, Field<unknown>>>;
 
 /** A decoded message, in which every field is present. */
-export type Values<F extends Fields> = {
+export type Decoded<F extends Fields> = {
   readonly [Name in keyof F]: F[Name] extends Field<infer T, never> ? T : never;
 };
 
@@ -34,7 +34,7 @@ export type Encodable<F extends Fields> = {
   readonly [Name in keyof F]?: F[Name] extends { toJson(value: infer T): unknown } ? T | undefined : never;
 };
 
-export type ValuesOf<M> = M extends Message<infer F> ? Values<F> : never;
+export type ValuesOf<M> = M extends Message<infer F> ? Decoded<F> : never;
 export type EncodableOf<M> = M extends Message<infer F> ? Encodable<F> : never;
 
 const writer = new Writer();
@@ -60,11 +60,11 @@ export class Message<F extends Fields = Fields> {
   }
 
   /** @throws MalformedMessage */
-  read(message: Uint8Array): Values<F> {
+  read(message: Uint8Array): Decoded<F> {
     return this.readFields(new Reader(message));
   }
 
-  readFields(from: Reader): Values<F> {
+  readFields(from: Reader): Decoded<F> {
     const values: Record<string, unknown> = {};
     for (let number = from.field(); number !== 0; number = from.field()) {
       const [name, field] = this.#byNumber.get(number) ?? [];
@@ -97,7 +97,7 @@ export class Message<F extends Fields = Fields> {
   }
 
   /** @throws MalformedMessage */
-  fromJson(json: unknown): Values<F> {
+  fromJson(json: unknown): Decoded<F> {
     if (typeof json !== 'object' || json === null || Array.isArray(json))
       throw new MalformedMessage(`expected an object, got ${JSON.stringify(json)}`);
     const values: Record<string, unknown> = {};
@@ -109,9 +109,9 @@ export class Message<F extends Fields = Fields> {
     return this.#withDefaults(values);
   }
 
-  #withDefaults(values: Record<string, unknown>): Values<F> {
+  #withDefaults(values: Record<string, unknown>): Decoded<F> {
     for (const [name, { zero }] of this.#fromLast) values[name] ??= zero;
-    return values as Values<F>;
+    return values as Decoded<F>;
   }
 }
 
@@ -218,7 +218,7 @@ export function enumField<const EnumName extends string>(
 export function nested<F extends Fields>(
   number: number,
   message: () => Message<F>,
-): Field<Values<F> | undefined, Encodable<F> | undefined> {
+): Field<Decoded<F> | undefined, Encodable<F> | undefined> {
   return {
     number,
     zero: undefined,

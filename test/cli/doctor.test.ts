@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 
 import { evaluateEndpoints, evaluateMembers, evaluateSpace } from '../../src/cli/commands/doctor/cluster.js';
-import type { Finding, ReachableMember } from '../../src/cli/commands/doctor/finding.js';
+import type { CheckResult, ReachableMember } from '../../src/cli/commands/doctor/finding.js';
 import { evaluateDelays, evaluateHistory, evaluateTtl } from '../../src/cli/commands/doctor/store.js';
 import { checkTransactions } from '../../src/cli/commands/doctor/transactions.js';
 import { evaluateVersion, evaluateVersions } from '../../src/cli/commands/doctor/versions.js';
@@ -39,8 +39,8 @@ function members(count: number, more: Partial<ClusterMember> = {}): ClusterMembe
   }));
 }
 
-const verdicts = (findings: readonly Finding[]): string[] => findings.map(({ verdict }) => verdict);
-const texts = (findings: readonly Finding[]): string =>
+const verdicts = (findings: readonly CheckResult[]): string[] => findings.map(({ verdict }) => verdict);
+const texts = (findings: readonly CheckResult[]): string =>
   findings.map(({ text, advice = '' }) => `${text}; ${advice}`).join('\n');
 
 describe('versions', () => {

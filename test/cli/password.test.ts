@@ -1,8 +1,8 @@
 import { PassThrough } from 'node:stream';
 import { expect, it } from 'vitest';
-import { readHidden, type Terminal } from '../../src/cli/io/password.js';
+import { readHidden, type TerminalInput } from '../../src/cli/io/password.js';
 
-class FakeTerminal extends PassThrough implements Terminal {
+class FakeTerminal extends PassThrough implements TerminalInput {
   readonly modes: boolean[] = [];
   shown = '';
 

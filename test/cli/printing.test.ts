@@ -1,5 +1,5 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import { ageOf, describeHolder, escapeControls, printTable } from '../../src/cli/io/printing.js';
+import { ageOf, formatHolder, escapeControls, printTable } from '../../src/cli/io/printing.js';
 
 afterEach(() => {
   vi.restoreAllMocks();
@@ -7,9 +7,9 @@ afterEach(() => {
 
 it('shows a holder by name, and adds its host and pid if the name differs from them', () => {
   const holder = { name: 'h:7', host: 'h', pid: 7, ns: 'n' };
-  expect(describeHolder(holder)).toBe('h:7');
-  expect(describeHolder({ ...holder, name: 'nightly' })).toBe('nightly (h:7)');
-  expect(describeHolder(undefined)).toMatch(/^[a-z][a-z ]+$/);
+  expect(formatHolder(holder)).toBe('h:7');
+  expect(formatHolder({ ...holder, name: 'nightly' })).toBe('nightly (h:7)');
+  expect(formatHolder(undefined)).toMatch(/^[a-z][a-z ]+$/);
 });
 
 it.each([

@@ -2,7 +2,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { queueRetry } from '../../src/cli/commands/queue/dead.js';
 import { queuePush } from '../../src/cli/commands/queue/push.js';
 import { queueWork } from '../../src/cli/commands/queue/work.js';
-import { progressBar, StatusLine, type Terminal } from '../../src/cli/io/status-line.js';
+import { progressBar, StatusLine, type TerminalOutput } from '../../src/cli/io/status-line.js';
 import { mentioning } from '../support/mentioning.js';
 import { refusalOf } from './refusal.js';
 
@@ -71,7 +71,7 @@ it('queue work runs one command at a time by default', async () => {
 });
 
 describe('a status line', () => {
-  function terminal(isTTY: boolean, columns = 80): Terminal & { text: string } {
+  function terminal(isTTY: boolean, columns = 80): TerminalOutput & { text: string } {
     return {
       ...{ isTTY, columns, text: '' },
       write(text: string): void {

@@ -14,14 +14,14 @@ type Values = Readonly<Record<Setting, string | undefined>>;
 /** Returns the option or variable that supplied a setting, for error messages. */
 type SourceOf = (name: Setting) => string;
 
-export interface Login {
+export interface LoginArguments {
   readonly options: Pick<ConnectOptions, 'username' | 'password' | 'tls'>;
   /** Explains why the password is empty, if it is. That is no error by itself, because etcd may accept it. */
   readonly whyEmpty?: string;
 }
 
 /** Reads the credentials and certificates. @throws Failure or TypeError that names the file at fault */
-export async function loginOf(values: Values, sourceOf: SourceOf): Promise<Login> {
+export async function loginOf(values: Values, sourceOf: SourceOf): Promise<LoginArguments> {
   const { username, 'password-file': file } = values;
   if (file !== undefined && username === undefined)
     throw usageError(`${sourceOf('password-file')} requires --username`);
@@ -31,7 +31,7 @@ export async function loginOf(values: Values, sourceOf: SourceOf): Promise<Login
     if (variable) warn('CONCLAVE_PASSWORD is ignored without --username or CONCLAVE_USERNAME');
     return { options: tls };
   }
-  const withPassword = (password: string, whyEmpty: string): Login => ({
+  const withPassword = (password: string, whyEmpty: string): LoginArguments => ({
     options: { ...tls, username, password },
     ...(password === '' && { whyEmpty }),
   });

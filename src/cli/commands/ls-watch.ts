@@ -4,7 +4,7 @@ import { type Conclave, isConclaveError, type ListEntry, type ListOptions } from
 import type { Context } from '../command.js';
 import { oneLine } from '../failure.js';
 import { wordFor } from './kinds.js';
-import { describeHolder, jsonOf, warn } from '../io/printing.js';
+import { formatHolder, jsonOf, warn } from '../io/printing.js';
 import { Screen } from '../io/screen.js';
 
 /**
@@ -108,7 +108,7 @@ function fingerprint({ holders, waiters }: ListEntry): string {
 }
 
 function lineOf({ kind, name, holders, waiters }: ListEntry): string {
-  const who = holders.map(({ holder }) => describeHolder(holder)).join(', ');
+  const who = holders.map(({ holder }) => formatHolder(holder)).join(', ');
   const waiting =
     waiters.length === 0 ? '' : `, ${waiters.length} ${plural(waiters.length, 'waits', 'wait')}`;
   return `${wordFor(kind)} ${name}: ${who === '' ? 'free' : `held by ${who}`}${waiting}`;

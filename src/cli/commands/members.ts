@@ -1,7 +1,7 @@
 import type { Group, GroupChange, Member, ShardState } from '../../index.js';
 import { type Command, command, type Context } from '../command.js';
 import { parseCount } from '../args/option-values.js';
-import { describeHolder, printTable } from '../io/printing.js';
+import { formatHolder, printTable } from '../io/printing.js';
 
 export const members: Command = command({
   name: 'members',
@@ -45,7 +45,7 @@ async function printMembers(
     return;
   }
   const rows = list.members.map(({ id, value, holder, since = '', fencingToken }) => {
-    return [id, value, describeHolder(holder), since, String(fencingToken)];
+    return [id, value, formatHolder(holder), since, String(fencingToken)];
   });
   const others = unreadable.map(({ id, error, fencingToken }) => {
     return [id, `(${error})`, '', '', String(fencingToken)];
@@ -82,5 +82,5 @@ async function printShards(group: Group, count: number, { isJson, print }: Conte
 function shardCells({ shard, assignedTo = '', owner }: ShardState): readonly string[] {
   if (!owner) return [String(shard), assignedTo, '', '', ''];
   const { holder, since = '', fencingToken } = owner;
-  return [String(shard), assignedTo, describeHolder(holder), since, String(fencingToken)];
+  return [String(shard), assignedTo, formatHolder(holder), since, String(fencingToken)];
 }

@@ -4,7 +4,7 @@ import { exitStatus, Failure, usageError } from '../failure.js';
 import { kindOption, kindsInUse, wordFor } from './kinds.js';
 import { defined, pathOption } from '../args/option.js';
 import { parseInt64, parseTimeout } from '../args/option-values.js';
-import { describeHolder, printLine, wording } from '../io/printing.js';
+import { formatHolder, printLine, wording } from '../io/printing.js';
 
 export const release: Command = command({
   name: 'release',
@@ -79,7 +79,7 @@ the notification arrives, so the system that it writes to should check the fenci
     if (asked.length === 0 && typeof place === 'string')
       await reportEmpty(`${JSON.stringify(place)} is not held`);
     if (held.length === 0) return;
-    const who = held.map(({ holder }) => describeHolder(holder)).join(', ');
+    const who = held.map(({ holder }) => formatHolder(holder)).join(', ');
     throw new Failure(exitStatus.notAcquired, `still held by ${who}. Use --force to force-release it`);
   },
 });
@@ -140,5 +140,5 @@ function rethrowUnsupported(error: unknown): never {
 }
 
 function describe({ holder, fencingToken, key }: TicketInfo): string {
-  return `${describeHolder(holder)}, token ${fencingToken}, ${key}`;
+  return `${formatHolder(holder)}, token ${fencingToken}, ${key}`;
 }

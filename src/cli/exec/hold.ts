@@ -4,7 +4,7 @@ import type { Context } from '../command.js';
 import { exitStatus, Failure, oneLine } from '../failure.js';
 import type { OptionValues, ValueOption } from '../args/option.js';
 import { parseDuration, unexpected } from '../args/option-values.js';
-import { describeHolder } from '../io/printing.js';
+import { formatHolder } from '../io/printing.js';
 import { onReleaseRequest } from './release-request.js';
 
 /** The options of every command that runs a child command under a hold. */
@@ -144,7 +144,7 @@ async function describeHolders({ name, holders, isDelayed }: Resource): Promise<
     return `${JSON.stringify(name)} is in its lock delay, because the previous holder did not release it`;
   const [first, ...others] = await holders();
   // The holder may have released the resource in the meantime.
-  const who = first ? ` by ${describeHolder(first.holder)}${first.since ? ` since ${first.since}` : ''}` : '';
+  const who = first ? ` by ${formatHolder(first.holder)}${first.since ? ` since ${first.since}` : ''}` : '';
   const more = others.length > 0 ? ` and ${others.length} more` : '';
   return `${JSON.stringify(name)} is held${who}${more}`;
 }

@@ -3,7 +3,7 @@ import { ReadStream } from 'node:tty';
 import { exitStatus, Failure } from '../failure.js';
 
 /** The terminal features that the password prompt needs. */
-export interface Terminal extends NodeJS.ReadableStream {
+export interface TerminalInput extends NodeJS.ReadableStream {
   setRawMode(isRaw: boolean): unknown;
   destroy(): unknown;
 }
@@ -25,7 +25,7 @@ export async function promptForPassword(prompt: string): Promise<string> {
   return readHidden(terminal, prompt, (text) => process.stderr.write(text));
 }
 
-function openTerminal(): Terminal | undefined {
+function openTerminal(): TerminalInput | undefined {
   try {
     return new ReadStream(openSync('/dev/tty', 'r'));
   } catch {
@@ -35,7 +35,7 @@ function openTerminal(): Terminal | undefined {
 
 /** Reads a line in raw mode, and always restores the terminal. @throws Failure on Ctrl-C or Ctrl-D */
 export async function readHidden(
-  terminal: Terminal,
+  terminal: TerminalInput,
   prompt: string,
   write: (text: string) => void,
 ): Promise<string> {

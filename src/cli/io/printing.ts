@@ -58,15 +58,7 @@ export const optionalColumns: readonly string[] = ['MODE', 'PERMITS', 'VALUE', '
 export function ticketCells(ticket: TicketInfo | Candidate): readonly string[] {
   const { holder, since = '', fencingToken, mode = '', permits = '' } = ticket;
   const { value = '', priority = '' } = 'value' in ticket ? ticket : {};
-  return [
-    describeHolder(holder),
-    since,
-    String(fencingToken),
-    mode,
-    String(permits),
-    value,
-    String(priority),
-  ];
+  return [formatHolder(holder), since, String(fencingToken), mode, String(permits), value, String(priority)];
 }
 
 /** Formats the time since an ISO timestamp, such as `3 m 12 s`. */
@@ -86,7 +78,7 @@ export function ageCells({ since, heldSince }: TicketInfo): readonly string[] {
   return heldSince === undefined ? ['', ageOf(since)] : [ageOf(heldSince), ''];
 }
 
-export function describeHolder(holder: Holder | undefined): string {
+export function formatHolder(holder: Holder | undefined): string {
   if (!holder) return 'another program';
   const process = `${holder.host}:${holder.pid}`;
   return holder.name === process ? process : `${holder.name} (${process})`;

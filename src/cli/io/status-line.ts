@@ -1,5 +1,5 @@
 /** A stream that may be a terminal. */
-export interface Terminal {
+export interface TerminalOutput {
   readonly isTTY?: boolean;
   readonly columns?: number;
   write(text: string): unknown;
@@ -12,10 +12,10 @@ export interface Terminal {
  * Other output overwrites the line, starting at the first column.
  */
 export class StatusLine implements Disposable {
-  readonly #terminal: Terminal;
+  readonly #terminal: TerminalOutput;
   #shown = '';
 
-  constructor(terminal: Terminal = process.stderr) {
+  constructor(terminal: TerminalOutput = process.stderr) {
     this.#terminal = terminal;
   }
 

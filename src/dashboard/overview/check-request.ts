@@ -29,7 +29,7 @@ const states: readonly QueueRequest['state'][] = [
 ];
 
 /** Validates a request, which may be arbitrary JSON. @throws TypeError, RangeError */
-export function checkRequest(request: ViewRequest): void {
+export function checkViewRequest(request: ViewRequest): void {
   const fields = (request as Readonly<Record<string, unknown>> | null) ?? {};
   const { view } = fields;
   if (typeof view !== 'string' || !Object.hasOwn(shapes, view))

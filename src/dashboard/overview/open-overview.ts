@@ -4,7 +4,7 @@ import type { Timer } from '../../base/runtime.js';
 import { checkOptions, raceSignal } from '../../base/wait.js';
 import type { Conclave } from '../../client/conclave.js';
 import { Cache } from './cache/cache.js';
-import { checkRequest } from './check-request.js';
+import { checkViewRequest } from './check-request.js';
 import type { OpenOverview, Overview, OverviewOptions } from './overview.js';
 import { viewOf } from './pages/pages.js';
 import { QueuePages } from './pages/queue-pages.js';
@@ -38,12 +38,12 @@ class StoreOverview implements Overview {
   }
 
   async read(request: ViewRequest): Promise<View> {
-    checkRequest(request);
+    checkViewRequest(request);
     return this.#sharedView(await this.#useCache().snapshot(), request);
   }
 
   async *watch(request: ViewRequest, signal: AbortSignal): AsyncGenerator<View, void, undefined> {
-    checkRequest(request);
+    checkViewRequest(request);
     if (signal.aborted) return;
     const cache = this.#useCache();
     const isStopped = (): boolean => signal.aborted || this.#closing.signal.aborted;

@@ -19,7 +19,7 @@ export function compareIds(a: ResourceId, b: ResourceId): number {
   );
 }
 
-export function isSame(a: ResourceId, b: ResourceId): boolean {
+export function isSameResource(a: ResourceId, b: ResourceId): boolean {
   return a.name === b.name && a.kind === b.kind && a.namespace === b.namespace;
 }
 

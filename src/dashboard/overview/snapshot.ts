@@ -5,7 +5,7 @@ import { diagnose, type FullDiagnosis, type Resources } from './diagnosis/diagno
 import { checkEtcd, type Unread, unreadFinding } from './diagnosis/etcd.js';
 import { problemOf, type RootCause } from './diagnosis/root-causes.js';
 import type { FirstSeen } from './first-seen.js';
-import type { QueueState } from './queues/queue-state.js';
+import type { PolledQueue } from './queues/queue-state.js';
 import { compareIds } from './resource-id.js';
 import { barriersIn } from './resources/barriers.js';
 import { gatesIn, groupsIn } from './resources/groups.js';
@@ -21,7 +21,7 @@ const reservedForEtcd = 10;
 
 export interface NamespaceState {
   readonly cache: NamespaceCache;
-  readonly queues: readonly QueueState[];
+  readonly queues: readonly PolledQueue[];
 }
 
 /** The contents of the cache at one moment. */
@@ -46,16 +46,16 @@ export function snapshotOf(state: CacheState): Snapshot {
   const { revision, store, namespaces, unread, firstSeen } = state;
   const parts = namespaces.map(({ cache, queues }) => {
     const sessions = new Sessions(cache);
-    const lines = linesIn(cache).map((line) => sessions.attribute(line));
+    const waitQueues = linesIn(cache).map((waitQueue) => sessions.attribute(waitQueue));
     return {
-      ...{ name: cache.name, sessions, lines, queues, groups: groupsIn(cache), gates: gatesIn(cache) },
+      ...{ name: cache.name, sessions, waitQueues, queues, groups: groupsIn(cache), gates: gatesIn(cache) },
       ...{ barriers: barriersIn(cache), rateLimiters: rateLimitersIn(cache) },
     };
   });
   const all = <Row extends ResourceId>(rowsOf: (part: Resources) => readonly Row[]): readonly Row[] =>
     parts.flatMap(rowsOf).sort(compareIds);
   const resources: Resources = {
-    lines: all(({ lines }) => lines),
+    waitQueues: all(({ waitQueues }) => waitQueues),
     queues: all(({ queues }) => queues),
     groups: all(({ groups }) => groups),
     gates: all(({ gates }) => gates),

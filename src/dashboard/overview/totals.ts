@@ -7,14 +7,14 @@ import { sinceOf } from './resources/tickets.js';
 import type { CauseCount, LockCounts, NamespaceView, Problem } from './views.js';
 
 export function namespaceView(name: string, resources: Resources, sessions: number): NamespaceView {
-  const { lines, queues, groups, gates, barriers, rateLimiters } = resources;
-  const elections = lines.filter(({ kind }) => kind === 'election').length;
+  const { waitQueues, queues, groups, gates, barriers, rateLimiters } = resources;
+  const elections = waitQueues.filter(({ kind }) => kind === 'election').length;
   return {
-    ...{ name, sessions, elections, locks: lines.length - elections },
-    lines: lockCounts(lines),
+    ...{ name, sessions, elections, locks: waitQueues.length - elections },
+    lines: lockCounts(waitQueues),
     orphanShards: sum(groups, ({ orphanShards = [] }) => orphanShards.length),
     closedGates: gates.length,
-    waiters: sum(lines, ({ kind, waiters }) => (kind === 'election' ? 0 : waiters.length)),
+    waiters: sum(waitQueues, ({ kind, waiters }) => (kind === 'election' ? 0 : waiters.length)),
     queues: queues.length,
     jobs: sum(queues, ({ jobs }) => sum(Object.values(jobs), (count) => count) - jobs.dead),
     dead: sum(queues, ({ jobs }) => jobs.dead),
@@ -24,9 +24,9 @@ export function namespaceView(name: string, resources: Resources, sessions: numb
   };
 }
 
-function lockCounts(lines: readonly DecodedWaitQueue[]): readonly LockCounts[] {
+function lockCounts(waitQueues: readonly DecodedWaitQueue[]): readonly LockCounts[] {
   const kinds = new Map<LineKind, { holders: number; waiters: number; oldest: number }>();
-  for (const { kind, holders, waiters } of lines) {
+  for (const { kind, holders, waiters } of waitQueues) {
     const counts = kinds.get(kind) ?? { holders: 0, waiters: 0, oldest: Infinity };
     kinds.set(kind, counts);
     counts.holders += holders.length;

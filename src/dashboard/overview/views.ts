@@ -5,10 +5,10 @@ import type { Holder } from '../../core/session/holder.js';
 // the clock of the process that wrote them. Revisions and fencing tokens are strings of decimal digits. The
 // field names are public, including `thing`, `circles` and `isAnswering`.
 
-export type BarrierKind = 'cyclicBarrier' | 'doubleBarrier' | 'latch';
+export type BarrierViewKind = 'cyclicBarrier' | 'doubleBarrier' | 'latch';
 
 /** The kind of resource that a row or a problem refers to. */
-export type ResourceKind = LineKind | BarrierKind | 'queue' | 'group' | 'gate' | 'rateLimiter';
+export type ResourceKind = LineKind | BarrierViewKind | 'queue' | 'group' | 'gate' | 'rateLimiter';
 
 /** Identifies the resource that a row or a problem refers to. */
 export interface ResourceId {
@@ -21,7 +21,7 @@ export interface ResourceId {
 export type ProcessId = Pick<Holder, 'name' | 'host' | 'pid'>;
 
 /** The kinds of problem. They are also the values of the `cause` label of the metrics. */
-export type Cause =
+export type ProblemCause =
   | 'deadlock'
   | 'lock-wait'
   | 'missing-parties'
@@ -44,7 +44,7 @@ export type Cause =
 
 /** One observation that needs attention. */
 export interface Symptom {
-  readonly cause: Cause;
+  readonly cause: ProblemCause;
   /** Absent if it concerns etcd. */
   readonly about?: ResourceId;
   /** A label of a few words that does not repeat the name in `about`, such as "No worker". */
@@ -112,7 +112,7 @@ export interface LockView extends ResourceId {
 /** The states that `QueueView.jobs` counts. */
 export type CountedState = 'ready' | 'grouped' | 'delayed' | 'held' | 'running' | 'dead';
 /** The states whose jobs can be listed. */
-export type ListedState = CountedState | 'completed';
+export type JobTab = CountedState | 'completed';
 
 export interface QueueView extends ResourceId {
   readonly kind: 'queue';
@@ -135,7 +135,7 @@ export interface QueueView extends ResourceId {
   /** The most urgent of its problems. */
   readonly problem?: Problem;
   /** The distinct causes of all its problems. Present only in lists. */
-  readonly causes?: readonly Cause[];
+  readonly causes?: readonly ProblemCause[];
 }
 
 export interface RateView {
@@ -158,7 +158,7 @@ export interface WorkerView {
 
 export interface JobView {
   readonly id: string;
-  readonly state: ListedState | 'cancelled';
+  readonly state: JobTab | 'cancelled';
   /** The value as JSON, truncated to about 2,000 characters. Empty for a completed or canceled job. */
   readonly value: string;
   readonly priority: number;
@@ -271,7 +271,7 @@ export interface GateView extends ResourceId {
 
 /** A barrier that has parties, or a latch. */
 export interface BarrierView extends ResourceId {
-  readonly kind: BarrierKind;
+  readonly kind: BarrierViewKind;
   /**
    * `arriving`: it is waiting for parties. `inside`: all parties have entered a double barrier. `leaving`: some
    * of them are waiting for the others to leave. `open`: a latch has all its arrivals.
@@ -400,7 +400,7 @@ export interface NamespaceView {
 /** The number of problems with one cause and severity in one namespace, which is absent for etcd. */
 export interface CauseCount {
   readonly namespace?: string;
-  readonly cause: Cause;
+  readonly cause: ProblemCause;
   readonly severity: Problem['severity'];
   readonly count: number;
 }
@@ -454,7 +454,7 @@ export interface QueueRequest {
   readonly view: 'queue';
   readonly thing: ResourceId;
   /** `auto` selects the state that explains the queue's problem, or else the first that has jobs. @default 'ready' */
-  readonly state?: ListedState | 'auto';
+  readonly state?: JobTab | 'auto';
   readonly after?: string;
   /**
    * Lists dead letters by time instead of by id, unless there are more than 20,000 or they are not
@@ -503,7 +503,7 @@ export type View = { readonly summary: Summary } & (
       /** The first 100. */
       readonly workers: readonly WorkerView[];
       /** The state of `jobs`. */
-      readonly state: ListedState;
+      readonly state: JobTab;
       readonly jobs: Page<JobView>;
       /** Set if `jobs` has no rows because they could not be read. */
       readonly isUnread?: true;

@@ -12,13 +12,15 @@ import { errorResponse } from './responses.js';
  */
 const flushTimeoutMs = 1_000;
 
-export type Handler = (request: Request) => Promise<Response>;
+export type FetchHandler = (request: Request) => Promise<Response>;
 
 /** A request with the fields of Express, which strips the mount path from `url` and may parse the body. */
 type Incoming = IncomingMessage & { readonly originalUrl?: string; readonly body?: unknown };
 
 /** Adapts a Fetch API handler to `node:http`. */
-export function nodeListener(handle: Handler): (incoming: IncomingMessage, outgoing: ServerResponse) => void {
+export function nodeListener(
+  handle: FetchHandler,
+): (incoming: IncomingMessage, outgoing: ServerResponse) => void {
   const respond = async (incoming: Incoming): Promise<Response> => handle(requestOf(incoming));
   return (incoming, outgoing) => {
     respond(incoming)

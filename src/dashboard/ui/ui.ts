@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { checkOptions } from '../../base/wait.js';
 import type { Conclave } from '../../index.js';
-import { checkRequest } from '../overview/check-request.js';
+import { checkViewRequest } from '../overview/check-request.js';
 import { openOverview } from '../overview/open-overview.js';
 import type { Overview } from '../overview/overview.js';
 import type { View, ViewRequest } from '../overview/views.js';
@@ -158,7 +158,7 @@ class Routes implements Ui {
       new URL(request.url).searchParams.get('request') ?? '',
       'request',
     ) as ViewRequest;
-    checkRequest(viewRequest);
+    checkViewRequest(viewRequest);
     if ('thing' in viewRequest) this.#checkEnabled(viewRequest.thing.namespace);
     const { store, stopping } = this.#conclave;
     if (stopping.aborted) throw shuttingDown();

@@ -14,7 +14,7 @@ import { ConflictError } from '../../base/errors.js';
 import type { Engine } from '../../transport/memory/engine.js';
 import type { JournalEntry } from '../../transport/memory/journal.js';
 import { TransportError } from '../../store/transport.js';
-import { toText } from './entry-text.js';
+import { toEntryText } from './entry-text.js';
 import { toLine, type WrittenLines } from './lines.js';
 import type { FileHeader } from './read-data.js';
 import { syncFolder } from './sync-folder.js';
@@ -100,7 +100,7 @@ export class DataFile {
     const [entries = []] = inLines(this.#entries);
     try {
       if (this.#size === 0) await this.#append(this.#header);
-      await this.#append(entries.map(toText));
+      await this.#append(entries.map(toEntryText));
     } catch (error) {
       this.#setFull(error instanceof Error && 'code' in error && error.code === 'ENOSPC');
       throw writeError(this.#path, error);
@@ -159,7 +159,7 @@ export class DataFile {
     const file = openSync(path, 'w', statSync(this.#path).mode);
     try {
       for (const value of [this.#header, ...inLines(entries)]) {
-        const line = toLine(Array.isArray(value) ? value.map(toText) : value, checksum);
+        const line = toLine(Array.isArray(value) ? value.map(toEntryText) : value, checksum);
         writeAt(file, size, line.bytes);
         size += line.bytes.length;
         checksum = line.checksum;

@@ -21,7 +21,7 @@ export type EntryText =
   | { readonly base: number; readonly compacted: number }
   | { readonly pair: PairText };
 
-export function toText(entry: JournalEntry): EntryText {
+export function toEntryText(entry: JournalEntry): EntryText {
   switch (entry.kind) {
     case 'revision':
       return { revision: entry.changes.map(changeToText) };
@@ -40,7 +40,7 @@ export function toText(entry: JournalEntry): EntryText {
   }
 }
 
-export function fromText(text: EntryText): JournalEntry {
+export function fromEntryText(text: EntryText): JournalEntry {
   if ('revision' in text) return { kind: 'revision', changes: text.revision.map(changeFromText) };
   if ('compaction' in text) return { kind: 'compaction', revision: BigInt(text.compaction) };
   if ('term' in text) return { kind: 'term', raftTerm: BigInt(text.term) };

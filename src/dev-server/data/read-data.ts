@@ -1,6 +1,6 @@
 import { ConflictError } from '../../base/errors.js';
 import type { JournalEntry } from '../../transport/memory/journal.js';
-import { type EntryText, fromText } from './entry-text.js';
+import { type EntryText, fromEntryText } from './entry-text.js';
 import { readLines, type WrittenLines } from './lines.js';
 
 /** The file header, which is stored in the first line. */
@@ -30,5 +30,5 @@ export function readData(content: Buffer, path: string): DataFileContents {
     throw new ConflictError(`${path} was written by a newer version of conclave. Open it with that version`);
   const written = readLines(content, path);
   const [header, ...lines] = written.values as [FileHeader | undefined, ...EntryText[][]];
-  return { ...written, header, past: lines.flat().map(fromText) };
+  return { ...written, header, past: lines.flat().map(fromEntryText) };
 }

@@ -7,7 +7,7 @@ import { TransportError } from '../../store/transport.js';
 import { bytes, int64, Message, nested, type ValuesOf } from '../message.js';
 import { type RpcCaller, type Rpc, stream, unary } from '../rpc.js';
 import { header, HeaderResponse, keyValue } from './responses.js';
-import { waitQueueRange, joinWaitQueue, untilFirst } from './wait-queue.js';
+import { waitQueueRange, joinWaitQueue, untilOldest } from './wait-queue.js';
 
 const LeaderKey = new Message({ name: bytes(1), key: bytes(2), rev: int64(3), lease: int64(4) });
 const leader = (number: number) => nested(number, () => LeaderKey);
@@ -36,7 +36,7 @@ export function electionService(engine: Engine): readonly Rpc[] {
         if (entry.value && compareBytes(entry.value, request.value) !== 0)
           proclaim(engine, own, request.value);
         try {
-          await untilFirst(engine, waitQueueRange(request.name), own.rev, signal);
+          await untilOldest(engine, waitQueueRange(request.name), own.rev, signal);
         } catch (error) {
           ifLeading(engine, own, remove(own.key));
           throw error;

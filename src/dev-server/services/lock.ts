@@ -4,7 +4,7 @@ import { TransportError } from '../../store/transport.js';
 import { bytes, int64, Message } from '../message.js';
 import { type Rpc, unary } from '../rpc.js';
 import { header, HeaderResponse } from './responses.js';
-import { waitQueueRange, joinWaitQueue, untilFirst } from './wait-queue.js';
+import { waitQueueRange, joinWaitQueue, untilOldest } from './wait-queue.js';
 
 const LockRequest = new Message({ name: bytes(1), lease: int64(2) });
 const LockResponse = new Message({ header, key: bytes(2) });
@@ -25,7 +25,7 @@ export function lockService(engine: Engine): readonly Rpc[] {
       async ({ name, lease }, signal) => {
         const { key, createRevision } = joinWaitQueue(engine, { name, lease, value: noValue });
         try {
-          await untilFirst(engine, waitQueueRange(name), createRevision, signal);
+          await untilOldest(engine, waitQueueRange(name), createRevision, signal);
         } catch (error) {
           engine.execute('remove', remove(key));
           throw error;

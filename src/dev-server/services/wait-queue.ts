@@ -53,7 +53,7 @@ export function waitQueueRange(name: Uint8Array): KeyRange {
  *
  * @throws TransportError when the signal aborts
  */
-export async function untilFirst(
+export async function untilOldest(
   engine: Engine,
   range: KeyRange,
   createRevision: bigint,

@@ -1,6 +1,6 @@
 import { Inject } from '@nestjs/common';
 import type { Conclave, Hold } from '../../index.js';
-import { type Method, prototypesOf } from './method.js';
+import { type DecoratedMethod, prototypesOf } from './method.js';
 
 /** The application that a decorated instance belongs to. A process can run several applications. */
 export interface Owner {
@@ -29,7 +29,7 @@ export const ownerToken: unique symbol = Symbol(
  * Makes Nest inject the owner into every instance of the class, in any scope, and fail at startup if there is
  * no owner.
  */
-export function injectOwner({ prototype }: Method): void {
+export function injectOwner({ prototype }: DecoratedMethod): void {
   if (Object.hasOwn(prototype, ownerToken)) return;
   Inject(ownerToken)(prototype, ownerToken);
   Object.defineProperty(prototype, ownerToken, {
@@ -51,7 +51,7 @@ export interface Owned {
   readonly [ownerToken]?: Owner;
 }
 
-export function ownerOf(instance: Owned | undefined, { title }: Method): Owner {
+export function ownerOf(instance: Owned | undefined, { title }: DecoratedMethod): Owner {
   const owner = instance?.[ownerToken];
   if (owner) return owner;
   throw new Error(

@@ -13,7 +13,7 @@ import {
   type ConclaveModuleAsyncOptions,
   type ConclaveModuleOptions,
 } from './options.js';
-import { Supervisor } from './supervisor.js';
+import { HandlerSupervisor } from './supervisor.js';
 
 const optionsToken = Symbol('ConclaveModuleOptions');
 
@@ -68,12 +68,13 @@ export class ConclaveModule {
         {
           provide: ownerToken,
           inject: [Conclave, optionsToken],
-          useFactory: (conclave: Conclave, checked: CheckedOptions) => new Supervisor(conclave, checked),
+          useFactory: (conclave: Conclave, checked: CheckedOptions) =>
+            new HandlerSupervisor(conclave, checked),
         },
         {
           provide: ConclaveHealthIndicator,
           inject: [ownerToken],
-          useFactory: (supervisor: Supervisor) => new ConclaveHealthIndicator(supervisor),
+          useFactory: (supervisor: HandlerSupervisor) => new ConclaveHealthIndicator(supervisor),
         },
         { provide: connectionHooks, inject: [ownerToken, ModulesContainer], useFactory: connectionHooks },
         {

@@ -1,6 +1,6 @@
 import type { ModulesContainer } from '@nestjs/core';
 import { declaredHandlers, type Handler, handlersOf } from './handler.js';
-import { type Method, prototypesOf } from './method.js';
+import { type DecoratedMethod, prototypesOf } from './method.js';
 
 /**
  * An instance in Nest's container. For a provider that is not a singleton, the container holds an empty
@@ -47,7 +47,7 @@ export function handlersIn(provided: readonly Provided[]): BoundHandler[] {
         throw new Error(
           `${title} would never run: its class is transient, is request-scoped, or injects a request-scoped provider. Move it to a singleton provider.`,
         );
-      const body = Reflect.get(instance, key) as Method['body'];
+      const body = Reflect.get(instance, key) as DecoratedMethod['body'];
       if (Reflect.hasMetadata('SCHEDULER_TYPE', body))
         throw new Error(
           `${title} also has @Cron, @Interval or @Timeout, which would call it in every replica. Use only @CronOnce.`,

@@ -1,6 +1,6 @@
 import type { Conclave, Hold, Runtime } from '../../index.js';
 import { injectOwner } from './binding.js';
-import { decoratedMethod, type Method, prototypesOf } from './method.js';
+import { decoratedMethod, type DecoratedMethod, prototypesOf } from './method.js';
 
 /** The context that the application passes to a handler. */
 export interface HandlerContext {
@@ -16,17 +16,17 @@ export interface HandlerContext {
  * Runs until `signal` aborts and its callbacks have finished. With an already aborted signal, it only
  * validates its options, as `work` and `lead` do.
  */
-export type Loop = (options: {
+export type HandlerLoop = (options: {
   readonly signal: AbortSignal;
   readonly drain?: true;
   readonly drainTimeoutMs: number;
 }) => Promise<void>;
 
 /** A method that Conclave calls for a leadership or a job. */
-export interface Handler extends Method {
+export interface Handler extends DecoratedMethod {
   /** The decorator as written, such as `@Processor("mails")`. It must be unique within an application. */
   readonly decorator: string;
-  readonly prepare: (context: HandlerContext) => Loop[] | Promise<Loop[]>;
+  readonly prepare: (context: HandlerContext) => HandlerLoop[] | Promise<HandlerLoop[]>;
 }
 
 /**

@@ -1,5 +1,5 @@
 import type { Health, HealthOptions } from '../../index.js';
-import type { Supervisor } from './supervisor.js';
+import type { HandlerSupervisor } from './supervisor.js';
 
 export interface HealthStatus extends Health {
   readonly status: 'up' | 'down';
@@ -12,10 +12,10 @@ export interface HealthStatus extends Health {
  * package.
  */
 export class ConclaveHealthIndicator {
-  readonly #supervisor: Supervisor;
+  readonly #supervisor: HandlerSupervisor;
 
   /** @internal Nest creates and injects the instance. */
-  constructor(supervisor: Supervisor) {
+  constructor(supervisor: HandlerSupervisor) {
     this.#supervisor = supervisor;
   }
 

@@ -12,7 +12,7 @@ import { bindIfDecorated } from './binding.js';
 import { providedBy } from './discovery.js';
 import type { CheckedOptions } from './options.js';
 import { beforeFatalSignal } from './signals.js';
-import type { Supervisor } from './supervisor.js';
+import type { HandlerSupervisor } from './supervisor.js';
 
 /** Nest's `HttpAdapterHost`, which is empty in an application without an HTTP server. */
 interface HttpHost {
@@ -24,7 +24,7 @@ interface HttpHost {
  * connection.
  */
 export function connectionHooks(
-  supervisor: Supervisor,
+  supervisor: HandlerSupervisor,
   modules: ModulesContainer,
 ): OnModuleInit & OnApplicationShutdown {
   setDistance(modules, connectionHooks, Infinity);
@@ -41,7 +41,7 @@ export function connectionHooks(
  * are ready.
  */
 export function handlerHooks(
-  supervisor: Supervisor,
+  supervisor: HandlerSupervisor,
   modules: ModulesContainer,
   http: HttpHost,
 ): OnApplicationBootstrap & OnModuleDestroy {
@@ -61,7 +61,7 @@ export function handlerHooks(
  * terminate the process immediately, and other processes would have to wait for its lease to expire.
  */
 export function signalHooks(
-  supervisor: Supervisor,
+  supervisor: HandlerSupervisor,
   http: HttpHost,
   { handleSignals, runtime, drainTimeoutMs }: CheckedOptions,
 ): OnModuleInit {
@@ -78,7 +78,7 @@ export function signalHooks(
 }
 
 /** Also ends keep-alive, because Nest's HTTP adapter waits for busy connections when it closes the server. */
-function drain(supervisor: Supervisor, { httpAdapter }: HttpHost): Promise<void> {
+function drain(supervisor: HandlerSupervisor, { httpAdapter }: HttpHost): Promise<void> {
   const server = httpAdapter?.getHttpServer();
   if (server) endKeepAlive(server);
   return supervisor.drain();

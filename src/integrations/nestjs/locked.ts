@@ -4,7 +4,7 @@ import { checkOptions, checkTimeout } from '../../base/wait.js';
 import type { Hold, LockOptions } from '../../index.js';
 import { injectOwner, type Owned, ownerOf } from './binding.js';
 import { handlersOf } from './handler.js';
-import { checkResult, decoratedMethod, type Method } from './method.js';
+import { checkResult, decoratedMethod, type DecoratedMethod } from './method.js';
 
 /** The name of a mutex, or the names of several mutexes that are acquired together, as with `multiLock`. */
 export type LockNames = string | readonly string[];
@@ -99,7 +99,11 @@ export function currentHold(): Hold {
  * Returns the signal that aborts a handler's wait for its lock. Without it, the handler could start long
  * after its job or leadership has passed to another process, or during a shutdown.
  */
-function handlerSignal(instance: object, { key }: Method, hold: Hold | undefined): AbortSignal | undefined {
+function handlerSignal(
+  instance: object,
+  { key }: DecoratedMethod,
+  hold: Hold | undefined,
+): AbortSignal | undefined {
   return handlersOf(instance).some((handler) => handler.key === key) ? hold?.stopping : undefined;
 }
 

@@ -1,7 +1,7 @@
 import { types } from 'node:util';
 
 /** A method that has one of Conclave's decorators. */
-export interface Method {
+export interface DecoratedMethod {
   readonly prototype: object;
   readonly key: string | symbol;
   readonly body: (...args: unknown[]) => unknown;
@@ -17,7 +17,7 @@ export interface Method {
 export function decoratedMethod(
   decorator: string,
   [target, key, descriptor]: readonly [object, unknown, PropertyDescriptor?],
-): Method {
+): DecoratedMethod {
   if (typeof key === 'object')
     throw new TypeError(
       `${decorator} requires "experimentalDecorators": true in tsconfig.json, as Nest does`,
@@ -31,7 +31,7 @@ export function decoratedMethod(
     throw new TypeError(
       `${title} has no effect on a property, an accessor or a static method. Apply it to an instance method.`,
     );
-  return { prototype: target, key, body: body as Method['body'], title };
+  return { prototype: target, key, body: body as DecoratedMethod['body'], title };
 }
 
 /**
@@ -39,7 +39,7 @@ export function decoratedMethod(
  *
  * @throws TypeError if the method returned lazy work, which would run without its lock or not at all
  */
-export function checkResult({ title }: Method, result: unknown): unknown {
+export function checkResult({ title }: DecoratedMethod, result: unknown): unknown {
   const isObservable =
     typeof result === 'object' && result !== null && 'subscribe' in result && 'pipe' in result;
   if (!isObservable && !types.isGeneratorObject(result)) return result;

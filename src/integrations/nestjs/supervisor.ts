@@ -7,14 +7,14 @@ import { abandonedSchedules } from './abandoned-schedules.js';
 import type { Owner } from './binding.js';
 import { cronQueuePrefix } from './cron-once.js';
 import { type BoundHandler, handlersIn, handlersOutside, type Provided } from './discovery.js';
-import { decoratorText, handlersOf, type Loop } from './handler.js';
+import { decoratorText, handlersOf, type HandlerLoop } from './handler.js';
 import { checkResult } from './method.js';
 import type { CheckedOptions } from './options.js';
 
 const shuttingDown = 'the application is shutting down';
 
 /** Starts, tracks and stops the handlers of one application. */
-export class Supervisor implements Owner {
+export class HandlerSupervisor implements Owner {
   readonly conclave: Conclave;
   readonly #options: CheckedOptions;
   readonly #logger = new Logger('Conclave');
@@ -78,7 +78,7 @@ export class Supervisor implements Owner {
       this.#logger.warn(
         `${title} does not run in this application. Add its class to the providers of a module.`,
       );
-    const prepared = new Map<BoundHandler, Loop[]>();
+    const prepared = new Map<BoundHandler, HandlerLoop[]>();
     for (const handler of handlersIn(provided)) prepared.set(handler, await this.#prepare(handler));
     for (const [{ title }, loops] of prepared) for (const loop of loops) void this.#run(title, loop);
     // The search only gives advice, and the next start repeats it.
@@ -107,7 +107,7 @@ export class Supervisor implements Owner {
     this.#closed.abort();
   }
 
-  async #prepare(handler: BoundHandler): Promise<Loop[]> {
+  async #prepare(handler: BoundHandler): Promise<HandlerLoop[]> {
     const { title, body, instance } = handler;
     const { application, runtime, drainTimeoutMs } = this.#options;
     const call = async (hold: unknown): Promise<unknown> =>
@@ -127,7 +127,7 @@ export class Supervisor implements Owner {
     }
   }
 
-  async #run(title: string, loop: Loop): Promise<void> {
+  async #run(title: string, loop: HandlerLoop): Promise<void> {
     const { drain, drainTimeoutMs } = this.#options;
     try {
       // `drain: false` would also abort running jobs if the application calls `conclave.shutdown` itself.

@@ -17,7 +17,7 @@ export function injectChain(producer: Context, trace: Record<string, string>): v
 }
 
 /** Returns the number of jobs before this one in its producer's trace, or undefined if that trace is full. */
-export function depthOf(trace: Readonly<Record<string, string>>): number | undefined {
+export function chainDepthOf(trace: Readonly<Record<string, string>>): number | undefined {
   const depth = Number(trace[field] ?? 0);
   return depth >= 0 && depth < maxChainLength ? depth : undefined;
 }

@@ -13,7 +13,7 @@ import {
 import type { QueueFacts } from '../../base/activity.js';
 import { boundedLabel, other } from './bounded-label.js';
 import { enterContext, storeContext } from './hold-context.js';
-import { depthOf, injectChain, withChain } from './job-chains.js';
+import { chainDepthOf, injectChain, withChain } from './job-chains.js';
 import { serverAttributes } from './server-attributes.js';
 import type { Telemetry } from './telemetry.js';
 
@@ -95,7 +95,7 @@ export function observeQueues(telemetry: Telemetry, maxQueues: number): void {
     const parent = propagation.extract(ROOT_CONTEXT, job.trace);
     const sender = trace.getSpanContext(parent);
     if (job.hold) origins.set(job.hold, { id: job.id, sender });
-    const depth = job.isRepeated ? undefined : depthOf(job.trace);
+    const depth = job.isRepeated ? undefined : chainDepthOf(job.trace);
     const { span, labels } = start(job, {
       type: 'process',
       name: 'process',

@@ -5,7 +5,7 @@ import { oneLine } from '../../failure.js';
 import {
   type ReachableMember,
   type CheckContext,
-  type Finding,
+  type CheckResult,
   note,
   ok,
   problem,
@@ -20,7 +20,7 @@ export type EndpointResult =
   | { readonly endpoint: string; readonly error: unknown };
 
 /** Checks that every endpoint is reachable and that all endpoints belong to the same cluster. */
-export function evaluateEndpoints(results: readonly EndpointResult[]): readonly Finding[] {
+export function evaluateEndpoints(results: readonly EndpointResult[]): readonly CheckResult[] {
   const unreachable = results.flatMap((each) => ('error' in each ? [each] : []));
   const reachable = results.flatMap((each) => ('status' in each ? [each] : []));
   const clusters = new Set(reachable.map(({ status }) => status.header.clusterId));
@@ -59,7 +59,7 @@ export function evaluateEndpoints(results: readonly EndpointResult[]): readonly 
   return [...problems, ...single, ...(problems.length === 0 ? [ok('endpoints', describe(reachable))] : [])];
 }
 
-function aboutDeniedStatus(endpoints: readonly string[]): Finding {
+function aboutDeniedStatus(endpoints: readonly string[]): CheckResult {
   return {
     ...note(
       'endpoints',
@@ -79,12 +79,12 @@ function describe(reachable: readonly ReachableMember[]): string {
 export function evaluateMembers(
   members: readonly ClusterMember[],
   reachable: readonly ReachableMember[],
-): readonly Finding[] {
+): readonly CheckResult[] {
   const voters = members.filter(({ isLearner }) => !isLearner);
   const learners = members.length - voters.length;
   const unstarted = voters.filter(({ name }) => name === '');
   const tolerated = Math.floor((voters.length - 1) / 2);
-  const findings: Finding[] = [];
+  const findings: CheckResult[] = [];
   if (voters.length < 3) {
     const text = `the cluster has ${counted(voters.length, 'voting member')} and becomes unavailable if one fails`;
     findings.push(warning('members', text, 'use 3 or 5 members in production'));
@@ -121,7 +121,7 @@ export function evaluateMembers(
 }
 
 /** Checks for active alarms and for a database that is close to the quota. */
-export function evaluateSpace(reachable: readonly ReachableMember[]): readonly Finding[] {
+export function evaluateSpace(reachable: readonly ReachableMember[]): readonly CheckResult[] {
   const errors = [...new Set(reachable.flatMap(({ status }) => status.errors))];
   const raised = errors.map((error) =>
     problem(
@@ -147,7 +147,7 @@ export function evaluateSpace(reachable: readonly ReachableMember[]): readonly F
   return [...raised, ok('space', text)];
 }
 
-export async function checkMembers({ conclave, reachable }: CheckContext): Promise<readonly Finding[]> {
+export async function checkMembers({ conclave, reachable }: CheckContext): Promise<readonly CheckResult[]> {
   const { members } = await conclave.store.cluster.list();
   return evaluateMembers(members, reachable);
 }

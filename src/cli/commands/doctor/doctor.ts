@@ -3,8 +3,8 @@ import { type Command, command } from '../../command.js';
 import { exitStatus, oneLine, withAdvice } from '../../failure.js';
 import { parseDuration } from '../../args/option-values.js';
 import { checkMembers, type EndpointResult, evaluateEndpoints, evaluateSpace } from './cluster.js';
-import { type CheckContext, type Finding, note, problem, type Verdict } from './finding.js';
-import { aboutClocks, checkDelays, checkHistory, checkPermissions, checkTtl } from './store.js';
+import { type CheckContext, type CheckResult, note, problem, type CheckStatus } from './finding.js';
+import { aboutClocks, checkDelays, checkHistory, checkPermissions, checkSessionTtl } from './store.js';
 import { checkNames } from './names.js';
 import { checkTransactions } from './transactions.js';
 import { evaluateVersions } from './versions.js';
@@ -15,7 +15,7 @@ const devMember = 'conclave-dev';
 /** The timeout of a status request. */
 const statusTimeoutMs = 3_000;
 
-type Check = (context: CheckContext) => readonly Finding[] | Promise<readonly Finding[]>;
+type Check = (context: CheckContext) => readonly CheckResult[] | Promise<readonly CheckResult[]>;
 
 const checks: Readonly<Record<string, Check>> = {
   versions: ({ reachable, hasLogin }) => evaluateVersions(reachable, hasLogin),
@@ -24,7 +24,7 @@ const checks: Readonly<Record<string, Check>> = {
   permissions: checkPermissions,
   transactions: checkTransactions,
   delays: checkDelays,
-  ttl: checkTtl,
+  ttl: checkSessionTtl,
   history: checkHistory,
   names: checkNames,
   clocks: () => [aboutClocks()],
@@ -55,8 +55,8 @@ The checks write a temporary key, NAMESPACE/doctor/probe-PID, and then delete it
   statuses: { 1: 'a problem was found (warnings and notes exit with 0)' },
   allowsConflictingClusters: true,
   async run(conclave, { options: { ttl: sessionTtlMs } }, { print, username }) {
-    const verdicts = new Set<Verdict>();
-    const report = (findings: readonly Finding[]): void => {
+    const verdicts = new Set<CheckStatus>();
+    const report = (findings: readonly CheckResult[]): void => {
       for (const finding of findings) {
         verdicts.add(finding.verdict);
         print(finding, lineOf(finding));
@@ -102,7 +102,7 @@ async function isDevServer({ store }: Conclave): Promise<boolean> {
   }
 }
 
-function aboutDevServer(): Finding {
+function aboutDevServer(): CheckResult {
   return {
     ...note(
       'server',
@@ -119,7 +119,7 @@ function reasonOf(results: readonly EndpointResult[]): unknown {
 }
 
 /** Runs a check and turns a library error into a finding, so that the remaining checks still run. */
-async function runCheck(name: string, check: Check, context: CheckContext): Promise<readonly Finding[]> {
+async function runCheck(name: string, check: Check, context: CheckContext): Promise<readonly CheckResult[]> {
   try {
     return await check(context);
   } catch (error) {
@@ -129,6 +129,6 @@ async function runCheck(name: string, check: Check, context: CheckContext): Prom
   }
 }
 
-function lineOf({ verdict, check, text, advice }: Finding): string {
+function lineOf({ verdict, check, text, advice }: CheckResult): string {
   return `${verdict.padEnd(9)}${check.padEnd(13)}${withAdvice(text, advice)}`;
 }

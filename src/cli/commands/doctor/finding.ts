@@ -8,12 +8,12 @@ import type { Conclave, MemberStatus } from '../../../index.js';
  * - `warning`: the setup works, but may not survive a failure
  * - `problem`: the setup does not work, or will stop working
  */
-export type Verdict = 'ok' | 'note' | 'warning' | 'problem';
+export type CheckStatus = 'ok' | 'note' | 'warning' | 'problem';
 
 /** One result of a check, printed as one line. */
-export interface Finding {
+export interface CheckResult {
   readonly check: string;
-  readonly verdict: Verdict;
+  readonly verdict: CheckStatus;
   /** What the check found, and its consequences. */
   readonly text: string;
   /** The recommended action. */
@@ -36,23 +36,23 @@ export interface CheckContext {
   readonly sessionTtlMs: number;
 }
 
-export function ok(check: string, text: string): Finding {
+export function ok(check: string, text: string): CheckResult {
   return { check, verdict: 'ok', text };
 }
 
-export function note(check: string, text: string): Finding {
+export function note(check: string, text: string): CheckResult {
   return { check, verdict: 'note', text };
 }
 
-export function warning(check: string, text: string, advice: string): Finding {
+export function warning(check: string, text: string, advice: string): CheckResult {
   return { check, verdict: 'warning', text, advice };
 }
 
-export function problem(check: string, text: string, advice: string): Finding {
+export function problem(check: string, text: string, advice: string): CheckResult {
   return { check, verdict: 'problem', text, advice };
 }
 
 /** The result of a check that needs the status of a member, if etcd denied it. */
-export function withoutStatus(check: string): Finding {
+export function withoutStatus(check: string): CheckResult {
   return note(check, 'skipped: this etcd release reports its status only to root');
 }

@@ -6,7 +6,7 @@ import {
   UnavailableError,
   type WatchNotice,
 } from '../../../index.js';
-import { type CheckContext, type Finding, note, ok, problem, warning } from './finding.js';
+import { type CheckContext, type CheckResult, note, ok, problem, warning } from './finding.js';
 
 const rounds = 20;
 /** etcd raises a TTL this short to its minimum, which is at least 1.5 election timeouts. */
@@ -22,7 +22,7 @@ export interface Delays {
 }
 
 /** Checks the user's permissions in the namespace, using a probe key that is attached to a lease. */
-export async function checkPermissions(context: CheckContext): Promise<readonly Finding[]> {
+export async function checkPermissions(context: CheckContext): Promise<readonly CheckResult[]> {
   const { conclave, hasLogin } = context;
   const { store, namespace } = conclave;
   const key = probeKey(conclave);
@@ -61,7 +61,7 @@ export async function checkPermissions(context: CheckContext): Promise<readonly 
 }
 
 /** Measures read and write latency, and compares it with the time available for a lease renewal. */
-export async function checkDelays(context: CheckContext): Promise<readonly Finding[]> {
+export async function checkDelays(context: CheckContext): Promise<readonly CheckResult[]> {
   const { store } = context.conclave;
   const key = probeKey(context.conclave);
   const { id } = await store.lease.grant({ ttlSeconds: probeTtlSeconds });
@@ -78,7 +78,7 @@ export async function checkDelays(context: CheckContext): Promise<readonly Findi
   return evaluateDelays({ reads, writes }, context.sessionTtlMs);
 }
 
-export function evaluateDelays({ reads, writes }: Delays, sessionTtlMs: number): readonly Finding[] {
+export function evaluateDelays({ reads, writes }: Delays, sessionTtlMs: number): readonly CheckResult[] {
   const worst = Math.max(...reads, ...writes);
   const text = `median latency is ${spread(reads)} for reads and ${spread(writes)} for writes, over ${writes.length} requests each`;
   const third = sessionTtlMs / 3;
@@ -105,7 +105,10 @@ export function evaluateDelays({ reads, writes }: Delays, sessionTtlMs: number):
  * Checks that sessions survive an etcd leader election. The election timeout is inferred from the minimum
  * lease TTL.
  */
-export async function checkTtl({ conclave, sessionTtlMs }: CheckContext): Promise<readonly Finding[]> {
+export async function checkSessionTtl({
+  conclave,
+  sessionTtlMs,
+}: CheckContext): Promise<readonly CheckResult[]> {
   const { store } = conclave;
   const delayMs = await timed(() => store.get(probeKey(conclave)));
   const { id, ttlSeconds } = await store.lease.grant({ ttlSeconds: tinyTtlSeconds });
@@ -118,7 +121,7 @@ export function evaluateTtl(
   sessionTtlMs: number,
   shortestTtlSeconds: number,
   delayMs: number,
-): readonly Finding[] {
+): readonly CheckResult[] {
   const electionMs = (shortestTtlSeconds * 1_000) / 1.5;
   const neededMs = Math.ceil(3 * (electionMs + delayMs));
   const text = `the session TTL is ${sessionTtlMs} ms and the election timeout is at most ${Math.round(electionMs)} ms`;
@@ -145,7 +148,7 @@ export function evaluateTtl(
  * Checks how much history etcd retains. The auto-compaction setting cannot be queried, but a watch reveals
  * the compact revision.
  */
-export async function checkHistory({ conclave }: CheckContext): Promise<readonly Finding[]> {
+export async function checkHistory({ conclave }: CheckContext): Promise<readonly CheckResult[]> {
   const { store } = conclave;
   const key = probeKey(conclave);
   const { header } = await store.get(key);
@@ -173,7 +176,7 @@ async function compactRevisionOf(conclave: Conclave, key: string): Promise<bigin
 }
 
 /** @param compactRevision the oldest retained revision, or 0n if the history was never compacted */
-export function evaluateHistory(revision: bigint, compactRevision: bigint): readonly Finding[] {
+export function evaluateHistory(revision: bigint, compactRevision: bigint): readonly CheckResult[] {
   const kept = revision - compactRevision;
   const advice = 'set --auto-compaction-retention (off by default), or compact periodically';
   if (kept > longHistory)
@@ -195,7 +198,7 @@ export function evaluateHistory(revision: bigint, compactRevision: bigint): read
 }
 
 /** Reports that clocks were not checked, because they cannot be measured through etcd. */
-export function aboutClocks(): Finding {
+export function aboutClocks(): CheckResult {
   return note(
     'clocks',
     'skipped: etcd does not report its time. Clocks must run at the same rate but need not be synchronized. `since` in listings comes from the clock of the holder',

@@ -1,5 +1,5 @@
 import { compare, type Conclave, isConclaveError } from '../../../index.js';
-import { type CheckContext, type Finding, ok, problem, warning } from './finding.js';
+import { type CheckContext, type CheckResult, ok, problem, warning } from './finding.js';
 import { probeKey } from './store.js';
 
 /** The default of etcd's `--max-txn-ops`. Conclave's own transactions never need more. */
@@ -10,7 +10,7 @@ const minLimit = 32;
 /** Checks etcd's `--max-txn-ops`, which cannot be queried, by a binary search with read-only transactions. */
 export async function checkTransactions({
   conclave,
-}: Pick<CheckContext, 'conclave'>): Promise<readonly Finding[]> {
+}: Pick<CheckContext, 'conclave'>): Promise<readonly CheckResult[]> {
   const check = 'transactions';
   if (await accepts(conclave, defaultLimit))
     return [ok(check, `--max-txn-ops is at least the default of ${defaultLimit}`)];

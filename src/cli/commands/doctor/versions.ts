@@ -1,5 +1,5 @@
 import { fixedIn, isAtLeast, type Releases } from '../../../base/etcd-versions.js';
-import { type Finding, ok, problem, type ReachableMember, warning, withoutStatus } from './finding.js';
+import { type CheckResult, ok, problem, type ReachableMember, warning, withoutStatus } from './finding.js';
 
 /** A known etcd bug that affects coordination. */
 interface Bug {
@@ -62,7 +62,7 @@ const oldest: Releases = { 4: 0 };
 export function evaluateVersions(
   reachable: readonly ReachableMember[],
   hasLogin: boolean,
-): readonly Finding[] {
+): readonly CheckResult[] {
   if (reachable.length === 0) return [withoutStatus('version')];
   const versions = [...new Set(reachable.map(({ status }) => status.version))].sort();
   const differing =
@@ -78,7 +78,7 @@ export function evaluateVersions(
   return [...differing, ...versions.flatMap((version) => evaluateVersion(version, hasLogin))];
 }
 
-export function evaluateVersion(text: string, hasLogin: boolean): readonly Finding[] {
+export function evaluateVersion(text: string, hasLogin: boolean): readonly CheckResult[] {
   // A pre-release such as 3.6.0-rc.1 counts as its release.
   const [version, minor] = /^\d+\.(\d+)\.\d+/.exec(text) ?? [];
   if (version === undefined)

@@ -4,7 +4,7 @@ import { deadColumns, deadCells } from './dead.js';
 import { type Command, command } from '../../command.js';
 import { oneLine } from '../../failure.js';
 import { oneOf, parseCount } from '../../args/option-values.js';
-import { describeHolder, printJson, printLine, printTable, warn } from '../../io/printing.js';
+import { formatHolder, printJson, printLine, printTable, warn } from '../../io/printing.js';
 import { notFoundFailure } from '../../hints/other-namespaces.js';
 import { remaining } from './observe-state.js';
 import { summary } from './stat.js';
@@ -119,7 +119,7 @@ function cellsOf({
   running,
   value,
 }: JobInfo): readonly string[] {
-  const who = running ? describeHolder(running.holder) : '';
+  const who = running ? formatHolder(running.holder) : '';
   const text = oneLine(textOf(value));
   return [
     id,

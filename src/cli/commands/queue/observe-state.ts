@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { isConclaveError, type Queue, type QueueState } from '../../../index.js';
 
 /** The state of a queue, and the number of jobs that have finished since observation started. */
-export interface QueueView {
+export interface QueueProgress {
   readonly state: QueueState;
   readonly ended: number;
 }
@@ -21,7 +21,7 @@ const maxIntervalMs = 2_000;
 export async function* observeQueue(
   queue: Queue,
   signal: AbortSignal,
-): AsyncGenerator<QueueView, void, undefined> {
+): AsyncGenerator<QueueProgress, void, undefined> {
   const stop = new AbortController();
   const observed = { ended: 0, wake: (): void => {}, error: undefined as unknown };
   const onAbort = (): void => stop.abort();

@@ -1,9 +1,9 @@
 import { plural } from '../../../base/format.js';
 import type { Queue, QueueState, RunningJob } from '../../../index.js';
 import { type Command, command, type Context } from '../../command.js';
-import { describeHolder, printTable, wording } from '../../io/printing.js';
+import { formatHolder, printTable, wording } from '../../io/printing.js';
 import { progressBar, StatusLine } from '../../io/status-line.js';
-import { observeQueue, type QueueView, remaining } from './observe-state.js';
+import { observeQueue, type QueueProgress, remaining } from './observe-state.js';
 
 export const queueStat: Command = command({
   name: 'queue stat',
@@ -50,7 +50,7 @@ async function watch(name: string, queue: Queue, { isJson, print, signals }: Con
 }
 
 /** Returns a progress bar of finished jobs out of all jobs seen since observation started. */
-export function barOf({ state, ended }: QueueView): string {
+export function barOf({ state, ended }: QueueProgress): string {
   const bar = progressBar(ended, ended + remaining(state), 'jobs');
   return `${bar}, ${state.running.length} running${state.dead > 0 ? `, ${state.dead} dead` : ''}`;
 }
@@ -75,7 +75,7 @@ export function summary(name: string, state: QueueState): string {
 }
 
 function cellsOf({ id, attempt, holder, since = '', progress, isOrphan }: RunningJob): readonly string[] {
-  const who = describeHolder(holder);
+  const who = formatHolder(holder);
   const progressText =
     typeof progress === 'string' || progress === undefined ? progress : JSON.stringify(progress);
   return [id, String(attempt), isOrphan ? `${who}, lost` : who, since, progressText ?? ''];

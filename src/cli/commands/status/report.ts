@@ -3,9 +3,9 @@ import type { Summary, View } from '../../../dashboard/overview/views.js';
 import { ageOf, escapeControls, tableOf } from '../../io/printing.js';
 import { minWidth, truncate, wrap } from './fit-text.js';
 import { problemLines } from './problem-lines.js';
-import { droppableColumns, type Table, tablesOf } from './tables.js';
+import { droppableColumns, type TextTable, tablesOf } from './tables.js';
 
-export type Home = Extract<View, { readonly view: 'home' }>;
+export type HomeView = Extract<View, { readonly view: 'home' }>;
 
 /** The available space in characters and lines, or Infinity if the output is not a terminal. */
 export interface Viewport {
@@ -25,7 +25,7 @@ const nothingInUse = 'No locks, queues, elections, groups, gates, barriers or ra
  * @param now the wall-clock time. Ages are frozen while etcd is unavailable, because a lock may have been
  *   released since.
  */
-export function reportOf(home: Home, now: number, { width, height }: Viewport): readonly string[] {
+export function reportOf(home: HomeView, now: number, { width, height }: Viewport): readonly string[] {
   const { summary } = home;
   const tables = tablesOf(home, summary.store.isAnswering ? now : Date.parse(summary.store.asOf));
   const longest = Math.max(0, ...tables.map(({ rows }) => rows.length));
@@ -88,7 +88,7 @@ function problemSection(
 }
 
 /** Formats a table. If it is too wide, drops optional columns and truncates the longest cells. */
-function tableLines({ header, rows, count }: Table, limit: number, width: number): readonly string[] {
+function tableLines({ header, rows, count }: TextTable, limit: number, width: number): readonly string[] {
   const shown = rows.slice(0, limit).map((row) => row.map(escapeControls));
   const dropped = new Set<string | undefined>();
   const cutTo = (cell: number): readonly string[] =>
@@ -105,7 +105,7 @@ function tableLines({ header, rows, count }: Table, limit: number, width: number
 }
 
 /** Returns the totals that replace the tables when no rows are shown. */
-function totals({ summary }: Home, tables: readonly Table[], width: number): readonly string[] {
+function totals({ summary }: HomeView, tables: readonly TextTable[], width: number): readonly string[] {
   if (tables.length === 0) return summary.problemCount > 0 ? [] : wrap(nothingInUse, width);
   const all = tables.map(({ noun, count }) => counted(count, noun));
   return ['', ...wrap(`Not shown: ${all.join(', ')}. Run conclave status | less`, width)];

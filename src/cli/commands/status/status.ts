@@ -4,7 +4,7 @@ import { type Command, command, type Context } from '../../command.js';
 import { exitStatus } from '../../failure.js';
 import { onlyNamespaces } from '../../args/option.js';
 import { Screen } from '../../io/screen.js';
-import { type Home, reportOf, type Viewport } from './report.js';
+import { type HomeView, reportOf, type Viewport } from './report.js';
 
 export const status: Command = command({
   name: 'status',
@@ -39,7 +39,7 @@ async function printOnce(overview: Overview, { print }: Context): Promise<number
 /** Redraws the report in place on a terminal. Otherwise prints a new report for each change. */
 async function watch(overview: Overview, { isJson, print, signals }: Context): Promise<number> {
   const screen = process.stdout.isTTY && !isJson ? new Screen(process.stdout) : undefined;
-  let home: Home | undefined;
+  let home: HomeView | undefined;
   const draw = (): void => home && screen?.show(reportOf(home, Date.now(), viewport()));
   // Ages advance between changes. The timer also keeps the process alive while etcd is unavailable.
   const ticker = setInterval(draw, 1_000);
@@ -57,7 +57,7 @@ async function watch(overview: Overview, { isJson, print, signals }: Context): P
   return exitStatus.ok;
 }
 
-function homeIn(view: View): Home {
+function homeIn(view: View): HomeView {
   if (view.view !== 'home') throw new Error(`expected the home view, got ${view.view}`);
   return view;
 }

@@ -11,7 +11,7 @@ import { wordFor } from '../kinds.js';
 import { ageOf } from '../../io/printing.js';
 
 /** The first rows of a list. Columns whose cells are all empty are hidden. */
-export interface Table {
+export interface TextTable {
   /** The singular noun for a row, such as `lock`. */
   readonly noun: string;
   readonly header: readonly string[];
@@ -30,12 +30,12 @@ type Columns<Row> = Readonly<Record<string, (row: Row) => string>>;
 export function tablesOf(
   { summary, first }: { readonly summary: Summary; readonly first: TopRows },
   now: number,
-): readonly Table[] {
+): readonly TextTable[] {
   const table = <Row extends ResourceId>(
     noun: string,
     { rows, count }: Page<Row>,
     own: Columns<Row>,
-  ): Table => {
+  ): TextTable => {
     const columns: Columns<Row> = {
       [noun.toUpperCase()]: ({ name }) => name,
       NAMESPACE: ({ namespace }) => (summary.namespaces.length > 1 ? namespace : ''),
@@ -48,8 +48,8 @@ export function tablesOf(
     table('lock', first.locks, {
       KIND: ({ kind }) => (kind === 'mutex' ? '' : wordFor(kind)),
       HOLDER: holdersOf,
-      'HELD FOR': (line) => heldFor(line, now),
-      WAITERS: (line) => waitersOf(line, now),
+      'HELD FOR': (lock) => heldFor(lock, now),
+      WAITERS: (lock) => waitersOf(lock, now),
     }),
     table('queue', first.queues, {
       READY: ({ jobs }) => numberText(jobs.ready),
@@ -64,7 +64,7 @@ export function tablesOf(
     table('election', first.elections, {
       LEADER: holdersOf,
       VALUE: ({ holders }) => holders[0]?.value ?? '',
-      FOR: (line) => heldFor(line, now),
+      FOR: (lock) => heldFor(lock, now),
       CANDIDATES: ({ waiterCount }) => numberText(waiterCount),
     }),
     table('group', first.groups, {

@@ -8,7 +8,7 @@ import { readEtcdState, unknownEtcd } from '../etcd-members.js';
 import type { Histories } from '../queues/history.js';
 import { type Snapshot, snapshotOf } from '../snapshot.js';
 import { predecodeWaitQueues } from '../resources/wait-queues.js';
-import { Namespaces, type Scope } from './namespaces.js';
+import { Namespaces, type NamespaceScope } from './namespaces.js';
 
 /** The polling intervals for the data that is not watched. */
 const countEveryMs = 1_000;
@@ -46,13 +46,13 @@ export class Cache {
   #notification: Timer | undefined;
 
   /** @param histories receives the job counts, and outlives the cache */
-  static open(store: Store, scope: Scope, histories: Histories): Cache {
+  static open(store: Store, scope: NamespaceScope, histories: Histories): Cache {
     const cache = new Cache(store, scope, histories);
     void cache.#start();
     return cache;
   }
 
-  private constructor(store: Store, scope: Scope, histories: Histories) {
+  private constructor(store: Store, scope: NamespaceScope, histories: Histories) {
     this.#store = store;
     this.#runtime = store.runtime;
     this.#histories = histories;

@@ -39,7 +39,7 @@ export interface WatchContext {
 }
 
 /** The keys of one resource. Each change creates a new entry, so decoded values can be cached by entry. */
-export interface Entry {
+export interface CacheEntry {
   readonly kvs: Map<KeyText, KeyValue>;
 }
 
@@ -47,7 +47,7 @@ export interface Entry {
 export class NamespaceCache {
   readonly name: string;
   /** The entries of each folder, by encoded name. */
-  readonly folders: Readonly<Record<Folder, ReadonlyMap<string, Entry>>>;
+  readonly folders: Readonly<Record<Folder, ReadonlyMap<string, CacheEntry>>>;
   /** Resolves when each folder has been read once, or access to it was denied. Never rejects. */
   readonly ready: Promise<void>;
   /** Whether `ready` has resolved. */
@@ -56,7 +56,7 @@ export class NamespaceCache {
   readonly failures: Map<Folder, unknown> = new Map();
   readonly #store: Store;
   readonly #startedAt: number;
-  readonly #folders: Record<Folder, Map<string, Entry>>;
+  readonly #folders: Record<Folder, Map<string, CacheEntry>>;
   readonly #onChange: () => void;
 
   constructor(store: Store, name: string, { onChange, signal }: WatchContext) {
@@ -65,7 +65,7 @@ export class NamespaceCache {
     this.name = name;
     this.#onChange = onChange;
     this.#folders = Object.fromEntries(folders.map((folder) => [folder, new Map()])) as typeof this.folders &
-      Record<Folder, Map<string, Entry>>;
+      Record<Folder, Map<string, CacheEntry>>;
     this.folders = this.#folders;
     this.ready = Promise.all(folders.map((folder) => this.#watch(folder, signal))).then(() => {
       this.isReady = true;
@@ -108,7 +108,7 @@ export class NamespaceCache {
   /** Runs until it throws. After the first read, it outlasts outages. */
   async #mirror(folder: Folder, { onChange, signal }: WatchContext): Promise<void> {
     const start = `${this.name}/${folder}/`;
-    const entries = new Map<string, Entry>();
+    const entries = new Map<string, CacheEntry>();
     const known = await readByPages(this.#store, start, {
       signal,
       onPage: (kvs) => addAll(entries, start, kvs),
@@ -127,11 +127,11 @@ export class NamespaceCache {
   }
 }
 
-function addAll(entries: Map<string, Entry>, start: string, kvs: Iterable<KeyValue>): void {
+function addAll(entries: Map<string, CacheEntry>, start: string, kvs: Iterable<KeyValue>): void {
   for (const kv of kvs) apply(entries, start, { type: 'put', kv });
 }
 
-function apply(entries: Map<string, Entry>, start: string, { type, kv }: StoreEvent): void {
+function apply(entries: Map<string, CacheEntry>, start: string, { type, kv }: StoreEvent): void {
   const name = toText(kv.key).slice(start.length).split('/', 1)[0] ?? '';
   const kvs = entries.get(name)?.kvs ?? new Map<KeyText, KeyValue>();
   if (type === 'put') kvs.set(keyText(kv.key), kv);

@@ -13,7 +13,7 @@ const scansPerDiscovery = 8;
 /** Other applications have keys such as `app/config/x` too, so a namespace must have one of these folders. */
 const shownFolders: readonly string[] = [...folders, 'queue'];
 
-export interface Scope {
+export interface NamespaceScope {
   /** The namespace that is shown even if it is empty, or if the user may not search for others. */
   readonly own: string;
   /** The only namespaces to show. @default all that the user may read */
@@ -29,7 +29,7 @@ interface Watched {
 /** Tracks the namespaces in etcd as they come and go. No method rejects: failures appear in `unread`. */
 export class Namespaces {
   readonly #store: Store;
-  readonly #scope: Scope;
+  readonly #scope: NamespaceScope;
   readonly #context: WatchContext;
   readonly #watched = new Map<string, Watched>();
   /** The key at which the current search continues, and the namespaces that it has found. */
@@ -37,7 +37,7 @@ export class Namespaces {
   readonly #found = new Set<string>();
   #hasSearched: boolean;
 
-  constructor(store: Store, scope: Scope, context: WatchContext) {
+  constructor(store: Store, scope: NamespaceScope, context: WatchContext) {
     this.#store = store;
     this.#scope = scope;
     this.#context = context;

@@ -4,7 +4,7 @@ import { idOf } from '../resource-id.js';
 import type { Barrier } from '../resources/barriers.js';
 import { holdersOf, sinceOf } from '../resources/tickets.js';
 import type { GateView } from '../views.js';
-import { ageText, type Finding, listText, longWaitMs, nameOf } from './finding.js';
+import { ageText, type Finding, listText, longWaitMs, ownerName } from './finding.js';
 import type { FirstSeen } from '../first-seen.js';
 import { resourceText } from './waits.js';
 
@@ -20,7 +20,7 @@ export function checkBarrier(barrier: Barrier, firstSeen: FirstSeen, now: number
   const missing = required - parties.length;
   const noun = kind === 'latch' ? 'arrival' : 'party';
   const count = (number: number): string => counted(number, noun, kind === 'latch' ? 'arrivals' : 'parties');
-  const names = parties.length === 0 ? '' : ` (${listText(parties.slice(0, 100).map(nameOf))})`;
+  const names = parties.length === 0 ? '' : ` (${listText(parties.slice(0, 100).map(ownerName))})`;
   const progress = `${numberText(parties.length)} of ${count(required)}`;
   const advice = {
     leaving: 'Check the parties that are still inside. The others wait until they leave.',

@@ -1,13 +1,13 @@
 import { counted, durationText, exactDurationText, numberText } from '../../../base/format.js';
 import type { WorkerProfile } from '../../../queue/model/worker-profile.js';
-import type { QueueState } from '../queues/queue-state.js';
+import type { PolledQueue } from '../queues/queue-state.js';
 import { idOf } from '../resource-id.js';
 import type { RateView, ResourceId } from '../views.js';
 import { ageText, type Finding, longBacklogMs } from './finding.js';
 import { blockageBy, resourceText, type Waits, waitsAfter } from './waits.js';
 
 /** Reports the limit that has kept jobs waiting for a long time, although the queue's handlers are healthy. */
-export function checkCapacity(queue: QueueState, waits: Waits): Finding | undefined {
+export function checkCapacity(queue: PolledQueue, waits: Waits): Finding | undefined {
   const { name, jobs, countedAt, oldestSince = countedAt } = queue;
   const ageMs = countedAt - oldestSince;
   if (jobs.ready === 0 || ageMs < longBacklogMs) return undefined;
@@ -32,7 +32,7 @@ interface Limits {
   readonly slots: number;
 }
 
-function limitsOf({ activity }: QueueState): Limits {
+function limitsOf({ activity }: PolledQueue): Limits {
   const profiles = activity.workers.map(({ profile }): WorkerProfile => profile ?? {});
   return {
     rate: profiles.find((profile) => profile.rate)?.rate,
@@ -41,7 +41,7 @@ function limitsOf({ activity }: QueueState): Limits {
   };
 }
 
-function rateLimit(queue: QueueState, { rate, maxRunning, slots }: Limits): Limit | undefined {
+function rateLimit(queue: PolledQueue, { rate, maxRunning, slots }: Limits): Limit | undefined {
   const { jobs, durations, activity } = queue;
   // Every worker with a rate has a token ticket for a moment, so tickets decide only if the figures are missing.
   const possiblePerMs = Math.min(slots, maxRunning) / (durations?.usualMs ?? NaN);
@@ -58,7 +58,7 @@ function rateLimit(queue: QueueState, { rate, maxRunning, slots }: Limits): Limi
 }
 
 /** Finds a resource for which at least half of the workers have started to wait during their current jobs. */
-function contention({ activity: { workers } }: QueueState, waits: Waits): Limit | undefined {
+function contention({ activity: { workers } }: PolledQueue, waits: Waits): Limit | undefined {
   const waiting = new Map<ResourceId, number>();
   for (const {
     holder,
@@ -76,7 +76,7 @@ function contention({ activity: { workers } }: QueueState, waits: Waits): Limit 
   };
 }
 
-function runningLimit({ activity }: QueueState, { maxRunning, slots }: Limits): Limit | undefined {
+function runningLimit({ activity }: PolledQueue, { maxRunning, slots }: Limits): Limit | undefined {
   if (!(slots >= maxRunning || activity.claimCount >= maxRunning || activity.permits > maxRunning))
     return undefined;
   return {
@@ -86,7 +86,10 @@ function runningLimit({ activity }: QueueState, { maxRunning, slots }: Limits): 
   };
 }
 
-function workerLimit({ activity: { workers, claimCount }, perMinute }: QueueState, { slots }: Limits): Limit {
+function workerLimit(
+  { activity: { workers, claimCount }, perMinute }: PolledQueue,
+  { slots }: Limits,
+): Limit {
   if (claimCount > 0 || (perMinute?.ended ?? 0) > 0) {
     const running =
       slots > 0

@@ -1,4 +1,4 @@
-import type { QueueState } from '../queues/queue-state.js';
+import type { PolledQueue } from '../queues/queue-state.js';
 import type { GateView, GroupView, WaitCycle } from '../views.js';
 import { checkBarrier, checkGate } from './barriers.js';
 import type { Finding } from './finding.js';
@@ -10,11 +10,11 @@ import { type Diagnosis, groupFindings } from './root-causes.js';
 import { type StalledJob, stalledJobs } from './stalled-jobs.js';
 import { checkShards } from './unowned-shards.js';
 import { findCycles } from './wait-cycles.js';
-import { type Blockers, type Waits, waitsByProcess } from './waits.js';
+import { type WaitTargets, type Waits, waitsByProcess } from './waits.js';
 
 /** The resources of one namespace, or of all. */
-export interface Resources extends Blockers {
-  readonly queues: readonly QueueState[];
+export interface Resources extends WaitTargets {
+  readonly queues: readonly PolledQueue[];
   readonly groups: readonly GroupView[];
   readonly gates: readonly GateView[];
 }
@@ -36,14 +36,14 @@ export function diagnose(
   etcd: readonly Finding[],
   { firstSeen, now }: { readonly firstSeen: FirstSeen; readonly now: number },
 ): FullDiagnosis {
-  const { lines, queues, barriers, rateLimiters, groups, gates } = resources;
-  const cycles = findCycles(lines, now);
+  const { waitQueues, queues, barriers, rateLimiters, groups, gates } = resources;
+  const cycles = findCycles(waitQueues, now);
   const waits = waitsByProcess(resources);
   const stalled = stalledJobs(queues, waits, now);
   firstSeen.startRound(now);
   const findings = [
     ...etcd,
-    ...checkLocks(lines, { cycles, waits, stalled, now }),
+    ...checkLocks(waitQueues, { cycles, waits, stalled, now }),
     ...checkQueues(queues, stalled, waits),
     ...barriers.map((barrier) => checkBarrier(barrier, firstSeen, now)),
     ...rateLimiters.map((limiter) => checkRateLimiter(limiter, now)),

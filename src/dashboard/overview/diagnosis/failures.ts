@@ -1,7 +1,7 @@
 import { counted, numberText, plural } from '../../../base/format.js';
 import type { WorkerProfile } from '../../../queue/model/worker-profile.js';
 import { groupByPattern, shortError } from '../queues/error-groups.js';
-import type { QueueState } from '../queues/queue-state.js';
+import type { PolledQueue } from '../queues/queue-state.js';
 import { idOf } from '../resource-id.js';
 import { type Finding, listText, longBacklogMs } from './finding.js';
 
@@ -13,7 +13,7 @@ const minFailureStreak = 5;
 const failingAdvice = 'Fix the cause of this error. More workers would only fail faster.';
 
 /** Reports repeated failures, jobs that depend on a dead letter, and dead letters. */
-export function checkFailures(queue: QueueState): readonly Finding[] {
+export function checkFailures(queue: PolledQueue): readonly Finding[] {
   const failing = checkFailureStreaks(queue) ?? checkRetries(queue);
   const consequences = [checkDeadDependencies(queue), checkDeadLetters(queue)];
   return [
@@ -22,11 +22,11 @@ export function checkFailures(queue: QueueState): readonly Finding[] {
   ];
 }
 
-function failingCondition(queue: QueueState): string {
+function failingCondition(queue: PolledQueue): string {
   return `failing ${idOf(queue)}`;
 }
 
-function checkFailureStreaks(queue: QueueState): Finding | undefined {
+function checkFailureStreaks(queue: PolledQueue): Finding | undefined {
   const { jobs, activity, deadLetters, countedAt } = queue;
   const profiles = activity.workers.map(({ profile }) => profile);
   // A worker that has not finished an attempt yet is no evidence either way, but an older release may be healthy.
@@ -48,7 +48,7 @@ function checkFailureStreaks(queue: QueueState): Finding | undefined {
   };
 }
 
-function checkRetries(queue: QueueState): Finding | undefined {
+function checkRetries(queue: PolledQueue): Finding | undefined {
   const { retries } = queue.activity;
   // With occasional random failures, most of the jobs in backoff have failed only once or twice.
   const repeated = retries.jobs.filter(({ failures }) => failures >= repeatedFailures);
@@ -67,7 +67,7 @@ function checkRetries(queue: QueueState): Finding | undefined {
   };
 }
 
-function checkDeadDependencies(queue: QueueState): Finding | undefined {
+function checkDeadDependencies(queue: PolledQueue): Finding | undefined {
   const { blocked, summaries } = queue.deadLetters;
   if (!blocked || queue.jobs.dead === 0 || queue.jobs.held === 0) return undefined;
   const { ids, deadIds } = blocked;
@@ -81,7 +81,7 @@ function checkDeadDependencies(queue: QueueState): Finding | undefined {
   };
 }
 
-function checkDeadLetters(queue: QueueState): Finding | undefined {
+function checkDeadLetters(queue: PolledQueue): Finding | undefined {
   const { dead, held } = queue.jobs;
   const { groups, summaries, blocked } = queue.deadLetters;
   if (dead === 0 || (held > 0 && blocked?.deadIds.length === dead)) return undefined;

@@ -25,7 +25,7 @@ export interface Finding
 }
 
 /** Returns the name of a ticket's owner. */
-export function nameOf(ticket: KeyValue): string {
+export function ownerName(ticket: KeyValue): string {
   const content = contentOf(ticket);
   return content?.holder?.name ?? (content ? 'an unnamed process' : 'another program');
 }

@@ -1,16 +1,16 @@
 import { counted, durationText, numberText, plural } from '../../../base/format.js';
 import { maxTickets } from '../queues/activity.js';
-import { backlogOf, type QueueState } from '../queues/queue-state.js';
+import { backlogOf, type PolledQueue } from '../queues/queue-state.js';
 import { idOf } from '../resource-id.js';
 import { holdersOf } from '../resources/tickets.js';
-import { ageText, type Finding, listText, longBacklogMs, nameOf } from './finding.js';
+import { ageText, type Finding, listText, longBacklogMs, ownerName } from './finding.js';
 import type { StalledJob } from './stalled-jobs.js';
-import { blockageBy, resourceText, type Wait } from './waits.js';
+import { blockageBy, resourceText, type ObservedWait } from './waits.js';
 
 type Jobs = readonly [StalledJob, ...StalledJob[]];
 
 /** Returns the condition that the handlers of a queue are hung. */
-export function hungCondition(queue: QueueState): string {
+export function hungCondition(queue: PolledQueue): string {
   return `hung ${idOf(queue)}`;
 }
 
@@ -19,7 +19,7 @@ export function hungCondition(queue: QueueState): string {
  *
  * @param stalled the stalled jobs of this queue, oldest first
  */
-export function checkHandlers(queue: QueueState, stalled: readonly StalledJob[], now: number): Finding[] {
+export function checkHandlers(queue: PolledQueue, stalled: readonly StalledJob[], now: number): Finding[] {
   const byResource = new Map<string | undefined, Jobs>();
   for (const job of stalled) {
     const id = job.wait && idOf(job.wait.resource);
@@ -60,13 +60,13 @@ function hung(jobs: Jobs, { isStuck, now }: Situation): Finding | undefined {
   };
 }
 
-function blocked(jobs: Jobs, wait: Wait, { isStuck, now }: Situation): Finding | undefined {
+function blocked(jobs: Jobs, wait: ObservedWait, { isStuck, now }: Situation): Finding | undefined {
   const [{ queue }] = jobs;
   const { resource, holders, since } = wait;
   const { cause, title } = blockageBy(resource);
   const ageMs = now - since;
   if (cause === 'rate-limited' && ageMs < longBacklogMs) return undefined;
-  const heldBy = holders.length === 0 ? '' : `, held by ${listText(holders.map(nameOf))}`;
+  const heldBy = holders.length === 0 ? '' : `, held by ${listText(holders.map(ownerName))}`;
   return {
     ...{ cause, title, about: queue, ageMs, causedBy: idOf(resource), resources: [resource] },
     severity: isStuck && ageMs >= longBacklogMs && cause !== 'rate-limited' ? 'critical' : 'warning',
@@ -82,7 +82,7 @@ function jobsText(jobs: Jobs): string {
   return `${queue.activity.claimCount > maxTickets ? 'at least ' : ''}${numberText(jobs.length)} jobs`;
 }
 
-function backlogText(queue: QueueState): string {
+function backlogText(queue: PolledQueue): string {
   const backlog = backlogOf(queue);
   return backlog === 0 ? '' : `; ${counted(backlog, 'more job is', 'more jobs are')} waiting`;
 }

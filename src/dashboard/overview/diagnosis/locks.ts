@@ -1,11 +1,11 @@
 import { counted } from '../../../base/format.js';
 import { contentOf } from '../../../core/wait-queue/ticket-value.js';
 import type { KeyValue } from '../../../store/model/results.js';
-import { idOf, isSame, processKey } from '../resource-id.js';
+import { idOf, isSameResource, processKey } from '../resource-id.js';
 import type { DecodedWaitQueue } from '../resources/wait-queues.js';
 import { holderOf, holdersOf, leaseOf, sinceOf } from '../resources/tickets.js';
 import type { ResourceId } from '../views.js';
-import { ageText, type Finding, listText, longWaitMs, nameOf } from './finding.js';
+import { ageText, type Finding, listText, longWaitMs, ownerName } from './finding.js';
 import { hungCondition } from './handlers.js';
 import type { StalledJob } from './stalled-jobs.js';
 import type { AgedCycle } from './wait-cycles.js';
@@ -25,7 +25,10 @@ interface Activities extends Pick<LockContext, 'waits' | 'now'> {
 }
 
 /** Reports deadlocks, and the locks that have been waited for a long time. */
-export function checkLocks(lines: readonly DecodedWaitQueue[], context: LockContext): readonly Finding[] {
+export function checkLocks(
+  waitQueues: readonly DecodedWaitQueue[],
+  context: LockContext,
+): readonly Finding[] {
   const inCycles = new Map<string, Set<string>>();
   for (const { links, leases } of context.cycles)
     for (const id of links.map(({ thing }) => idOf(thing)))
@@ -35,18 +38,18 @@ export function checkLocks(lines: readonly DecodedWaitQueue[], context: LockCont
     stalled.toReversed().flatMap((job) => (job.wait ? [] : [[processKey(job.holder), job]])),
   );
   const findings = context.cycles.map(deadlockFinding);
-  for (const line of lines) {
+  for (const waitQueue of waitQueues) {
     // A standby candidate is meant to wait for months.
-    if (line.kind === 'election' || waitMsOf(line.waiters, now) < longWaitMs) continue;
-    const deadlocked = inCycles.size > 0 ? inCycles.get(idOf(line)) : undefined;
+    if (waitQueue.kind === 'election' || waitMsOf(waitQueue.waiters, now) < longWaitMs) continue;
+    const deadlocked = inCycles.size > 0 ? inCycles.get(idOf(waitQueue)) : undefined;
     if (!deadlocked) {
-      findings.push(waitFinding(line, line.waiters, { waits, hung, now }));
+      findings.push(waitFinding(waitQueue, waitQueue.waiters, { waits, hung, now }));
       continue;
     }
-    const bystanders = line.waiters.filter((ticket) => !deadlocked.has(leaseOf(ticket)));
+    const bystanders = waitQueue.waiters.filter((ticket) => !deadlocked.has(leaseOf(ticket)));
     if (waitMsOf(bystanders, now) < longWaitMs) continue;
-    const finding = waitFinding(line, bystanders, { waits: new Map(), hung: new Map(), now });
-    findings.push({ ...finding, explains: [], causedBy: idOf(line) });
+    const finding = waitFinding(waitQueue, bystanders, { waits: new Map(), hung: new Map(), now });
+    findings.push({ ...finding, explains: [], causedBy: idOf(waitQueue) });
   }
   return findings;
 }
@@ -64,7 +67,7 @@ function deadlockFinding({ links, ageMs }: AgedCycle, index: number, all: readon
   });
   const [about] = resources;
   const earlier = all.slice(0, index).flatMap((cycle) => cycle.links);
-  const shared = resources.find((resource) => earlier.some(({ thing }) => isSame(thing, resource)));
+  const shared = resources.find((resource) => earlier.some(({ thing }) => isSameResource(thing, resource)));
   const likelihood = ageMs < longWaitMs ? 'Possible' : 'Probable';
   return {
     ...{ cause: 'deadlock', title: `${likelihood} deadlock`, ageMs, resources, ...(about && { about }) },
@@ -78,7 +81,11 @@ function deadlockFinding({ links, ageMs }: AgedCycle, index: number, all: readon
 }
 
 /** Thousands of locks can have a finding, so it is built without object spreads, which are slow. */
-function waitFinding(line: DecodedWaitQueue, waiters: readonly KeyValue[], activities: Activities): Finding {
+function waitFinding(
+  waitQueue: DecodedWaitQueue,
+  waiters: readonly KeyValue[],
+  activities: Activities,
+): Finding {
   const ageMs = waitMsOf(waiters, activities.now);
   const first = waiters.slice(0, 1);
   const behind = waiters.length > 1 ? ` (${counted(waiters.length - 1, 'more waiter')})` : '';
@@ -89,39 +96,39 @@ function waitFinding(line: DecodedWaitQueue, waiters: readonly KeyValue[], activ
     advice,
     causedBy,
     resources = [],
-  } = describeHolders(line, activities);
+  } = describeHolders(waitQueue, activities);
   return {
     cause: 'lock-wait',
-    about: line,
+    about: waitQueue,
     severity,
     title,
-    text: `${first.map(nameOf).join()} has been waiting ${ageText(ageMs)} for ${resourceText(line)}${behind}, ${text}`,
+    text: `${first.map(ownerName).join()} has been waiting ${ageText(ageMs)} for ${resourceText(waitQueue)}${behind}, ${text}`,
     advice,
     ageMs,
-    explains: [idOf(line)],
+    explains: [idOf(waitQueue)],
     causedBy,
     resources,
-    processes: holdersOf(line.holders.slice(0, 3).concat(first)),
+    processes: holdersOf(waitQueue.holders.slice(0, 3).concat(first)),
   };
 }
 
 /** @returns the part of the finding that depends on the holders. `text` continues the description of the wait */
 function describeHolders(
-  line: DecodedWaitQueue,
+  waitQueue: DecodedWaitQueue,
   activities: Activities,
 ): Pick<Finding, 'title' | 'text' | 'advice' | 'causedBy' | 'resources'> &
   Partial<Pick<Finding, 'severity'>> {
-  const [holder, ...others] = line.holders;
+  const [holder, ...others] = waitQueue.holders;
   if (!holder)
     return {
       title: 'No holder',
       text: 'which has no holder',
       advice: 'Check the first waiter. It may be requesting more permits than the limit.',
     };
-  const names = others.length === 0 ? nameOf(holder) : listText(line.holders.map(nameOf));
+  const names = others.length === 0 ? ownerName(holder) : listText(waitQueue.holders.map(ownerName));
   // Several holders have held the lock for different times.
   const heldSince = others.length === 0 ? contentOf(holder)?.heldSince : undefined;
-  const heldBy = line.kind === 'semaphore' ? 'whose permits are held by' : 'held by';
+  const heldBy = waitQueue.kind === 'semaphore' ? 'whose permits are held by' : 'held by';
   const held = `${heldBy} ${names}${heldSince === undefined ? '' : ` for ${ageText(activities.now - heldSince)}`}`;
   if (holder.lease === 0n)
     return {
@@ -131,14 +138,14 @@ function describeHolders(
       advice: 'If no process is using the lock, force-release it.',
     };
   // Any holder that is still working may release the lock.
-  const blocker = others.every((each) => blockerOf(each, line, activities))
-    ? blockerOf(holder, line, activities)
+  const blocker = others.every((each) => blockerOf(each, waitQueue, activities))
+    ? blockerOf(holder, waitQueue, activities)
     : undefined;
   return {
-    title: line.kind === 'semaphore' ? 'No free permit' : 'Long wait for a lock',
+    title: waitQueue.kind === 'semaphore' ? 'No free permit' : 'Long wait for a lock',
     text: blocker ? `${heldBy} ${names}, ${blocker.text}` : held,
     advice:
-      line.kind === 'semaphore'
+      waitQueue.kind === 'semaphore'
         ? 'Check that the holders release their permits, or raise the limit with resize().'
         : `Check on ${names}. Request a release, or force-release the lock if its holder hangs.`,
     causedBy: blocker?.condition,
@@ -149,14 +156,14 @@ function describeHolders(
 /** Finds what probably keeps a holder from releasing: a later wait of its process, or an earlier hung job. */
 function blockerOf(
   hold: KeyValue,
-  line: DecodedWaitQueue,
+  waitQueue: DecodedWaitQueue,
   { waits, hung, now }: Activities,
 ): { readonly condition: string; readonly resource: ResourceId; readonly text: string } | undefined {
   const process = holderOf(hold);
   if (!process) return undefined;
   for (const { since, resource } of waitsAfter(waits, process, hold.createRevision)) {
     if (now - since < longWaitMs) break; // later waits are shorter still
-    if (!isSame(resource, line))
+    if (!isSameResource(resource, waitQueue))
       return {
         condition: idOf(resource),
         resource,

@@ -1,13 +1,13 @@
 import { didYouMean } from '../../../base/did-you-mean.js';
 import { counted, plural } from '../../../base/format.js';
-import { backlogOf, type QueueState } from '../queues/queue-state.js';
+import { backlogOf, type PolledQueue } from '../queues/queue-state.js';
 import { ageText, type Finding, handoverMs, longWaitMs } from './finding.js';
 
 /** The number of idle queues whose names are compared with that of a queue without workers. */
 const maxComparedNames = 20;
 
 /** Reports jobs or schedules for which no process is running. */
-export function checkMissingWorkers(queue: QueueState, now: number): Finding | undefined {
+export function checkMissingWorkers(queue: PolledQueue, now: number): Finding | undefined {
   const { name, jobs, paused, maintainers, schedules, activity } = queue;
   const { oldestSince = now, oldestEnqueuedAt = now, due = now } = queue;
   const finding = { cause: 'no-worker', title: 'No worker', about: queue, severity: 'critical' } as const;
@@ -46,7 +46,11 @@ export function checkMissingWorkers(queue: QueueState, now: number): Finding | u
  *
  * @param idle the queues that have idle workers and no jobs
  */
-export function withSimilarQueue(finding: Finding, queue: QueueState, idle: readonly QueueState[]): Finding {
+export function withSimilarQueue(
+  finding: Finding,
+  queue: PolledQueue,
+  idle: readonly PolledQueue[],
+): Finding {
   const withoutDigits = (name: string): string => name.replace(/\d+/g, '');
   const similar = idle
     .filter(

@@ -1,11 +1,11 @@
 import { counted } from '../../../base/format.js';
 import { maxTickets } from '../queues/activity.js';
-import { backlogOf, type QueueState } from '../queues/queue-state.js';
+import { backlogOf, type PolledQueue } from '../queues/queue-state.js';
 import { holdersOf, sinceOf } from '../resources/tickets.js';
 import { checkCapacity } from './capacity.js';
 import { overQuota } from './etcd.js';
 import { checkFailures } from './failures.js';
-import { ageText, type Finding, nameOf } from './finding.js';
+import { ageText, type Finding, ownerName } from './finding.js';
 import { checkHandlers } from './handlers.js';
 import { checkMissingWorkers, withSimilarQueue } from './missing-workers.js';
 import type { StalledJob } from './stalled-jobs.js';
@@ -16,11 +16,11 @@ const maxTypoChecks = 20;
 
 /** Reports why the jobs of each queue are not finishing. */
 export function checkQueues(
-  queues: readonly QueueState[],
+  queues: readonly PolledQueue[],
   stalled: readonly StalledJob[],
   waits: Waits,
 ): readonly Finding[] {
-  const stalledIn = new Map<QueueState, StalledJob[]>(queues.map((queue) => [queue, []]));
+  const stalledIn = new Map<PolledQueue, StalledJob[]>(queues.map((queue) => [queue, []]));
   for (const job of stalled) stalledIn.get(job.queue)?.push(job);
   const idle = queues.filter((queue) => queue.idleWorkers > 0 && backlogOf(queue) + queue.jobs.running === 0);
   let typoChecks = 0;
@@ -50,14 +50,14 @@ export function checkQueues(
   });
 }
 
-function checkPause(queue: QueueState, now: number): Finding | undefined {
+function checkPause(queue: PolledQueue, now: number): Finding | undefined {
   const { name, paused } = queue;
   if (!paused || backlogOf(queue) === 0) return undefined;
   const since = sinceOf(paused);
   const ago = since === undefined ? '' : ` ${ageText(now - since)} ago`;
   return {
     ...{ cause: 'paused', title: 'Paused', severity: 'critical', about: queue, ageMs: now - (since ?? now) },
-    text: `queue ${name} was paused by ${nameOf(paused)}${ago} and has ${counted(backlogOf(queue), 'waiting job')}`,
+    text: `queue ${name} was paused by ${ownerName(paused)}${ago} and has ${counted(backlogOf(queue), 'waiting job')}`,
     advice: 'Resume the queue once the pause is no longer needed.',
     processes: holdersOf([paused]),
   };

@@ -1,4 +1,4 @@
-import { isSame, processKey, resourceOf } from '../resource-id.js';
+import { isSameResource, processKey, resourceOf } from '../resource-id.js';
 import type { Problem, ResourceId, Symptom } from '../views.js';
 import type { Finding } from './finding.js';
 
@@ -51,7 +51,7 @@ export function groupFindings(findings: readonly Finding[]): Diagnosis {
     for (const consequence of consequences) add(consequence.about, consequence, root);
   }
   const mentionsOf = (resource: ResourceId): readonly Mention[] =>
-    byName.get(resource.name)?.filter((mention) => isSame(mention.resource, resource)) ?? [];
+    byName.get(resource.name)?.filter((mention) => isSameResource(mention.resource, resource)) ?? [];
   return {
     rootCauses,
     problemsOf: (resource) => mentionsOf(resource).map(({ finding, root }) => problemOf(root, finding)),

@@ -1,8 +1,8 @@
 import type { Claim } from '../queues/activity.js';
-import type { QueueState } from '../queues/queue-state.js';
+import type { PolledQueue } from '../queues/queue-state.js';
 import { processKey } from '../resource-id.js';
 import { longWaitMs } from './finding.js';
-import type { Wait, Waits } from './waits.js';
+import type { ObservedWait, Waits } from './waits.js';
 
 /** A handler is hung after this many times the usual duration, and this many times the longest recent one. */
 const usualFactor = 10;
@@ -12,15 +12,15 @@ const unknownDurationMs = 180_000;
 
 /** A running job that has shown no progress for a long time. */
 export interface StalledJob extends NonNullable<Claim['details']> {
-  readonly queue: QueueState;
+  readonly queue: PolledQueue;
   readonly id: string;
   readonly revision: bigint;
   /** The wait that probably blocks its handler. Without one, the handler is hung. */
-  readonly wait: Wait | undefined;
+  readonly wait: ObservedWait | undefined;
 }
 
 /** Returns the time without progress after which a handler of this queue counts as hung. */
-function hungAfterMs({ durations }: QueueState): number {
+function hungAfterMs({ durations }: PolledQueue): number {
   if (!durations) return unknownDurationMs;
   return Math.max(longWaitMs, usualFactor * durations.usualMs, longestFactor * durations.longestMs);
 }
@@ -32,7 +32,11 @@ function hungAfterMs({ durations }: QueueState): number {
  * before it was hung. The wait is attributed to the queue of the last such job. It then covers the other
  * stalled jobs of that queue and process, because tasks that wait behind one another share a ticket.
  */
-export function stalledJobs(queues: readonly QueueState[], waits: Waits, now: number): readonly StalledJob[] {
+export function stalledJobs(
+  queues: readonly PolledQueue[],
+  waits: Waits,
+  now: number,
+): readonly StalledJob[] {
   const inactive = queues
     .flatMap((queue) =>
       queue.activity.claims.flatMap(({ id, revision, details }) =>
@@ -49,9 +53,9 @@ export function stalledJobs(queues: readonly QueueState[], waits: Waits, now: nu
     jobs.push(job);
     byProcess.set(key, jobs);
   }
-  const blockers = new Map<object, Wait>();
+  const blockers = new Map<object, ObservedWait>();
   for (const [process, jobs] of byProcess) {
-    const ofQueue = new Map<QueueState, Wait>();
+    const ofQueue = new Map<PolledQueue, ObservedWait>();
     for (const wait of waits.get(process) ?? []) {
       if (now - wait.since < longWaitMs) continue;
       const job = jobs.findLast(

@@ -25,9 +25,9 @@ export interface AgedCycle extends WaitCycle {
 }
 
 /** Finds processes that wait for each other. Returns each cycle once, the shortest first. */
-export function findCycles(lines: readonly DecodedWaitQueue[], now: number): readonly AgedCycle[] {
+export function findCycles(waitQueues: readonly DecodedWaitQueue[], now: number): readonly AgedCycle[] {
   const graph = new Map<string, Edge[]>();
-  for (const edge of edgesIn(lines, now)) {
+  for (const edge of edgesIn(waitQueues, now)) {
     const own = graph.get(edge.from) ?? [];
     own.push(edge);
     graph.set(edge.from, own);
@@ -53,9 +53,9 @@ export function findCycles(lines: readonly DecodedWaitQueue[], now: number): rea
 }
 
 /** Only processes that both hold and wait can be part of a cycle. */
-function edgesIn(lines: readonly DecodedWaitQueue[], now: number): readonly Edge[] {
+function edgesIn(waitQueues: readonly DecodedWaitQueue[], now: number): readonly Edge[] {
   const isOld = (since: number | undefined): boolean => since !== undefined && now - since >= minAgeMs;
-  const contended = lines
+  const contended = waitQueues
     .filter(({ kind, waiters }) => kind !== 'election' && waiters.length > 0) // a candidate is not blocked
     .map(({ namespace, kind, name, holders, waiters }) => ({
       thing: { namespace, kind, name },

@@ -4,19 +4,19 @@ import type { KeyValue } from '../../../store/model/results.js';
 import { processKey } from '../resource-id.js';
 import type { Barrier } from '../resources/barriers.js';
 import type { DecodedWaitQueue } from '../resources/wait-queues.js';
-import type { RateLimiter } from '../resources/rate-limiters.js';
+import type { DecodedRateLimiter } from '../resources/rate-limiters.js';
 import { holderOf, sinceOf } from '../resources/tickets.js';
 import type { ProcessId, ResourceId, Symptom } from '../views.js';
 
 /** The resources for which a process can be seen waiting. A latch and a gate have no keys for their waiters. */
-export interface Blockers {
-  readonly lines: readonly DecodedWaitQueue[];
+export interface WaitTargets {
+  readonly waitQueues: readonly DecodedWaitQueue[];
   readonly barriers: readonly Barrier[];
-  readonly rateLimiters: readonly RateLimiter[];
+  readonly rateLimiters: readonly DecodedRateLimiter[];
 }
 
 /** Some task of a process is waiting for a resource. etcd does not show which task. */
-export interface Wait {
+export interface ObservedWait {
   readonly resource: ResourceId;
   readonly process: Holder;
   readonly since: number;
@@ -27,11 +27,11 @@ export interface Wait {
 }
 
 /** The waits of each process, by `processKey`, oldest first. */
-export type Waits = ReadonlyMap<string, readonly Wait[]>;
+export type Waits = ReadonlyMap<string, readonly ObservedWait[]>;
 
 /** Indexes all waits. Standing by in an election is no wait. */
-export function waitsByProcess({ lines, barriers, rateLimiters }: Blockers): Waits {
-  const byProcess = new Map<string, Wait[]>();
+export function waitsByProcess({ waitQueues, barriers, rateLimiters }: WaitTargets): Waits {
+  const byProcess = new Map<string, ObservedWait[]>();
   const add = (
     resource: ResourceId,
     tickets: readonly KeyValue[],
@@ -46,8 +46,9 @@ export function waitsByProcess({ lines, barriers, rateLimiters }: Blockers): Wai
       byProcess.set(key, waits);
     }
   };
-  for (const line of lines)
-    if (line.waiters.length > 0 && line.kind !== 'election') add(line, line.waiters, line.holders);
+  for (const waitQueue of waitQueues)
+    if (waitQueue.waiters.length > 0 && waitQueue.kind !== 'election')
+      add(waitQueue, waitQueue.waiters, waitQueue.holders);
   for (const barrier of barriers)
     if (barrier.kind !== 'latch' && barrier.phase !== 'inside') add(barrier, barrier.parties);
   for (const limiter of rateLimiters) add(limiter, limiter.waiters);
@@ -60,7 +61,7 @@ export function* waitsAfter(
   waits: Waits,
   process: ProcessId,
   revision: bigint,
-): Generator<Wait, void, undefined> {
+): Generator<ObservedWait, void, undefined> {
   const own = waits.get(processKey(process)) ?? [];
   for (let i = countWhile(own, (wait) => wait.revision <= revision); i < own.length; i++) {
     const wait = own[i];

@@ -12,7 +12,7 @@ import { HeldJobs } from '../queues/held-jobs.js';
 import { versionId } from '../queues/version-cache.js';
 import type { JobDetails, JobView, ResourceId } from '../views.js';
 import { readJobLinks } from './job-links.js';
-import { deadLetterView, jobView, jsonOf, outcomeView, unlessNewerVersion } from './job-views.js';
+import { deadLetterView, jobView, truncatedJson, outcomeView, unlessNewerVersion } from './job-views.js';
 import type { PageReader } from './page-cache.js';
 import { maxOnPage } from './rows.js';
 
@@ -23,7 +23,7 @@ export interface JobRequest {
   readonly id: string;
 }
 
-export interface JobPage {
+export interface JobPageData {
   readonly job?: JobDetails;
   /** Whether a newer version wrote the job. */
   readonly isUnreadable?: boolean;
@@ -33,7 +33,7 @@ export interface JobPage {
 type Stored = Omit<JobDetails, 'dependencies' | 'dependents' | 'dependentCount'>;
 
 /** Reads one job. A refresh transfers its value only if the job has changed its state. */
-export class JobReader implements PageReader<JobRequest, JobPage> {
+export class JobReader implements PageReader<JobRequest, JobPageData> {
   readonly #store: Store;
   readonly #closing: AbortSignal;
   #held: HeldJobs | undefined;
@@ -45,7 +45,7 @@ export class JobReader implements PageReader<JobRequest, JobPage> {
   }
 
   /** @throws the same errors as `Store.txn` */
-  async read({ queue, id }: JobRequest): Promise<JobPage> {
+  async read({ queue, id }: JobRequest): Promise<JobPageData> {
     const layout = new QueueLayout(queue.namespace, queue.name);
     const job = await this.#readStored(layout, id);
     if (job === 'unreadable') return { isUnreadable: true };
@@ -81,7 +81,9 @@ export class JobReader implements PageReader<JobRequest, JobPage> {
     const { job } = this.#known;
     if (job === 'unreadable') return job;
     const progress = claim && contentOf(claim)?.progress;
-    return job?.state === 'running' && progress !== undefined ? { ...job, progress: jsonOf(progress) } : job;
+    return job?.state === 'running' && progress !== undefined
+      ? { ...job, progress: truncatedJson(progress) }
+      : job;
   }
 }
 
@@ -104,6 +106,8 @@ function storedOf(location: JobLocation): Stored | undefined {
 
 function withSteps(job: JobView, body?: JobBody): Stored {
   const steps = Object.entries<Step | null>(body?.steps ?? {});
-  const shown = steps.slice(0, maxOnPage).map(([name, step]) => ({ name, result: jsonOf(step?.result) }));
+  const shown = steps
+    .slice(0, maxOnPage)
+    .map(([name, step]) => ({ name, result: truncatedJson(step?.result) }));
   return { ...job, steps: shown, stepCount: steps.length };
 }

@@ -9,9 +9,9 @@ import type { Schedule } from '../../../queue/schedule/schedule.js';
 import { get, prefix } from '../../../store/model/operations.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { type DatedKey, maxScannedKeys, newestFirst, newestKeys } from '../queues/newest-keys.js';
-import type { QueueState } from '../queues/queue-state.js';
+import type { PolledQueue } from '../queues/queue-state.js';
 import { readInBatches } from '../queues/read-in-batches.js';
-import type { JobView, ListedState, Page, QueueRequest, ScheduleView } from '../views.js';
+import type { JobView, JobTab, Page, QueueRequest, ScheduleView } from '../views.js';
 import { JobValueCache } from './job-value-cache.js';
 import { deadLetterView, jobView, outcomeView, timeField, unlessNewerVersion } from './job-views.js';
 import type { PageReader } from './page-cache.js';
@@ -21,14 +21,14 @@ const jobsPerPage = 20;
 const timeCursor = /^(\d{1,19}) (.+)$/s;
 
 export interface JobListRequest extends Pick<QueueRequest, 'after' | 'order' | 'errorGroup'> {
-  readonly queue: QueueState;
-  readonly state: ListedState;
+  readonly queue: PolledQueue;
+  readonly state: JobTab;
 }
 
 type Jobs = Omit<Page<JobView>, 'count'>;
 
 /** The part of a queue's page that is read on demand. A field is undefined if a newer version wrote its data. */
-export interface JobList {
+export interface JobListData {
   readonly schedules: readonly ScheduleView[] | undefined;
   readonly jobs: Jobs | undefined;
   readonly completedCount: number;
@@ -37,7 +37,7 @@ export interface JobList {
 }
 
 /** Reads one page of the jobs of a queue. A refresh transfers only the values that have changed. */
-export class JobListReader implements PageReader<JobListRequest, JobList> {
+export class JobListReader implements PageReader<JobListRequest, JobListData> {
   readonly #conclave: Conclave;
   readonly #values = new JobValueCache();
 
@@ -46,7 +46,7 @@ export class JobListReader implements PageReader<JobListRequest, JobList> {
   }
 
   /** @throws the same errors as `Queue.jobs`; RangeError for an `after` of another list */
-  async read(request: JobListRequest): Promise<JobList> {
+  async read(request: JobListRequest): Promise<JobListData> {
     const { namespace, name } = request.queue;
     const layout = new QueueLayout(namespace, name);
     await using client = this.#conclave.inNamespace(namespace);
@@ -81,7 +81,10 @@ export class JobListReader implements PageReader<JobListRequest, JobList> {
   }
 
   /** The scan may not cover all outcomes, so the jobs that were seen finishing are looked up as well. */
-  async #newestOutcomes(layout: QueueLayout, { recentlyFinished }: QueueState): Promise<readonly DatedKey[]> {
+  async #newestOutcomes(
+    layout: QueueLayout,
+    { recentlyFinished }: PolledQueue,
+  ): Promise<readonly DatedKey[]> {
     const { store } = this.#conclave;
     const scanned = await newestKeys(store, layout.results);
     const unscanned = new Set(

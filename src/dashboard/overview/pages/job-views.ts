@@ -14,16 +14,16 @@ export function jobView(job: JobInfo, maxLength: number = maxListedLength): JobV
   const { id, state, value, priority, group, enqueuedAt, runAt, after, running } = job;
   const { attempts, failures, crashes, errors, nextRun } = job;
   return {
-    ...{ id, state, value: jsonOf(value, maxLength), priority, attempts, failures, crashes },
+    ...{ id, state, value: truncatedJson(value, maxLength), priority, attempts, failures, crashes },
     ...(group !== undefined && { group }),
     ...timeField('enqueuedAt', enqueuedAt),
     ...timeField('runAt', runAt),
     ...(after && { after }),
-    ...(nextRun && { nextValue: jsonOf(nextRun.value, maxLength) }),
+    ...(nextRun && { nextValue: truncatedJson(nextRun.value, maxLength) }),
     errors: errors.map(errorView),
     ...(running?.holder && { worker: running.holder }),
     ...(running?.since !== undefined && { runningSince: running.since }),
-    ...(running?.progress !== undefined && { progress: jsonOf(running.progress) }),
+    ...(running?.progress !== undefined && { progress: truncatedJson(running.progress) }),
   };
 }
 
@@ -31,7 +31,7 @@ export function deadLetterView(letter: DeadLetter, maxLength: number = maxListed
   const { id, value, reason, error, errors, attempts, enqueuedAt, diedAt } = letter;
   const known = errors.length > 0 ? errors.map(errorView) : [{ attempt: attempts, error: error ?? reason }];
   return {
-    ...{ id, state: 'dead', value: jsonOf(value, maxLength), priority: 0 },
+    ...{ id, state: 'dead', value: truncatedJson(value, maxLength), priority: 0 },
     ...{ attempts, failures: attempts, crashes: 0, errors: known },
     ...timeField('enqueuedAt', enqueuedAt),
     ...timeField('diedAt', diedAt),
@@ -43,7 +43,7 @@ export function outcomeView(outcome: OutcomeLocation, maxLength: number = maxLis
   const { id, state, result, finishedAt = 0 } = outcome;
   return {
     ...{ id, state, value: '', priority: 0, attempts: 0, failures: 0, crashes: 0, errors: [] },
-    ...(result !== undefined && { result: jsonOf(result, maxLength) }),
+    ...(result !== undefined && { result: truncatedJson(result, maxLength) }),
     ...timeField('finishedAt', toDate(finishedAt)),
   };
 }
@@ -63,7 +63,7 @@ export function timeField<Name extends string>(
   return at > 0 ? ({ [name]: time?.toISOString() } as { readonly [N in Name]?: string }) : {};
 }
 
-export function jsonOf(value: unknown, maxLength: number = maxListedLength): string {
+export function truncatedJson(value: unknown, maxLength: number = maxListedLength): string {
   const text = JSON.stringify(value) as string | undefined;
   if (text === undefined || text.length <= maxLength) return text ?? '';
   return `${text.slice(0, maxLength)}…`;

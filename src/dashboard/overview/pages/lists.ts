@@ -84,18 +84,18 @@ function listsOf(snapshot: Snapshot, { namespace, search = '' }: ListRequest, se
       rankOf: (item) => ranks[snapshot.severityOf(item) ?? 'none'],
       ...{ sizeOf, cursorOf: idOf, follows: followsResource },
     });
-  const lines = (isElection: boolean): Page<ListRows['locks']> =>
+  const waitQueues = (isElection: boolean): Page<ListRows['locks']> =>
     resources(
-      snapshot.lines.filter(({ kind }) => (kind === 'election') === isElection),
+      snapshot.waitQueues.filter(({ kind }) => (kind === 'election') === isElection),
       {
         namesOf: ({ holders, waiters }) => namesIn([...holders, ...waiters]),
         sizeOf: ({ waiters }) => waiters.length,
-        rowOf: (line) => lockView(line, maxInRow),
+        rowOf: (waitQueue) => lockView(waitQueue, maxInRow),
       },
     );
   return {
-    locks: () => lines(false),
-    elections: () => lines(true),
+    locks: () => waitQueues(false),
+    elections: () => waitQueues(true),
     queues: () =>
       resources(snapshot.queues, {
         namesOf: ({ paused, activity }) => [

@@ -1,6 +1,6 @@
 import { fromIsoTime } from '../../../base/runtime.js';
 import type { Histories } from '../queues/history.js';
-import { isSame, resourceOf } from '../resource-id.js';
+import { isSameResource, resourceOf } from '../resource-id.js';
 import { barrierView } from '../resources/barriers.js';
 import { rateLimiterView } from '../resources/rate-limiters.js';
 import type { Snapshot } from '../snapshot.js';
@@ -84,5 +84,5 @@ export async function viewOf(
 }
 
 function find<Row extends ResourceId>(rows: readonly Row[], resource: ResourceId): Row | undefined {
-  return rows.find((row) => isSame(row, resource));
+  return rows.find((row) => isSameResource(row, resource));
 }

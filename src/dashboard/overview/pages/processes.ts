@@ -1,7 +1,7 @@
 import { isoTime } from '../../../base/runtime.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { problemOf } from '../diagnosis/root-causes.js';
-import type { Wait } from '../diagnosis/waits.js';
+import type { ObservedWait } from '../diagnosis/waits.js';
 import { compareStrings, isSameProcess, processKey, resourceOf } from '../resource-id.js';
 import { holdersOf, ticketView } from '../resources/tickets.js';
 import type { Snapshot } from '../snapshot.js';
@@ -9,7 +9,7 @@ import type { ProcessDetails, ProcessId, ProcessView, WaitView } from '../views.
 import { maxInRow, maxOnPage } from './rows.js';
 
 /** Lists the processes that have a session, ordered by `processKey`. */
-export function processesIn({ holders, lines, queues, waits }: Snapshot): readonly ProcessView[] {
+export function processesIn({ holders, waitQueues, queues, waits }: Snapshot): readonly ProcessView[] {
   const byKey = new Map<
     string,
     ProcessId & { namespaces: Set<string>; holdCount: number; jobCount: number }
@@ -29,7 +29,7 @@ export function processesIn({ holders, lines, queues, waits }: Snapshot): readon
       if (process) process[field]++;
     }
   };
-  for (const line of lines) count(line.holders, 'holdCount');
+  for (const waitQueue of waitQueues) count(waitQueue.holders, 'holdCount');
   for (const { activity } of queues) count(activity.claims, 'jobCount');
   return [...byKey]
     .sort(([a], [b]) => compareStrings(a, b))
@@ -42,31 +42,31 @@ export function processesIn({ holders, lines, queues, waits }: Snapshot): readon
 /** Returns what a process holds, waits for and runs. */
 export function processDetails(snapshot: Snapshot, { name, host, pid }: ProcessId): ProcessDetails {
   const id = { name, host, pid };
-  const { lines, queues, groups, rootCauses } = snapshot;
+  const { waitQueues, queues, groups, rootCauses } = snapshot;
   const isOwner = (process: ProcessId | undefined): boolean => isSameProcess(process, id);
   const leases = new Set(
     [...snapshot.holders].filter(([, holder]) => isOwner(holder)).map(([lease]) => lease),
   );
   const isOwn = ({ lease }: Pick<KeyValue, 'lease'>): boolean => leases.has(lease);
-  const holds = lines
-    .flatMap((line) => line.holders.filter(isOwn).map((ticket) => ({ line, ticket })))
-    .sort((a, b) => b.line.waiters.length - a.line.waiters.length);
+  const holds = waitQueues
+    .flatMap((waitQueue) => waitQueue.holders.filter(isOwn).map((ticket) => ({ waitQueue, ticket })))
+    .sort((a, b) => b.waitQueue.waiters.length - a.waitQueue.waiters.length);
   const claims = queues
     .flatMap((queue) => queue.activity.claims.filter(isOwn).map((claim) => ({ queue, ...claim })))
     .sort((a, b) => Number(a.revision - b.revision));
   const roles = [
     ...queues.filter(({ activity }) => activity.workers.some(({ holder }) => isOwner(holder))),
     ...groups.filter(({ members }) => members.some(({ holder }) => isOwner(holder))),
-    ...lines.filter(({ kind, waiters }) => kind === 'election' && waiters.some(isOwn)),
+    ...waitQueues.filter(({ kind, waiters }) => kind === 'election' && waiters.some(isOwn)),
   ];
   const waits = snapshot.waits.get(processKey(id)) ?? [];
   return {
     ...{ ...id, namespaces: processesIn(snapshot).find(isOwner)?.namespaces ?? [] },
     ...{ holdCount: holds.length, waitCount: waits.length, jobCount: claims.length },
-    holds: holds.slice(0, maxOnPage).map(({ line, ticket }) => ({
-      resource: resourceOf(line),
-      ticket: ticketView(line.kind, ticket),
-      waiterCount: line.waiters.length,
+    holds: holds.slice(0, maxOnPage).map(({ waitQueue, ticket }) => ({
+      resource: resourceOf(waitQueue),
+      ticket: ticketView(waitQueue.kind, ticket),
+      waiterCount: waitQueue.waiters.length,
     })),
     waits: waits.slice(0, maxOnPage).map((wait) => waitView(snapshot, wait)),
     jobs: claims.slice(0, maxOnPage).map((claim) => ({
@@ -83,7 +83,7 @@ export function processDetails(snapshot: Snapshot, { name, host, pid }: ProcessI
   };
 }
 
-export function waitView({ problemsOf }: Snapshot, { resource, since, holders }: Wait): WaitView {
+export function waitView({ problemsOf }: Snapshot, { resource, since, holders }: ObservedWait): WaitView {
   const [problem] = problemsOf(resource);
   return {
     ...{ resource: resourceOf(resource), since: isoTime(since) },

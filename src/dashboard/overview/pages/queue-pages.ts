@@ -2,13 +2,13 @@ import { encodeName } from '../../../base/keys.js';
 import { isoTime } from '../../../base/runtime.js';
 import type { Conclave } from '../../../client/conclave.js';
 import type { Worker } from '../queues/activity.js';
-import { backlogOf, type QueueState } from '../queues/queue-state.js';
-import { idOf, isSame, resourceOf } from '../resource-id.js';
+import { backlogOf, type PolledQueue } from '../queues/queue-state.js';
+import { idOf, isSameResource, resourceOf } from '../resource-id.js';
 import type { Snapshot } from '../snapshot.js';
 import type {
-  Cause,
+  ProblemCause,
   JobLink,
-  ListedState,
+  JobTab,
   ListRequest,
   Problem,
   QueueRequest,
@@ -16,9 +16,9 @@ import type {
   View,
   WorkerView,
 } from '../views.js';
-import { type JobPage, JobReader, type JobRequest } from './job-details.js';
+import { type JobPageData, JobReader, type JobRequest } from './job-details.js';
 import { readJobLinks } from './job-links.js';
-import { type JobList, JobListReader, type JobListRequest } from './job-list.js';
+import { type JobListData, JobListReader, type JobListRequest } from './job-list.js';
 import { PageCache, type PageReader } from './page-cache.js';
 import { waitView } from './processes.js';
 import { emptyQueueView, maxOnPage, queueView, withProblem } from './rows.js';
@@ -28,7 +28,7 @@ const maxErrorGroups = 20;
 const maxSearchedQueues = 500;
 
 /** The state whose jobs show each cause best. */
-const statesByCause: Partial<Record<Cause, readonly ListedState[]>> = {
+const statesByCause: Partial<Record<ProblemCause, readonly JobTab[]>> = {
   'hung-handlers': ['running'],
   'blocked-by-lock': ['running'],
   'blocked-by-barrier': ['running'],
@@ -43,8 +43,8 @@ const usualStates = ['ready', 'running', 'grouped', 'delayed', 'held', 'dead'] a
  * beyond the namespaces that are shown.
  */
 export class QueuePages {
-  readonly #lists: PageCache<JobListRequest, JobList>;
-  readonly #jobs: PageCache<JobRequest, JobPage>;
+  readonly #lists: PageCache<JobListRequest, JobListData>;
+  readonly #jobs: PageCache<JobRequest, JobPageData>;
   readonly #searches: PageCache<readonly JobRequest[], readonly JobLink[]>;
 
   constructor(conclave: Conclave, closing: AbortSignal) {
@@ -62,9 +62,9 @@ export class QueuePages {
     const { thing, after, order, errorGroup } = request;
     // A cursor belongs to one state, which is the default unless the request names it.
     const wanted = (request.state === 'auto' && after !== undefined ? undefined : request.state) ?? 'ready';
-    const queue = snapshot.queues.find((each) => isSame(each, thing));
+    const queue = snapshot.queues.find((each) => isSameResource(each, thing));
     const diagnosed = snapshot.problemsOf(thing);
-    const readList = async (state: ListedState): Promise<JobList | undefined> => {
+    const readList = async (state: JobTab): Promise<JobListData | undefined> => {
       const id = JSON.stringify([
         idOf(thing),
         state,
@@ -100,7 +100,7 @@ export class QueuePages {
 
   /** @throws AuthError */
   async job(snapshot: Snapshot, resource: ResourceId, id: string): Promise<View> {
-    const queue = snapshot.queues.find((each) => isSame(each, resource));
+    const queue = snapshot.queues.find((each) => isSameResource(each, resource));
     const input = { queue: resourceOf(resource), id };
     const page = queue && (await read(this.#jobs, snapshot, { id: JSON.stringify(input), input }));
     const { job, isUnreadable } = page ?? {};
@@ -145,7 +145,7 @@ function mayBeMissing({ unread }: Snapshot, queue: ResourceId): boolean {
 }
 
 /** Returns the state that shows the queue's problem, or else the first state that has jobs. */
-function relevantState(queue: QueueState, [problem]: readonly Problem[]): ListedState | undefined {
+function relevantState(queue: PolledQueue, [problem]: readonly Problem[]): JobTab | undefined {
   const states = [...((problem && statesByCause[problem.cause]) ?? []), ...usualStates];
   // Without a backlog, a job that is running now has probably finished before its page is shown.
   const isBrief = backlogOf(queue) === 0 && (queue.durations?.usualMs ?? Infinity) < 1_000 && !problem;

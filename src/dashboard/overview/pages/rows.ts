@@ -1,5 +1,5 @@
 import { isoTime } from '../../../base/runtime.js';
-import type { QueueState } from '../queues/queue-state.js';
+import type { PolledQueue } from '../queues/queue-state.js';
 import { resourceOf } from '../resource-id.js';
 import { holderOf, sinceOf } from '../resources/tickets.js';
 import type { Snapshot } from '../snapshot.js';
@@ -18,7 +18,7 @@ export function withProblem<Row extends ResourceId>(
   return problem ? { ...row, problem } : row;
 }
 
-export function queueView(queue: QueueState): QueueView {
+export function queueView(queue: PolledQueue): QueueView {
   const { jobs, idleWorkers, activity, paused, oldestSince, perMinute } = queue;
   const [pausedBy, since] = paused ? [holderOf(paused), sinceOf(paused)] : [];
   return {

@@ -59,7 +59,7 @@ export interface Retry {
 }
 
 /** What the workers of a queue are doing, at one revision. */
-export interface Activity {
+export interface WorkerActivity {
   readonly runningCount: number;
   readonly claimCount: number;
   /** Oldest first. */
@@ -104,7 +104,10 @@ export class ActivityReader {
     results: readonly GetResult[],
     revision: bigint,
     now: number,
-  ): { readonly reads: readonly GetOp[]; readonly finish: (responses: readonly GetResult[]) => Activity } {
+  ): {
+    readonly reads: readonly GetOp[];
+    readonly finish: (responses: readonly GetResult[]) => WorkerActivity;
+  } {
     const [active = [], idle = [], permits = [], rate = [], delayed = []] = results.map(({ kvs }) => kvs);
     const { claims, runningCount } = claimKeysIn(this.#layout, active);
     const previous = this.#revision ?? revision;
@@ -123,7 +126,7 @@ export class ActivityReader {
       ...missing.map(({ key }) => get(key, { revision })),
       ...old.map(({ bodyKey }) => get(bodyKey, { revision, keysOnly: true })),
     ];
-    const finish = (responses: readonly GetResult[]): Activity => {
+    const finish = (responses: readonly GetResult[]): WorkerActivity => {
       const found = responses.map(({ kvs }) => kvs[0]);
       for (const kv of found.splice(0, missing.length)) if (kv) this.#values.add(kv);
       const bodies = new Map(old.map((keys, i) => [keys, found[i]]));

@@ -25,7 +25,7 @@ interface Summary {
 }
 
 /** The dead letters of a queue, newest first. */
-export interface DeadLetters {
+export interface IndexedDeadLetters {
   readonly keys: readonly DatedKey[];
   readonly summaries: readonly (Summary & DatedKey)[];
   /** The groups of `summaries`, largest first. */
@@ -33,11 +33,11 @@ export interface DeadLetters {
   readonly blocked: BlockedJobs | undefined;
 }
 
-export const noDeadLetters: DeadLetters = { keys: [], summaries: [], groups: [], blocked: undefined };
+export const noDeadLetters: IndexedDeadLetters = { keys: [], summaries: [], groups: [], blocked: undefined };
 
 /** Orders the dead letters of a queue by time, groups them by error, and finds the jobs that they block. */
 export class DeadLetterIndex {
-  current: DeadLetters = noDeadLetters;
+  current: IndexedDeadLetters = noDeadLetters;
   readonly #store: Store;
   readonly #layout: QueueLayout;
   readonly #summaries = new VersionCache(summaryOf);
@@ -65,7 +65,7 @@ export class DeadLetterIndex {
   async #summarize(
     keys: readonly DatedKey[],
     signal: AbortSignal,
-  ): Promise<Pick<DeadLetters, 'summaries' | 'groups'>> {
+  ): Promise<Pick<IndexedDeadLetters, 'summaries' | 'groups'>> {
     const newest = keys.slice(0, maxSummaries).map((dated) => ({ ...dated, key: toBytes(dated.key), dated }));
     await this.#summaries.load(this.#store, newest, signal);
     const summaries = newest.flatMap((version) => {

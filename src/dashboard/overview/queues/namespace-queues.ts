@@ -8,7 +8,7 @@ import type { Store } from '../../../store/store.js';
 import type { Watch } from '../../../store/watch/watch.js';
 import { isValidName } from '../resources/decode-entries.js';
 import { ObservedQueue } from './observed-queue.js';
-import type { QueueState } from './queue-state.js';
+import type { PolledQueue } from './queue-state.js';
 import { Rates } from './rates.js';
 import { readInBatches } from './read-in-batches.js';
 
@@ -41,7 +41,7 @@ export class NamespaceQueues {
     whenAborted(signal, () => this.#forget(this.#queues.values()));
   }
 
-  get states(): readonly QueueState[] {
+  get states(): readonly PolledQueue[] {
     return [...this.#queues.values()].flatMap(({ state }) => state ?? []);
   }
 
@@ -159,7 +159,7 @@ function endOf(start: string): Uint8Array {
   return prefixEnd(toBytes(start));
 }
 
-function isEmpty({ jobs, idleWorkers, maintainers, schedules, paused }: QueueState): boolean {
+function isEmpty({ jobs, idleWorkers, maintainers, schedules, paused }: PolledQueue): boolean {
   return (
     !paused && [...Object.values(jobs), idleWorkers, maintainers, schedules].every((count) => count === 0)
   );

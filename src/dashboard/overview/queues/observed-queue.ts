@@ -7,7 +7,7 @@ import type { Store } from '../../../store/store.js';
 import { ActivityReader } from './activity.js';
 import { BacklogAges } from './backlog-ages.js';
 import { DeadLetterIndex } from './dead-letter-index.js';
-import { type Interval, maxIntervalMs, type QueueState } from './queue-state.js';
+import { type Interval, maxIntervalMs, type PolledQueue } from './queue-state.js';
 import type { Rates } from './rates.js';
 import { WorkerStatistics } from './worker-statistics.js';
 
@@ -38,7 +38,7 @@ export class ObservedQueue {
   /** Undefined while the queue's finishing jobs are not watched. */
   rates: Rates | undefined;
   /** Undefined before the first count. */
-  state: QueueState | undefined;
+  state: PolledQueue | undefined;
   readonly #store: Store;
   readonly #namespace: string;
   readonly #ages = new BacklogAges();
@@ -139,7 +139,7 @@ export class ObservedQueue {
 
 /** While jobs are being dead-lettered, some count as completed, because the watch runs ahead of the count. */
 function hasRecovered(
-  previous: QueueState | undefined,
+  previous: PolledQueue | undefined,
   interval: Interval | undefined,
   dead: number,
 ): boolean {

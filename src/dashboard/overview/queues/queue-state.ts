@@ -1,11 +1,11 @@
 import type { KeyValue } from '../../../store/model/results.js';
 import type { QueueView, ResourceId } from '../views.js';
-import type { Activity } from './activity.js';
-import type { DeadLetters } from './dead-letter-index.js';
+import type { WorkerActivity } from './activity.js';
+import type { IndexedDeadLetters } from './dead-letter-index.js';
 import type { Durations } from './worker-statistics.js';
 
 /** What is known about a queue. Times are wall-clock milliseconds since the Unix epoch. */
-export interface QueueState extends ResourceId {
+export interface PolledQueue extends ResourceId {
   readonly kind: 'queue';
   /** When it was read. Ages are measured up to this time, because a slow etcd is polled rarely. */
   readonly countedAt: number;
@@ -25,11 +25,11 @@ export interface QueueState extends ResourceId {
   readonly perMinute: QueueView['perMinute'];
   /** For how long every count has found ready jobs and no worker. */
   readonly unattendedMs: number;
-  readonly activity: Activity;
+  readonly activity: WorkerActivity;
   readonly durations: Durations | undefined;
   /** Whether a job was seen completing after the last failure, which the workers may not have reported yet. */
   readonly hasRecovered: boolean;
-  readonly deadLetters: DeadLetters;
+  readonly deadLetters: IndexedDeadLetters;
   /** The body keys of the jobs that finished last. */
   readonly recentlyFinished: readonly Uint8Array[];
   /** What happened since the previous count. Undefined for the first count. */
@@ -48,6 +48,6 @@ export interface Interval {
 export const maxIntervalMs = 60_000;
 
 /** Returns the number of jobs that only need a worker, or a slot in their group. */
-export function backlogOf({ jobs }: Pick<QueueState, 'jobs'>): number {
+export function backlogOf({ jobs }: Pick<PolledQueue, 'jobs'>): number {
   return jobs.ready + jobs.grouped;
 }

@@ -7,13 +7,13 @@ import { compareTickets } from '../../../core/wait-queue/wait-queue.js';
 import { contentOf } from '../../../core/wait-queue/ticket-value.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import type { NamespaceCache } from '../cache/namespace-cache.js';
-import type { BarrierKind, BarrierView, ResourceId } from '../views.js';
+import type { BarrierViewKind, BarrierView, ResourceId } from '../views.js';
 import { decodeEntries } from './decode-entries.js';
 import { holderOf, sinceOf } from './tickets.js';
 
 /** A barrier that has parties, or a latch. See `BarrierView`. */
 export interface Barrier extends ResourceId, Progress {
-  readonly kind: BarrierKind;
+  readonly kind: BarrierViewKind;
 }
 
 interface Progress extends Pick<BarrierView, 'phase' | 'required'> {
@@ -23,7 +23,7 @@ interface Progress extends Pick<BarrierView, 'phase' | 'required'> {
 
 export function barriersIn(cache: NamespaceCache): readonly Barrier[] {
   const decode =
-    (kind: BarrierKind) =>
+    (kind: BarrierViewKind) =>
     (name: string, kvs: readonly KeyValue[]): Barrier | undefined => {
       const id = { namespace: cache.name, kind, name };
       const progress = kind === 'latch' ? latchProgress(kvs) : barrierProgress(id, kvs);

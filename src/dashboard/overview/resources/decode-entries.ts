@@ -1,8 +1,8 @@
 import { decodeName, encodeName } from '../../../base/keys.js';
 import type { KeyValue } from '../../../store/model/results.js';
-import type { Entry, Folder, NamespaceCache } from '../cache/namespace-cache.js';
+import type { CacheEntry, Folder, NamespaceCache } from '../cache/namespace-cache.js';
 
-const decoded = new WeakMap<Entry, unknown>();
+const decoded = new WeakMap<CacheEntry, unknown>();
 
 /**
  * Decodes the resources of a folder, each state of each resource only once.

@@ -5,7 +5,7 @@ import { contentOf } from '../../../core/wait-queue/ticket-value.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { holderOf, sinceOf } from './tickets.js';
 import { isoTime } from '../../../base/runtime.js';
-import type { Entry, NamespaceCache } from '../cache/namespace-cache.js';
+import type { CacheEntry, NamespaceCache } from '../cache/namespace-cache.js';
 import type { GateView, GroupView } from '../views.js';
 
 const maxValueLength = 200;
@@ -45,7 +45,9 @@ function groupOf({ name: namespace, folders }: NamespaceCache, encoded: string):
 }
 
 /** The oldest ticket of each id is the member. */
-function membersIn(entry: Entry | undefined): readonly { readonly id: string; readonly ticket: KeyValue }[] {
+function membersIn(
+  entry: CacheEntry | undefined,
+): readonly { readonly id: string; readonly ticket: KeyValue }[] {
   const members = new Map<string, KeyValue>();
   for (const ticket of [...(entry?.kvs.values() ?? [])].sort(compareTickets)) {
     const [id] = toText(ticket.key).split('/').slice(-2);
@@ -55,7 +57,7 @@ function membersIn(entry: Entry | undefined): readonly { readonly id: string; re
 }
 
 /** Returns the number of shards in the latest plan. */
-function shardCountIn(entry: Entry | undefined): number | undefined {
+function shardCountIn(entry: CacheEntry | undefined): number | undefined {
   for (const { value } of entry?.kvs.values() ?? []) {
     try {
       const { owners } = JSON.parse(toText(value)) as { readonly owners?: unknown };
@@ -68,7 +70,7 @@ function shardCountIn(entry: Entry | undefined): number | undefined {
 }
 
 /** Returns the lease of the shard's owner. */
-function ownerIn(entry: Entry | undefined): bigint | undefined {
+function ownerIn(entry: CacheEntry | undefined): bigint | undefined {
   return [...(entry?.kvs.values() ?? [])].sort(compareTickets)[0]?.lease;
 }
 

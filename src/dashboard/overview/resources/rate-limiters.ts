@@ -4,22 +4,22 @@ import type { KeyValue } from '../../../store/model/results.js';
 import type { NamespaceCache } from '../cache/namespace-cache.js';
 import type { RateLimiterView, ResourceId } from '../views.js';
 import { decodeEntries } from './decode-entries.js';
-import { ticketView, weightOf } from './tickets.js';
+import { ticketView, permitsOf } from './tickets.js';
 
 /** See `RateLimiterView`. */
-export interface RateLimiter extends ResourceId, Pick<RateLimiterView, 'kind' | 'rate' | 'used'> {
+export interface DecodedRateLimiter extends ResourceId, Pick<RateLimiterView, 'kind' | 'rate' | 'used'> {
   readonly kind: 'rateLimiter';
   readonly waiters: readonly KeyValue[];
 }
 
-export function rateLimitersIn(cache: NamespaceCache): readonly RateLimiter[] {
+export function rateLimitersIn(cache: NamespaceCache): readonly DecodedRateLimiter[] {
   return decodeEntries(cache, 'rate', (name, kvs) => {
     const tickets = kvs.toSorted(compareTickets);
     const rate = tickets.map((ticket) => contentOf(ticket)?.rate).findLast((each) => each !== undefined);
     return {
       ...{ namespace: cache.name, kind: 'rateLimiter', name },
       ...(rate && { rate }),
-      used: weightOf(tickets.filter((ticket) => !isWaitingForTokens(ticket))),
+      used: permitsOf(tickets.filter((ticket) => !isWaitingForTokens(ticket))),
       waiters: tickets.filter(isWaitingForTokens),
     };
   });
@@ -30,7 +30,7 @@ export function isWaitingForTokens({ version }: KeyValue): boolean {
   return version === 1n;
 }
 
-export function rateLimiterView({ waiters, ...limiter }: RateLimiter, limit: number): RateLimiterView {
+export function rateLimiterView({ waiters, ...limiter }: DecodedRateLimiter, limit: number): RateLimiterView {
   const shown = waiters.slice(0, limit).map((ticket) => ticketView(limiter.kind, ticket));
   return { ...limiter, waiters: shown, waiterCount: waiters.length };
 }

@@ -30,13 +30,17 @@ export class Sessions {
   }
 
   /** Returns the wait queue with each ticket's lease replaced by the lease of its session. */
-  attribute(line: DecodedWaitQueue): DecodedWaitQueue {
-    if (this.#extended.size === 0) return line;
+  attribute(waitQueue: DecodedWaitQueue): DecodedWaitQueue {
+    if (this.#extended.size === 0) return waitQueue;
     const toSession = (ticket: KeyValue): KeyValue => {
       const lease = this.#extended.get(ticket.lease);
       return lease === undefined ? ticket : { ...ticket, lease };
     };
-    return { ...line, holders: line.holders.map(toSession), waiters: line.waiters.map(toSession) };
+    return {
+      ...waitQueue,
+      holders: waitQueue.holders.map(toSession),
+      waiters: waitQueue.waiters.map(toSession),
+    };
   }
 }
 

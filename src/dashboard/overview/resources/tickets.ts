@@ -47,7 +47,7 @@ export function heldSinceOf(ticket: KeyValue): number | undefined {
 }
 
 /** Returns the total number of permits or tokens. */
-export function weightOf(tickets: readonly KeyValue[]): number {
+export function permitsOf(tickets: readonly KeyValue[]): number {
   return tickets.reduce((sum, ticket) => sum + (contentOf(ticket)?.weight ?? 1), 0);
 }
 

@@ -4,9 +4,9 @@ import { waitQueueAt, type LineKind, waitQueueKinds } from '../../../core/wait-q
 import { limitIn } from '../../../core/wait-queue/rules.js';
 import { contentOf } from '../../../core/wait-queue/ticket-value.js';
 import type { KeyValue } from '../../../store/model/results.js';
-import type { Entry, NamespaceCache } from '../cache/namespace-cache.js';
+import type { CacheEntry, NamespaceCache } from '../cache/namespace-cache.js';
 import type { LockView, ResourceId, TicketView } from '../views.js';
-import { ticketView, weightOf } from './tickets.js';
+import { ticketView, permitsOf } from './tickets.js';
 
 /** The wait queue of a lock or an election, divided into holders and waiters. */
 export interface DecodedWaitQueue extends ResourceId {
@@ -18,7 +18,7 @@ export interface DecodedWaitQueue extends ResourceId {
 
 const kinds = Object.keys(waitQueueKinds) as readonly LineKind[];
 
-const decoded = new WeakMap<Entry, DecodedWaitQueue>();
+const decoded = new WeakMap<CacheEntry, DecodedWaitQueue>();
 
 /** Returns the locks and elections of a namespace that have a holder or a waiter. */
 export function linesIn(cache: NamespaceCache): readonly DecodedWaitQueue[] {
@@ -44,17 +44,17 @@ function* decodeWaitQueues({
   for (const kind of kinds) {
     const { folder } = waitQueueKinds[kind] as { readonly folder: 'lock' | 'rw' | 'semaphore' | 'election' };
     for (const [name, entry] of folders[folder]) {
-      let line = decoded.get(entry);
-      if (!line) decoded.set(entry, (line = divide(namespace, kind, name, entry)));
-      if (line.holders.length + line.waiters.length > 0) yield line; // an unused semaphore has a key
+      let waitQueue = decoded.get(entry);
+      if (!waitQueue) decoded.set(entry, (waitQueue = divide(namespace, kind, name, entry)));
+      if (waitQueue.holders.length + waitQueue.waiters.length > 0) yield waitQueue; // an unused semaphore has a key
     }
   }
 }
 
-function divide(namespace: string, kind: LineKind, name: string, { kvs }: Entry): DecodedWaitQueue {
+function divide(namespace: string, kind: LineKind, name: string, { kvs }: CacheEntry): DecodedWaitQueue {
   const { folder, divide: byRule } = waitQueueKinds[kind];
-  const line = waitQueueAt(kind, { prefix: `${namespace}/${folder}/${name}/`, title: name });
-  const state = line.stateOf(0n, [...kvs.values()]);
+  const waitQueue = waitQueueAt(kind, { prefix: `${namespace}/${folder}/${name}/`, title: name });
+  const state = waitQueue.stateOf(0n, [...kvs.values()]);
   const limit = kind === 'semaphore' ? limitIn(state.settings) : undefined;
   return { namespace, kind, name: decodeName(name), limit, ...byRule(state) };
 }
@@ -80,6 +80,6 @@ export function lockView(
     holderCount: holders.length,
     waiters: show(waiters),
     waiterCount: waiters.length,
-    ...(limit !== undefined && { limit, used: weightOf(holders) }),
+    ...(limit !== undefined && { limit, used: permitsOf(holders) }),
   };
 }

@@ -7,7 +7,7 @@ import { Confirm, type Confirmation, ConfirmationDialog } from './confirmation.j
 import { ConnectionNotice } from './connection-notice.js';
 import { Content } from './content.js';
 import { SearchText, ShowsNamespaces } from './names.js';
-import { type Filter, filterOf, hrefOf, listTitles, parseRoute, type Route } from './route.js';
+import { type Filter, filterOf, hrefOf, listTitles, parseRoute, type PageRoute } from './route.js';
 import { ScrollAnchor } from './scroll-anchor.js';
 import { isTokenInUrl, adoptToken } from './token.js';
 import { TopBar } from './top-bar.js';
@@ -59,14 +59,14 @@ function App(): JSX.Element {
 }
 
 /** Returns the route of the current URL and a function that navigates to another route. */
-function useRoute(): readonly [Route, (route: Route) => void] {
+function useRoute(): readonly [PageRoute, (route: PageRoute) => void] {
   const [route, setRoute] = useState(() => parseRoute(location.hash));
   useEffect(() => {
     const update = (): void => (isTokenInUrl() ? location.reload() : setRoute(parseRoute(location.hash)));
     addEventListener('hashchange', update);
     return () => removeEventListener('hashchange', update);
   }, []);
-  const navigate = useCallback((to: Route) => {
+  const navigate = useCallback((to: PageRoute) => {
     // Otherwise, every keystroke of a search would add a history entry.
     const isSearching = parseRoute(location.hash).view === 'home' && to.view === 'home';
     if (!isSearching) location.hash = hrefOf(to);
@@ -79,7 +79,7 @@ function useRoute(): readonly [Route, (route: Route) => void] {
 }
 
 /** Returns the current filter. The namespace stays selected on the page of a single resource. */
-function useFilter(route: Route): Filter {
+function useFilter(route: PageRoute): Filter {
   const namespace = useRef<string | undefined>(undefined);
   const filter = filterOf(route);
   if (filter) namespace.current = filter.namespace;
@@ -100,7 +100,7 @@ function useFocusOnHeading({ shown }: ViewState): void {
   }, [page]);
 }
 
-function useTitle(route: Route, summary: Summary | undefined): void {
+function useTitle(route: PageRoute, summary: Summary | undefined): void {
   const name = pageName(route);
   const count = summary?.problemCount ?? 0;
   useEffect(() => {
@@ -108,7 +108,7 @@ function useTitle(route: Route, summary: Summary | undefined): void {
   }, [name, count]);
 }
 
-function pageName(route: Route): string | undefined {
+function pageName(route: PageRoute): string | undefined {
   if (route.view === 'home') return undefined;
   if (route.view === 'etcd') return 'etcd';
   if (route.view === 'job') return route.id;

@@ -2,7 +2,7 @@ import type { ComponentChildren, Context, JSX } from 'preact';
 import { createContext } from 'preact';
 import { useContext, useEffect, useRef, useState } from 'preact/hooks';
 import type { Action } from '../action.js';
-import { failureOf } from './view-stream.js';
+import { responseError } from './view-stream.js';
 import { authorization } from './token.js';
 
 /** An action and the dialog that confirms it. */
@@ -114,7 +114,7 @@ async function submitAction(action: Action): Promise<string> {
     headers: { 'content-type': 'application/json', 'x-conclave': '1', ...authorization() },
     body: JSON.stringify(action),
   }).catch(throwUnknownOutcome);
-  if (!response.ok) throw await failureOf(response);
+  if (!response.ok) throw await responseError(response);
   const { text } = (await response.json().catch(throwUnknownOutcome)) as { readonly text: string };
   return text;
 }

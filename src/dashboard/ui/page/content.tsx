@@ -8,7 +8,7 @@ import { ListPage } from './list-page.js';
 import { LockPage } from './lock-page.js';
 import { Name } from './names.js';
 import { ProcessPage } from './process-page.js';
-import { JobPage } from './queue/job-page.js';
+import { JobDetailsPage } from './queue/job-page.js';
 import { QueuePage } from './queue/queue-page.js';
 import { RateLimiterPage } from './rate-limiters.js';
 import { filterOf, hrefOf } from './route.js';
@@ -33,7 +33,7 @@ export function Content({ state: { shown, rejection } }: { readonly state: ViewS
     case 'group':
       return <GroupPage key={key} view={view} />;
     case 'job':
-      return <JobPage view={view} />;
+      return <JobDetailsPage view={view} />;
     case 'process':
       return <ProcessPage key={key} process={view.process} />;
     case 'queue':

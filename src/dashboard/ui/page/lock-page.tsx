@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { counted, numberText } from '../../../base/format.js';
 import type { LockView, TicketView, View } from '../../overview/views.js';
-import type { Target } from '../action.js';
+import type { ActionTarget } from '../action.js';
 import { Age } from './age.js';
 import { blockingChain, WaitChain, WaitCycles, hasLease } from './wait-chain.js';
 import { ActionButton } from './confirmation.js';
@@ -15,19 +15,19 @@ import { Heading } from './heading.js';
 type LockPageView = Extract<View, { readonly view: 'line' }>;
 
 export function LockPage({
-  view: { line, blockedBy, circles },
+  view: { line: lock, blockedBy, circles },
 }: {
   readonly view: LockPageView;
 }): JSX.Element {
-  const chain = blockingChain(line, blockedBy);
-  const holds = line.kind === 'election' ? 'Leader' : 'Holders';
+  const chain = blockingChain(lock, blockedBy);
+  const holds = lock.kind === 'election' ? 'Leader' : 'Holders';
   return (
     <>
-      <Heading kind={kindLabels[line.kind]} resource={line}>
-        <RequestRelease line={line} />
+      <Heading kind={kindLabels[lock.kind]} resource={lock}>
+        <RequestRelease lock={lock} />
       </Heading>
-      <Lead line={line} />
-      {line.problem && <ProblemList problems={[line.problem]} subject={line} />}
+      <Lead lock={lock} />
+      {lock.problem && <ProblemList problems={[lock.problem]} subject={lock} />}
       <WaitCycles cycles={circles} />
       {circles.length === 0 && chain.length > 1 && (
         <section aria-labelledby="chain">
@@ -35,14 +35,14 @@ export function LockPage({
           <WaitChain label="Wait chain" links={chain} />
         </section>
       )}
-      <Section title={holds} shown={line.holders.length} count={line.holderCount}>
-        <Table label={holds} columns={holderColumns(line, blockedBy)} rows={line.holders} keyOf={ticketKey} />
+      <Section title={holds} shown={lock.holders.length} count={lock.holderCount}>
+        <Table label={holds} columns={holderColumns(lock, blockedBy)} rows={lock.holders} keyOf={ticketKey} />
       </Section>
-      <Section title="Wait queue" shown={line.waiters.length} count={line.waiterCount}>
+      <Section title="Wait queue" shown={lock.waiters.length} count={lock.waiterCount}>
         <Table
           label="Waiters"
-          columns={waiterColumns(line, blockedBy)}
-          rows={line.waiters}
+          columns={waiterColumns(lock, blockedBy)}
+          rows={lock.waiters}
           keyOf={ticketKey}
         />
       </Section>
@@ -51,10 +51,10 @@ export function LockPage({
 }
 
 /** Summarizes the holders and waiters in a sentence. */
-function Lead({ line }: { readonly line: LockView }): JSX.Element {
-  const { holders, holderCount, waiters, waiterCount, limit, used = holderCount } = line;
+function Lead({ lock }: { readonly lock: LockView }): JSX.Element {
+  const { holders, holderCount, waiters, waiterCount, limit, used = holderCount } = lock;
   const [first] = holders;
-  const label = line.kind === 'election' ? 'Led by' : 'Held by';
+  const label = lock.kind === 'election' ? 'Led by' : 'Held by';
   if (first === undefined)
     return <p class="lead">{waiterCount === 0 ? 'No holders or waiters.' : 'No holders.'}</p>;
   return (
@@ -79,22 +79,22 @@ function Lead({ line }: { readonly line: LockView }): JSX.Element {
   );
 }
 
-function RequestRelease({ line }: { readonly line: LockView }): JSX.Element | null {
-  const [first] = line.holders;
+function RequestRelease({ lock }: { readonly lock: LockView }): JSX.Element | null {
+  const [first] = lock.holders;
   if (first === undefined) return null;
   const recipients =
-    line.holderCount > 1 ? (
-      `its ${numberText(line.holderCount)} holders`
+    lock.holderCount > 1 ? (
+      `its ${numberText(lock.holderCount)} holders`
     ) : (
       <HolderName holder={first.holder} />
     );
   return (
     <ActionButton
-      about={line.name}
+      about={lock.name}
       confirmation={{
         title: (
           <>
-            Request the release of <Name>{line.name}</Name>?
+            Request the release of <Name>{lock.name}</Name>?
           </>
         ),
         consequence: (
@@ -104,7 +104,7 @@ function RequestRelease({ line }: { readonly line: LockView }): JSX.Element | nu
           </>
         ),
         verb: 'Request release',
-        action: { do: 'ask', thing: targetOf(line), reason: '' },
+        action: { do: 'ask', thing: targetOf(lock), reason: '' },
       }}
     >
       Request release
@@ -112,26 +112,26 @@ function RequestRelease({ line }: { readonly line: LockView }): JSX.Element | nu
   );
 }
 
-function targetOf({ namespace, kind, name }: LockView): Target {
+function targetOf({ namespace, kind, name }: LockView): ActionTarget {
   return { namespace, kind, name };
 }
 
-function holderColumns(line: LockView, others: readonly LockView[]): Column<TicketView>[] {
+function holderColumns(lock: LockView, others: readonly LockView[]): Column<TicketView>[] {
   return [
     { title: 'Process', cell: ({ holder }) => <HolderName holder={holder} /> },
     { title: 'Held for', cell: (ticket) => <HeldFor ticket={ticket} /> },
-    ...kindColumns(line),
+    ...kindColumns(lock),
     { title: 'Other locks', cell: (ticket) => otherLocks(ticket, others) },
     { title: 'Fencing token', isNumber: true, cell: ({ fencingToken }) => fencingToken },
-    { title: '', cell: (ticket) => <ForceRelease line={line} ticket={ticket} /> },
+    { title: '', cell: (ticket) => <ForceRelease lock={lock} ticket={ticket} /> },
   ];
 }
 
-function waiterColumns(line: LockView, others: readonly LockView[]): Column<TicketView>[] {
+function waiterColumns(lock: LockView, others: readonly LockView[]): Column<TicketView>[] {
   return [
     { title: 'Process', cell: ({ holder }) => <HolderName holder={holder} /> },
     { title: 'Wait time', cell: ({ since }) => since && <Age since={since} /> },
-    ...kindColumns(line),
+    ...kindColumns(lock),
     { title: 'Other locks', cell: (ticket) => otherLocks(ticket, others) },
   ];
 }
@@ -171,10 +171,10 @@ function otherLocks({ lease }: TicketView, others: readonly LockView[]): JSX.Ele
 }
 
 function ForceRelease({
-  line,
+  lock,
   ticket,
 }: {
-  readonly line: LockView;
+  readonly lock: LockView;
   readonly ticket: TicketView;
 }): JSX.Element {
   const { key, fencingToken } = ticket;
@@ -184,24 +184,24 @@ function ForceRelease({
       confirmation={{
         title: (
           <>
-            Force-release <Name>{line.name}</Name> from <HolderName holder={ticket.holder} />?
+            Force-release <Name>{lock.name}</Name> from <HolderName holder={ticket.holder} />?
           </>
         ),
         consequence: (
           <>
-            The holder immediately loses {line.kind === 'election' ? 'leadership' : 'the lock'}, whatever it
+            The holder immediately loses {lock.kind === 'election' ? 'leadership' : 'the lock'}, whatever it
             is doing, and{' '}
-            {line.waiterCount > 0 ? (
-              <HolderName holder={line.waiters[0]?.holder} />
+            {lock.waiterCount > 0 ? (
+              <HolderName holder={lock.waiters[0]?.holder} />
             ) : (
               'the next process to request it'
             )}{' '}
-            takes over{line.holderCount > 1 && ' once the remaining holders allow it'}. Later writes by the
+            takes over{lock.holderCount > 1 && ' once the remaining holders allow it'}. Later writes by the
             old holder are rejected only by systems that check fencing tokens.
           </>
         ),
         verb: 'Force-release',
-        action: { do: 'force', thing: targetOf(line), reason: '', key, fencingToken },
+        action: { do: 'force', thing: targetOf(lock), reason: '', key, fencingToken },
       }}
     >
       Force-release

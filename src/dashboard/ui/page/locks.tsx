@@ -39,17 +39,17 @@ function columns(
   return [
     {
       title: name,
-      cell: (line) => (
+      cell: (lock) => (
         <>
-          <ResourceLink resource={line} />
-          {(line.kind === 'rwLock' || line.kind === 'semaphore') && <small> {kindLabels[line.kind]}</small>}
+          <ResourceLink resource={lock} />
+          {(lock.kind === 'rwLock' || lock.kind === 'semaphore') && <small> {kindLabels[lock.kind]}</small>}
         </>
       ),
     },
     ...whyColumn(rows),
-    { title: holder, cell: (line) => <HeldBy line={line} /> },
+    { title: holder, cell: (lock) => <HeldBy lock={lock} /> },
     { title: 'Held for', cell: ({ holders: [first] }) => <HeldFor ticket={first} /> },
-    { title: waiters, cell: (line) => line.waiterCount > 0 && <Waiters of={line} /> },
+    { title: waiters, cell: (lock) => lock.waiterCount > 0 && <Waiters of={lock} /> },
   ];
 }
 
@@ -71,9 +71,9 @@ export function HeldFor({ ticket }: { readonly ticket: TicketView | undefined })
 }
 
 function HeldBy({
-  line: { holders, holderCount, limit, used = holderCount },
+  lock: { holders, holderCount, limit, used = holderCount },
 }: {
-  readonly line: LockView;
+  readonly lock: LockView;
 }): JSX.Element {
   const [first] = holders;
   if (first === undefined) return <span class="muted">none</span>;

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import { counted } from '../../../base/format.js';
-import type { Cause, Problem, ResourceId, Symptom } from '../../overview/views.js';
+import type { ProblemCause, Problem, ResourceId, Symptom } from '../../overview/views.js';
 import { kindLabels, Name, ResourceLink } from './names.js';
 import { hrefOf, resourceKey } from './route.js';
 import { useStableRows } from './stable-rows.js';
@@ -17,7 +17,7 @@ const collapsedLength = 12;
 const figures = /(?<=[\s(])[\d,.]+(?: [dhms])?(?=[\s%),]|$)/g;
 
 /** One resource can have several problems with these causes, which differ in the other resources they name. */
-const repeatedCauses: readonly Cause[] = [
+const repeatedCauses: readonly ProblemCause[] = [
   'deadlock',
   'blocked-by-lock',
   'blocked-by-barrier',

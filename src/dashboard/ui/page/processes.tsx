@@ -2,11 +2,11 @@ import type { JSX } from 'preact';
 import { numberText } from '../../../base/format.js';
 import type { ProcessView } from '../../overview/views.js';
 import { HolderName, Name } from './names.js';
-import { processKey } from './route.js';
+import { processRowKey } from './route.js';
 import { type Column, Table } from './table.js';
 
 export function ProcessTable({ processes }: { readonly processes: readonly ProcessView[] }): JSX.Element {
-  return <Table label="Processes" columns={columns} rows={processes} keyOf={processKey} />;
+  return <Table label="Processes" columns={columns} rows={processes} keyOf={processRowKey} />;
 }
 
 const columns: readonly Column<ProcessView>[] = [

@@ -1,5 +1,5 @@
 import type {
-  ListedState,
+  JobTab,
   ListName,
   ProcessId,
   ResourceId,
@@ -8,9 +8,9 @@ import type {
 } from '../../overview/views.js';
 
 /** Identifies a page. It is the request for its view, except that the etcd page needs only the summary. */
-export type Route = ViewRequest | { readonly view: 'etcd' };
-export type QueueRoute = Extract<Route, { readonly view: 'queue' }>;
-export type ListRoute = Extract<Route, { readonly view: ListName }>;
+export type PageRoute = ViewRequest | { readonly view: 'etcd' };
+export type QueueRoute = Extract<PageRoute, { readonly view: 'queue' }>;
+export type ListRoute = Extract<PageRoute, { readonly view: ListName }>;
 
 /** The values of the search field and the namespace selector. */
 export interface Filter {
@@ -41,20 +41,12 @@ const viewsByKind = {
   doubleBarrier: 'barrier',
   latch: 'barrier',
   rateLimiter: 'rateLimiter',
-} as const satisfies Record<Exclude<ResourceKind, 'gate'>, Route['view']>;
+} as const satisfies Record<Exclude<ResourceKind, 'gate'>, PageRoute['view']>;
 
-const states: readonly ListedState[] = [
-  'ready',
-  'grouped',
-  'delayed',
-  'held',
-  'running',
-  'dead',
-  'completed',
-];
+const states: readonly JobTab[] = ['ready', 'grouped', 'delayed', 'held', 'running', 'dead', 'completed'];
 
 /** Returns the URL fragment of a route, such as `#/locks?search=42` or `#/mutex/shop/orders%2F42`. */
-export function hrefOf(route: Route): string {
+export function hrefOf(route: PageRoute): string {
   const { path, query = {} } = partsOf(route);
   const given = Object.entries(query).filter((entry): entry is [string, string] => Boolean(entry[1]));
   const text = new URLSearchParams(given).toString();
@@ -66,7 +58,7 @@ interface Parts {
   readonly query?: Readonly<Record<string, string | undefined>>;
 }
 
-function partsOf(route: Route): Parts {
+function partsOf(route: PageRoute): Parts {
   if (route.view === 'home') return { path: [], query: { namespace: route.namespace, search: route.search } };
   if (route.view === 'etcd') return { path: ['etcd'] };
   if (route.view === 'job') return { path: [...pathOf(route.thing), 'job', route.id] };
@@ -91,13 +83,13 @@ function pathOf({ kind, namespace, name }: ResourceId): string[] {
 }
 
 /** Returns the route of a resource's page. A gate has no page, so its route is a search in the list. */
-export function routeOf({ namespace, kind, name }: ResourceId): Route {
+export function routeOf({ namespace, kind, name }: ResourceId): PageRoute {
   if (kind === 'gate') return { view: 'gates', namespace, search: name };
   return { view: viewsByKind[kind], thing: { namespace, kind, name } };
 }
 
 /** Returns the route of a URL fragment, or the route of the overview if the fragment is not valid. */
-export function parseRoute(hash: string): Route {
+export function parseRoute(hash: string): PageRoute {
   const [path = '', queryText] = hash.replace(/^#?\/?/, '').split('?', 2);
   const query = new URLSearchParams(queryText);
   const [first = '', ...rest] = path.split('/').map(decode);
@@ -109,12 +101,12 @@ export function parseRoute(hash: string): Route {
   return route ?? { view: 'home', ...filter };
 }
 
-function parseProcess([host, pid = '', name]: readonly string[]): Route | undefined {
+function parseProcess([host, pid = '', name]: readonly string[]): PageRoute | undefined {
   if (host === undefined || name === undefined || !/^\d+$/.test(pid)) return undefined;
   return { view: 'process', process: { name, host, pid: Number(pid) } };
 }
 
-function parseResource(path: readonly string[], query: URLSearchParams): Route | undefined {
+function parseResource(path: readonly string[], query: URLSearchParams): PageRoute | undefined {
   const [kind = '', namespace, name, child, id] = path;
   if (namespace === undefined || name === undefined || !Object.hasOwn(viewsByKind, kind)) return undefined;
   const route = routeOf({ kind: kind as ResourceKind, namespace, name });
@@ -149,7 +141,7 @@ function decode(part: string): string {
 }
 
 /** Returns the filter of a route, or undefined if its page cannot be filtered. */
-export function filterOf(route: Route): Filter | undefined {
+export function filterOf(route: PageRoute): Filter | undefined {
   if (route.view === 'etcd' || route.view === 'process' || 'thing' in route) return undefined;
   const { namespace, search } = route;
   return { ...(namespace !== undefined && { namespace }), ...(search !== undefined && { search }) };
@@ -161,6 +153,6 @@ export function resourceKey({ namespace, kind, name }: ResourceId): string {
 }
 
 /** Returns a string that identifies a process, for use as a list key. */
-export function processKey({ name, host, pid }: ProcessId): string {
+export function processRowKey({ name, host, pid }: ProcessId): string {
   return JSON.stringify([name, host, pid]);
 }

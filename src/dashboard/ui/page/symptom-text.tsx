@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import type { Symptom } from '../../overview/views.js';
 import { kindLabels, Name, ProcessLink, ResourceLink } from './names.js';
-import { hrefOf, processKey, resourceKey, routeOf } from './route.js';
+import { hrefOf, processRowKey, resourceKey, routeOf } from './route.js';
 
 /** A resource or process that the text of a symptom names. */
 interface Mention {
@@ -57,11 +57,11 @@ function mentionsOf({ resources, processes }: Symptom): Mention[] {
       const href = hrefOf({ view: 'process', process });
       const isAmbiguous = processes.some((other) => other !== process && other.name === name);
       const fallback = isAmbiguous ? (
-        <a key={processKey(process)} href={href}>
+        <a key={processRowKey(process)} href={href}>
           <Name isFull>{`${name} (${host}, pid ${pid})`}</Name>
         </a>
       ) : (
-        <ProcessLink key={processKey(process)} process={process} />
+        <ProcessLink key={processRowKey(process)} process={process} />
       );
       return { name, label: 'by ', href, isAmbiguous, fallback };
     }),

@@ -2,7 +2,7 @@ import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { numberText, plural } from '../../../base/format.js';
 import type { Summary } from '../../overview/views.js';
-import { type Filter, hrefOf, type Route } from './route.js';
+import { type Filter, hrefOf, type PageRoute } from './route.js';
 import { problemCounts, totalOf } from './summary.js';
 
 /** The delay between the last keystroke and the search. */
@@ -21,7 +21,7 @@ const listLinks = [
 ] as const;
 
 interface TopBarProps extends FilterProps {
-  readonly route: Route;
+  readonly route: PageRoute;
   readonly summary: Summary | undefined;
 }
 
@@ -29,7 +29,7 @@ export function TopBar({ route, filter, summary, navigate }: TopBarProps): JSX.E
   const { namespace } = filter;
   const selection = namespace === undefined ? {} : { namespace };
   const names = summary?.namespaces.map(({ name }) => name) ?? [];
-  const link = (to: Route, label: string, badge?: JSX.Element | false): JSX.Element => (
+  const link = (to: PageRoute, label: string, badge?: JSX.Element | false): JSX.Element => (
     <a key={label} href={hrefOf(to)} aria-current={to.view === route.view ? 'page' : undefined}>
       {label}
       {badge}
@@ -87,7 +87,7 @@ function ProblemBadge({
 
 interface FilterProps {
   readonly filter: Filter;
-  readonly navigate: (route: Route) => void;
+  readonly navigate: (route: PageRoute) => void;
 }
 
 /** Searches all lists from any page. `/` focuses the field, and Enter focuses the first result. */

@@ -2,12 +2,12 @@ import { useEffect, useState } from 'preact/hooks';
 import type { View, ViewRequest } from '../../overview/views.js';
 import { serverTime, setClock, stopClock } from './age.js';
 import { watchView } from './view-stream.js';
-import type { Route } from './route.js';
+import type { PageRoute } from './route.js';
 
 /** The state of the connection to the server. */
 export interface ViewState {
   /** The most recent view and its route. It remains while the view of the next route is loading. */
-  readonly shown?: { readonly route: Route; readonly view: View };
+  readonly shown?: { readonly route: PageRoute; readonly view: View };
   /** When and why the server became unreachable. */
   readonly lost?: { readonly since: string; readonly reason: string } | undefined;
   /** The reason for which the server rejected the request. */
@@ -18,7 +18,7 @@ export interface ViewState {
  * Streams the view of a route while the tab is visible. Browsers allow only six connections per server across
  * all tabs.
  */
-export function useViewState(route: Route): ViewState {
+export function useViewState(route: PageRoute): ViewState {
   const [state, setState] = useState<ViewState>({});
   const isVisible = useIsVisible();
   const key = JSON.stringify(route);
@@ -48,7 +48,7 @@ export function useViewState(route: Route): ViewState {
   return state;
 }
 
-function requestOf(route: Route): ViewRequest {
+function requestOf(route: PageRoute): ViewRequest {
   if (route.view === 'etcd') return { view: 'home' };
   if (route.view === 'home') return { history: true, ...route };
   return route.view === 'queue' ? { state: 'auto', order: 'newest', history: true, ...route } : route;

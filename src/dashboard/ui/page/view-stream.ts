@@ -59,7 +59,7 @@ async function readStream(
       headers: { accept: 'text/event-stream', ...authorization() },
       signal: AbortSignal.any([signal, silence.signal]),
     });
-    if (!response.ok || response.body === null) throw await failureOf(response);
+    if (!response.ok || response.body === null) throw await responseError(response);
     const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
     let text = '';
     for (;;) {
@@ -87,7 +87,7 @@ function handleEvent(event: string, onView: (view: View) => void): void {
 }
 
 /** Returns the error for an unsuccessful response. */
-export async function failureOf(response: Response): Promise<Error> {
+export async function responseError(response: Response): Promise<Error> {
   const content = (await response.json().catch(() => undefined)) as unknown;
   return errorOf(response.status, content);
 }

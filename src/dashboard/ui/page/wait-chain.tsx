@@ -69,10 +69,10 @@ export function WaitCycles({ cycles }: { readonly cycles: readonly WaitCycle[] }
 }
 
 /** Returns the chain from a lock to the lock for which its holder waits, and so on. */
-export function blockingChain(line: LockView, others: readonly LockView[]): Link[] {
+export function blockingChain(lock: LockView, others: readonly LockView[]): Link[] {
   const links: Link[] = [];
   const seen = new Set<LockView>();
-  for (let current: LockView | undefined = line; current !== undefined && !seen.has(current);) {
+  for (let current: LockView | undefined = lock; current !== undefined && !seen.has(current);) {
     seen.add(current);
     const holds: LockView = current;
     const next: readonly [LockView, LockView['holders'][number]] | undefined = firstWait(holds, others);
@@ -85,10 +85,10 @@ export function blockingChain(line: LockView, others: readonly LockView[]): Link
 }
 
 function firstWait(
-  line: LockView,
+  lock: LockView,
   others: readonly LockView[],
 ): readonly [LockView, LockView['holders'][number]] | undefined {
-  for (const holder of line.holders) {
+  for (const holder of lock.holders) {
     const wanted = holder.lease && others.find((other) => hasLease(other.waiters, holder.lease));
     if (wanted) return [wanted, holder];
   }

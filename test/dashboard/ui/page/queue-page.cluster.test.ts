@@ -1,6 +1,6 @@
 import type { Locator, Page } from 'playwright-core';
 import { describe, expect, it } from 'vitest';
-import type { ListedState, ViewRequest } from '../../../../src/dashboard/overview/views.js';
+import type { JobTab, ViewRequest } from '../../../../src/dashboard/overview/views.js';
 import { mentioning } from '../../../support/mentioning.js';
 import {
   confirmButton,
@@ -38,7 +38,7 @@ function jobIds(page: Page): Promise<string[]> {
 }
 
 /** Serves the requested state, or `preferred` if the page leaves the choice to the server. */
-function showStates(preferred: ListedState): ViewRequest[] {
+function showStates(preferred: JobTab): ViewRequest[] {
   const requests: ViewRequest[] = [];
   ui.server.show((request) => {
     requests.push(request);

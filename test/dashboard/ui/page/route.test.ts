@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
-import { hrefOf, parseRoute, type Route } from '../../../../src/dashboard/ui/page/route.js';
+import { hrefOf, parseRoute, type PageRoute } from '../../../../src/dashboard/ui/page/route.js';
 
 const mails = { namespace: 'shop', kind: 'queue', name: 'mails' } as const;
 
-it.each<[string, Route]>([
+it.each<[string, PageRoute]>([
   ['#/', { view: 'home' }],
   ['#/?namespace=shop&search=a+b', { view: 'home', namespace: 'shop', search: 'a b' }],
   ['#/etcd', { view: 'etcd' }],

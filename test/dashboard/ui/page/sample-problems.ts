@@ -1,4 +1,9 @@
-import type { Cause, Problem, ResourceId, ResourceKind } from '../../../../src/dashboard/overview/views.js';
+import type {
+  ProblemCause,
+  Problem,
+  ResourceId,
+  ResourceKind,
+} from '../../../../src/dashboard/overview/views.js';
 import { holder, problem } from './sample-views.js';
 
 export function resource(kind: ResourceKind, name: string, namespace: string = 'shop'): ResourceId {
@@ -26,7 +31,11 @@ export const deadlock: Problem = problem({
 });
 
 /** Returns a problem of a queue whose text and advice have a typical length. */
-export function queueProblem(name: string, cause: Cause = 'no-worker', more: Partial<Problem> = {}): Problem {
+export function queueProblem(
+  name: string,
+  cause: ProblemCause = 'no-worker',
+  more: Partial<Problem> = {},
+): Problem {
   return problem({
     cause,
     about: resource('queue', name),

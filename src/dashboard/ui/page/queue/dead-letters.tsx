@@ -13,7 +13,7 @@ interface DeadLettersProps {
 }
 
 /** Shows the error groups, which filter the list of dead letters, and the actions on all dead letters. */
-export function DeadLetters({ view, route }: DeadLettersProps): JSX.Element {
+export function DeadLetterPanel({ view, route }: DeadLettersProps): JSX.Element {
   const { queue, errorGroups, groupedCount, jobs, order } = view;
   const unfiltered: QueueRoute = { view: 'queue', thing: route.thing, state: 'dead' };
   const columns: Column<ErrorGroup>[] = [

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { numberText } from '../../../../base/format.js';
-import type { JobView, ListedState, QueueView } from '../../../overview/views.js';
+import type { JobView, JobTab, QueueView } from '../../../overview/views.js';
 import { Age, Until } from '../age.js';
 import { HolderName, JobIdLink, Name } from '../names.js';
 import type { Column } from '../table.js';
@@ -11,7 +11,7 @@ import { stateLabels } from './states.js';
 const maxDependencies = 3;
 
 /** Returns the columns of the table of jobs in one state. */
-export function jobColumns(queue: QueueView, state: ListedState): Column<JobView>[] {
+export function jobColumns(queue: QueueView, state: JobTab): Column<JobView>[] {
   const name: Column<JobView> = { title: 'Job', cell: (job) => <JobName queue={queue} job={job} /> };
   if (state === 'completed')
     return [
@@ -28,7 +28,7 @@ export function jobColumns(queue: QueueView, state: ListedState): Column<JobView
   ];
 }
 
-function stateColumns(queue: QueueView, state: ListedState): Column<JobView>[] {
+function stateColumns(queue: QueueView, state: JobTab): Column<JobView>[] {
   if (state === 'delayed') return [{ title: 'Due', cell: ({ runAt }) => runAt && <Until time={runAt} /> }];
   if (state === 'dead')
     return [{ title: 'Dead-lettered', cell: ({ diedAt }) => diedAt && <Ago time={diedAt} /> }];

@@ -3,7 +3,7 @@ import type { View } from '../../../overview/views.js';
 import { Pagination } from '../pagination.js';
 import { hrefOf, type QueueRoute } from '../route.js';
 import { Table } from '../table.js';
-import { DeadLetters } from './dead-letters.js';
+import { DeadLetterPanel } from './dead-letters.js';
 import { jobColumns } from './job-columns.js';
 import { retentionNote, stateLabels } from './states.js';
 
@@ -17,7 +17,7 @@ export function JobList({ view, route }: JobListProps): JSX.Element {
   const { queue, state, jobs } = view;
   return (
     <div class="job-list">
-      {state === 'dead' && queue.jobs.dead > 0 && <DeadLetters view={view} route={route} />}
+      {state === 'dead' && queue.jobs.dead > 0 && <DeadLetterPanel view={view} route={route} />}
       {state === 'completed' && <p class="note">Newest first. {retentionNote}</p>}
       {jobs.rows.length === 0 ? (
         <p class="empty">{emptyText({ view, route })}</p>

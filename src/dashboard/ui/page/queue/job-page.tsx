@@ -15,7 +15,7 @@ import { JsonBlock } from './text-blocks.js';
 
 type JobPageView = Extract<View, { readonly view: 'job' }>;
 
-export function JobPage({ view }: { readonly view: JobPageView }): JSX.Element {
+export function JobDetailsPage({ view }: { readonly view: JobPageView }): JSX.Element {
   const { queue, id, job } = view;
   return (
     <div class="job-page" key={`${resourceKey(queue)} ${id}`}>

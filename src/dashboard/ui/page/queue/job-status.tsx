@@ -4,7 +4,7 @@ import type { JobDetails, Problem, QueueView, WaitView } from '../../../overview
 import { Age, serverTime, Until } from '../age.js';
 import { HolderName, kindLabels, Name, ProcessLink, ResourceLink } from '../names.js';
 import { ProblemList } from '../problems.js';
-import { hrefOf, processKey } from '../route.js';
+import { hrefOf, processRowKey } from '../route.js';
 import { Ago, failuresText } from './job-columns.js';
 import { Stat } from './queue-stats.js';
 import { stateDescriptions, stateLabels } from './states.js';
@@ -60,7 +60,7 @@ function Blocker({ wait: { resource, since, holders } }: { readonly wait: WaitVi
     <p class="blocker">
       Its handler is probably waiting for {kindLabels[resource.kind]} <ResourceLink resource={resource} />
       {holders.map((holder, index) => (
-        <span key={processKey(holder)}>
+        <span key={processRowKey(holder)}>
           {index === 0 ? ', held by ' : ', '}
           <ProcessLink process={holder} />
         </span>

@@ -8,7 +8,7 @@ import { PauseButton } from './actions.js';
 import { JobList } from './job-list.js';
 import { JobSearch } from './job-search.js';
 import { PauseNotice, QueueStats } from './queue-stats.js';
-import { Schedules } from './schedules.js';
+import { ScheduleTable } from './schedules.js';
 import { StateTabs } from './state-tabs.js';
 import { Workers } from './workers.js';
 
@@ -36,7 +36,7 @@ export function QueuePage({ view, route }: QueuePageProps): JSX.Element {
         counts={{ ...queue.jobs, completed: view.completedCount }}
       />
       <JobList view={view} route={{ ...route, state: view.state }} />
-      <Schedules queue={queue} schedules={view.schedules} />
+      <ScheduleTable queue={queue} schedules={view.schedules} />
     </div>
   );
 }

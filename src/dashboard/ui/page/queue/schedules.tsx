@@ -11,7 +11,7 @@ interface SchedulesProps {
   readonly schedules: readonly ScheduleView[];
 }
 
-export function Schedules({ queue, schedules }: SchedulesProps): JSX.Element | null {
+export function ScheduleTable({ queue, schedules }: SchedulesProps): JSX.Element | null {
   if (schedules.length === 0) return null;
   const columns: Column<ScheduleView>[] = [
     { title: 'Schedule', cell: ({ name }) => <Name>{name}</Name> },

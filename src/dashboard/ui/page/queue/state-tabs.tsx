@@ -1,14 +1,14 @@
 import type { JSX } from 'preact';
 import { useLayoutEffect } from 'preact/hooks';
 import { numberText } from '../../../../base/format.js';
-import type { ListedState } from '../../../overview/views.js';
+import type { JobTab } from '../../../overview/views.js';
 import { hrefOf, parseRoute, type QueueRoute } from '../route.js';
 import { listedStates, stateDescriptions, stateLabels } from './states.js';
 
 interface StateTabsProps {
   readonly route: QueueRoute;
-  readonly selected: ListedState;
-  readonly counts: Readonly<Record<ListedState, number>>;
+  readonly selected: JobTab;
+  readonly counts: Readonly<Record<JobTab, number>>;
 }
 
 export function StateTabs({ route, selected, counts }: StateTabsProps): JSX.Element {
@@ -34,7 +34,7 @@ export function StateTabs({ route, selected, counts }: StateTabsProps): JSX.Elem
  * Writes the state that the server selected into the URL. Otherwise the server would select it again for each
  * update, and the tab could change while the user reads.
  */
-function usePinnedState(route: QueueRoute, state: ListedState): void {
+function usePinnedState(route: QueueRoute, state: JobTab): void {
   useLayoutEffect(() => {
     // A page stays visible while the next one loads, and must not undo that navigation.
     const isCurrent = hrefOf(parseRoute(location.hash)) === hrefOf(route);

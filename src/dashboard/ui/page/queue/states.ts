@@ -1,7 +1,7 @@
-import type { JobView, ListedState } from '../../../overview/views.js';
+import type { JobView, JobTab } from '../../../overview/views.js';
 
 /** The states that have a tab, in the order in which a job passes through them. */
-export const listedStates: readonly ListedState[] = [
+export const listedStates: readonly JobTab[] = [
   'delayed',
   'held',
   'grouped',

@@ -4,7 +4,7 @@ import { durationText, exactDurationText, numberText } from '../../../../base/fo
 import type { QueueView, WorkerView } from '../../../overview/views.js';
 import { Age } from '../age.js';
 import { HolderName } from '../names.js';
-import { processKey } from '../route.js';
+import { processRowKey } from '../route.js';
 import { type Column, Table } from '../table.js';
 
 /** More rows than this would push the jobs off the first screen. */
@@ -47,7 +47,7 @@ export function Workers({ queue, workers }: WorkersProps): JSX.Element | null {
 
 /** Returns a unique key, even if a process has several workers or the process is unknown. */
 function keyOf(worker: WorkerView, earlier: readonly WorkerView[]): string {
-  const process = ({ holder }: WorkerView): string => (holder ? processKey(holder) : '');
+  const process = ({ holder }: WorkerView): string => (holder ? processRowKey(holder) : '');
   return `${process(worker)} ${earlier.filter((other) => process(other) === process(worker)).length}`;
 }
 
