@@ -1,5 +1,6 @@
 import { toText } from '../base/bytes.js';
 import type { Wait } from '../base/wait.js';
+import { weakMemo } from '../base/weak-memo.js';
 import { whenAborted } from '../base/when-aborted.js';
 import { ConcurrencyLimit } from '../core/wait-queue/concurrency-limit.js';
 import type { Session } from '../core/session/session.js';
@@ -18,8 +19,6 @@ export interface PartyCall {
   ticket: { readonly session: Session; readonly key: string } | undefined;
 }
 
-const instances = new WeakMap<Store, AbandonedTickets>();
-
 /**
  * The barrier tickets that a client's rejected calls may have left in etcd, or may still create there. They
  * are removed before the client arrives at that barrier again, because a caller that retries would otherwise
@@ -34,11 +33,7 @@ export class AbandonedTickets {
   readonly #knownSessions = new WeakSet<Session>();
 
   /** Returns the instance that all sessions and children of a client share. */
-  static of(store: Store): AbandonedTickets {
-    const instance = instances.get(store) ?? new AbandonedTickets();
-    instances.set(store, instance);
-    return instance;
-  }
+  static readonly of: (store: Store) => AbandonedTickets = weakMemo(() => new AbandonedTickets());
 
   /**
    * Returns `result`, and records the call's ticket if it rejects. The record starts when the wait ends,

@@ -1,4 +1,5 @@
 import type { Wait } from '../base/wait.js';
+import { weakMemo } from '../base/weak-memo.js';
 import type { ClientContext } from '../core/context/client-context.js';
 import { WaitQueue, type WaitQueueSpec } from '../core/wait-queue/wait-queue.js';
 import { leaveWaitQueue } from '../core/wait-queue/remove-ticket.js';
@@ -35,7 +36,7 @@ interface Group {
 }
 
 /** The groups of each session, by wait queue and number of parties. A group exists while it has a party. */
-const groups = new WeakMap<Session, Map<string, Group>>();
+const groupsOf = weakMemo<Session, Map<string, Group>>(() => new Map());
 
 /**
  * A barrier's wait queue, as used by one ticket. A barrier has one wait queue for all arriving parties, and
@@ -141,10 +142,4 @@ export class BarrierWaitQueue<Result> {
       ...this.#spec.opsToLeave(ticketKey, this.#waitQueue),
     ];
   }
-}
-
-function groupsOf(session: Session): Map<string, Group> {
-  const known = groups.get(session) ?? new Map<string, Group>();
-  groups.set(session, known);
-  return known;
 }

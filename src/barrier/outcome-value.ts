@@ -1,5 +1,6 @@
 import { toText } from '../base/bytes.js';
 import { ticketNameIn } from '../base/keys.js';
+import { weakMemo } from '../base/weak-memo.js';
 import { contentOf } from '../core/wait-queue/ticket-value.js';
 import type { Holder } from '../core/session/holder.js';
 import type { KeyValue } from '../store/model/results.js';
@@ -44,13 +45,13 @@ export function readOutcome({ value }: KeyValue): Outcome {
 }
 
 /** Caches the positions in a list of parties, because every party of the round looks up its own. */
-const indexes = new WeakMap<readonly BarrierParty[], ReadonlyMap<string, number>>();
+const indexesOf = weakMemo(
+  (parties: readonly BarrierParty[]) => new Map(parties.map(({ ticket }, index) => [ticket, index])),
+);
 
 /** Returns the position of the party with this ticket name, or -1 if it is not listed. */
 export function indexIn(parties: readonly BarrierParty[], ticket: string): number {
-  const known = indexes.get(parties) ?? new Map(parties.map((party, index) => [party.ticket, index]));
-  indexes.set(parties, known);
-  return known.get(ticket) ?? -1;
+  return indexesOf(parties).get(ticket) ?? -1;
 }
 
 export function partyOf(ticket: KeyValue): BarrierParty {

@@ -1,6 +1,7 @@
 import { toText } from '../base/bytes.js';
 import { ticketNameIn } from '../base/keys.js';
 import type { Wait } from '../base/wait.js';
+import { weakMemo } from '../base/weak-memo.js';
 import { createTicketIf } from '../core/wait-queue/create-ticket.js';
 import { Ticket, type TicketRequest } from '../core/wait-queue/ticket.js';
 import type { Session } from '../core/session/session.js';
@@ -11,7 +12,7 @@ import { evict, sendBeforeArrival } from './eviction.js';
 import type { TicketId } from './ticket-list.js';
 
 /** The tickets that have passed a cyclic barrier and are being removed, by the prefix of their id. */
-const passedTickets = new WeakMap<Store, Map<string, Ticket>>();
+const passedTicketsOf = weakMemo<Store, Map<string, Ticket>>(() => new Map());
 
 /**
  * Ensures that at most one undecided ticket has a given id at any revision. Proposers can therefore ignore
@@ -61,9 +62,7 @@ export class PartyId {
 
   /** Lets the next arrival ignore a ticket that has passed, in case it overtakes the ticket's removal. */
   ignoreDuring(ticket: Ticket, removal: Promise<void>): void {
-    const { store } = ticket.session;
-    const passed = passedTickets.get(store) ?? new Map<string, Ticket>();
-    passedTickets.set(store, passed.set(this.#markers, ticket));
+    const passed = passedTicketsOf(ticket.session.store).set(this.#markers, ticket);
     void removal.then(() => {
       if (passed.get(this.#markers) === ticket) passed.delete(this.#markers);
     });
@@ -71,7 +70,7 @@ export class PartyId {
 
   /** Returns a create revision up to which all tickets are known to be decided. */
   #passedAt({ store }: Session): bigint {
-    const ticket = passedTickets.get(store)?.get(this.#markers);
+    const ticket = passedTicketsOf(store).get(this.#markers);
     // The revisions of a lost session may predate a restore.
     return ticket?.session.isAlive() ? ticket.createRevision : 0n;
   }

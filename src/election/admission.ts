@@ -1,4 +1,5 @@
 import { Registry } from '../base/registry.js';
+import { weakMemo } from '../base/weak-memo.js';
 import type { Admission } from '../core/hold/acquirer.js';
 import { describeBlockers } from '../core/hold/wait-messages.js';
 import { type WaitQueue, type WaitQueueState, positionOf } from '../core/wait-queue/wait-queue.js';
@@ -8,7 +9,7 @@ import { WaitingCandidates } from './waiting-candidates.js';
 import { yieldTicket } from './yield-ticket.js';
 
 /** The waiting candidates of each session, by the prefix of their election. */
-const registries = new WeakMap<Session, Registry<WaitingCandidates>>();
+const candidatesOf = weakMemo<Session, Registry<WaitingCandidates>>(() => new Registry());
 
 /** Returns how the candidates of an election wait for leadership. */
 export function candidateAdmission(
@@ -18,9 +19,7 @@ export function candidateAdmission(
   return async (ticket, wait) => {
     // Being first is not enough, because the ticket may be first out of turn.
     const { session, request } = ticket;
-    const registry = registries.get(session) ?? new Registry<WaitingCandidates>();
-    registries.set(session, registry);
-    const verdict = await registry.use(
+    const verdict = await candidatesOf(session).use(
       waitQueue.prefix,
       () => new WaitingCandidates(() => request.views.view(waitQueue), session.leaseId),
       (candidates) => {

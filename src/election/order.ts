@@ -1,4 +1,5 @@
 import { toText } from '../base/bytes.js';
+import { weakMemo } from '../base/weak-memo.js';
 import { contentOf } from '../core/wait-queue/ticket-value.js';
 import type { KeyValue } from '../store/model/results.js';
 
@@ -28,17 +29,11 @@ export function keyAfterYield(key: string): string {
   return `${id}.${Number(key.slice(id.length + 1)) + 1}`;
 }
 
-/** Caches ranks, because most changes of the wait queue compare all of them. */
-const ranks = new WeakMap<KeyValue, Rank>();
-
-export function rankOf(ticket: KeyValue): Rank {
-  const cached = ranks.get(ticket);
-  if (cached) return cached;
+/** Returns the rank of a ticket. Cached, because most changes of the wait queue compare all ranks. */
+export const rankOf: (ticket: KeyValue) => Rank = weakMemo((ticket) => {
   const { isSuccessor = false, priority = 0, joined = ticket.createRevision } = contentOf(ticket) ?? {};
-  const rank = { ticket, id: candidateId(toText(ticket.key)), isSuccessor, priority, joined: BigInt(joined) };
-  ranks.set(ticket, rank);
-  return rank;
-}
+  return { ticket, id: candidateId(toText(ticket.key)), isSuccessor, priority, joined: BigInt(joined) };
+});
 
 /** @param target the id of the candidate to which the leader is transferring leadership */
 function precedes(a: Rank, b: Rank, target?: string): boolean {

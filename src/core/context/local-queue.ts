@@ -1,5 +1,6 @@
 import type { Signal } from '../../base/cancellation.js';
 import { type Link, LinkedList } from '../../base/linked-list.js';
+import { weakMemo } from '../../base/weak-memo.js';
 import { whenAborted } from '../../base/when-aborted.js';
 import { leaveWaitQueue } from '../wait-queue/remove-ticket.js';
 import type { Session } from '../session/session.js';
@@ -268,11 +269,10 @@ class Turn implements LocalTurn {
 
 /** Keeps one local queue per session and wait queue, for as long as it is in use. */
 export class LocalQueues {
-  readonly #queues = new WeakMap<Session, Map<string, LocalQueue>>();
+  readonly #queuesOf = weakMemo<Session, Map<string, LocalQueue>>(() => new Map());
 
   of(session: Session, waitQueuePrefix: string, wait: LocalWait = 'until released'): LocalQueue {
-    const queues = this.#queues.get(session) ?? new Map<string, LocalQueue>();
-    this.#queues.set(session, queues);
+    const queues = this.#queuesOf(session);
     const existing = queues.get(waitQueuePrefix);
     if (existing) return existing;
     const queue = new LocalQueue(wait, () => queues.delete(waitQueuePrefix));

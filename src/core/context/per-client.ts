@@ -1,7 +1,8 @@
 import { Registry, type RegistryOptions } from '../../base/registry.js';
+import { weakMemo } from '../../base/weak-memo.js';
 import type { ClientContext } from './client-context.js';
 
-/** Returns the registry of one connection. */
+/** Returns the registry of one client. */
 export type PerClient<T> = (client: ClientContext) => Registry<T>;
 
 /**
@@ -11,14 +12,9 @@ export type PerClient<T> = (client: ClientContext) => Registry<T>;
 export const keepRecent: Required<RegistryOptions> = { maxIdle: 256 };
 
 /**
- * Gives each connection its own registry. A child connection shares nothing with its parent, because each has
+ * Gives each client its own registry. A child client shares nothing with its parent, because each has
  * its own session and can close while the other continues.
  */
 export function perClient<T>(options: RegistryOptions = {}): PerClient<T> {
-  const registries = new WeakMap<ClientContext, Registry<T>>();
-  return (client) => {
-    const registry = registries.get(client) ?? new Registry<T>(options);
-    registries.set(client, registry);
-    return registry;
-  };
+  return weakMemo(() => new Registry<T>(options));
 }

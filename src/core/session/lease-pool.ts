@@ -1,6 +1,7 @@
 import type { Signal } from '../../base/cancellation.js';
 import { sleep } from '../../base/runtime.js';
 import { raceSignal } from '../../base/wait.js';
+import { weakMemo } from '../../base/weak-memo.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { fastBackoff, isUnavailable, retry, tryAgain } from '../../store/request/retry.js';
 import type { Session } from './session.js';
@@ -24,7 +25,10 @@ export interface CapacityRequest {
   readonly retriesUnavailable?: boolean;
 }
 
-const pools = new WeakMap<Session, LeasePool>();
+const poolOf = weakMemo((session: Session) => {
+  const { keysPerLease } = session.options;
+  return keysPerLease === undefined ? undefined : new LeasePool(session, keysPerLease);
+});
 
 /**
  * Calls `create` with `session`, or with one of its extensions (see `Session.extend`) if its lease is full.
@@ -38,11 +42,7 @@ export function withLeaseCapacity<T>(
   request: CapacityRequest,
   create: (session: Session) => Promise<T>,
 ): Promise<T> {
-  const { keysPerLease } = session.options;
-  if (keysPerLease === undefined) return create(session);
-  const pool = pools.get(session) ?? new LeasePool(session, keysPerLease);
-  pools.set(session, pool);
-  return pool.use(request, create);
+  return poolOf(session)?.use(request, create) ?? create(session);
 }
 
 interface PooledLease {

@@ -2,6 +2,7 @@ import { CallbackContext } from '../../base/callback-context.js';
 import { Cancellation } from '../../base/cancellation.js';
 import type { Runtime } from '../../base/runtime.js';
 import { settledWithin } from '../../base/wait.js';
+import { weakMemo } from '../../base/weak-memo.js';
 import { untilAborted } from '../../base/when-aborted.js';
 
 /** Work that `close` waits for: a user's callback, or the library's own work, such as a pending release. */
@@ -50,9 +51,9 @@ export class Tasks {
    * Aborts when the task calls `close` on this client or an ancestor. The task may be awaiting that call, so
    * two tasks that both call `close` would deadlock if they waited for each other.
    */
-  readonly #calledClose = signalPerTask();
+  readonly #calledClose = weakMemo<Task, Cancellation>(() => new Cancellation());
   /** Aborts when the task gives up its holds on this client. */
-  readonly #waiverOf = signalPerTask();
+  readonly #waiverOf = weakMemo<Task, Cancellation>(() => new Cancellation());
 
   constructor(children: () => readonly Tasks[]) {
     this.#children = children;
@@ -143,13 +144,4 @@ export class Tasks {
   #tree(): Tasks[] {
     return [this, ...this.#children().flatMap((child) => child.#tree())];
   }
-}
-
-function signalPerTask(): (task: Task) => Cancellation {
-  const signals = new WeakMap<Task, Cancellation>();
-  return (task) => {
-    const signal = signals.get(task) ?? new Cancellation();
-    signals.set(task, signal);
-    return signal;
-  };
 }

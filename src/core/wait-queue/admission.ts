@@ -1,5 +1,6 @@
 import type { Signal } from '../../base/cancellation.js';
 import { Registry } from '../../base/registry.js';
+import { weakMemo } from '../../base/weak-memo.js';
 import type { Session } from '../session/session.js';
 import { SessionWaiters, type WaitListener } from './session-waiters.js';
 import type { OnBlocked, Ticket } from './ticket.js';
@@ -7,7 +8,7 @@ import { untilFirst } from './until-first.js';
 import { evaluate } from './verdict.js';
 
 /** The waiters of each session, by their rule and wait queue. */
-const registries = new WeakMap<Session, Registry<SessionWaiters>>();
+const waitersOf = weakMemo<Session, Registry<SessionWaiters>>(() => new Registry());
 
 /**
  * Checks whether the rule admits a ticket, based on what the transaction that created it read.
@@ -48,9 +49,7 @@ export async function untilWaitQueueAdmits(
   let verdict = evaluate(ticket, entry.taken, listener.onBlocked);
   if (verdict === 'blocked') {
     session.options.runtime.probe('ticket.waiting');
-    const registry = registries.get(session) ?? new Registry<SessionWaiters>();
-    registries.set(session, registry);
-    verdict = await registry.use(
+    verdict = await waitersOf(session).use(
       `${request.spec.rule.id ?? ''} ${entry.waitQueue.prefix}`,
       () => new SessionWaiters(request, entry.waitQueue),
       (waiters) => waiters.verdictOn(ticket, signal, listener),

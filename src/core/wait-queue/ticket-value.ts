@@ -2,6 +2,7 @@ import { toText } from '../../base/bytes.js';
 import { checkFormat } from '../../base/json.js';
 import { isoTime, isTime } from '../../base/runtime.js';
 import { serializable } from '../../base/serializable.js';
+import { weakMemo } from '../../base/weak-memo.js';
 import { describeHolder, type Holder, isHolder } from '../session/holder.js';
 import type { KeyValue } from '../../store/model/results.js';
 
@@ -93,7 +94,7 @@ export function withFields(kv: KeyValue, fields: TicketFields): string {
 }
 
 /** Caches parsed values, because a ticket is read repeatedly while others wait behind it. */
-const contents = new WeakMap<KeyValue, Content | undefined>();
+const parseOnce = weakMemo((kv: KeyValue) => parse(kv.value));
 
 /**
  * Parses a ticket's value. Returns undefined if it is not a Conclave ticket.
@@ -101,8 +102,7 @@ const contents = new WeakMap<KeyValue, Content | undefined>();
  * @throws ConflictError if it was written by a newer version of Conclave
  */
 export function readContent(kv: KeyValue): Content | undefined {
-  if (!contents.has(kv)) contents.set(kv, parse(kv.value));
-  const content = contents.get(kv);
+  const content = parseOnce(kv);
   if (content) checkFormat(kv.key, content.v, version);
   return content;
 }
@@ -132,15 +132,8 @@ export function readTicket(kv: KeyValue): TicketInfo {
   });
 }
 
-/** Caches descriptions, because every waiter describes the holder after every change. */
-const descriptions = new WeakMap<KeyValue, string>();
-
-/** Describes a ticket for use in messages. Never throws. */
-export function describeTicket(kv: KeyValue): string {
-  const description = descriptions.get(kv) ?? describe(kv);
-  descriptions.set(kv, description);
-  return description;
-}
+/** Describes a ticket for messages. Never throws. Cached, because each waiter calls it after every change. */
+export const describeTicket: (kv: KeyValue) => string = weakMemo(describe);
 
 function describe(kv: KeyValue): string {
   const content = parse(kv.value);

@@ -1,4 +1,5 @@
 import { isConclaveError } from '../../base/errors.js';
+import { weakMemo } from '../../base/weak-memo.js';
 import { isDenied } from '../../store/request/rejections.js';
 import { statusDeniedMs } from '../../store/storage-monitor.js';
 import type { Store } from '../../store/store.js';
@@ -13,7 +14,7 @@ type MemberStatus = Omit<EtcdMemberView, 'name'> & { readonly id?: bigint };
 const timeoutMs = 2_000;
 
 /** When each client may request the status again, after etcd denied it. The alarms remain readable. */
-const deniedUntil = new WeakMap<Store, number>();
+const denialOf = weakMemo<Store, { until: number }>(() => ({ until: -Infinity }));
 
 export const unknownEtcd: EtcdState = { members: [], alarms: [] };
 
@@ -53,8 +54,7 @@ export async function readEtcdState(store: Store, before: EtcdState): Promise<Et
 }
 
 function isStatusDenied(store: Store): boolean {
-  const until = deniedUntil.get(store);
-  return until !== undefined && store.runtime.now() < until;
+  return store.runtime.now() < denialOf(store).until;
 }
 
 async function readAll(store: Store): Promise<readonly MemberStatus[]> {
@@ -85,7 +85,7 @@ async function readStatus(store: Store, address: string): Promise<MemberStatus |
       ...(leader === 0n && { error: 'no leader' }),
     };
   } catch (error) {
-    if (isDenied(error)) deniedUntil.set(store, store.runtime.now() + statusDeniedMs);
+    if (isDenied(error)) denialOf(store).until = store.runtime.now() + statusDeniedMs;
     if (!isConclaveError(error, 'UNAVAILABLE')) return undefined;
     return { address, isLeader: false, error: 'unreachable' };
   }

@@ -2,6 +2,7 @@ import { ClosedError } from '../../base/errors.js';
 import { checkNamespace } from '../../base/keys.js';
 import type { Timer } from '../../base/runtime.js';
 import { checkOptions, raceSignal } from '../../base/wait.js';
+import { weakMemo } from '../../base/weak-memo.js';
 import type { Conclave } from '../../client/conclave.js';
 import { Cache } from './cache/cache.js';
 import { checkViewRequest } from './check-request.js';
@@ -111,12 +112,8 @@ function checkNamespaces(names: readonly string[]): readonly string[] {
   return [...new Set(names.map(checkNamespace))];
 }
 
-const contents = new WeakMap<View, string>();
-
 /** Serializes a view without its time and revision, which change even if nothing that is shown does. */
-function contentOf(view: View): string {
+const contentOf = weakMemo((view: View): string => {
   const summary = { ...view.summary, at: '', revision: '', store: { ...view.summary.store, asOf: '' } };
-  const content = contents.get(view) ?? JSON.stringify({ ...view, summary });
-  contents.set(view, content);
-  return content;
-}
+  return JSON.stringify({ ...view, summary });
+});

@@ -1,4 +1,5 @@
 import { ConflictError, isConclaveError } from '../../base/errors.js';
+import { weakMemo } from '../../base/weak-memo.js';
 import { Election } from '../../election/election.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { handledOnClose } from '../../core/context/handled-on-close.js';
@@ -10,7 +11,7 @@ import { RowMismatchError } from './ownership.js';
 import { Relay } from './relay.js';
 
 /** The names of the running relays. */
-const running = new WeakMap<ClientContext, Set<string>>();
+const relayNamesOf = weakMemo<ClientContext, Set<string>>(() => new Set());
 
 /**
  * Moves the rows of a table into a queue until `signal` aborts. Call it in every replica; the leader of the
@@ -53,7 +54,7 @@ async function runRelay<T, Id extends OutboxId>(options: OutboxOptions<T, Id>): 
       if (onError && !isConclaveError(error, 'AUTH')) onError(error);
       else if (!isTransient(client, error)) throw error;
     });
-  const names = running.get(client) ?? new Set();
+  const names = relayNamesOf(client);
   if (names.has(name))
     throw new ConflictError(
       `${checked.title} already has a relay in this Conclave. Give each table its own name, because relays with the same name remove each other's ids.`,
@@ -64,7 +65,7 @@ async function runRelay<T, Id extends OutboxId>(options: OutboxOptions<T, Id>): 
         `Pass name: ${JSON.stringify(name)} to keep this checkpoint, and give every other table a different name.`,
       'ConclaveWarning',
     );
-  running.set(client, names.add(name));
+  names.add(name);
   try {
     await new Election(client, `outbox/${name}`).lead(serve, { signal });
   } finally {

@@ -1,18 +1,13 @@
 import type { Backlog, BacklogCall } from '../../base/backlog.js';
 import { OutcomeUnknownError, UnavailableError } from '../../base/errors.js';
+import { weakMemo } from '../../base/weak-memo.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { newBacklog } from '../../core/context/with-store-timeout.js';
 import type { QueueContext } from '../model/context.js';
 import type { CreateRequest } from './create-request.js';
 
-const backlogs = new WeakMap<ClientContext, Backlog>();
-
 /** Returns the backlog of a client's enqueues. */
-export function enqueueBacklog(client: ClientContext): Backlog {
-  let backlog = backlogs.get(client);
-  if (!backlog) backlogs.set(client, (backlog = newBacklog(client)));
-  return backlog;
-}
+export const enqueueBacklog: (client: ClientContext) => Backlog = weakMemo(newBacklog);
 
 /** The timeout of one request. The promises of `withBacklogTimeout` would cost as much as encoding a job. */
 export class EnqueueTimeout implements BacklogCall {

@@ -1,3 +1,4 @@
+import { weakMemo } from '../../base/weak-memo.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { Budget, bytesPerTransaction, splitForTransactions } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
@@ -28,7 +29,7 @@ interface Call extends CreateRequest {
 }
 
 /** The enqueuers that have pending calls, by the prefix of the queue. */
-const active = new WeakMap<ClientContext, Map<string, Enqueuer>>();
+const enqueuersOf = weakMemo<ClientContext, Map<string, Enqueuer>>(() => new Map());
 
 /**
  * Orders and batches the enqueues of one process. Consecutive calls with the same size limit share a
@@ -80,8 +81,7 @@ export class Enqueuer {
    */
   enqueue(jobs: readonly PreparedJob[], limits: CallLimits): Promise<readonly JobResult[]> {
     const { client, layout } = this.#context;
-    const enqueuers = active.get(client) ?? new Map<string, Enqueuer>();
-    active.set(client, enqueuers);
+    const enqueuers = enqueuersOf(client);
     const shared = enqueuers.get(layout.prefix) ?? this;
     enqueuers.set(layout.prefix, shared);
     const coalesced = limits.abort ? undefined : shared.#coalesce(jobs, this.#creator);
@@ -155,7 +155,7 @@ export class Enqueuer {
       await calls[0].creator.create(calls);
     }
     this.#isSending = false;
-    if (this.#replacing.size === 0) active.get(this.#context.client)?.delete(this.#context.layout.prefix);
+    if (this.#replacing.size === 0) enqueuersOf(this.#context.client).delete(this.#context.layout.prefix);
   }
 
   /** Removes the first calls that fit in one transaction, except those that must wait for a replacement. */

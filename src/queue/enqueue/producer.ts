@@ -1,4 +1,5 @@
 import { isConclaveError } from '../../base/errors.js';
+import { weakMemo } from '../../base/weak-memo.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import type { QueueContext } from '../model/context.js';
 import type { JobId } from '../model/job-id.js';
@@ -37,7 +38,7 @@ interface SendOptions extends CallLimits {
 type JobInput = readonly [value: unknown, options: EnqueueOptions<JobId>];
 
 /** For each job key, the progress of the calls that replace the job. */
-const submitting = new WeakMap<ClientContext, Map<string, Progress>>();
+const replacementsOf = weakMemo<ClientContext, Map<string, Progress>>(() => new Map());
 
 /** Validates, traces and enqueues the jobs of `Queue.enqueue` and its variants. */
 export class Producer {
@@ -163,8 +164,7 @@ export class Producer {
     const keys = options.flatMap((each) =>
       each?.replace && each.id !== undefined ? layout.prefix + String(each.id) : [],
     );
-    const latest = submitting.get(client) ?? new Map<string, Progress>();
-    submitting.set(client, latest);
+    const latest = replacementsOf(client);
     const pending = keys.flatMap((key) => latest.get(key) ?? []);
     const earlier = pending.length > 0 ? allOf(pending) : undefined;
     let end = (): void => {};

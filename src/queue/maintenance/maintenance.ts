@@ -1,5 +1,6 @@
 import { isConclaveError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
+import { weakMemo } from '../../base/weak-memo.js';
 import { Acquirer } from '../../core/hold/acquirer.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { Hold } from '../../core/hold/hold.js';
@@ -40,7 +41,7 @@ interface Candidacy {
 }
 
 /** The candidacies of each connection, by the prefix of the queue. */
-const candidaciesOf = new WeakMap<ClientContext, Map<string, Candidacy>>();
+const candidaciesOf = weakMemo<ClientContext, Map<string, Candidacy>>(() => new Map());
 
 /**
  * Runs the work on a queue that no call triggers. All processes that use the queue join a wait queue, and the
@@ -63,7 +64,7 @@ export class Maintenance {
   /** Undefined unless this connection takes part in the queue's maintenance, as it does during a `use`. */
   get catchUp(): MaintenanceCatchUp | undefined {
     const { client, layout } = this.#context;
-    return candidaciesOf.get(client)?.get(layout.prefix)?.catchUp;
+    return candidaciesOf(client).get(layout.prefix)?.catchUp;
   }
 
   /**
@@ -73,8 +74,7 @@ export class Maintenance {
    */
   use(): () => void {
     const { client, layout } = this.#context;
-    const candidacies = candidaciesOf.get(client) ?? new Map<string, Candidacy>();
-    candidaciesOf.set(client, candidacies);
+    const candidacies = candidaciesOf(client);
     const candidacy = candidacies.get(layout.prefix) ?? {
       uses: 0,
       usedAt: -Infinity,

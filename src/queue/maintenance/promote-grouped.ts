@@ -1,6 +1,7 @@
 import { toText } from '../../base/bytes.js';
 import { chunks } from '../../base/chunks.js';
 import { isConclaveError } from '../../base/errors.js';
+import { weakMemo } from '../../base/weak-memo.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { get, prefix, txn } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
@@ -31,7 +32,7 @@ interface Fillings {
 }
 
 /** The fillings of each connection, by the prefix of the queue. */
-const fillingsOf = new WeakMap<ClientContext, Map<string, Fillings>>();
+const fillingsOf = weakMemo<ClientContext, Map<string, Fillings>>(() => new Map());
 
 /**
  * Makes the waiting jobs of a group ready while the group has free slots. A process does this after it has
@@ -51,8 +52,7 @@ export class GroupPromotion {
   constructor(context: QueueContext, concurrency: number) {
     this.#context = context;
     this.#concurrency = concurrency;
-    this.#queues = fillingsOf.get(context.client) ?? new Map<string, Fillings>();
-    fillingsOf.set(context.client, this.#queues);
+    this.#queues = fillingsOf(context.client);
   }
 
   /** Whether this connection is filling any group of the queue. */

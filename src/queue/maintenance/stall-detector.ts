@@ -1,4 +1,5 @@
 import type { Runtime, Timer } from '../../base/runtime.js';
+import { weakMemo } from '../../base/weak-memo.js';
 import { untilAborted } from '../../base/when-aborted.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 
@@ -8,10 +9,9 @@ const maxGapMs = 1.25 * tickMs;
 /** The number of ticks for which a stall is remembered, while the events that it held up arrive. */
 const ticksKept = 3;
 
-const detectors = new WeakMap<ClientContext, StallDetector>();
-
 /** Detects that the process was blocked or paused, with one timer for all queues of a connection. */
 export class StallDetector {
+  static readonly #ofClient = weakMemo(({ runtime }: ClientContext) => new StallDetector(runtime));
   readonly #runtime: Runtime;
   readonly #users = new Set<AbortSignal>();
   #ticks: readonly number[] = [];
@@ -19,8 +19,7 @@ export class StallDetector {
 
   /** Returns the connection's detector, which runs at least until the signal aborts. */
   static of(client: ClientContext, signal: AbortSignal): StallDetector {
-    const detector = detectors.get(client) ?? new StallDetector(client.runtime);
-    detectors.set(client, detector);
+    const detector = StallDetector.#ofClient(client);
     if (!detector.#users.has(signal)) void detector.#runUntil(signal);
     return detector;
   }

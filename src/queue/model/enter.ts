@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
+import { weakMemo } from '../../base/weak-memo.js';
 import { compare, type Op, prefix, put, remove, txn } from '../../store/model/operations.js';
 import { bytesPerTransaction, type Move } from './batch.js';
 import { firstLaneOf, type Position } from './floors.js';
@@ -278,13 +279,10 @@ function frontOf(lane: Lane, original: string, floor: bigint): Front {
 }
 
 /** The jobs of one claim share a `run`, and most of them have a fresh record. */
-const encodedRuns = new WeakMap<object, string>();
+const encodeFreshRun = weakMemo((run: object) => encode({ ...freshRecord, ...run }));
 
 function encodeRunning(record: JobRecord, run: object): string {
-  if (record !== freshRecord) return encode({ ...record, ...run });
-  let encoded = encodedRuns.get(run);
-  if (encoded === undefined) encodedRuns.set(run, (encoded = encode({ ...record, ...run })));
-  return encoded;
+  return record === freshRecord ? encodeFreshRun(run) : encode({ ...record, ...run });
 }
 
 function slotAt(location: JobLocation): number | undefined {

@@ -1,10 +1,11 @@
+import { weakMemo } from '../../base/weak-memo.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 
 /** etcd blocks all writes while it deletes the keys of an expired lease. */
 const maxKeysPerLease = 1_000;
 
 /** The retentions of each client, by `keepMs`. */
-const retentions = new WeakMap<ClientContext, Map<number, Retention>>();
+const retentionsOf = weakMemo<ClientContext, Map<number, Retention>>(() => new Map());
 
 /**
  * Provides the leases that retain the outcomes of jobs. Leases are expensive, so jobs that finish within a
@@ -22,8 +23,7 @@ export class Retention {
 
   /** Returns the retention that a client's queues share, even if it creates a `Queue` for each call. */
   static of(client: ClientContext, keepMs: number): Retention {
-    const known = retentions.get(client) ?? new Map<number, Retention>();
-    retentions.set(client, known);
+    const known = retentionsOf(client);
     const retention = known.get(keepMs) ?? new Retention(client, keepMs);
     known.set(keepMs, retention);
     return retention;

@@ -1,4 +1,5 @@
 import { isConclaveError } from '../../base/errors.js';
+import { weakMemo } from '../../base/weak-memo.js';
 import type { Session } from '../../core/session/session.js';
 import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
@@ -9,14 +10,14 @@ import { Retention } from '../model/retention.js';
 const keepMs = 86_400_000;
 
 /** The number of unsettled claims of each session, by queue. */
-const claimsOf = new WeakMap<Session, Map<QueueContext, number>>();
+const claimsOf = weakMemo(startCounting);
 
 /**
  * Until the returned function is called, writes an *excuse* if the session ends in an outage or a shutdown.
  * It tells maintenance that the jobs of this session did not crash their worker.
  */
 export function excuseIfInterrupted(context: QueueContext, session: Session): () => void {
-  const claims = claimsOf.get(session) ?? startCounting(session);
+  const claims = claimsOf(session);
   const add = (change: number): void => {
     const count = (claims.get(context) ?? 0) + change;
     if (count > 0) claims.set(context, count);
@@ -28,7 +29,6 @@ export function excuseIfInterrupted(context: QueueContext, session: Session): ()
 
 function startCounting(session: Session): Map<QueueContext, number> {
   const claims = new Map<QueueContext, number>();
-  claimsOf.set(session, claims);
   session.onInterrupted(() => [...claims.keys()].map((context) => writeExcuse(context, session)));
   return claims;
 }

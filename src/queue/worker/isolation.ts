@@ -1,3 +1,4 @@
+import { weakMemo } from '../../base/weak-memo.js';
 import type { Store } from '../../store/store.js';
 import type { QueueContext } from '../model/context.js';
 import { isSuspect, sinceCrashMs, suspectMs } from '../model/crashes.js';
@@ -30,7 +31,7 @@ interface Process {
   reserved?: { readonly queue: string; readonly job: WaitingJob; readonly since: number } | undefined;
 }
 
-const processes = new WeakMap<Store, Process>();
+const processOf = weakMemo<Store, Process>(() => ({ runs: new Set() }));
 
 /**
  * A crash counts against every job of its process, so a suspect runs without other jobs of its queue and
@@ -45,11 +46,9 @@ export class Isolation {
   #yieldsUntil = -Infinity;
 
   constructor(context: QueueContext, maxCrashes: number) {
-    const { store } = context.client;
     this.#context = context;
     this.#maxCrashes = maxCrashes;
-    this.#process = processes.get(store) ?? { runs: new Set() };
-    processes.set(store, this.#process);
+    this.#process = processOf(context.client.store);
   }
 
   /** The suspect to claim before any other job of this queue. */

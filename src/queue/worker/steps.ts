@@ -1,4 +1,5 @@
 import { checkJson } from '../../base/json.js';
+import { weakMemo } from '../../base/weak-memo.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import type { QueueContext } from '../model/context.js';
 import { maxBodyBytes } from '../model/enter.js';
@@ -10,7 +11,7 @@ type StoredSteps = Readonly<Record<string, Step>>;
 const warningBytes = 5_000_000;
 
 /** The warnings that each client has emitted, by kind and queue. */
-const warned = new WeakMap<ClientContext, Set<string>>();
+const warningsOf = weakMemo<ClientContext, Set<string>>(() => new Set());
 
 /**
  * Runs the steps of one attempt. Their results are stored in the job's body, which outlives the attempt and
@@ -93,8 +94,7 @@ export class Steps {
   /** Warns once per queue, since all its jobs usually run the same code. */
   #warnOnce(kind: string, text: string): void {
     const { client, layout } = this.#context;
-    const emitted = warned.get(client) ?? new Set<string>();
-    warned.set(client, emitted);
+    const emitted = warningsOf(client);
     if (!emitted.has(`${kind} ${layout.prefix}`))
       process.emitWarning(`${this.#title}: ${text}`, 'ConclaveWarning');
     emitted.add(`${kind} ${layout.prefix}`);

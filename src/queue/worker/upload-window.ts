@@ -1,3 +1,4 @@
+import { weakMemo } from '../../base/weak-memo.js';
 import type { Session } from '../../core/session/session.js';
 import type { Op } from '../../store/model/operations.js';
 import { maxRequestBytes } from '../model/batch.js';
@@ -10,7 +11,7 @@ interface UploadWindow {
   readonly waiting: { readonly bytes: number; readonly start: () => void }[];
 }
 
-const windows = new WeakMap<Session['store'], UploadWindow>();
+const windowOf = weakMemo<Session['store'], UploadWindow>(() => ({ bytesInFlight: 0, waiting: [] }));
 
 /**
  * Limits the large writes that a client's running jobs have in flight to the size of one request. Concurrent
@@ -24,9 +25,7 @@ export function inUploadWindow<T>(
   send: (hasWaited: boolean) => Promise<T>,
 ): Promise<T> {
   if (bytes < minBytes) return send(false);
-  const window = windows.get(store) ?? { bytesInFlight: 0, waiting: [] };
-  windows.set(store, window);
-  return sendInTurn(window, Math.min(bytes, maxRequestBytes), send);
+  return sendInTurn(windowOf(store), Math.min(bytes, maxRequestBytes), send);
 }
 
 async function sendInTurn<T>(

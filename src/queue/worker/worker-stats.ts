@@ -1,3 +1,4 @@
+import { weakMemo } from '../../base/weak-memo.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { keepRecent } from '../../core/context/per-client.js';
 import type { Rate } from '../../core/tokens/rate.js';
@@ -23,7 +24,7 @@ interface ClientStats {
   readonly recent: Map<string, WorkerStats>;
 }
 
-const clients = new WeakMap<ClientContext, ClientStats>();
+const statsOf = weakMemo<ClientContext, ClientStats>(() => ({ working: new Map(), recent: new Map() }));
 
 /** The capacity and recent attempts of one client on one queue, shared by all its `Queue` objects. */
 export class WorkerStats {
@@ -105,14 +106,6 @@ export class WorkerStats {
 
 function emptyWindow(): { attempts: number; totalMs: number; longestMs: number } {
   return { attempts: 0, totalMs: 0, longestMs: 0 };
-}
-
-function statsOf(client: ClientContext): ClientStats {
-  const known = clients.get(client);
-  if (known) return known;
-  const stats: ClientStats = { working: new Map(), recent: new Map() };
-  clients.set(client, stats);
-  return stats;
 }
 
 /** Marks a queue as the most recently used, and forgets the least recently used if there are too many. */

@@ -1,5 +1,6 @@
 import { toText } from '../../base/bytes.js';
 import { checkFormat } from '../../base/json.js';
+import { weakMemo } from '../../base/weak-memo.js';
 import type { KeyValue } from '../../store/model/results.js';
 import type { Assignment } from './assignment.js';
 
@@ -70,12 +71,7 @@ function planFor(kv: KeyValue | undefined, shards: number): Stored | undefined {
   return stored?.owners.length === shards ? stored : undefined;
 }
 
-const parsed = new WeakMap<KeyValue, Stored | undefined>();
-
-function storedIn(kv: KeyValue): Stored | undefined {
-  if (!parsed.has(kv)) parsed.set(kv, parse(kv.value));
-  return parsed.get(kv);
-}
+const storedIn = weakMemo((kv: KeyValue) => parse(kv.value));
 
 function parse(bytes: Uint8Array): Stored | undefined {
   try {

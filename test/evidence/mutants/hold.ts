@@ -23,10 +23,10 @@ export const holdMutants: readonly Mutant[] = [
     test: 'lock-80',
   },
   {
-    name: 'shared state: a child connection uses the state of another connection',
+    name: 'shared state: a child client uses the state of another client',
     file: 'src/core/context/per-client.ts',
-    find: '  return (client) => {',
-    replace: '  return ({ store: client }) => {',
+    find: 'return weakMemo(() => new Registry<T>(options));',
+    replace: 'const of = weakMemo(() => new Registry<T>(options)); return ({ store }) => of(store);',
     test: 'counter-child',
   },
   {

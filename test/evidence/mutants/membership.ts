@@ -263,8 +263,8 @@ export const membershipMutants: readonly Mutant[] = [
   {
     name: 'shards: each member parses the plan',
     file: 'src/shared-state/membership/plan.ts',
-    find: 'if (!parsed.has(kv)) parsed.set(',
-    replace: 'parsed.set(',
+    find: 'storedIn = weakMemo(',
+    replace: 'storedIn = (',
     test: 'plan-shared',
   },
   {
