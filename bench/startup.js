@@ -3,8 +3,8 @@ import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { unpackRelease } from '../scripts/unpack-release.js';
-import { inShort, median } from './comparison/median.js';
-import { writePage } from './comparison/page.js';
+import { inShort, median } from './comparison/statistics.js';
+import { writePage } from './comparison/results-file.js';
 import { machine, table } from './comparison/report.js';
 
 const root = fileURLToPath(new URL('..', import.meta.url));

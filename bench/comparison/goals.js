@@ -23,7 +23,7 @@ const figures = {
 
 /**
  * @param {import('./rounds.js').Comparison} comparison
- * @param {Record<string, import('./field.js').Peer>} peers
+ * @param {Record<string, import('./testbed.js').Peer>} peers
  * @returns {Goal[]}
  */
 export function goalsOf({ scenario: { title, goals = [] }, results }, peers) {

@@ -2,9 +2,9 @@
 // report, then which goals were met. Neither a missed goal nor a fault of another library fails the run. A
 // fault of the current Conclave, such as a violation of mutual exclusion, does.
 import { parseArgs } from 'node:util';
-import { Field } from './field.js';
+import { Field } from './testbed.js';
 import { goalsOf, judge } from './goals.js';
-import { writePage, writePlot } from './page.js';
+import { writePage, writePlot } from './results-file.js';
 import { plot } from './plot.js';
 import { progress, report } from './report.js';
 import { compare } from './rounds.js';
@@ -14,14 +14,14 @@ import { compare } from './rounds.js';
  *
  * @typedef {object} Subject
  * @property {string} marks the prefix of the suite's markers in results.md
- * @property {Record<string, import('./field.js').Peer>} peers
+ * @property {Record<string, import('./testbed.js').Peer>} peers
  * @property {typeof import('./servers.js').servers} [servers] starts the servers, if they are not the usual
  *   single processes
- * @property {new (command: string[], server: import('./server.js').Server) => import('./side.js').Side} Side
+ * @property {new (command: string[], server: import('./server.js').Server) => import('./driver.js').Side} Side
  * @property {Record<'tiny' | 'short' | 'full', { rounds: number }>} sizes workload sizes for tests, quick
  *   runs and results.md
  * @property {(size: object) => import('./scenarios.js').Scenario[]} scenarios
- * @property {(size: object) => import('./extremes.js').Extreme[]} extremes
+ * @property {(size: object) => import('./stress-tests.js').Extreme[]} extremes
  * @property {string} [baseline] the peer to which the report relates Conclave's times
  * @property {string} [plot] the file name of the throughput chart
  */

@@ -4,7 +4,7 @@ import { buildGoPeer, install, unpack } from './cache.js';
 
 const worker = fileURLToPath(new URL('../peers/worker.js', import.meta.url));
 
-/** @type {Record<string, import('./field.js').Peer>} */
+/** @type {Record<string, import('./testbed.js').Peer>} */
 export const peers = {
   conclave: {
     title: 'Conclave',

@@ -1,5 +1,5 @@
 // Draws the throughput chart: one group of bars per scenario, each with its own scale.
-import { inShort } from './median.js';
+import { inShort } from './statistics.js';
 
 const width = 760;
 const barsFrom = 170;
@@ -14,7 +14,7 @@ rect { fill: #a9b4c0 } .own { fill: #1f6feb }
 
 /**
  * @param {{ scenario: import('./scenarios.js').Scenario, results: object }[]} compared
- * @param {Record<string, import('./field.js').Peer>} peers
+ * @param {Record<string, import('./testbed.js').Peer>} peers
  * @returns {string} an SVG
  */
 export function plot(compared, peers) {

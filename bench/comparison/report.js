@@ -1,7 +1,7 @@
 // Formats the results as Markdown, with one part per marker in results.md.
 import { readFileSync } from 'node:fs';
 import { cpus, release } from 'node:os';
-import { inShort } from './median.js';
+import { inShort } from './statistics.js';
 
 /** The heading of each table that compares the peers, and the function that formats its cells. */
 const matrices = {
@@ -16,7 +16,7 @@ const tablesOf = ({ tables = ['rates', 'costs'] }) => tables;
 /**
  * @param {object} measured
  * @param {import('./main.js').Subject} measured.subject
- * @param {import('./field.js').Field} measured.field
+ * @param {import('./testbed.js').Field} measured.field
  * @param {import('./rounds.js').Comparison[]} measured.compared
  * @param {{ what: string, figures: string }[]} measured.extremes
  * @returns {Record<string, string>} the parts, by marker name

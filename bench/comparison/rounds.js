@@ -1,18 +1,18 @@
 // Runs one scenario on every peer that supports it. The peers alternate, so that background load affects them
 // equally.
-import { median, percentiles } from './median.js';
+import { median, percentiles } from './statistics.js';
 
 /**
  * @typedef {object} Comparison
  * @property {import('./scenarios.js').Scenario} scenario
- * @property {Record<string, Record<keyof import('./side.js').Figures, object>>} results by peer name: the
+ * @property {Record<string, Record<keyof import('./driver.js').Figures, object>>} results by peer name: the
  *   median of each figure, or the percentiles of the samples of all rounds
  * @property {Record<string, string>} faults by peer name: why the peer has no results
  */
 
 /**
  * @param {import('./scenarios.js').Scenario} scenario
- * @param {Record<string, import('./side.js').Side>} sides
+ * @param {Record<string, import('./driver.js').Side>} sides
  * @param {number} rounds
  * @returns {Promise<Comparison>}
  * @throws if the current Conclave fails
@@ -40,7 +40,7 @@ export async function compare(scenario, sides, rounds) {
   return { scenario, results, faults };
 }
 
-/** @param {import('./side.js').Figures[]} rounds */
+/** @param {import('./driver.js').Figures[]} rounds */
 function summarize(rounds) {
   return Object.fromEntries(
     Object.keys(rounds[0]).map((key) => {

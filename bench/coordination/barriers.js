@@ -1,16 +1,16 @@
 // Measures the rounds of a double barrier, and verifies that no party enters or leaves early.
 import { setTimeout as delay } from 'node:timers/promises';
-import { median } from '../comparison/median.js';
+import { median } from '../comparison/statistics.js';
 
 /** etcd counts as idle after this long without a request. It takes up to 100 ms to catch up a new watch. */
 const idleMs = 150;
 
-/** @typedef {import('./coordination-side.js').CoordinationSide} Side */
+/** @typedef {import('./coordination-driver.js').CoordinationSide} Side */
 
 /**
  * @param {Side} side
  * @param {{ parties: number, times: number }} task `times` is the number of rounds
- * @returns {Promise<import('../comparison/side.js').Figures>} the figures of one round
+ * @returns {Promise<import('../comparison/driver.js').Figures>} the figures of one round
  */
 export async function timeRounds(side, { parties, times }, processes) {
   const shares = await spread(side, parties, processes);

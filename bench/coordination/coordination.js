@@ -1,8 +1,8 @@
 // `npm run bench -- coordination`: elections and barriers.
 import { fileURLToPath } from 'node:url';
 import { buildGoPeer } from '../comparison/cache.js';
-import { CoordinationSide } from './coordination-side.js';
-import { extremes } from './extremes.js';
+import { CoordinationSide } from './coordination-driver.js';
+import { extremes } from './stress-tests.js';
 import { scenarios, sizes } from './scenarios.js';
 
 const worker = fileURLToPath(new URL('worker.js', import.meta.url));

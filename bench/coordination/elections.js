@@ -1,6 +1,6 @@
 // Measures the time to a new leader, and verifies that no leader starts before its predecessor has stopped.
 import { setTimeout as delay } from 'node:timers/promises';
-import { median } from '../comparison/median.js';
+import { median } from '../comparison/statistics.js';
 import { now } from './clock.js';
 
 /**
@@ -9,7 +9,7 @@ import { now } from './clock.js';
  */
 const termMs = 150;
 
-/** @typedef {import('./coordination-side.js').CoordinationSide} Side */
+/** @typedef {import('./coordination-driver.js').CoordinationSide} Side */
 
 /**
  * Lets one candidate per process lead and resign in turn.

@@ -2,8 +2,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { gzipSync } from 'node:zlib';
-import { inShort, median } from '../comparison/median.js';
-import { writePage } from '../comparison/page.js';
+import { inShort, median } from '../comparison/statistics.js';
+import { writePage } from '../comparison/results-file.js';
 import { machine, table } from '../comparison/report.js';
 import { servers } from '../comparison/servers.js';
 import { DashboardServer } from './dashboard-server.js';

@@ -2,7 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { loadConclave } from '../comparison/cache.js';
 import { serve } from '../comparison/serve.js';
-import { optionsFor } from '../peers/any-conclave.js';
+import { optionsFor } from '../peers/conclave-adapter.js';
 import { connectBullmq } from './bullmq.js';
 import { figuresOf } from './figures.js';
 import { Fleet } from './fleet.js';

@@ -1,7 +1,7 @@
 // `npm run bench -- fleet`: many processes at different distances from etcd share a queue, a semaphore, a rate
 // limiter or a counter. A fault of the current Conclave fails the run.
 import { Missing } from '../comparison/cache.js';
-import { median } from '../comparison/median.js';
+import { median } from '../comparison/statistics.js';
 import { parseArguments, usage } from './arguments.js';
 import { measureReal } from './real.js';
 import { Table } from './table.js';

@@ -3,7 +3,7 @@
 import { fileURLToPath } from 'node:url';
 import { install } from '../comparison/cache.js';
 import { servers } from '../comparison/servers.js';
-import { Side } from '../comparison/side.js';
+import { Side } from '../comparison/driver.js';
 import { Cluster } from '../production/cluster.js';
 import { DelayingProxies } from './delaying-proxies.js';
 import { costsPerJob } from './figures.js';

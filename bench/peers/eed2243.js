@@ -2,7 +2,7 @@
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { unpack } from '../comparison/cache.js';
-import { openWith } from './any-conclave.js';
+import { openWith } from './conclave-adapter.js';
 
 const { connect } = createRequire(join(unpack('eed2243'), 'package.json'))('conclave');
 

@@ -1,13 +1,13 @@
 // Measures what holding many locks in one process costs etcd under a role, relative to root.
 import { connect } from 'conclave';
-import { inShort, median } from '../comparison/median.js';
-import { optionsFor } from '../peers/any-conclave.js';
+import { inShort, median } from '../comparison/statistics.js';
+import { optionsFor } from '../peers/conclave-adapter.js';
 
 const concurrency = 100;
 
 /**
  * @param {{ heldLocks: number[], heldRounds: number }} size
- * @returns {import('../comparison/extremes.js').Extreme[]}
+ * @returns {import('../comparison/stress-tests.js').Extreme[]}
  */
 export function extremes({ heldLocks, heldRounds }) {
   return heldLocks.map((locks) => ({

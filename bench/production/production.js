@@ -1,5 +1,5 @@
 // `npm run bench -- production`: locks on a cluster with three members on disk, TLS and a limited role.
-import { LockSide } from '../comparison/lock-side.js';
+import { LockSide } from '../comparison/lock-driver.js';
 import { peers } from '../comparison/peers.js';
 import { Cluster } from './cluster.js';
 import { extremes } from './held-locks.js';

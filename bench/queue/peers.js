@@ -13,7 +13,7 @@ const library = (adapter, provide) => () => {
   return commandOf(adapter);
 };
 
-/** @type {Record<string, import('../comparison/field.js').Peer>} */
+/** @type {Record<string, import('../comparison/testbed.js').Peer>} */
 export const peers = {
   conclave: { title: 'Conclave', server: 'etcd', isCurrent: true, command: () => commandOf('conclave') },
   'conclave-prefetch': { title: 'Conclave, prefetch', variantOf: 'conclave' },

@@ -1,7 +1,7 @@
 // `npm run bench -- queue`: job queues.
-import { extremes } from './extremes.js';
+import { extremes } from './stress-tests.js';
 import { peers } from './peers.js';
-import { QueueSide } from './queue-side.js';
+import { QueueSide } from './queue-driver.js';
 import { scenarios, sizes } from './scenarios.js';
 
 /** @type {import('../comparison/main.js').Subject} */

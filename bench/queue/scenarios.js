@@ -24,7 +24,7 @@ const batched = {
  *
  * @param {typeof sizes.full} size
  * @param {string} queue
- * @returns {import('./queue-side.js').Task}
+ * @returns {import('./queue-driver.js').Task}
  */
 export function baseTask({ forMs, leadInMs, warmUpMs, few }, queue) {
   return { use: 'work', queue, waiting: few, atATime: many, perCall: many, forMs, leadInMs, warmUpMs };

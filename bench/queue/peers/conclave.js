@@ -1,5 +1,5 @@
 // The adapter for the current Conclave.
 import { connect } from 'conclave';
-import { openWith } from './any-conclave.js';
+import { openWith } from './conclave-adapter.js';
 
 export const open = (address, name) => openWith(connect, address, name);

@@ -16,7 +16,7 @@ export class Field {
   #servers = {};
   /** @type {Record<string, import('./server.js').Server>} */
   #serversOnDisk = {};
-  /** @type {Record<string, import('./side.js').Side>} */
+  /** @type {Record<string, import('./driver.js').Side>} */
   sides = {};
   /** Why each of the other peers cannot run, by peer name. @type {Record<string, string>} */
   missing = {};

@@ -20,7 +20,7 @@ const folder = mkdtempSync(join(tmpdir(), 'conclave-bench-test-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 it('the benchmark rejects a lock that had two concurrent holders', async () => {
-  const { LockSide } = await load<{ LockSide: NewSide }>('comparison/lock-side.js');
+  const { LockSide } = await load<{ LockSide: NewSide }>('comparison/lock-driver.js');
   const noServer = { address: '', folder, cpuMs: () => 0, commits: () => 0, requests: () => 0 };
   const worker = join(root, 'bench/peers/worker.js');
   const side = new LockSide([process.execPath, worker, '../../test/bench/unlocked'], noServer);
@@ -38,7 +38,9 @@ it.each([
   ['two leaders around a crash', { use: 'crash', elections: 2, withinMs: 1_000 }, /two leaders/],
   ['a barrier that does not wait for a late party', { use: 'barrier', parties: 3 }, /before all parties/],
 ])('the benchmark rejects %s', async (_, task, message) => {
-  const { CoordinationSide } = await load<{ CoordinationSide: NewSide }>('coordination/coordination-side.js');
+  const { CoordinationSide } = await load<{ CoordinationSide: NewSide }>(
+    'coordination/coordination-driver.js',
+  );
   const worker = join(root, 'bench/coordination/worker.js');
   const command = [process.execPath, worker, '../../test/bench/uncoordinated'];
   const side = new CoordinationSide(command, idleServer);
@@ -65,10 +67,10 @@ it('the benchmark times a barrier round from the first arrival, and rejects eith
 
 /** Returns a peer whose first run is correct, and whose later runs have the fault. */
 async function careless(fault: string, options: object = {}): Promise<Side> {
-  const { QueueSide } = await load<{ QueueSide: NewSide }>('queue/queue-side.js');
+  const { QueueSide } = await load<{ QueueSide: NewSide }>('queue/queue-driver.js');
   const noServer = { address: fault, cpuMs: () => 0, requests: () => 0 };
   const worker = join(root, 'bench/queue/worker.js');
-  const command = [process.execPath, worker, '../../../test/bench/careless'];
+  const command = [process.execPath, worker, '../../../test/bench/faulty-queue'];
   const side = new QueueSide(command, noServer, options);
   onTestFinished(() => side.close());
   return side;
@@ -174,7 +176,7 @@ it('the benchmark skips a release that the clone does not contain', async () => 
 
 it('the benchmark writes figures between their markers, and leaves the rest of the page unchanged', async () => {
   const { fillIn } = await load<{ fillIn: (text: string, parts: Record<string, string>) => string }>(
-    'comparison/page.js',
+    'comparison/results-file.js',
   );
   const page =
     'a\n\n<!-- measured: rates -->\n\nold\n\n<!-- end -->\n\nb\n\n<!-- measured: costs -->\n\n<!-- end -->\n';

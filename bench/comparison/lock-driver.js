@@ -2,7 +2,7 @@
 // the lock. If mutual exclusion is violated, the final count is too low.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Side } from './side.js';
+import { Side } from './driver.js';
 
 export class LockSide extends Side {
   #counter;
@@ -15,7 +15,7 @@ export class LockSide extends Side {
 
   /**
    * @param {import('../peers/worker.js').Task} task
-   * @returns {Promise<import('./side.js').Figures>}
+   * @returns {Promise<import('./driver.js').Figures>}
    * @throws if mutual exclusion was violated
    */
   async measure(task, processes = 1) {

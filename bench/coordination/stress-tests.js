@@ -1,11 +1,11 @@
 // Measures how Conclave's cost grows with the number of candidates or parties in one process.
 import { fileURLToPath } from 'node:url';
-import { inShort } from '../comparison/median.js';
+import { inShort } from '../comparison/statistics.js';
 import { compare } from '../comparison/rounds.js';
-import { Side } from '../comparison/side.js';
+import { Side } from '../comparison/driver.js';
 
-const crowd = fileURLToPath(new URL('crowd.js', import.meta.url));
-/** The description of each workload of crowd.js. */
+const crowd = fileURLToPath(new URL('scaling-worker.js', import.meta.url));
+/** The description of each workload of scaling-worker.js. */
 const workloads = {
   candidates: 'candidates with equal priorities',
   priority: 'candidates, and a late candidate with a higher priority',
@@ -14,7 +14,7 @@ const workloads = {
 
 /**
  * @param {typeof import('./scenarios.js').sizes.full} size
- * @returns {import('../comparison/extremes.js').Extreme[]}
+ * @returns {import('../comparison/stress-tests.js').Extreme[]}
  */
 export function extremes({ parties: [, few, many], growthRounds }) {
   return Object.entries(workloads).map(([name, description]) => ({

@@ -3,16 +3,16 @@
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { shareOfTheImpatient } from './impatient.js';
-import { growth } from './long-use.js';
-import { inShort } from './median.js';
+import { shareOfTheImpatient } from './timeout-fairness.js';
+import { growth } from './history-growth.js';
+import { inShort } from './statistics.js';
 
-const waiting = fileURLToPath(new URL('waiting.js', import.meta.url));
+const waiting = fileURLToPath(new URL('waiters-worker.js', import.meta.url));
 
 /**
  * @typedef {object} Extreme
  * @property {string} name for `--only`
- * @property {(field: import('./field.js').Field) => Promise<{ what: string, figures: string, goals: import('./goals.js').Goal[] }>} measure
+ * @property {(field: import('./testbed.js').Field) => Promise<{ what: string, figures: string, goals: import('./goals.js').Goal[] }>} measure
  */
 
 /** @param {typeof import('./scenarios.js').sizes.full} size @returns {Extreme[]} */

@@ -1,6 +1,6 @@
 // Measures the job queue of one peer, and verifies after each run that no job was lost or processed twice.
 import { setTimeout as delay } from 'node:timers/promises';
-import { Side } from '../comparison/side.js';
+import { Side } from '../comparison/driver.js';
 import { Ledger } from './ledger.js';
 
 /** A worker process that takes longer than this to respond is considered hung. */
@@ -42,7 +42,7 @@ export class QueueSide extends Side {
 
   /**
    * @param {Task} task
-   * @returns {Promise<import('../comparison/side.js').Figures>}
+   * @returns {Promise<import('../comparison/driver.js').Figures>}
    * @throws if a job was lost, or if the current Conclave processed a job twice
    */
   measure(task, processes = 1) {

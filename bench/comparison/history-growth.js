@@ -1,7 +1,7 @@
 // Measures how etcd's CPU time per acquisition grows when a lock is used many times without compaction.
-import { Field } from './field.js';
-import { LockSide } from './lock-side.js';
-import { median } from './median.js';
+import { Field } from './testbed.js';
+import { LockSide } from './lock-driver.js';
+import { median } from './statistics.js';
 import { peers } from './peers.js';
 
 const sessions = 8;

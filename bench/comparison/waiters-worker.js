@@ -1,10 +1,10 @@
-// Usage: node --expose-gc waiting.js ADDRESS TASKS LOCKS IDLE_MS
+// Usage: node --expose-gc waiters-worker.js ADDRESS TASKS LOCKS IDLE_MS
 //
 // Measures the cost of TASKS tasks that wait for LOCKS locks on the etcd at ADDRESS, including an idle period
 // of IDLE_MS. Prints one line of JSON.
 import { setImmediate as letOthersRun, setTimeout as delay } from 'node:timers/promises';
 import { connect } from 'conclave';
-import { watchForBlocks } from './blocks.js';
+import { watchForBlocks } from './event-loop-blocks.js';
 
 const [address, ...numbers] = process.argv.slice(2);
 const [tasks, locks, idleMs] = numbers.map(Number);

@@ -1,7 +1,7 @@
 // Queue measurements that do not compare peers: the cost of a large backlog, and the speed of the disk.
 import { closeSync, fdatasyncSync, mkdtempSync, openSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
-import { inShort, median } from '../comparison/median.js';
+import { inShort, median } from '../comparison/statistics.js';
 import { compare } from '../comparison/rounds.js';
 import { diskFolder } from '../comparison/server.js';
 import { baseTask } from './scenarios.js';
@@ -10,7 +10,7 @@ const megabytes = (bytes) => `${inShort(bytes / 1e6)} MB`;
 
 /**
  * @param {typeof import('./scenarios.js').sizes.full} size
- * @returns {import('../comparison/extremes.js').Extreme[]}
+ * @returns {import('../comparison/stress-tests.js').Extreme[]}
  */
 export function extremes(size) {
   const [few, backlog] = [size.few, size.backlog].map((count) => count.toLocaleString('en'));

@@ -1,5 +1,5 @@
 // Measures the elections and barriers of one peer.
-import { Side } from '../comparison/side.js';
+import { Side } from '../comparison/driver.js';
 import { checkWithLateParty, timeRounds } from './barriers.js';
 import { timeCrashes, timeResignations } from './elections.js';
 
@@ -19,7 +19,7 @@ export class CoordinationSide extends Side {
 
   /**
    * @param {{ use: 'resign' | 'crash' | 'barrier' }} task see elections.js and barriers.js for the rest
-   * @returns {Promise<import('../comparison/side.js').Figures>}
+   * @returns {Promise<import('../comparison/driver.js').Figures>}
    * @throws if an election had two leaders, or a party passed a barrier early
    */
   async measure(task, processes = 1) {

@@ -1,10 +1,10 @@
-// Usage: node crowd.js ADDRESS
+// Usage: node scaling-worker.js ADDRESS
 //
 // A worker process that runs many candidates or parties on one Conclave client. Each command runs a workload,
 // and responds with its CPU time and its longest event loop block. The process exits if a workload fails.
 import { setImmediate as letOthersRun, setTimeout as delay } from 'node:timers/promises';
 import { connect, prefix } from 'conclave';
-import { watchForBlocks } from '../comparison/blocks.js';
+import { watchForBlocks } from '../comparison/event-loop-blocks.js';
 import { serve } from '../comparison/serve.js';
 
 const pollMs = 20;
