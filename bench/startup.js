@@ -3,8 +3,8 @@ import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { unpackRelease } from '../scripts/unpack-release.js';
-import { inShort, median } from './comparison/statistics.js';
-import { writePage } from './comparison/results-file.js';
+import { formatNumber, median } from './comparison/statistics.js';
+import { writeResults } from './comparison/results-file.js';
 import { machine, table } from './comparison/report.js';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
@@ -26,7 +26,7 @@ export function main(args) {
     measureRound(); // fills the page cache
     const samples = Array.from({ length: rounds }, measureRound);
     const [node, current, old] = [0, 1, 2].map((i) => median(samples.map((round) => round[i])).value);
-    const times = [current, old].map((ms) => `${inShort(ms - node)} ms`);
+    const times = [current, old].map((ms) => `${formatNumber(ms - node)} ms`);
     return [title, ...times, ((current - node) / (old - node)).toFixed(2)];
   });
   const parts = {
@@ -34,7 +34,7 @@ export function main(args) {
     'startup times': table([['Program', 'Conclave', release.title, 'Ratio'], ...rows]),
   };
   console.log(Object.values(parts).join('\n\n'));
-  if (values.write) writePage(parts);
+  if (values.write) writeResults(parts);
 }
 
 function timeMs(cwd, args) {

@@ -34,21 +34,21 @@ const steps = {
   },
 };
 
-process.on('message', async ({ what, inFlight, forMs }) => {
+process.on('message', async ({ operation, inFlight, durationMs }) => {
   let count = 0;
-  let isOver = false;
+  let isStopped = false;
   const before = process.cpuUsage();
   const startedAt = performance.now();
-  const inTurn = async (_, index) => {
-    for (; !isOver; count++) await steps[what](`bench/${process.pid}/${index}`);
+  const runLoop = async (_, index) => {
+    for (; !isStopped; count++) await steps[operation](`bench/${process.pid}/${index}`);
   };
-  const all = Promise.all(Array.from({ length: inFlight }, inTurn));
-  await delay(forMs);
-  isOver = true;
+  const all = Promise.all(Array.from({ length: inFlight }, runLoop));
+  await delay(durationMs);
+  isStopped = true;
   await all;
   const { user, system } = process.cpuUsage(before);
-  const tookMs = performance.now() - startedAt;
-  process.send({ rate: (1_000 * count) / tookMs, cpuMs: (user + system) / 1_000 / count });
+  const elapsedMs = performance.now() - startedAt;
+  process.send({ rate: (1_000 * count) / elapsedMs, cpuMs: (user + system) / 1_000 / count });
 });
 process.once('disconnect', () => process.exit());
 process.send('ready');

@@ -33,50 +33,51 @@ process.on('exit', () => {
 });
 await etcd.start(program);
 
-const sides = [join(released, 'package/dist'), join(root, '.modules')].map((folder) =>
+const workers = [join(released, 'package/dist'), join(root, '.modules')].map((folder) =>
   fork(new URL('transport-worker.js', import.meta.url), [folder, etcd.endpoint]),
 );
-await Promise.all(sides.map((side) => once(side, 'message')));
+await Promise.all(workers.map((worker) => once(worker, 'message')));
 
-async function measure(side, what, inFlight, forMs = roundMs) {
-  side.send({ what, inFlight, forMs });
-  const [result] = await once(side, 'message');
+async function measure(worker, operation, inFlight, durationMs = roundMs) {
+  worker.send({ operation, inFlight, durationMs });
+  const [result] = await once(worker, 'message');
   return result;
 }
 
 /** Returns the median, and a text that adds the largest deviation from it in percent. */
 function median(values) {
   const sorted = values.toSorted((a, b) => a - b);
-  const middle = sorted[Math.floor(sorted.length / 2)];
-  const spread = Math.max(middle - sorted[0], sorted.at(-1) - middle) / middle;
-  return { middle, text: `${middle.toPrecision(3)} ± ${Math.round(100 * spread)} %` };
+  const value = sorted[Math.floor(sorted.length / 2)];
+  const spread = Math.max(value - sorted[0], sorted.at(-1) - value) / value;
+  return { value, text: `${value.toPrecision(3)} ± ${Math.round(100 * spread)} %` };
 }
 
 console.log(
   '| Operation | In flight | grpc-js: per second | CPU ms | HTTP/2: per second | CPU ms | Throughput ratio | CPU ratio |',
 );
 console.log('|---|---|---|---|---|---|---|---|');
-for (const what of ['a transaction', 'put and remove']) {
+for (const operation of ['a transaction', 'put and remove']) {
   for (const inFlight of [1, 64]) {
-    const results = sides.map(() => []);
-    for (const side of sides) await measure(side, what, inFlight, 500); // Warms up the JIT and the connection.
+    const results = workers.map(() => []);
+    for (const worker of workers) await measure(worker, operation, inFlight, 500); // Warms up the JIT and the connection.
     for (let round = 0; round < rounds; round++)
-      for (const [i, side] of sides.entries()) results[i].push(await measure(side, what, inFlight));
-    const [old, own] = results.map((all) => ({
+      for (const [i, worker] of workers.entries())
+        results[i].push(await measure(worker, operation, inFlight));
+    const [old, current] = results.map((all) => ({
       rate: median(all.map(({ rate }) => rate)),
       cpuMs: median(all.map(({ cpuMs }) => cpuMs)),
     }));
-    const ratio = (key) => `${(own[key].middle / old[key].middle).toFixed(2)} x`;
+    const ratio = (key) => `${(current[key].value / old[key].value).toFixed(2)} x`;
     const cells = [
       old.rate.text,
       old.cpuMs.text,
-      own.rate.text,
-      own.cpuMs.text,
+      current.rate.text,
+      current.cpuMs.text,
       ratio('rate'),
       ratio('cpuMs'),
     ];
-    console.log(`| ${[what, inFlight, ...cells].join(' | ')} |`);
+    console.log(`| ${[operation, inFlight, ...cells].join(' | ')} |`);
   }
 }
-for (const side of sides) side.disconnect();
+for (const worker of workers) worker.disconnect();
 process.exit();

@@ -20,13 +20,13 @@ const packages = {
 const folderOf = (peer) => join(cache, packages[peer].join('+'));
 
 /** Thrown when a peer cannot run on this machine. The message gives the reason. */
-export class Missing extends Error {}
+export class MissingDependencyError extends Error {}
 
 /** @returns {string} the path of the executable */
 export function find(program) {
   const folders = (process.env.PATH ?? '').split(delimiter).filter(Boolean);
   const path = folders.map((folder) => join(folder, program)).find(existsSync);
-  if (path === undefined) throw new Missing(`needs ${program} on the PATH`);
+  if (path === undefined) throw new MissingDependencyError(`needs ${program} on the PATH`);
   return path;
 }
 
@@ -56,7 +56,7 @@ export function unpack(commit) {
     return unpackRelease(root, commit);
   } catch (error) {
     if (error.code !== 'ENOENT') throw error;
-    throw new Missing(`needs conclave-${commit}.tar.gz in test/support/fixtures/released`);
+    throw new MissingDependencyError(`needs conclave-${commit}.tar.gz in test/support/fixtures/released`);
   }
 }
 
@@ -78,5 +78,6 @@ export function load(peer, name = peer) {
 
 function run(cwd, program, ...args) {
   const { error, status, stderr } = spawnSync(program, args, { cwd, encoding: 'utf8', timeout: 600_000 });
-  if (error || status !== 0) throw new Missing(error?.message ?? stderr.trim().split('\n').at(-1));
+  if (error || status !== 0)
+    throw new MissingDependencyError(error?.message ?? stderr.trim().split('\n').at(-1));
 }

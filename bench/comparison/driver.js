@@ -2,12 +2,12 @@
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 
-const exitLimitMs = 10_000;
+const exitTimeoutMs = 10_000;
 
 /**
  * @typedef {object} Figures
  * @property {number} [rate] operations per second
- * @property {number} [tookMs] the duration of one operation
+ * @property {number} [elapsedMs] the duration of one operation
  * @property {number} [cpuMs] client CPU time per operation
  * @property {number} [serverCpuMs]
  * @property {number} [commits] etcd commits per operation
@@ -19,9 +19,9 @@ const exitLimitMs = 10_000;
  * Subclasses implement `measure(task, processes)`, which resolves to `Figures`, or rejects if the run was
  * invalid.
  */
-export class Side {
+export class Driver {
   #command;
-  #limitMs;
+  #timeoutMs;
   /** By index. @type {Map<number, Worker>} */
   #workers = new Map();
   server;
@@ -32,26 +32,26 @@ export class Side {
    * @param {import('./server.js').Server} server
    * @param {object} [options]
    * @param {boolean} [options.isCurrent] whether this is the current Conclave
-   * @param {number} [options.limitMs] how long a worker may take to respond; an hour by default
+   * @param {number} [options.timeoutMs] how long a worker may take to respond; an hour by default
    */
-  constructor(command, server, { isCurrent = false, limitMs = 3_600_000 } = {}) {
+  constructor(command, server, { isCurrent = false, timeoutMs = 3_600_000 } = {}) {
     this.#command = command;
-    this.#limitMs = limitMs;
+    this.#timeoutMs = timeoutMs;
     this.server = server;
     this.isCurrent = isCurrent;
   }
 
   /** Sends a request to one worker process, which is started if necessary. @returns its response */
-  ask(index, order) {
+  request(index, message) {
     if (!this.#workers.has(index)) this.#workers.set(index, new Worker(this.#command));
-    return this.#workers.get(index).ask(order, this.#limitMs);
+    return this.#workers.get(index).request(message, this.#timeoutMs);
   }
 
   /**
    * Sends the same request to the given number of worker processes. @returns {Promise<any[]>} their responses
    */
-  askAll(processes, order) {
-    return Promise.all(Array.from({ length: processes }, (_, index) => this.ask(index, order)));
+  requestAll(processes, message) {
+    return Promise.all(Array.from({ length: processes }, (_, index) => this.request(index, message)));
   }
 
   /** Sends SIGKILL to one worker process. The next request for its index starts a new process. */
@@ -61,10 +61,10 @@ export class Side {
   }
 
   /** Lets the worker processes exit. The next request starts new ones. */
-  async close(limitMs = exitLimitMs) {
+  async close(timeoutMs = exitTimeoutMs) {
     const workers = [...this.#workers.values()];
     this.#workers.clear();
-    await Promise.all(workers.map((worker) => worker.close(limitMs)));
+    await Promise.all(workers.map((worker) => worker.close(timeoutMs)));
   }
 
   /** Kills the worker processes after a fault, so that the next measurement starts from a known state. */
@@ -75,31 +75,31 @@ export class Side {
 
 class Worker {
   #process;
-  #answers;
+  #responses;
   /** Resolves to the exit status or signal. */
-  #ended;
+  #exited;
 
   constructor([program, ...args]) {
     this.#process = spawn(program, args, { stdio: ['pipe', 'pipe', 'inherit'] });
-    this.#process.stdin.on('error', () => {}); // `ask` reports that the process has exited.
-    this.#answers = createInterface({ input: this.#process.stdout })[Symbol.asyncIterator]();
-    this.#ended = new Promise((resolve) => {
+    this.#process.stdin.on('error', () => {}); // `request` reports that the process has exited.
+    this.#responses = createInterface({ input: this.#process.stdout })[Symbol.asyncIterator]();
+    this.#exited = new Promise((resolve) => {
       this.#process.on('exit', (status, signal) => resolve(signal ?? `status ${status}`));
       this.#process.on('error', ({ code }) => resolve(code));
     });
   }
 
-  async ask(order, limitMs) {
-    this.#process.stdin.write(`${JSON.stringify(order)}\n`);
-    const { done, value } = await this.#orKill(this.#answers.next(), limitMs);
+  async request(message, timeoutMs) {
+    this.#process.stdin.write(`${JSON.stringify(message)}\n`);
+    const { done, value } = await this.#orKill(this.#responses.next(), timeoutMs);
     if (!done) return JSON.parse(value);
-    if (this.#process.killed) throw new Error(`a worker did not respond within ${limitMs} ms`);
-    throw new Error(`a worker exited with ${await this.#ended}`);
+    if (this.#process.killed) throw new Error(`a worker did not respond within ${timeoutMs} ms`);
+    throw new Error(`a worker exited with ${await this.#exited}`);
   }
 
-  async close(limitMs) {
+  async close(timeoutMs) {
     this.#process.stdin.end();
-    await this.#orKill(this.#ended, limitMs);
+    await this.#orKill(this.#exited, timeoutMs);
   }
 
   kill() {
@@ -107,8 +107,8 @@ class Worker {
   }
 
   /** Waits for a promise that settles when the process exits, if not before. */
-  async #orKill(promise, limitMs) {
-    const timer = setTimeout(() => this.kill(), limitMs);
+  async #orKill(promise, timeoutMs) {
+    const timer = setTimeout(() => this.kill(), timeoutMs);
     try {
       return await promise;
     } finally {

@@ -1,6 +1,6 @@
 // Evaluates the results against Conclave's performance goals.
 
-/** @typedef {{ what: string, value: number | undefined, atLeast?: number, atMost?: number }} Goal */
+/** @typedef {{ title: string, value: number | undefined, atLeast?: number, atMost?: number }} Goal */
 
 /**
  * A bound on one figure of a scenario.
@@ -15,7 +15,7 @@
 
 const figures = {
   rate: 'operations per second',
-  tookMs: 'time',
+  elapsedMs: 'time',
   cpuMs: 'client CPU ms per operation',
   commits: 'writes per operation',
   requests: 'requests per operation',
@@ -26,13 +26,13 @@ const figures = {
  * @param {Record<string, import('./testbed.js').Peer>} peers
  * @returns {Goal[]}
  */
-export function goalsOf({ scenario: { title, goals = [] }, results }, peers) {
-  return goals.map(({ figure = 'rate', of = 'conclave', over, ...bounds }) => {
+export function goalsOf({ scenario, results }, peers) {
+  return (scenario.goals ?? []).map(({ figure = 'rate', of = 'conclave', over, ...bounds }) => {
     const valueOf = (name) => results[name]?.[figure].value;
-    const what = `${title} (${peers[of].title}): ${figures[figure]}`;
-    if (over === undefined) return { what, value: valueOf(of), ...bounds };
+    const title = `${scenario.title} (${peers[of].title}): ${figures[figure]}`;
+    if (over === undefined) return { title, value: valueOf(of), ...bounds };
     return {
-      what: `${what} relative to ${peers[over].title}`,
+      title: `${title} relative to ${peers[over].title}`,
       value: valueOf(of) / valueOf(over),
       ...bounds,
     };
@@ -40,9 +40,9 @@ export function goalsOf({ scenario: { title, goals = [] }, results }, peers) {
 }
 
 /** @param {Goal} goal */
-export function judge({ what, value, atLeast, atMost }) {
-  if (!Number.isFinite(value)) return `not measured: ${what}`;
+export function formatGoal({ title, value, atLeast, atMost }) {
+  if (!Number.isFinite(value)) return `not measured: ${title}`;
   const isMet = value >= (atLeast ?? -Infinity) && value <= (atMost ?? Infinity);
   const wanted = atLeast === undefined ? `at most ${atMost}` : `at least ${Math.round(10 * atLeast) / 10}`;
-  return `${isMet ? 'met    ' : 'not met'} ${what}: ${Number(value.toPrecision(3))} (${wanted})`;
+  return `${isMet ? 'met    ' : 'not met'} ${title}: ${Number(value.toPrecision(3))} (${wanted})`;
 }

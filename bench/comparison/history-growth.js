@@ -1,6 +1,6 @@
 // Measures how etcd's CPU time per acquisition grows when a lock is used many times without compaction.
-import { Field } from './testbed.js';
-import { LockSide } from './lock-driver.js';
+import { Testbed } from './testbed.js';
+import { LockDriver } from './lock-driver.js';
 import { median } from './statistics.js';
 import { peers } from './peers.js';
 
@@ -17,18 +17,20 @@ const hour = 3_600_000;
  *   time
  */
 export async function growth(uses) {
-  const field = await Field.open({ peers, Side: LockSide }, ['conclave']);
+  const testbed = await Testbed.open({ peers, Driver: LockDriver }, ['conclave']);
   try {
-    if ('conclave' in field.missing) throw new Error(`long-use could not start: ${field.missing.conclave}`);
-    return await growthOn(field.sides.conclave, uses);
+    if ('conclave' in testbed.missing)
+      throw new Error(`history-growth could not start: ${testbed.missing.conclave}`);
+    return await growthOn(testbed.drivers.conclave, uses);
   } finally {
-    await field.close();
+    await testbed.close();
   }
 }
 
-/** @param {LockSide} side @param {number} uses */
-async function growthOn(side, uses) {
-  const use = (changes) => side.measure({ use: 'lock', name: 'old', tasks: 1, forMs: hour, ...changes });
+/** @param {LockDriver} driver @param {number} uses */
+async function growthOn(driver, uses) {
+  const use = (changes) =>
+    driver.measure({ use: 'lock', name: 'old', tasks: 1, durationMs: hour, ...changes });
   const perBatch = Math.min(1_000, uses / batches / 2);
   const cost = async () => {
     const values = [];

@@ -2,9 +2,9 @@
 // the lock. If mutual exclusion is violated, the final count is too low.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Side } from './driver.js';
+import { Driver } from './driver.js';
 
-export class LockSide extends Side {
+export class LockDriver extends Driver {
   #counter;
 
   constructor(command, server, options) {
@@ -23,7 +23,7 @@ export class LockSide extends Side {
     const commitsBefore = await this.server.commits();
     const requestsBefore = await this.server.requests();
     const serverBefore = this.server.cpuMs();
-    const results = await this.askAll(processes, task);
+    const results = await this.requestAll(processes, task);
     const serverCpuMs = this.server.cpuMs() - serverBefore;
     const commits = (await this.server.commits()) - commitsBefore;
     const requests = (await this.server.requests()) - requestsBefore;
@@ -32,7 +32,7 @@ export class LockSide extends Side {
     const count = sum('count');
     this.#expectAllUpdates(sum('updates'));
     return {
-      rate: (1_000 * count) / Math.max(...results.map(({ tookMs }) => tookMs)),
+      rate: (1_000 * count) / Math.max(...results.map(({ elapsedMs }) => elapsedMs)),
       cpuMs: sum('cpuMs') / count,
       serverCpuMs: serverCpuMs / count,
       commits: commits / count,

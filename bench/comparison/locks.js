@@ -1,16 +1,16 @@
 // `npm run bench`: locks, semaphores and elections.
-import { extremes } from './stress-tests.js';
+import { stressTests } from './stress-tests.js';
 import { peers } from './peers.js';
 import { scenarios, sizes } from './scenarios.js';
-import { LockSide } from './lock-driver.js';
+import { LockDriver } from './lock-driver.js';
 
-/** @type {import('./main.js').Subject} */
+/** @type {import('./main.js').Suite} */
 export const locks = {
-  marks: '',
+  markerPrefix: '',
   peers,
-  Side: LockSide,
+  Driver: LockDriver,
   sizes,
   scenarios,
-  extremes,
+  stressTests,
   plot: 'locks.svg',
 };

@@ -2,9 +2,9 @@
 // report, then which goals were met. Neither a missed goal nor a fault of another library fails the run. A
 // fault of the current Conclave, such as a violation of mutual exclusion, does.
 import { parseArgs } from 'node:util';
-import { Field } from './testbed.js';
-import { goalsOf, judge } from './goals.js';
-import { writePage, writePlot } from './results-file.js';
+import { Testbed } from './testbed.js';
+import { goalsOf, formatGoal } from './goals.js';
+import { writeResults, writePlot } from './results-file.js';
 import { plot } from './plot.js';
 import { progress, report } from './report.js';
 import { compare } from './rounds.js';
@@ -12,64 +12,64 @@ import { compare } from './rounds.js';
 /**
  * A benchmark suite.
  *
- * @typedef {object} Subject
- * @property {string} marks the prefix of the suite's markers in results.md
+ * @typedef {object} Suite
+ * @property {string} markerPrefix the prefix of the suite's markers in results.md
  * @property {Record<string, import('./testbed.js').Peer>} peers
  * @property {typeof import('./servers.js').servers} [servers] starts the servers, if they are not the usual
  *   single processes
- * @property {new (command: string[], server: import('./server.js').Server) => import('./driver.js').Side} Side
+ * @property {new (command: string[], server: import('./server.js').Server) => import('./driver.js').Driver} Driver
  * @property {Record<'tiny' | 'short' | 'full', { rounds: number }>} sizes workload sizes for tests, quick
  *   runs and results.md
  * @property {(size: object) => import('./scenarios.js').Scenario[]} scenarios
- * @property {(size: object) => import('./stress-tests.js').Extreme[]} extremes
+ * @property {(size: object) => import('./stress-tests.js').StressTest[]} stressTests
  * @property {string} [baseline] the peer to which the report relates Conclave's times
  * @property {string} [plot] the file name of the throughput chart
  */
 
-/** @param {string[]} args @param {Subject} subject */
-export async function main(args, subject) {
-  const choices = choose(args, subject);
-  const field = await Field.open(subject, choices.taking);
-  for (const [name, reason] of Object.entries(field.missing)) console.log(`${name} skipped: ${reason}`);
+/** @param {string[]} args @param {Suite} suite */
+export async function main(args, suite) {
+  const choices = choose(args, suite);
+  const testbed = await Testbed.open(suite, choices.peerNames);
+  for (const [name, reason] of Object.entries(testbed.missing)) console.log(`${name} skipped: ${reason}`);
   try {
-    if ('conclave' in field.sides) await run(subject, field, choices);
+    if ('conclave' in testbed.drivers) await run(suite, testbed, choices);
     else process.exitCode = 1;
   } finally {
-    await field.close();
+    await testbed.close();
   }
 }
 
-async function run(subject, field, { size, only, write }) {
-  const { peers } = subject;
+async function run(suite, testbed, { size, only, write }) {
+  const { peers } = suite;
   const isChosen = ({ name }) => only === undefined || only.includes(name);
   const compared = [];
-  for (const scenario of subject.scenarios(size).filter(isChosen)) {
-    compared.push(await compare(scenario, field.sides, size.rounds));
+  for (const scenario of suite.scenarios(size).filter(isChosen)) {
+    compared.push(await compare(scenario, testbed.drivers, size.rounds));
     print(scenario.name, progress(compared.at(-1)));
   }
   const measured = [];
-  for (const extreme of subject.extremes(size).filter(isChosen)) {
-    measured.push(await extreme.measure(field));
-    print(extreme.name, measured.at(-1).figures);
+  for (const stressTest of suite.stressTests(size).filter(isChosen)) {
+    measured.push(await stressTest.measure(testbed));
+    print(stressTest.name, measured.at(-1).figures);
   }
 
-  const parts = report({ subject, field, compared, extremes: measured });
+  const parts = report({ suite, testbed, compared, stressTests: measured });
   if (write) {
-    writePage(parts);
-    if (subject.plot) writePlot(subject.plot, plot(compared, peers));
+    writeResults(parts);
+    if (suite.plot) writePlot(suite.plot, plot(compared, peers));
   } else console.log(`\n${Object.values(parts).join('\n\n')}`);
   const goals = [
     ...compared.flatMap((each) => goalsOf(each, peers)),
     ...measured.flatMap((each) => each.goals),
   ];
-  console.log(`\n${goals.map(judge).join('\n')}`);
+  console.log(`\n${goals.map(formatGoal).join('\n')}`);
 }
 
 function print(name, figures) {
   console.log(`[${Math.round(process.uptime())} s] ${name}: ${figures}`);
 }
 
-function choose(args, { peers, sizes, scenarios, extremes }) {
+function choose(args, { peers, sizes, scenarios, stressTests }) {
   const { values } = parseArgs({
     args,
     options: {
@@ -83,11 +83,11 @@ function choose(args, { peers, sizes, scenarios, extremes }) {
   const { full, tiny, write } = values;
   const only = values.only?.split(',');
   const size = full ? sizes.full : tiny ? sizes.tiny : sizes.short;
-  const names = [...scenarios(size), ...extremes(size)].map(({ name }) => name);
+  const names = [...scenarios(size), ...stressTests(size)].map(({ name }) => name);
   if (only !== undefined && !only.every((name) => names.includes(name)))
     throw new Error(`--only must be a comma-separated subset of: ${names.join(', ')}`);
-  const taking = values.peers.split(',');
-  if (!taking.every((name) => name in peers) || !taking.includes('conclave'))
+  const peerNames = values.peers.split(',');
+  if (!peerNames.every((name) => name in peers) || !peerNames.includes('conclave'))
     throw new Error(
       `--peers must include conclave, and be a comma-separated subset of: ${Object.keys(peers).join(', ')}`,
     );
@@ -95,5 +95,5 @@ function choose(args, { peers, sizes, scenarios, extremes }) {
     throw new Error(
       '--write cannot be combined with --only, because all published figures must come from one run',
     );
-  return { size, only, taking, write };
+  return { size, only, peerNames, write };
 }

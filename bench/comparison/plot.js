@@ -1,5 +1,5 @@
 // Draws the throughput chart: one group of bars per scenario, each with its own scale.
-import { inShort } from './statistics.js';
+import { formatNumber } from './statistics.js';
 
 const width = 760;
 const barsFrom = 170;
@@ -33,7 +33,7 @@ export function plot(compared, peers) {
       lines.push(
         `<rect x="${barsFrom}" y="${y}" width="${length}" height="${barHeight}"${name === 'conclave' ? ' class="own"' : ''}/>`,
       );
-      text(barsFrom + length + 6, inShort(rate.value));
+      text(barsFrom + length + 6, formatNumber(rate.value));
       y += lineHeight;
     }
   }

@@ -1,12 +1,12 @@
 // Formats the results as Markdown, with one part per marker in results.md.
 import { readFileSync } from 'node:fs';
 import { cpus, release } from 'node:os';
-import { inShort } from './statistics.js';
+import { formatNumber } from './statistics.js';
 
 /** The heading of each table that compares the peers, and the function that formats its cells. */
 const matrices = {
-  rates: ['Operations per second', ({ rate }) => `${inShort(rate.value)} ± ${rate.spread} %`],
-  times: ['Time', ({ tookMs }) => `${inShort(tookMs.value)} ms ± ${tookMs.spread} %`],
+  rates: ['Operations per second', ({ rate }) => `${formatNumber(rate.value)} ± ${rate.spread} %`],
+  times: ['Time', ({ elapsedMs }) => `${formatNumber(elapsedMs.value)} ms ± ${elapsedMs.spread} %`],
   costs: ['Cost per operation', costs],
   latencies: ['Latency, p50 / p99', latency],
 };
@@ -15,25 +15,28 @@ const tablesOf = ({ tables = ['rates', 'costs'] }) => tables;
 
 /**
  * @param {object} measured
- * @param {import('./main.js').Subject} measured.subject
- * @param {import('./testbed.js').Field} measured.field
+ * @param {import('./main.js').Suite} measured.suite
+ * @param {import('./testbed.js').Testbed} measured.testbed
  * @param {import('./rounds.js').Comparison[]} measured.compared
- * @param {{ what: string, figures: string }[]} measured.extremes
+ * @param {{ title: string, figures: string }[]} measured.stressTests
  * @returns {Record<string, string>} the parts, by marker name
  */
-export function report({ subject: { marks, peers, baseline }, field, compared, extremes }) {
+export function report({ suite: { markerPrefix, peers, baseline }, testbed, compared, stressTests }) {
   const parts = {
-    machine: [machine(field.versions), faults(peers, field, compared)].filter(Boolean).join('\n\n'),
+    machine: [machine(testbed.versions), faults(peers, testbed, compared)].filter(Boolean).join('\n\n'),
   };
   for (const [name, format] of Object.entries(matrices)) {
     const rows = compared.filter(({ scenario }) => tablesOf(scenario).includes(name));
     if (rows.length === 0) continue;
-    const lines = matrix(format, rows, peers, field.missing);
+    const lines = matrix(format, rows, peers, testbed.missing);
     parts[name] = table(name === 'times' ? withRatios(lines, rows, baseline) : lines);
   }
-  if (extremes.length > 0)
-    parts.extremes = table([['Scenario', 'Result'], ...extremes.map(({ what, figures }) => [what, figures])]);
-  return Object.fromEntries(Object.entries(parts).map(([name, part]) => [marks + name, part]));
+  if (stressTests.length > 0)
+    parts.stress = table([
+      ['Scenario', 'Result'],
+      ...stressTests.map(({ title, figures }) => [title, figures]),
+    ]);
+  return Object.fromEntries(Object.entries(parts).map(([name, part]) => [markerPrefix + name, part]));
 }
 
 /** Summarizes one scenario in a line. @param {import('./rounds.js').Comparison} comparison */
@@ -61,43 +64,47 @@ function matrix([heading, format], rows, peers, missing) {
 /** Appends a column with Conclave's time divided by the baseline's time. */
 function withRatios(lines, rows, baseline) {
   const ratio = ({ results }) =>
-    baseline in results ? inShort(results.conclave.tookMs.value / results[baseline].tookMs.value) : '';
+    baseline in results
+      ? formatNumber(results.conclave.elapsedMs.value / results[baseline].elapsedMs.value)
+      : '';
   const column = ['Ratio', ...rows.map(ratio)];
   return lines.map((cells, index) => [...cells, column[index]]);
 }
 
 /** Returns a table with a row for each peer that was skipped, failed or misbehaved. */
-function faults(peers, { missing, sides }, compared) {
+function faults(peers, { missing, drivers }, compared) {
   const failures = compared.flatMap(({ scenario, faults }) =>
     Object.entries(faults).map(([name, fault]) => [name, `Failed in "${scenario.title}": ${fault}`]),
   );
-  // Variants share a side, so attribute its faults to the first peer that uses it.
-  const firstUsing = (side) => Object.keys(sides).find((name) => sides[name] === side);
+  // Variants share a driver, so attribute its faults to the first peer that uses it.
+  const firstUsing = (driver) => Object.keys(drivers).find((name) => drivers[name] === driver);
   const rows = [
     ...Object.entries(missing).map(([name, reason]) => [name, `Skipped: ${reason}`]),
     ...failures,
-    ...[...new Set(Object.values(sides))].flatMap((side) =>
-      (side.faults ?? []).map((fault) => [firstUsing(side), fault]),
+    ...[...new Set(Object.values(drivers))].flatMap((driver) =>
+      (driver.faults ?? []).map((fault) => [firstUsing(driver), fault]),
     ),
   ];
-  const inOneCell = (text) => text.replaceAll(/[\s|]+/g, ' ');
-  return table([['Library', 'Fault'], ...rows.map(([name, text]) => [peers[name].title, inOneCell(text)])]);
+  const toCell = (text) => text.replaceAll(/[\s|]+/g, ' ');
+  return table([['Library', 'Fault'], ...rows.map(([name, text]) => [peers[name].title, toCell(text)])]);
 }
 
 function latency({ latencies: { p50, p99 }, rate }, { task }) {
   if (p50 === undefined) return 'no samples';
-  const load = task.use === 'lock' ? '' : ` at ${inShort(rate.value)} jobs/s`;
-  return `${inShort(p50)} / ${inShort(p99)} ms${load}`;
+  const load = task.use === 'lock' ? '' : ` at ${formatNumber(rate.value)} jobs/s`;
+  return `${formatNumber(p50)} / ${formatNumber(p99)} ms${load}`;
 }
 
 /** Formats the client and server CPU time, followed by the number of etcd writes or requests. */
 function costs({ cpuMs, serverCpuMs, commits, requests }) {
   const counted = { write: commits, request: requests };
   return [
-    `${inShort(cpuMs.value)}${Number.isFinite(serverCpuMs.value) ? ` + ${inShort(serverCpuMs.value)}` : ''} ms`,
+    `${formatNumber(cpuMs.value)}${Number.isFinite(serverCpuMs.value) ? ` + ${formatNumber(serverCpuMs.value)}` : ''} ms`,
     ...Object.entries(counted)
       .filter(([, count]) => Number.isFinite(count?.value))
-      .map(([unit, { value }]) => `${inShort(value)} ${inShort(value) === '1' ? unit : `${unit}s`}`),
+      .map(
+        ([unit, { value }]) => `${formatNumber(value)} ${formatNumber(value) === '1' ? unit : `${unit}s`}`,
+      ),
   ].join(', ');
 }
 

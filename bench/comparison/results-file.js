@@ -6,7 +6,7 @@ const folder = new URL('../', import.meta.url);
 const page = fileURLToPath(new URL('results.md', folder));
 
 /** @param {string} text @param {Record<string, string>} parts the generated text, by marker name */
-export function fillIn(text, parts) {
+export function replaceSections(text, parts) {
   return Object.entries(parts).reduce((before, [name, part]) => {
     const [start, end] = [`<!-- measured: ${name} -->\n`, `\n<!-- end -->`];
     const from = before.indexOf(start);
@@ -17,8 +17,8 @@ export function fillIn(text, parts) {
 }
 
 /** @param {Record<string, string>} parts */
-export function writePage(parts) {
-  writeFileSync(page, fillIn(readFileSync(page, 'utf8'), parts));
+export function writeResults(parts) {
+  writeFileSync(page, replaceSections(readFileSync(page, 'utf8'), parts));
 }
 
 /** @param {string} name the file name */

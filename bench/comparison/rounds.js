@@ -12,25 +12,25 @@ import { median, percentiles } from './statistics.js';
 
 /**
  * @param {import('./scenarios.js').Scenario} scenario
- * @param {Record<string, import('./driver.js').Side>} sides
+ * @param {Record<string, import('./driver.js').Driver>} drivers
  * @param {number} rounds
  * @returns {Promise<Comparison>}
  * @throws if the current Conclave fails
  */
-export async function compare(scenario, sides, rounds) {
+export async function compare(scenario, drivers, rounds) {
   const { task, peers, processes } = scenario;
-  const measured = new Map(Object.keys(peers).flatMap((name) => (name in sides ? [[name, []]] : [])));
+  const measured = new Map(Object.keys(peers).flatMap((name) => (name in drivers ? [[name, []]] : [])));
   const faults = {};
   for (let round = 0; round <= rounds; round++) {
-    const taking = [...measured.keys()];
+    const peerNames = [...measured.keys()];
     // Reverse the order in every other round.
-    for (const name of round % 2 === 0 ? taking : taking.toReversed()) {
+    for (const name of round % 2 === 0 ? peerNames : peerNames.toReversed()) {
       try {
-        const figures = await sides[name].measure({ ...task, ...peers[name] }, processes);
+        const figures = await drivers[name].measure({ ...task, ...peers[name] }, processes);
         if (round > 0) measured.get(name).push(figures); // Round 0 warms up the JIT and the connections.
       } catch (error) {
-        await sides[name].reset();
-        if (sides[name].isCurrent) throw new Error(`${name} failed in ${scenario.name}`, { cause: error });
+        await drivers[name].reset();
+        if (drivers[name].isCurrent) throw new Error(`${name} failed in ${scenario.name}`, { cause: error });
         faults[name] = error.message;
         measured.delete(name);
       }

@@ -2,12 +2,20 @@
 
 /** Workload sizes: `tiny` for testing the benchmark, `short` for a quick run, and `full` for results.md. */
 export const sizes = {
-  tiny: { rounds: 1, processes: 2, forMs: 100, tasks: 20, uses: 160, waiters: 30, idleMs: 100 },
-  short: { rounds: 5, processes: 8, forMs: 300, tasks: 300, uses: 12_000, waiters: 1_000, idleMs: 3_000 },
+  tiny: { rounds: 1, processes: 2, durationMs: 100, tasks: 20, uses: 160, waiters: 30, idleMs: 100 },
+  short: {
+    rounds: 5,
+    processes: 8,
+    durationMs: 300,
+    tasks: 300,
+    uses: 12_000,
+    waiters: 1_000,
+    idleMs: 3_000,
+  },
   full: {
     rounds: 5,
     processes: 8,
-    forMs: 1_500,
+    durationMs: 1_500,
     tasks: 1_000,
     uses: 100_000,
     waiters: 10_000,
@@ -33,13 +41,13 @@ const minute = 60_000;
  * @property {string[]} [tables] the tables of the report that have a row for it; `rates` and `costs` by
  *   default
  */
-export function scenarios({ forMs, tasks, processes }) {
+export function scenarios({ durationMs, tasks, processes }) {
   const all = { conclave: {}, eed2243: {}, go: {}, etcd3: {}, redis: {}, writes: { use: 'putAndRemove' } };
-  const thatCanWait = { conclave: {}, eed2243: {}, go: {}, redis: {} };
+  const blocking = { conclave: {}, eed2243: {}, go: {}, redis: {} };
   const free = (inFlight, goals) => ({
     name: `free-${inFlight}`,
     title: inFlight === 1 ? 'Uncontended locks, sequential' : `Uncontended locks, concurrency ${inFlight}`,
-    task: { use: 'lock', sessions: 1, tasks: inFlight, forMs },
+    task: { use: 'lock', sessions: 1, tasks: inFlight, durationMs },
     peers: all,
     goals,
   });
@@ -62,16 +70,16 @@ export function scenarios({ forMs, tasks, processes }) {
     {
       name: 'one-process',
       title: 'One lock, 8 sessions in one process',
-      task: { use: 'lock', name: 'wanted by a process', sessions: 8, tasks: 1, forMs },
-      peers: thatCanWait,
+      task: { use: 'lock', name: 'wanted by a process', sessions: 8, tasks: 1, durationMs },
+      peers: blocking,
       goals: [{ over: 'go', atLeast: 2 }],
     },
     {
       name: 'processes',
       title: `One lock, ${processes} processes`,
-      task: { use: 'lock', name: 'wanted by processes', sessions: 1, tasks: 1, forMs },
+      task: { use: 'lock', name: 'wanted by processes', sessions: 1, tasks: 1, durationMs },
       processes,
-      peers: thatCanWait,
+      peers: blocking,
       goals: [
         { over: 'go', atLeast: 1 },
         { over: 'eed2243', atLeast: 1.4 },
@@ -81,16 +89,16 @@ export function scenarios({ forMs, tasks, processes }) {
     {
       name: 'sessions',
       title: `One lock, ${processes} processes with 4 sessions each`,
-      task: { use: 'lock', name: 'wanted by sessions', sessions: 4, tasks: 1, forMs },
+      task: { use: 'lock', name: 'wanted by sessions', sessions: 4, tasks: 1, durationMs },
       processes,
-      peers: thatCanWait,
+      peers: blocking,
       goals: [{ over: 'go', atLeast: 1 }],
     },
     {
       name: 'tasks',
       title: `One lock, ${tasks.toLocaleString('en')} tasks in one session`,
-      task: { use: 'lock', name: 'wanted by tasks', sessions: 1, tasks, times: 1, forMs: minute },
-      peers: { ...thatCanWait, writes: { use: 'put', tasks: 1, times: tasks } },
+      task: { use: 'lock', name: 'wanted by tasks', sessions: 1, tasks, times: 1, durationMs: minute },
+      peers: { ...blocking, writes: { use: 'put', tasks: 1, times: tasks } },
       goals: [
         { over: 'writes', atLeast: 0.7 },
         { figure: 'commits', atMost: 1.01 },
@@ -105,7 +113,7 @@ export function scenarios({ forMs, tasks, processes }) {
         sessions: 1,
         tasks,
         times: 1,
-        forMs: minute,
+        durationMs: minute,
         permits,
         workMs,
       },
@@ -115,7 +123,7 @@ export function scenarios({ forMs, tasks, processes }) {
     {
       name: 'election',
       title: 'Uncontested election, campaign and resign',
-      task: { use: 'election', sessions: 1, tasks: 1, forMs },
+      task: { use: 'election', sessions: 1, tasks: 1, durationMs },
       peers: { conclave: {}, eed2243: {}, go: {} },
     },
   ];

@@ -12,7 +12,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 /** Unlike /tmp, this folder outlives a reboot, so it is on a disk. */
 export const diskFolder = '/var/tmp';
 const memoryFolder = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
-const startLimitMs = 30_000;
+const startTimeoutMs = 30_000;
 /**
  * Returns a shell script that waits for a line on stdin, which signals that the data folder is ready, and
  * then runs the server until stdin closes. The shell is the server's parent, so it cannot kill another
@@ -31,7 +31,7 @@ const untilClosed = (signal) =>
  * @property {(folder: string) => void} [prepare]
  * @property {{ uid?: number, gid?: number }} [account] the account that runs the server; the current one by
  *   default
- * @property {string} [endsBy] the signal that stops the server immediately
+ * @property {string} [stopSignal] the signal that stops the server immediately
  * @property {(port: number) => boolean} [isReady] polled once the server is listening
  */
 
@@ -44,18 +44,18 @@ export class Server {
   folder;
   address;
 
-  /** @param {string} program @param {Program} how */
-  static async start(program, how) {
-    const { scheme, flags, prepare, account = {}, endsBy = 'KILL', isReady = () => true } = how;
+  /** @param {string} program @param {Program} options */
+  static async start(program, options) {
+    const { scheme, flags, prepare, account = {}, stopSignal = 'KILL', isReady = () => true } = options;
     const server = new Server();
-    const [port, spare] = how.ports ?? (await freePorts(2));
+    const [port, spare] = options.ports ?? (await freePorts(2));
     server.#program = program;
     server.address = `${scheme}://127.0.0.1:${port}`;
-    server.#metricsAddress = how.metricsAddress ?? server.address;
-    server.folder = mkdtempSync(join(how.isOnDisk ? diskFolder : memoryFolder, 'conclave-bench-'));
+    server.#metricsAddress = options.metricsAddress ?? server.address;
+    server.folder = mkdtempSync(join(options.isOnDisk ? diskFolder : memoryFolder, 'conclave-bench-'));
     if (account.uid !== undefined) chownSync(server.folder, account.uid, account.gid);
     const command = [program, ...flags(server.folder, port, spare)];
-    server.#shell = spawn('/bin/sh', ['-c', untilClosed(endsBy), server.folder, ...command], {
+    server.#shell = spawn('/bin/sh', ['-c', untilClosed(stopSignal), server.folder, ...command], {
       ...account,
       cwd: server.folder,
       stdio: ['pipe', 'pipe', 'ignore'],
@@ -65,7 +65,7 @@ export class Server {
       prepare?.(server.folder);
       server.#shell.stdin.write('ready\n');
       server.#pid = Number(await once(server.#shell.stdout, 'data'));
-      await within(startLimitMs, async () => (await listens(port)) && isReady(port));
+      await waitUntil(startTimeoutMs, async () => (await isListening(port)) && isReady(port));
     } catch (error) {
       await server.stop();
       throw error;
@@ -87,8 +87,8 @@ export class Server {
     const file = `/proc/${this.#pid}/task/${this.#pid}/children`;
     if (!existsSync(file)) return undefined;
     const children = readFileSync(file, 'utf8').split(' ').filter(Boolean);
-    const [own, ofThoseGone] = ticks(this.#pid);
-    return 10 * children.reduce((sum, pid) => sum + ticks(pid)[0], own + ofThoseGone);
+    const [own, exitedChildren] = ticks(this.#pid);
+    return 10 * children.reduce((sum, pid) => sum + ticks(pid)[0], own + exitedChildren);
   }
 
   /**
@@ -175,13 +175,13 @@ export async function freePorts(count) {
   return ports;
 }
 
-async function within(limitMs, isTrue) {
-  for (const startedAt = performance.now(); performance.now() - startedAt < limitMs; await delay(50))
+async function waitUntil(timeoutMs, isTrue) {
+  for (const startedAt = performance.now(); performance.now() - startedAt < timeoutMs; await delay(50))
     if (await isTrue()) return;
-  throw new Error(`a server was not ready within ${limitMs} ms`);
+  throw new Error(`a server was not ready within ${timeoutMs} ms`);
 }
 
-async function listens(port) {
+async function isListening(port) {
   const socket = connect(port, '127.0.0.1');
   const isOpen = await once(socket, 'connect').then(
     () => true,

@@ -2,7 +2,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { find, Missing } from './cache.js';
+import { find, MissingDependencyError } from './cache.js';
 import { Server } from './server.js';
 
 /** The folder in which Debian installs the PostgreSQL binaries. It is not on the PATH. */
@@ -42,11 +42,11 @@ export const servers = {
       ...options,
       scheme: 'postgres',
       account,
-      endsBy: 'QUIT',
+      stopSignal: 'QUIT',
       prepare(folder) {
         const settings = ['--username=postgres', '--auth=trust', '--encoding=UTF8', '--no-sync'];
-        const how = { ...account, cwd: folder, stdio: ['ignore', 'ignore', 'inherit'] };
-        execFileSync(join(programs, 'initdb'), [`--pgdata=${folder}/data`, ...settings], how);
+        const spawnOptions = { ...account, cwd: folder, stdio: ['ignore', 'ignore', 'inherit'] };
+        execFileSync(join(programs, 'initdb'), [`--pgdata=${folder}/data`, ...settings], spawnOptions);
       },
       flags: (folder, port) => [
         ...['-D', `${folder}/data`, '-h', '127.0.0.1', '-p', String(port), '-k', folder],
@@ -66,7 +66,7 @@ function findPostgres() {
   try {
     return dirname(find('postgres'));
   } catch {
-    throw new Missing('needs PostgreSQL: apt-get install postgresql');
+    throw new MissingDependencyError('needs PostgreSQL: apt-get install postgresql');
   }
 }
 
@@ -76,7 +76,9 @@ function postgresAccount() {
   const number = (flag) => {
     const { status, stdout } = spawnSync('id', [flag, 'postgres'], { encoding: 'utf8' });
     if (status !== 0)
-      throw new Missing('needs a user named postgres, because PostgreSQL does not run as root');
+      throw new MissingDependencyError(
+        'needs a user named postgres, because PostgreSQL does not run as root',
+      );
     return Number(stdout);
   };
   return { uid: number('-u'), gid: number('-g') };

@@ -19,6 +19,6 @@ export function percentiles(samples) {
 }
 
 /** Formats a number with two significant digits, or three from 100 upward. Further digits would be noise. */
-export function inShort(number) {
+export function formatNumber(number) {
   return Number(number.toPrecision(number >= 100 ? 3 : 2)).toLocaleString('en');
 }

@@ -8,16 +8,16 @@ const workMs = 300;
 const minuteMs = 60_000;
 
 /** @returns {Promise<number>} the fraction of its fair share that the service received */
-export async function shareOfTheImpatient({ everyMs = 500, timeoutMs = 1_500 } = {}) {
+export async function shareWithTimeout({ everyMs = 500, timeoutMs = 1_500 } = {}) {
   const world = await World.open({ trace: false });
-  let isOver = false;
-  let [own, theirs] = [0, 0];
+  let isStopped = false;
+  let [ownGrants, otherGrants] = [0, 0];
 
-  async function useAgainAndAgain() {
+  async function acquireRepeatedly() {
     const client = await world.client();
-    while (!isOver) {
+    while (!isStopped) {
       await client.mutex('m').run(() => world.sleep(client, workMs));
-      theirs++;
+      otherGrants++;
     }
   }
   async function serve() {
@@ -27,18 +27,18 @@ export async function shareOfTheImpatient({ everyMs = 500, timeoutMs = 1_500 } =
       const request = client.mutex('m').run(() => world.sleep(client, workMs), { timeoutMs });
       requests.push(
         request.then(
-          () => own++,
+          () => ownGrants++,
           () => {},
         ),
       ); // Timeouts are expected.
       await world.sleep(client, everyMs);
     }
-    isOver = true;
+    isStopped = true;
     await Promise.all(requests);
   }
-  await world.run(Promise.all([serve(), ...Array.from({ length: others }, useAgainAndAgain)]), {
+  await world.run(Promise.all([serve(), ...Array.from({ length: others }, acquireRepeatedly)]), {
     limitMs: 2 * minuteMs,
   });
   await world[Symbol.asyncDispose]();
-  return (own * (others + 1)) / (own + theirs);
+  return (ownGrants * (others + 1)) / (ownGrants + otherGrants);
 }

@@ -5,27 +5,27 @@ import { median } from '../comparison/statistics.js';
 /** etcd counts as idle after this long without a request. It takes up to 100 ms to catch up a new watch. */
 const idleMs = 150;
 
-/** @typedef {import('./coordination-driver.js').CoordinationSide} Side */
+/** @typedef {import('./coordination-driver.js').CoordinationDriver} Driver */
 
 /**
- * @param {Side} side
+ * @param {Driver} driver
  * @param {{ parties: number, times: number }} task `times` is the number of rounds
  * @returns {Promise<import('../comparison/driver.js').Figures>} the figures of one round
  */
-export async function timeRounds(side, { parties, times }, processes) {
-  const shares = await spread(side, parties, processes);
-  const { server } = side;
+export async function timeRounds(driver, { parties, times }, processes) {
+  const shares = await spread(driver, parties, processes);
+  const { server } = driver;
   await untilIdle(server);
   const requestsBefore = await server.requests();
-  const clientBefore = await clientCpuMs(side, processes);
+  const clientBefore = await clientCpuMs(driver, processes);
   const serverBefore = server.cpuMs();
   const samples = [];
   while (samples.length < times)
-    samples.push(roundMs(await pass(side, { name: side.newName(), parties }, shares)));
+    samples.push(roundMs(await pass(driver, { name: driver.newName(), parties }, shares)));
   return {
-    tookMs: median(samples).value,
+    elapsedMs: median(samples).value,
     serverCpuMs: (server.cpuMs() - serverBefore) / times,
-    cpuMs: ((await clientCpuMs(side, processes)) - clientBefore) / times,
+    cpuMs: ((await clientCpuMs(driver, processes)) - clientBefore) / times,
     requests: ((await server.requests()) - requestsBefore) / times,
   };
 }
@@ -34,35 +34,35 @@ export async function timeRounds(side, { parties, times }, processes) {
  * Runs a round in which one party, in a process of its own, enters and leaves only when the others can make
  * no further progress. A timed round proves less, because its parties arrive almost simultaneously.
  *
- * @param {Side} side
+ * @param {Driver} driver
  * @param {{ parties: number }} task
  */
-export async function checkWithLateParty(side, { parties }, processes) {
-  const barrier = { name: side.newName(), parties };
-  await side.open(processes);
-  const shares = await spread(side, parties - 1, processes);
+export async function checkWithLateParty(driver, { parties }, processes) {
+  const barrier = { name: driver.newName(), parties };
+  await driver.open(processes);
+  const shares = await spread(driver, parties - 1, processes);
   const passLate = async () => {
-    await untilIdle(side.server);
-    await side.ask(processes, { enter: barrier });
-    await untilIdle(side.server);
-    return side.ask(processes, { leave: {} });
+    await untilIdle(driver.server);
+    await driver.request(processes, { enter: barrier });
+    await untilIdle(driver.server);
+    return driver.request(processes, { leave: {} });
   };
-  const others = pass(side, barrier, shares);
+  const others = pass(driver, barrier, shares);
   const late = passLate();
   await Promise.allSettled([others, late]);
   roundMs([...(await others), await late]);
 }
 
 /** Prepares the processes for their parties. @returns {Promise<number[]>} the number of parties in each */
-async function spread(side, parties, processes) {
+async function spread(driver, parties, processes) {
   const shares = Array.from({ length: processes }, (_, index) => Math.floor((parties + index) / processes));
-  await Promise.all(shares.map((participants, index) => side.open(index, { participants })));
+  await Promise.all(shares.map((participants, index) => driver.open(index, { participants })));
   return shares;
 }
 
 /** @returns {Promise<import('./worker.js').Passage[]>} */
-async function pass(side, barrier, shares) {
-  const inProcess = (participants, index) => side.ask(index, { pass: { ...barrier, participants } });
+async function pass(driver, barrier, shares) {
+  const inProcess = (participants, index) => driver.request(index, { pass: { ...barrier, participants } });
   return (await Promise.all(shares.map(inProcess))).flat();
 }
 
@@ -81,8 +81,8 @@ function roundMs(passages) {
   return Math.max(...all('leftAt')) - Math.min(...all('enteringAt'));
 }
 
-async function clientCpuMs(side, processes) {
-  return (await side.askAll(processes, { cpuMs: {} })).reduce((sum, each) => sum + each);
+async function clientCpuMs(driver, processes) {
+  return (await driver.requestAll(processes, { cpuMs: {} })).reduce((sum, each) => sum + each);
 }
 
 async function untilIdle(server) {

@@ -1,20 +1,20 @@
 // Measures the elections and barriers of one peer.
-import { Side } from '../comparison/driver.js';
+import { Driver } from '../comparison/driver.js';
 import { checkWithLateParty, timeRounds } from './barriers.js';
 import { timeCrashes, timeResignations } from './elections.js';
 
 /** A worker process that takes longer than this to respond is considered hung. */
-const responseLimitMs = 15_000;
+const responseTimeoutMs = 15_000;
 /** The TTL of every session that does not crash. */
 const sessionTtlMs = 60_000;
 let names = 0;
 
-export class CoordinationSide extends Side {
+export class CoordinationDriver extends Driver {
   /** The barrier workloads that have passed the check with a late party. */
   #checked = new Set();
 
-  constructor(command, server, { limitMs = responseLimitMs, ...options } = {}) {
-    super([...command, server.address], server, { limitMs, ...options });
+  constructor(command, server, { timeoutMs = responseTimeoutMs, ...options } = {}) {
+    super([...command, server.address], server, { timeoutMs, ...options });
   }
 
   /**
@@ -35,7 +35,7 @@ export class CoordinationSide extends Side {
 
   /** Starts a worker process if necessary, and opens its sessions, so that neither is timed. */
   open(index, { participants = 1, ttlMs = sessionTtlMs } = {}) {
-    return this.ask(index, { open: { participants, ttlMs } });
+    return this.request(index, { open: { participants, ttlMs } });
   }
 
   /** Returns a name that no election or barrier has used. */

@@ -1,15 +1,15 @@
 // `npm run bench -- coordination`: elections and barriers.
 import { fileURLToPath } from 'node:url';
 import { buildGoPeer } from '../comparison/cache.js';
-import { CoordinationSide } from './coordination-driver.js';
-import { extremes } from './stress-tests.js';
+import { CoordinationDriver } from './coordination-driver.js';
+import { stressTests } from './stress-tests.js';
 import { scenarios, sizes } from './scenarios.js';
 
 const worker = fileURLToPath(new URL('worker.js', import.meta.url));
 
-/** @type {import('../comparison/main.js').Subject} */
+/** @type {import('../comparison/main.js').Suite} */
 export const coordination = {
-  marks: 'coordination ',
+  markerPrefix: 'coordination ',
   peers: {
     conclave: {
       title: 'Conclave',
@@ -20,8 +20,8 @@ export const coordination = {
     go: { title: "etcd's Go client", server: 'etcd', command: () => [buildGoPeer('coordination')] },
   },
   baseline: 'go',
-  Side: CoordinationSide,
+  Driver: CoordinationDriver,
   sizes,
   scenarios,
-  extremes,
+  stressTests,
 };

@@ -9,19 +9,19 @@ import { now } from './clock.js';
  */
 const termMs = 150;
 
-/** @typedef {import('./coordination-driver.js').CoordinationSide} Side */
+/** @typedef {import('./coordination-driver.js').CoordinationDriver} Driver */
 
 /**
  * Lets one candidate per process lead and resign in turn.
  *
- * @param {Side} side
+ * @param {Driver} driver
  * @param {{ times: number }} task the number of handoffs, at least `processes - 1`
  */
-export async function timeResignations(side, { times }, processes) {
-  const name = side.newName();
+export async function timeResignations(driver, { times }, processes) {
+  const name = driver.newName();
   const indexes = [...Array(processes).keys()];
-  await Promise.all(indexes.map((index) => side.open(index)));
-  const waiting = new Map(indexes.map((index) => [index, campaign(side, index, name)]));
+  await Promise.all(indexes.map((index) => driver.open(index)));
+  const waiting = new Map(indexes.map((index) => [index, campaign(driver, index, name)]));
   const nextLeader = async () => {
     const leader = await Promise.race(waiting.values());
     waiting.delete(leader.index);
@@ -33,49 +33,49 @@ export async function timeResignations(side, { times }, processes) {
   for (let left = times; left > 0; left--) {
     await delay(termMs);
     const { index } = leader;
-    const resignedAt = await side.ask(index, { resign: {} });
+    const resignedAt = await driver.request(index, { resign: {} });
     leader = await nextLeader();
     samples.push(handoffMs(resignedAt, leader.electedAt));
-    if (waiting.size < left - 1) waiting.set(index, campaign(side, index, name));
+    if (waiting.size < left - 1) waiting.set(index, campaign(driver, index, name));
   }
-  await side.ask(leader.index, { resign: {} });
-  return { tookMs: median(samples).value };
+  await driver.request(leader.index, { resign: {} });
+  return { elapsedMs: median(samples).value };
 }
 
 /**
  * Kills the leaders of several concurrent elections, each of which has one standby process.
  *
- * @param {Side} side
+ * @param {Driver} driver
  * @param {{ elections: number, ttlMs: number, withinMs: number }} task each leader is killed at a random time
  *   in its own part of `withinMs`, so that the crashes cover all phases of the keep-alive
  */
-export async function timeCrashes(side, { elections, ttlMs, withinMs }) {
+export async function timeCrashes(driver, { elections, ttlMs, withinMs }) {
   const pairs = Array.from({ length: elections }, (_, standby) => ({
-    name: side.newName(),
+    name: driver.newName(),
     standby,
     // A process keeps the TTL of its first session, so leaders stay clear of the other scenarios' indexes.
     leader: -1 - standby,
   }));
   const elect = async ({ name, standby, leader }) => {
-    await Promise.all([side.open(leader, { ttlMs }), side.open(standby)]);
-    await campaign(side, leader, name);
+    await Promise.all([driver.open(leader, { ttlMs }), driver.open(standby)]);
+    await campaign(driver, leader, name);
   };
   const crash = async ({ name, standby, leader }, part) => {
-    const takeover = campaign(side, standby, name);
+    const takeover = campaign(driver, standby, name);
     await delay(termMs + (withinMs * (part + Math.random())) / elections);
     const killedAt = now();
-    side.kill(leader);
+    driver.kill(leader);
     const { electedAt } = await takeover;
-    await side.ask(standby, { resign: {} });
+    await driver.request(standby, { resign: {} });
     return handoffMs(killedAt, electedAt);
   };
   await Promise.all(pairs.map(elect));
-  return { tookMs: median(await allFinished(pairs.map(crash))).value };
+  return { elapsedMs: median(await allFinished(pairs.map(crash))).value };
 }
 
 /** The promise may be awaited later, or never if the measurement fails first. */
-function campaign(side, index, name) {
-  const elected = side.ask(index, { campaign: { name } }).then((electedAt) => ({ index, electedAt }));
+function campaign(driver, index, name) {
+  const elected = driver.request(index, { campaign: { name } }).then((electedAt) => ({ index, electedAt }));
   elected.catch(() => {});
   return elected;
 }

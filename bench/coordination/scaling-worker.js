@@ -2,7 +2,7 @@
 //
 // A worker process that runs many candidates or parties on one Conclave client. Each command runs a workload,
 // and responds with its CPU time and its longest event loop block. The process exits if a workload fails.
-import { setImmediate as letOthersRun, setTimeout as delay } from 'node:timers/promises';
+import { setImmediate as yieldToEventLoop, setTimeout as delay } from 'node:timers/promises';
 import { connect, prefix } from 'conclave';
 import { watchForBlocks } from '../comparison/event-loop-blocks.js';
 import { serve } from '../comparison/serve.js';
@@ -10,7 +10,7 @@ import { serve } from '../comparison/serve.js';
 const pollMs = 20;
 const conclave = await connect({ endpoints: [process.argv[2]], dialTimeoutMs: 20_000, sessionTtlMs: 60_000 });
 let names = 0;
-const newName = () => `crowd-${process.pid}-${++names}`;
+const newName = () => `scaling-${process.pid}-${++names}`;
 
 /**
  * Lets all candidates join while the first one leads, and then lets each lead and resign in turn.
@@ -31,7 +31,7 @@ async function succession(candidates, latePriority) {
     if (leader) throw new Error('an election had two leaders');
     leader = leadership;
     order.push(value);
-    await letOthersRun();
+    await yieldToEventLoop();
     await resign();
   };
 

@@ -58,7 +58,7 @@ export function scenarios({ handoffs, crashes, processes, parties: [few, some, m
   ].map((scenario) => ({
     tables: ['times'],
     peers: { conclave: {}, go: {} },
-    goals: [{ figure: 'tookMs', over: 'go', atMost: 1 }],
+    goals: [{ figure: 'elapsedMs', over: 'go', atMost: 1 }],
     ...scenario,
   }));
 }

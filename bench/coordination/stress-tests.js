@@ -1,10 +1,10 @@
 // Measures how Conclave's cost grows with the number of candidates or parties in one process.
 import { fileURLToPath } from 'node:url';
-import { inShort } from '../comparison/statistics.js';
+import { formatNumber } from '../comparison/statistics.js';
 import { compare } from '../comparison/rounds.js';
-import { Side } from '../comparison/driver.js';
+import { Driver } from '../comparison/driver.js';
 
-const crowd = fileURLToPath(new URL('scaling-worker.js', import.meta.url));
+const worker = fileURLToPath(new URL('scaling-worker.js', import.meta.url));
 /** The description of each workload of scaling-worker.js. */
 const workloads = {
   candidates: 'candidates with equal priorities',
@@ -14,54 +14,54 @@ const workloads = {
 
 /**
  * @param {typeof import('./scenarios.js').sizes.full} size
- * @returns {import('../comparison/stress-tests.js').Extreme[]}
+ * @returns {import('../comparison/stress-tests.js').StressTest[]}
  */
-export function extremes({ parties: [, few, many], growthRounds }) {
+export function stressTests({ parties: [, few, many], growthRounds }) {
   return Object.entries(workloads).map(([name, description]) => ({
     name,
-    async measure({ etcd, sides }) {
+    async measure({ etcd, drivers }) {
       // The keep-alives of idle workers would count as bytes sent.
-      await Promise.all(Object.values(sides).map((side) => side.close()));
-      const side = new CrowdSide(etcd);
+      await Promise.all(Object.values(drivers).map((driver) => driver.close()));
+      const driver = new ScalingDriver(etcd);
       const scenario = { name, task: { name }, peers: { few: { count: few }, many: { count: many } } };
-      const { results } = await compare(scenario, { few: side, many: side }, growthRounds);
-      await side.close();
-      const what = `${few.toLocaleString('en')} and ${many.toLocaleString('en')} ${description}`;
-      return summarize(what, results, { blocks: [...side.blocksMs.values()], linear: many / few });
+      const { results } = await compare(scenario, { few: driver, many: driver }, growthRounds);
+      await driver.close();
+      const title = `${few.toLocaleString('en')} and ${many.toLocaleString('en')} ${description}`;
+      return summarize(title, results, { blocks: [...driver.blocksMs.values()], linear: many / few });
     },
   }));
 }
 
-function summarize(what, { few, many }, { blocks, linear }) {
+function summarize(title, { few, many }, { blocks, linear }) {
   const growth = (key) => many[key].value / few[key].value;
   const both = (key, unit) =>
-    `${inShort(few[key].value)} and ${inShort(many[key].value)} ${unit} (× ${inShort(growth(key))})`;
+    `${formatNumber(few[key].value)} and ${formatNumber(many[key].value)} ${unit} (× ${formatNumber(growth(key))})`;
   return {
-    what,
+    title,
     figures: [
       `etcd sends ${both('sentKb', 'kB')}`,
       `client CPU time ${both('cpuMs', 'ms')}`,
-      `event loop blocked for at most ${blocks.map(inShort).join(' and ')} ms`,
+      `event loop blocked for at most ${blocks.map(formatNumber).join(' and ')} ms`,
     ].join('; '),
     goals: [
-      { what: `${what}: growth of bytes sent`, value: growth('sentKb'), atMost: 1.5 * linear },
-      { what: `${what}: growth of client CPU time`, value: growth('cpuMs'), atMost: 1.5 * linear },
-      { what: `${what}: longest event loop block in ms`, value: Math.max(...blocks), atMost: 100 },
+      { title: `${title}: growth of bytes sent`, value: growth('sentKb'), atMost: 1.5 * linear },
+      { title: `${title}: growth of client CPU time`, value: growth('cpuMs'), atMost: 1.5 * linear },
+      { title: `${title}: longest event loop block in ms`, value: Math.max(...blocks), atMost: 100 },
     ],
   };
 }
 
-class CrowdSide extends Side {
+class ScalingDriver extends Driver {
   /** The longest event loop block of any round, including the warm-up, by the number of participants. */
   blocksMs = new Map();
 
   constructor(etcd) {
-    super([process.execPath, crowd, etcd.address], etcd, { isCurrent: true, limitMs: 60_000 });
+    super([process.execPath, worker, etcd.address], etcd, { isCurrent: true, timeoutMs: 60_000 });
   }
 
   async measure({ name, count }) {
     const sentBefore = await this.server.sentBytes();
-    const { cpuMs, blockMs } = await this.ask(0, { [name]: count });
+    const { cpuMs, blockMs } = await this.request(0, { [name]: count });
     this.blocksMs.set(count, Math.max(blockMs, this.blocksMs.get(count) ?? 0));
     return { cpuMs, sentKb: ((await this.server.sentBytes()) - sentBefore) / 1_000 };
   }

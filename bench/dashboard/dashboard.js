@@ -2,8 +2,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { gzipSync } from 'node:zlib';
-import { inShort, median } from '../comparison/statistics.js';
-import { writePage } from '../comparison/results-file.js';
+import { formatNumber, median } from '../comparison/statistics.js';
+import { writeResults } from '../comparison/results-file.js';
 import { machine, table } from '../comparison/report.js';
 import { servers } from '../comparison/servers.js';
 import { DashboardServer } from './dashboard-server.js';
@@ -53,7 +53,7 @@ export async function main(args) {
     'dashboard sizes': sizeTable(rounds),
   };
   console.log([...Object.values(parts), verdict(rounds)].join('\n\n'));
-  if (values.write) writePage(parts);
+  if (values.write) writeResults(parts);
 }
 
 /** Measures a new server process, so that its caches and its JIT compiler start cold. */
@@ -148,7 +148,7 @@ function openPageTable(rounds) {
 
 function sizeTable(rounds) {
   const kilobytes = (encode) =>
-    inShort(rounds[0].files.reduce((sum, text) => sum + encode(text).length, 0) / 1_000);
+    formatNumber(rounds[0].files.reduce((sum, text) => sum + encode(text).length, 0) / 1_000);
   return table([
     ['Measurement', 'Size'],
     [
@@ -176,5 +176,5 @@ function verdict(rounds) {
 }
 
 function medianOf(results, valueOf) {
-  return inShort(median(results.map(valueOf)).value);
+  return formatNumber(median(results.map(valueOf)).value);
 }

@@ -5,7 +5,7 @@ import { freePorts, Server } from '../comparison/server.js';
 import { now } from '../coordination/clock.js';
 import { PeerNetwork } from './peer-network.js';
 
-const limitMs = 30_000;
+const timeoutMs = 30_000;
 const writeEveryMs = 20;
 
 /** @typedef {{ server: Server, peerPort: number, id?: string }} Member */
@@ -52,7 +52,7 @@ export class Cluster {
   async firstWrite(members) {
     const done = new AbortController();
     let writtenAt;
-    for (let i = 0, endAt = now() + limitMs; writtenAt === undefined && now() < endAt; i++) {
+    for (let i = 0, endAt = now() + timeoutMs; writtenAt === undefined && now() < endAt; i++) {
       post(members[i % members.length], 'kv/put', { key: btoa('bench') }, done.signal).then(
         () => (writtenAt ??= now()),
         () => {},
@@ -60,7 +60,7 @@ export class Cluster {
       await delay(writeEveryMs);
     }
     done.abort();
-    if (writtenAt === undefined) throw new Error(`etcd accepted no write within ${limitMs} ms`);
+    if (writtenAt === undefined) throw new Error(`etcd accepted no write within ${timeoutMs} ms`);
     return writtenAt;
   }
 
@@ -92,7 +92,7 @@ export class Cluster {
 }
 
 /** Sends a request through etcd's JSON gateway, which is independent of the clients under test. */
-async function post({ server }, path, body, signal = AbortSignal.timeout(limitMs)) {
+async function post({ server }, path, body, signal = AbortSignal.timeout(timeoutMs)) {
   const response = await fetch(`${server.address}/v3/${path}`, {
     method: 'POST',
     body: JSON.stringify(body),

@@ -5,9 +5,9 @@ import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { buildGoPeer, Missing, unpack } from '../comparison/cache.js';
+import { buildGoPeer, MissingDependencyError, unpack } from '../comparison/cache.js';
 import { median } from '../comparison/statistics.js';
-import { writePage } from '../comparison/results-file.js';
+import { writeResults } from '../comparison/results-file.js';
 import { machine, table } from '../comparison/report.js';
 import { now } from '../coordination/clock.js';
 import { Cluster } from './cluster.js';
@@ -62,7 +62,7 @@ export async function main(args) {
   }
   const parts = { 'failover machine': machine([`etcd ${version}`]), 'failover delays': table(rows) };
   console.log(Object.values(parts).join('\n\n'));
-  if (values.write) await writePage(parts);
+  if (values.write) await writeResults(parts);
 }
 
 /** @param {string} [names] separated by commas; all by default */
@@ -80,7 +80,7 @@ function prepare({ title, command }) {
   try {
     return [{ title, command: command() }];
   } catch (error) {
-    if (!(error instanceof Missing)) throw error;
+    if (!(error instanceof MissingDependencyError)) throw error;
     console.error(`${title} is skipped: ${error.message}`);
     return [];
   }

@@ -1,6 +1,6 @@
 // `npm run bench -- fleet`: many processes at different distances from etcd share a queue, a semaphore, a rate
 // limiter or a counter. A fault of the current Conclave fails the run.
-import { Missing } from '../comparison/cache.js';
+import { MissingDependencyError } from '../comparison/cache.js';
 import { median } from '../comparison/statistics.js';
 import { parseArguments, usage } from './arguments.js';
 import { measureReal } from './real.js';
@@ -46,7 +46,7 @@ async function compare(shape, peers, { rounds, isReal, isProduction }) {
           .get(peer)
           .push(await measure({ ...shape, seed: shape.seed + round }, peer, { isProduction }));
       } catch (error) {
-        if (!(error instanceof Missing)) throw error;
+        if (!(error instanceof MissingDependencyError)) throw error;
         console.log(`${peer} skipped: ${error.message}`);
         measured.delete(peer);
       }

@@ -3,7 +3,7 @@
 import { fileURLToPath } from 'node:url';
 import { install } from '../comparison/cache.js';
 import { servers } from '../comparison/servers.js';
-import { Side } from '../comparison/driver.js';
+import { Driver } from '../comparison/driver.js';
 import { Cluster } from '../production/cluster.js';
 import { DelayingProxies } from './delaying-proxies.js';
 import { costsPerJob } from './figures.js';
@@ -20,21 +20,21 @@ const command = [
  * @param {import('./shape.js').Shape} shape
  * @param {string} peer `bullmq`, or a peer of `measureVirtual`
  * @param {{ isProduction: boolean }} options
- * @throws Missing if the peer or its server is not available
+ * @throws MissingDependencyError if the peer or its server is not available
  */
 export async function measureReal(shape, peer, options) {
   const server = await startServer(peer, options);
   const proxies = new DelayingProxies();
-  const clients = new Side(command, server);
+  const clients = new Driver(command, server);
   try {
     const addresses = await Promise.all(
       Array.from({ length: Math.max(shape.workers, shape.producers) }, (_, index) =>
         proxies.open(server.address, Math.round(roundTripMsOf(shape, index))),
       ),
     );
-    await clients.ask(0, { warmUp: { shape, peer, addresses, login: server.login ?? {} } });
+    await clients.request(0, { warmUp: { shape, peer, addresses, login: server.login ?? {} } });
     const before = await costsOf(server);
-    const figures = await clients.ask(0, { measure: shape });
+    const figures = await clients.request(0, { measure: shape });
     return { ...figures, ...costsPerJob(before, await costsOf(server), figures.started) };
   } finally {
     await clients.close();

@@ -1,7 +1,7 @@
 // The lock benchmark adapter for any version of Conclave.
 import { readFileSync } from 'node:fs';
 
-async function within(acquiring, work) {
+async function withLock(acquiring, work) {
   const hold = await acquiring;
   await work();
   await hold.release();
@@ -22,9 +22,9 @@ export async function openWith(connect, address, login) {
     // An application normally uses the client's own session.
     const session = sessions++ === 0 ? conclave : await conclave.withSession();
     return {
-      lock: (name, work) => within(session.mutex(name).acquire(), work),
-      semaphore: (name, work, limit) => within(session.semaphore(name, { limit }).acquire(), work),
-      election: (name, work) => within(session.election(name).campaign('leader'), work),
+      lock: (name, work) => withLock(session.mutex(name).acquire(), work),
+      semaphore: (name, work, limit) => withLock(session.semaphore(name, { limit }).acquire(), work),
+      election: (name, work) => withLock(session.election(name).campaign('leader'), work),
     };
   };
   return { openSession, close: () => conclave.close() };

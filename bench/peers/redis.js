@@ -4,7 +4,7 @@ import { load } from '../comparison/cache.js';
 const { Mutex, Semaphore } = load('redis-semaphore');
 const { Redis } = load('redis-semaphore', 'ioredis');
 
-async function within(lock, work) {
+async function withLock(lock, work) {
   await lock.acquire();
   await work();
   await lock.release();
@@ -14,8 +14,8 @@ export function open(address) {
   const redis = new Redis(address);
   const options = { acquireTimeout: 60_000 };
   const session = {
-    lock: (name, work) => within(new Mutex(redis, name, options), work),
-    semaphore: (name, work, limit) => within(new Semaphore(redis, name, limit, options), work),
+    lock: (name, work) => withLock(new Mutex(redis, name, options), work),
+    semaphore: (name, work, limit) => withLock(new Semaphore(redis, name, limit, options), work),
   };
   return { openSession: () => session, close: () => redis.quit() };
 }

@@ -5,7 +5,7 @@
 // responds with a line that gives the operation count and the elapsed time. It exits when stdin closes.
 import { openSync, readSync, writeSync } from 'node:fs';
 import { createInterface } from 'node:readline';
-import { setImmediate as letOthersRun, setTimeout as delay } from 'node:timers/promises';
+import { setImmediate as yieldToEventLoop, setTimeout as delay } from 'node:timers/promises';
 
 const [peer, address, counterFile, login] = process.argv.slice(2);
 const { open } = await import(`./${peer}.js`);
@@ -23,8 +23,8 @@ let updates = 0;
  * @property {string} [name] the contended resource; if omitted, each operation uses a new, uncontended name
  * @property {number} sessions
  * @property {number} tasks concurrent tasks per session
- * @property {number} [times] operations per task, unless `forMs` elapses first
- * @property {number} forMs
+ * @property {number} [times] operations per task, unless `durationMs` elapses first
+ * @property {number} durationMs
  * @property {number} [permits] the semaphore limit
  * @property {number} [workMs] how long each operation holds the resource
  * @property {boolean} [isTimed] whether to report the duration of each operation
@@ -38,8 +38,8 @@ async function measure(task) {
   const latencies = [];
   const cpuBefore = process.cpuUsage();
   const startedAt = performance.now();
-  const end = startedAt + task.forMs;
-  const inTurn = async (session) => {
+  const end = startedAt + task.durationMs;
+  const runLoop = async (session) => {
     const times = task.times ?? Infinity;
     for (let i = 0; i < times && performance.now() < end; i++, count++) {
       const calledAt = performance.now();
@@ -47,10 +47,16 @@ async function measure(task) {
       if (task.isTimed) latencies.push(performance.now() - calledAt);
     }
   };
-  const each = (session) => Array.from({ length: task.tasks }, () => inTurn(session));
+  const each = (session) => Array.from({ length: task.tasks }, () => runLoop(session));
   await Promise.all(sessions.slice(0, task.sessions).flatMap(each));
   const { user, system } = process.cpuUsage(cpuBefore);
-  return { count, updates, latencies, tookMs: performance.now() - startedAt, cpuMs: (user + system) / 1_000 };
+  return {
+    count,
+    updates,
+    latencies,
+    elapsedMs: performance.now() - startedAt,
+    cpuMs: (user + system) / 1_000,
+  };
 }
 
 function cycle(session, { use, name, permits, workMs }) {
@@ -63,7 +69,7 @@ function cycle(session, { use, name, permits, workMs }) {
 async function add() {
   const number = new BigUint64Array(1);
   readSync(counter, number, 0, 8, 0);
-  await letOthersRun();
+  await yieldToEventLoop();
   number[0]++;
   writeSync(counter, number, 0, 8, 0);
   updates++;

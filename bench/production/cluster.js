@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { isBuilt, pathOf } from '../../scripts/etcd-versions.js';
-import { find, Missing } from '../comparison/cache.js';
+import { find, MissingDependencyError } from '../comparison/cache.js';
 import { freePorts, Server } from '../comparison/server.js';
 
 const issueCertificates = fileURLToPath(new URL('../../deploy/certificates.sh', import.meta.url));
@@ -27,7 +27,8 @@ export class Cluster {
   folder;
 
   static async start() {
-    if (!isBuilt(series)) throw new Missing(`needs etcd ${series}: run node scripts/build-etcd.js`);
+    if (!isBuilt(series))
+      throw new MissingDependencyError(`needs etcd ${series}: run node scripts/build-etcd.js`);
     find('openssl');
     const cluster = new Cluster();
     cluster.folder = mkdtempSync(join(tmpdir(), 'conclave-bench-'));

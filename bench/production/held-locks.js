@@ -1,19 +1,19 @@
 // Measures what holding many locks in one process costs etcd under a role, relative to root.
 import { connect } from 'conclave';
-import { inShort, median } from '../comparison/statistics.js';
+import { formatNumber, median } from '../comparison/statistics.js';
 import { optionsFor } from '../peers/conclave-adapter.js';
 
 const concurrency = 100;
 
 /**
  * @param {{ heldLocks: number[], heldRounds: number }} size
- * @returns {import('../comparison/stress-tests.js').Extreme[]}
+ * @returns {import('../comparison/stress-tests.js').StressTest[]}
  */
-export function extremes({ heldLocks, heldRounds }) {
+export function stressTests({ heldLocks, heldRounds }) {
   return heldLocks.map((locks) => ({
     name: `held-${locks}`,
     async measure({ etcd }) {
-      const what = `One process acquires and holds ${locks.toLocaleString('en')} locks`;
+      const title = `One process acquires and holds ${locks.toLocaleString('en')} locks`;
       const [asRoot, underRole] = [[], []];
       for (let round = 0; round < heldRounds; round++) {
         asRoot.push(await serverCpuMs(etcd, etcd.rootLogin, locks));
@@ -22,9 +22,9 @@ export function extremes({ heldLocks, heldRounds }) {
       const [rootMs, roleMs] = [asRoot, underRole].map((values) => median(values).value);
       const factor = roleMs / rootMs;
       return {
-        what,
-        figures: `etcd CPU time ${inShort(roleMs)} ms under a role, ${inShort(rootMs)} ms as root (× ${inShort(factor)})`,
-        goals: [{ what: `${what}: etcd CPU time relative to root`, value: factor, atMost: 3 }],
+        title,
+        figures: `etcd CPU time ${formatNumber(roleMs)} ms under a role, ${formatNumber(rootMs)} ms as root (× ${formatNumber(factor)})`,
+        goals: [{ title: `${title}: etcd CPU time relative to root`, value: factor, atMost: 3 }],
       };
     },
   }));

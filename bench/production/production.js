@@ -1,21 +1,21 @@
 // `npm run bench -- production`: locks on a cluster with three members on disk, TLS and a limited role.
-import { LockSide } from '../comparison/lock-driver.js';
+import { LockDriver } from '../comparison/lock-driver.js';
 import { peers } from '../comparison/peers.js';
 import { Cluster } from './cluster.js';
-import { extremes } from './held-locks.js';
+import { stressTests } from './held-locks.js';
 
 const { conclave, eed2243, go } = peers;
 
 const sizes = {
-  tiny: { rounds: 1, processes: 2, forMs: 100, heldLocks: [200], heldRounds: 1 },
-  short: { rounds: 5, processes: 8, forMs: 500, heldLocks: [2_000], heldRounds: 3 },
-  full: { rounds: 5, processes: 8, forMs: 2_000, heldLocks: [2_000, 10_000], heldRounds: 5 },
+  tiny: { rounds: 1, processes: 2, durationMs: 100, heldLocks: [200], heldRounds: 1 },
+  short: { rounds: 5, processes: 8, durationMs: 500, heldLocks: [2_000], heldRounds: 3 },
+  full: { rounds: 5, processes: 8, durationMs: 2_000, heldLocks: [2_000, 10_000], heldRounds: 5 },
 };
 
 /** @param {typeof sizes.full} size @returns {import('../comparison/scenarios.js').Scenario[]} */
-function scenarios({ forMs, processes }) {
+function scenarios({ durationMs, processes }) {
   const common = { peers: { conclave: {}, eed2243: {}, go: {} }, tables: ['rates', 'latencies', 'costs'] };
-  const task = { use: 'lock', sessions: 1, tasks: 1, forMs, isTimed: true };
+  const task = { use: 'lock', sessions: 1, tasks: 1, durationMs, isTimed: true };
   return [
     { ...common, name: 'free-1', title: 'Uncontended locks, sequential', task },
     ...[64, 256].map((tasks) => ({
@@ -35,13 +35,13 @@ function scenarios({ forMs, processes }) {
   ];
 }
 
-/** @type {import('../comparison/main.js').Subject} */
+/** @type {import('../comparison/main.js').Suite} */
 export const production = {
-  marks: 'production ',
+  markerPrefix: 'production ',
   peers: { conclave, eed2243, go },
   servers: { etcd: () => Cluster.start() },
-  Side: LockSide,
+  Driver: LockDriver,
   sizes,
   scenarios,
-  extremes,
+  stressTests,
 };

@@ -4,8 +4,8 @@ export class Ledger {
   #done = new Set();
   /** The name of the queue, which is also valid as a PostgreSQL schema. */
   name;
-  put = 0;
-  doneTwice = 0;
+  enqueued = 0;
+  duplicates = 0;
 
   constructor(name) {
     this.name = name;
@@ -16,16 +16,16 @@ export class Ledger {
   }
 
   /** The number of jobs that must still be in the queue. */
-  get left() {
-    return this.put - this.done;
+  get remaining() {
+    return this.enqueued - this.done;
   }
 
-  /** @param {{ put: number, done: string[] }[]} reports one per worker process */
+  /** @param {{ enqueued: number, done: string[] }[]} reports one per worker process */
   add(reports) {
-    for (const { put, done } of reports) {
-      this.put += put;
+    for (const { enqueued, done } of reports) {
+      this.enqueued += enqueued;
       for (const job of done) {
-        if (this.#done.has(job)) this.doneTwice++;
+        if (this.#done.has(job)) this.duplicates++;
         this.#done.add(job);
       }
     }

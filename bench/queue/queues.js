@@ -1,8 +1,8 @@
 // `npm run bench -- queue`: job queues.
-import { extremes } from './stress-tests.js';
+import { stressTests } from './stress-tests.js';
 import { peers } from './peers.js';
-import { QueueSide } from './queue-driver.js';
+import { QueueDriver } from './queue-driver.js';
 import { scenarios, sizes } from './scenarios.js';
 
-/** @type {import('../comparison/main.js').Subject} */
-export const queues = { marks: 'queue ', peers, Side: QueueSide, sizes, scenarios, extremes };
+/** @type {import('../comparison/main.js').Suite} */
+export const queues = { markerPrefix: 'queue ', peers, Driver: QueueDriver, sizes, scenarios, stressTests };

@@ -2,9 +2,25 @@
 
 /** Workload sizes: `tiny` for testing the benchmark, `short` for a quick run, and `full` for results.md. */
 export const sizes = {
-  tiny: { rounds: 1, forMs: 100, leadInMs: 0, warmUpMs: 0, processes: 2, few: 20, backlog: 200 },
-  short: { rounds: 3, forMs: 400, leadInMs: 100, warmUpMs: 3_000, processes: 4, few: 100, backlog: 100_000 },
-  full: { rounds: 5, forMs: 600, leadInMs: 100, warmUpMs: 4_000, processes: 4, few: 100, backlog: 100_000 },
+  tiny: { rounds: 1, durationMs: 100, leadInMs: 0, warmUpMs: 0, processes: 2, few: 20, backlog: 200 },
+  short: {
+    rounds: 3,
+    durationMs: 400,
+    leadInMs: 100,
+    warmUpMs: 3_000,
+    processes: 4,
+    few: 100,
+    backlog: 100_000,
+  },
+  full: {
+    rounds: 5,
+    durationMs: 600,
+    leadInMs: 100,
+    warmUpMs: 4_000,
+    processes: 4,
+    few: 100,
+    backlog: 100_000,
+  },
 };
 
 /** The concurrency or batch size in the scenarios that handle many jobs at a time. */
@@ -26,8 +42,17 @@ const batched = {
  * @param {string} queue
  * @returns {import('./queue-driver.js').Task}
  */
-export function baseTask({ forMs, leadInMs, warmUpMs, few }, queue) {
-  return { use: 'work', queue, waiting: few, atATime: many, perCall: many, forMs, leadInMs, warmUpMs };
+export function baseTask({ durationMs, leadInMs, warmUpMs, few }, queue) {
+  return {
+    use: 'work',
+    queue,
+    waiting: few,
+    concurrency: many,
+    perCall: many,
+    durationMs,
+    leadInMs,
+    warmUpMs,
+  };
 }
 
 /**
@@ -47,7 +72,7 @@ const titleOf = (workers, concurrency) =>
   `${workers} ${workers === 1 ? 'worker' : 'workers'}, concurrency ${concurrency}`;
 
 function byConcurrency({ processes }) {
-  const manyAtATime = (workers) => ({
+  const concurrent = (workers) => ({
     name: `many-${workers}`,
     title: titleOf(workers, many),
     processes: workers,
@@ -60,10 +85,10 @@ function byConcurrency({ processes }) {
       { figure: 'requests', atMost: 0.1 },
     ],
   });
-  const oneAtATime = (workers) => ({
+  const sequential = (workers) => ({
     name: `one-${workers}`,
     title: titleOf(workers, 1),
-    task: { atATime: 1, perCall: 1 },
+    task: { concurrency: 1, perCall: 1 },
     processes: workers,
     peers: { ...unbatched, 'conclave-prefetch': { prefetch: 8 } },
     goals: [
@@ -72,7 +97,7 @@ function byConcurrency({ processes }) {
       { figure: 'requests', atMost: 3 },
     ],
   });
-  return [manyAtATime, oneAtATime].flatMap((scenario) => [scenario(1), scenario(processes)]);
+  return [concurrent, sequential].flatMap((scenario) => [scenario(1), scenario(processes)]);
 }
 
 function conditions() {
@@ -83,29 +108,29 @@ function conditions() {
   ];
 }
 
-function latencies({ forMs }) {
+function latencies({ durationMs }) {
   return [
     {
       name: 'start-latency',
       title: 'Enqueue to start, at half load',
-      task: { isAtHalfLoad: true, forMs: 1.5 * forMs },
+      task: { isAtHalfLoad: true, durationMs: 1.5 * durationMs },
       peers: { ...unbatched, 'pg-boss': { isNotified: true } },
     },
     { name: 'lock-idle', title: 'Lock and unlock, queue idle', task: { use: 'lock' }, peers: versions },
     {
       name: 'lock-busy',
       title: 'Lock and unlock, queue at full load',
-      task: { use: 'lockAndWork', forMs: 1.5 * forMs },
+      task: { use: 'lockAndWork', durationMs: 1.5 * durationMs },
       peers: versions,
     },
   ].map((scenario) => ({ ...scenario, tables: ['latencies'] }));
 }
 
-function backlogs({ forMs, backlog }) {
-  const put = (name, title, atATime) => ({
+function backlogs({ durationMs, backlog }) {
+  const enqueue = (name, title, concurrency) => ({
     name,
     title,
-    task: { use: 'put', atATime, perCall: 1, forMs: forMs / 2 },
+    task: { use: 'enqueue', concurrency, perCall: 1, durationMs: durationMs / 2 },
     peers: unbatched,
   });
   return [
@@ -115,7 +140,7 @@ function backlogs({ forMs, backlog }) {
       task: { waiting: backlog },
       peers: { ...versions, bullmq: {} },
     },
-    put('put-one', 'Enqueue, sequential', 1),
-    put('put-many', `Enqueue, concurrency ${many}`, many),
+    enqueue('enqueue-one', 'Enqueue, sequential', 1),
+    enqueue('enqueue-many', `Enqueue, concurrency ${many}`, many),
   ];
 }

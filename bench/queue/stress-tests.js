@@ -1,18 +1,18 @@
 // Queue measurements that do not compare peers: the cost of a large backlog, and the speed of the disk.
 import { closeSync, fdatasyncSync, mkdtempSync, openSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
-import { inShort, median } from '../comparison/statistics.js';
+import { formatNumber, median } from '../comparison/statistics.js';
 import { compare } from '../comparison/rounds.js';
 import { diskFolder } from '../comparison/server.js';
 import { baseTask } from './scenarios.js';
 
-const megabytes = (bytes) => `${inShort(bytes / 1e6)} MB`;
+const megabytes = (bytes) => `${formatNumber(bytes / 1e6)} MB`;
 
 /**
  * @param {typeof import('./scenarios.js').sizes.full} size
- * @returns {import('../comparison/stress-tests.js').Extreme[]}
+ * @returns {import('../comparison/stress-tests.js').StressTest[]}
  */
-export function extremes(size) {
+export function stressTests(size) {
   const [few, backlog] = [size.few, size.backlog].map((count) => count.toLocaleString('en'));
   const short = baseTask(size, 'short backlog');
   // Reuses the queue of the scenario with that name, which takes long to fill.
@@ -20,33 +20,33 @@ export function extremes(size) {
   return [
     {
       name: 'backlog-cost',
-      async measure({ sides: { conclave } }) {
-        const what = `Throughput with ${backlog} jobs waiting, in alternation with ${few}`;
+      async measure({ drivers: { conclave } }) {
+        const title = `Throughput with ${backlog} jobs waiting, in alternation with ${few}`;
         const scenario = { name: 'backlog-cost', task: {}, peers: { short, long } };
         const { results } = await compare(scenario, { short: conclave, long: conclave }, size.rounds);
         const value = results.long.rate.value / results.short.rate.value;
         const figures = `${value.toFixed(2)} times the throughput with ${few}`;
-        return { what, figures, goals: [{ what, value, atLeast: 0.8 }] };
+        return { title, figures, goals: [{ title, value, atLeast: 0.8 }] };
       },
     },
     {
       name: 'memory',
-      async measure({ sides: { conclave } }) {
-        const what = `Memory of a busy worker with ${few} and with ${backlog} jobs waiting`;
-        const [a, b] = [await conclave.weigh(short), await conclave.weigh(long)];
+      async measure({ drivers: { conclave } }) {
+        const title = `Memory of a busy worker with ${few} and with ${backlog} jobs waiting`;
+        const [a, b] = [await conclave.measureMemory(short), await conclave.measureMemory(long)];
         const both = (key) => `${megabytes(a[key])} and ${megabytes(b[key])}`;
         return {
-          what,
+          title,
           figures: `${both('heapUsed')} of heap after garbage collection; ${both('rss')} resident`,
-          goals: [{ what: `${what}: ratio of heap sizes`, value: b.heapUsed / a.heapUsed, atMost: 1.2 }],
+          goals: [{ title: `${title}: ratio of heap sizes`, value: b.heapUsed / a.heapUsed, atMost: 1.2 }],
         };
       },
     },
     {
       name: 'fsync',
       measure: async () => ({
-        what: 'Appending 4 kB to a file on the disk, with `fdatasync`',
-        figures: `${inShort(syncMs())} ms`,
+        title: 'Appending 4 kB to a file on the disk, with `fdatasync`',
+        figures: `${formatNumber(syncMs())} ms`,
         goals: [],
       }),
     },

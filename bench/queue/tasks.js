@@ -4,7 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 /**
  * @typedef {object} Task
  * @property {keyof typeof tasks} use
- * @property {number} atATime the concurrency per process
+ * @property {number} concurrency per process
  * @property {number} perCall the number of jobs per enqueue call
  * @property {number} [bytes] the size of each value and result; by default, a short value and no result
  * @property {number} [rate] jobs per second, for `produce`
@@ -19,7 +19,7 @@ export const tally = {
   /** The total number of operations of the measured kind: jobs enqueued, jobs processed or locks acquired. */
   count: 0,
   /** The number of jobs enqueued since the last report. */
-  put: 0,
+  enqueued: 0,
   /** The names of the jobs processed since the last report. */
   done: [],
   /** The timed operations of the current task. @type {{ at: number, ms: number }[]} */
@@ -35,10 +35,10 @@ const newName = () => `${process.pid}/${++names}`;
 /** A job's value is its name, optionally followed by a space and other data. */
 const nameOf = (job) => job.split(' ', 1)[0];
 
-export async function put(queue, jobs, bytes = 0) {
+export async function enqueue(queue, jobs, bytes = 0) {
   const values = Array.from({ length: jobs }, () => newName().padEnd(bytes, ' .'));
-  await (jobs === 1 ? queue.put(values[0]) : queue.putAll(values));
-  tally.put += jobs;
+  await (jobs === 1 ? queue.enqueue(values[0]) : queue.enqueueAll(values));
+  tally.enqueued += jobs;
 }
 
 /** Runs concurrent loops of `step`. @returns {() => Promise<void>} stops them */
@@ -68,9 +68,9 @@ async function timeLock(queue) {
  */
 export const tasks = {
   /** Enqueues as fast as possible. */
-  put: (queue, { atATime, perCall, bytes }) =>
-    repeat(atATime, async () => {
-      await put(queue, perCall, bytes);
+  enqueue: (queue, { concurrency, perCall, bytes }) =>
+    repeat(concurrency, async () => {
+      await enqueue(queue, perCall, bytes);
       tally.count += perCall;
     }),
 
@@ -78,13 +78,13 @@ export const tasks = {
   work(queue, task) {
     const { perCall, bytes } = task;
     const result = bytes && '.'.repeat(bytes);
-    let owed = 0;
+    let toReplace = 0;
     return queue.work(async (job) => {
       tally.done.push(bytes ? nameOf(job) : job);
       tally.count++;
-      if (++owed === perCall) {
-        owed = 0;
-        await put(queue, perCall, bytes);
+      if (++toReplace === perCall) {
+        toReplace = 0;
+        await enqueue(queue, perCall, bytes);
       }
       return result;
     }, task);
@@ -94,14 +94,14 @@ export const tasks = {
   produce(queue, { rate }) {
     const startedAt = now();
     const calls = [];
-    const putOne = async () => {
-      await queue.put(`${newName()} ${now()}`);
-      tally.put++;
+    const enqueueOne = async () => {
+      await queue.enqueue(`${newName()} ${now()}`);
+      tally.enqueued++;
       tally.count++;
     };
     const stop = repeat(1, async () => {
       const due = ((now() - startedAt) * rate) / 1_000;
-      while (calls.length < due) calls.push(putOne());
+      while (calls.length < due) calls.push(enqueueOne());
       await delay(1);
     });
     return () => stop().then(() => Promise.all(calls));

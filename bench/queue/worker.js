@@ -4,7 +4,7 @@
 // line from stdin, and responds to each with one line. It exits when stdin closes.
 import { setTimeout as delay } from 'node:timers/promises';
 import { serve } from '../comparison/serve.js';
-import { now, put, tally, tasks } from './tasks.js';
+import { now, enqueue, tally, tasks } from './tasks.js';
 
 const adapter = await import(`./peers/${process.argv[2]}.js`);
 let queue;
@@ -20,7 +20,7 @@ const warm = new Set();
  * @property {number} leadInMs how long every run lasts before it is measured, to reach a steady state
  */
 
-const orders = {
+const commands = {
   /** Connects to a queue, and closes the previous one. */
   async open({ address, name, ...task }) {
     if (name === queueName) return;
@@ -28,7 +28,7 @@ const orders = {
     queue = await adapter.open(address, name, task);
     queueName = name;
   },
-  fill: ({ jobs, bytes }) => put(queue, jobs, bytes),
+  fill: ({ jobs, bytes }) => enqueue(queue, jobs, bytes),
   /** @param {import('./tasks.js').Task & WarmUp} task the task to run until `stop` */
   async start({ warmUpMs, leadInMs, ...task }) {
     const countBefore = tally.count;
@@ -41,22 +41,22 @@ const orders = {
     await delay(warm.size === 0 ? warmUpMs : warmUpMs / 2); // The variants share most of their code.
     warm.add(variant);
   },
-  async measure(forMs) {
+  async measure(durationMs) {
     const countBefore = tally.count;
     const cpuBefore = process.cpuUsage();
     const from = now();
-    do await delay(forMs);
+    do await delay(durationMs);
     while (tally.count === countBefore);
     const { user, system } = process.cpuUsage(cpuBefore);
     return {
       from,
-      tookMs: now() - from,
+      elapsedMs: now() - from,
       count: tally.count - countBefore,
       cpuMs: (user + system) / 1_000,
     };
   },
   latenciesSince: (from) => tally.samples.filter(({ at }) => at >= from).map(({ ms }) => ms),
-  weigh() {
+  measureMemory() {
     globalThis.gc();
     return process.memoryUsage();
   },
@@ -65,13 +65,13 @@ const orders = {
     stop = undefined;
   },
   report() {
-    const { put, done } = tally;
-    Object.assign(tally, { put: 0, done: [] });
-    return { put, done };
+    const { enqueued, done } = tally;
+    Object.assign(tally, { enqueued: 0, done: [] });
+    return { enqueued, done };
   },
   unfinished: () => queue.unfinished(),
 };
 
-await serve(orders);
+await serve(commands);
 await queue?.close();
 process.exit();

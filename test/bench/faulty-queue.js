@@ -5,24 +5,24 @@ export function open(fault) {
   const jobs = [];
   let times = 0;
   return {
-    put: (job) => jobs.push(job),
-    putAll: (some) => jobs.push(...some),
+    enqueue: (job) => jobs.push(job),
+    enqueueAll: (some) => jobs.push(...some),
     work(handle) {
-      const isCareless = ++times > 1;
-      if (isCareless && fault === 'loses a job') jobs.pop();
-      if (isCareless && fault === 'crashes') process.exit(3);
-      if (isCareless && fault === 'hangs') return delay(60_000);
-      let isOver = false;
+      const isFaulty = ++times > 1;
+      if (isFaulty && fault === 'loses a job') jobs.pop();
+      if (isFaulty && fault === 'crashes') process.exit(3);
+      if (isFaulty && fault === 'hangs') return delay(60_000);
+      let isStopped = false;
       const work = async () => {
-        for (; !isOver; await delay(1)) {
+        for (; !isStopped; await delay(1)) {
           const job = jobs.shift();
           await handle(job);
-          if (isCareless && fault === 'gives one out twice') await handle(job);
+          if (isFaulty && fault === 'delivers a job twice') await handle(job);
         }
       };
       const working = work();
       return async () => {
-        isOver = true;
+        isStopped = true;
         await working;
       };
     },

@@ -8,23 +8,23 @@ it(
   { timeout: 120_000 },
   async () => {
     const command = ['bench/main.js', '--tiny', '--peers', 'conclave,writes'];
-    const said = await run(process.execPath, command, { cwd: root, timeoutMs: 110_000 });
+    const output = await run(process.execPath, command, { cwd: root, timeoutMs: 110_000 });
 
-    const [rates = [], costs = []] = tables(said);
+    const [rates = [], costs = []] = tables(output);
     expect(rates).toHaveLength(9);
     for (const [, rate] of rates) expect(rate).toMatch(/^[1-9][\d,.]* ± 0 %$/);
     expect(costs[0]?.[1], 'an uncontended lock').toMatch(/, 2 writes, [\d.]+ requests$/);
-    expect(said, 'the table of extremes').toMatch(/^\| Scenario \| Result \|\n.+\n\| .+ \| \d/m);
+    expect(output, 'the table of stress tests').toMatch(/^\| Scenario \| Result \|\n.+\n\| .+ \| \d/m);
   },
 );
 
 it('the production benchmark measures locks on three members with TLS and a role', async (context) => {
   if (!isBuilt('3.6')) context.skip('needs Go');
   const command = ['bench/main.js', 'production', '--tiny', '--peers', 'conclave'];
-  const said = await run(process.execPath, command, { cwd: root, timeoutMs: 110_000 });
+  const output = await run(process.execPath, command, { cwd: root, timeoutMs: 110_000 });
 
-  const [, , latencies = []] = tables(said);
+  const [, , latencies = []] = tables(output);
   expect(latencies).toHaveLength(4);
   for (const [, latency] of latencies) expect(latency).toMatch(/^[\d,.]+ \/ [\d,.]+ ms$/);
-  expect(said).toMatch(/ ms under a role, .* ms as root/);
+  expect(output).toMatch(/ ms under a role, .* ms as root/);
 });

@@ -3,12 +3,12 @@ import { root, run } from '../project/program.js';
 import { tables } from './table.js';
 
 it('the benchmark runs every queue scenario with all available peers', { timeout: 300_000 }, async () => {
-  const said = await run(process.execPath, ['bench/main.js', 'queue', '--tiny'], {
+  const output = await run(process.execPath, ['bench/main.js', 'queue', '--tiny'], {
     cwd: root,
     timeoutMs: 290_000,
   });
 
-  const [rates = [], costs = [], latencies = []] = tables(said);
+  const [rates = [], costs = [], latencies = []] = tables(output);
   expect(rates).toHaveLength(9);
   for (const [, rate] of rates) expect(rate).toMatch(/^[1-9][\d,.]* ± 0 %$/);
   expect(costs).toHaveLength(9);
@@ -16,11 +16,11 @@ it('the benchmark runs every queue scenario with all available peers', { timeout
   expect(latencies).toHaveLength(3);
   // On a busy machine, a tiny run can be shorter than one operation.
   for (const [, latency] of latencies) expect(latency).toMatch(/^([\d,.]+ \/ [\d,.]+ ms|no samples)/);
-  expect(said).toMatch(/^\| Memory of .+ \| [\d.]+ MB and [\d.]+ MB of heap/m);
+  expect(output).toMatch(/^\| Memory of .+ \| [\d.]+ MB and [\d.]+ MB of heap/m);
 
-  const [heading = ''] = /^\| Operations per second .*$/m.exec(said) ?? [];
+  const [heading = ''] = /^\| Operations per second .*$/m.exec(output) ?? [];
   const variants = ['Conclave, prefetch', 'Conclave, batch handler', 'Conclave 0.1 build 2'];
   for (const peer of [...variants, 'BullMQ', 'pg-boss', 'graphile-worker'])
     expect(heading).toContain(`| ${peer} |`);
-  expect(said, 'a fault of the released version').not.toMatch(/^\| Conclave 0\.1 build 2 \|/m);
+  expect(output, 'a fault of the released version').not.toMatch(/^\| Conclave 0\.1 build 2 \|/m);
 });

@@ -10,10 +10,10 @@ export function open(address, name) {
   const connection = new Redis(address, { maxRetriesPerRequest: null });
   const queue = new Queue(name, { connection });
   return {
-    put: (job) => queue.add('job', { job }),
-    putAll: (jobs) => queue.addBulk(jobs.map((job) => ({ name: 'job', data: { job } }))),
-    work(handle, { atATime }) {
-      const options = { connection, concurrency: atATime, removeOnComplete: { count: 1_000 } };
+    enqueue: (job) => queue.add('job', { job }),
+    enqueueAll: (jobs) => queue.addBulk(jobs.map((job) => ({ name: 'job', data: { job } }))),
+    work(handle, { concurrency }) {
+      const options = { connection, concurrency, removeOnComplete: { count: 1_000 } };
       const worker = new Worker(name, ({ data }) => handle(data.job), options);
       worker.on('error', console.error);
       return () => worker.close();

@@ -3,21 +3,21 @@
 /** @param {typeof import('conclave').connect} connect */
 export async function openWith(connect, address, name) {
   // With a long TTL, a briefly stalled process keeps its jobs, as it does with the other libraries.
-  const patience = { dialTimeoutMs: 20_000, sessionTtlMs: 60_000 };
-  const conclave = await connect({ endpoints: [address], ...patience });
+  const timeouts = { dialTimeoutMs: 20_000, sessionTtlMs: 60_000 };
+  const conclave = await connect({ endpoints: [address], ...timeouts });
   const queue = conclave.queue(name);
   const mutex = conclave.mutex(name);
   return {
-    put: (job) => queue.enqueue(job),
-    putAll: (jobs) => queue.enqueueAll(jobs.map((value) => ({ value }))),
-    work(handle, { atATime, prefetch, isBatched }) {
+    enqueue: (job) => queue.enqueue(job),
+    enqueueAll: (jobs) => queue.enqueueAll(jobs.map((value) => ({ value }))),
+    work(handle, { concurrency, prefetch, isBatched }) {
       const stop = new AbortController();
       const options = { signal: stop.signal, onError: console.error };
       const one = ({ value }) => handle(value);
       const all = async (deliveries) => void (await Promise.all(deliveries.map(one)));
       const working = isBatched
-        ? queue.workBatches(all, { ...options, maxBatchSize: atATime, maxWaitMs: 0, concurrency: 1 })
-        : queue.work(one, { ...options, concurrency: atATime, ...(prefetch && { prefetch }) });
+        ? queue.workBatches(all, { ...options, maxBatchSize: concurrency, maxWaitMs: 0, concurrency: 1 })
+        : queue.work(one, { ...options, concurrency, ...(prefetch && { prefetch }) });
       return async () => {
         stop.abort();
         await working;

@@ -16,10 +16,10 @@ export async function open(address, schema) {
   const utils = await makeWorkerUtils({ pgPool, logger, schema });
   await utils.migrate();
   return {
-    put: (job) => utils.addJob('job', { job }),
-    putAll: (jobs) => utils.addJobs(jobs.map((job) => ({ identifier: 'job', payload: { job } }))),
-    async work(handle, { atATime, isBatched }) {
-      const worker = { schema, concurrentJobs: atATime, ...(isBatched && batching) };
+    enqueue: (job) => utils.addJob('job', { job }),
+    enqueueAll: (jobs) => utils.addJobs(jobs.map((job) => ({ identifier: 'job', payload: { job } }))),
+    async work(handle, { concurrency, isBatched }) {
+      const worker = { schema, concurrentJobs: concurrency, ...(isBatched && batching) };
       const events = new EventEmitter();
       const created = once(events, 'pool:create');
       const runner = await run({

@@ -16,19 +16,19 @@ export async function open(address, schema, { isNotified = false }) {
   const boss = await start(address, { schema });
   await boss.createQueue('jobs', { notify: isNotified });
   return {
-    put: (job) => boss.send('jobs', { job }),
-    putAll: (jobs) =>
+    enqueue: (job) => boss.send('jobs', { job }),
+    enqueueAll: (jobs) =>
       boss.insert(
         'jobs',
         jobs.map((job) => ({ data: { job } })),
       ),
-    async work(handle, { atATime, isBatched }) {
+    async work(handle, { concurrency, isBatched }) {
       await boss.supervise('jobs');
       // A new instance reads the current statistics.
       const worker = await start(address, { schema, useListenNotify: isNotified });
       const options = isBatched
-        ? { batchSize: atATime, burstWhenBatchFull: true }
-        : { localConcurrency: atATime, burstWhenReadyExceeds: 1 };
+        ? { batchSize: concurrency, burstWhenBatchFull: true }
+        : { localConcurrency: concurrency, burstWhenReadyExceeds: 1 };
       const polling = { pollingIntervalSeconds: 0.5, notifyPollingIntervalSeconds: 0.5 };
       await worker.work('jobs', { ...polling, ...options }, (jobs) =>
         Promise.all(jobs.map(({ data }) => handle(data.job))),

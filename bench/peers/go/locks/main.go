@@ -27,13 +27,13 @@ import (
 )
 
 type task struct {
-	Use      string // lock or election
-	Name     string // the contended resource; if empty, each operation uses a new, uncontended name
-	Sessions int
-	Tasks    int // per session
-	Times    int // operations per task, unless ForMs elapses first; 0 means no limit
-	ForMs    int
-	IsTimed  bool
+	Use        string // lock or election
+	Name       string // the contended resource; if empty, each operation uses a new, uncontended name
+	Sessions   int
+	Tasks      int // per session
+	Times      int // operations per task, unless DurationMs elapses first; 0 means no limit
+	DurationMs int
+	IsTimed    bool
 }
 
 type login struct {
@@ -43,7 +43,7 @@ type login struct {
 type result struct {
 	Count     int64     `json:"count"`
 	Updates   int64     `json:"updates"` // counter increments
-	TookMs    float64   `json:"tookMs"`
+	ElapsedMs float64   `json:"elapsedMs"`
 	CpuMs     float64   `json:"cpuMs"`
 	Latencies []float64 `json:"latencies"`
 }
@@ -72,9 +72,9 @@ func main() {
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		var t task
 		check(json.Unmarshal(lines.Bytes(), &t))
-		answer, err := json.Marshal(p.measure(t))
+		response, err := json.Marshal(p.measure(t))
 		check(err)
-		fmt.Println(string(answer))
+		fmt.Println(string(response))
 	}
 	for _, s := range p.sessions {
 		check(s.Close())
@@ -108,7 +108,7 @@ func (p *peer) measure(t task) result {
 	var recording sync.Mutex
 	latencies := []float64{}
 	cpuBefore, startedAt := cpuMs(), time.Now()
-	end := startedAt.Add(time.Duration(t.ForMs) * time.Millisecond)
+	end := startedAt.Add(time.Duration(t.DurationMs) * time.Millisecond)
 	for _, s := range p.sessions[:t.Sessions] {
 		for range t.Tasks {
 			all.Go(func() {
@@ -129,7 +129,7 @@ func (p *peer) measure(t task) result {
 	return result{
 		Count:     count.Load(),
 		Updates:   p.updates.Load(),
-		TookMs:    millisecondsSince(startedAt),
+		ElapsedMs: millisecondsSince(startedAt),
 		Latencies: latencies,
 		CpuMs:     cpuMs() - cpuBefore,
 	}
