@@ -52,7 +52,9 @@ export const rows: readonly Row[] = [
     name: 'election',
     create: (client) => client.election('x'),
     use: async (election, { id, work, signal }) => {
-      await using leadership = await election.campaign('starting', { signal, priority: id === 2 ? 1 : 0 });
+      // etcd reorders concurrent requests, so a single such candidate could arrive first and make no other yield.
+      const priority = id % 4 === 2 ? 1 : 0;
+      await using leadership = await election.campaign('starting', { signal, priority });
       await work(leadership);
       await leadership.proclaim('ready');
     },
