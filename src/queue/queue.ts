@@ -27,9 +27,9 @@ import { type QueueEvent, queueEvents } from './read/events.js';
 import { type FlowOptions, prepareFlow } from './enqueue/flow.js';
 import { getJob, type JobEnd, type JobInfo } from './read/job-info.js';
 import { type JobPage, type JobsByState, type JobsOptions, listJobs } from './read/jobs.js';
-import { forceRelease } from './manage/force-release.js';
+import { forceReleaseJob } from './manage/force-release.js';
 import { GroupPromotion } from './maintenance/promote-grouped.js';
-import { inspect, type QueueState } from './read/inspect.js';
+import { inspectQueue, type QueueState } from './read/inspect.js';
 import { type JobId, toJobId } from './model/job-id.js';
 import { QueueLayout } from './model/keys.js';
 import { NextJob } from './enqueue/next-job.js';
@@ -55,7 +55,7 @@ import {
 import { Search } from './model/search.js';
 import type { QueueContext } from './model/context.js';
 import { waitFor } from './read/wait-for.js';
-import { Maintenance } from './maintenance/maintenance.js';
+import { QueueMaintenance } from './maintenance/maintenance.js';
 import { reportReceiving } from './worker/tracing.js';
 import { type Receive, work, type WorkOptions } from './worker/work.js';
 
@@ -109,7 +109,7 @@ export class Queue<T = unknown> {
   readonly #permits: Permits;
   readonly #schedules: Schedules;
   readonly #groups: GroupPromotion;
-  readonly #maintenance: Maintenance;
+  readonly #maintenance: QueueMaintenance;
 
   /** @internal For the outbox, which enqueues jobs in its own transactions. */
   static contextOf<T>(queue: Queue<T>): QueueContext & { readonly maxSize: number } {
@@ -133,7 +133,7 @@ export class Queue<T = unknown> {
     this.#producer = new Producer(this.#context, this.#options, { onGroup, onNextRun });
     this.deadLetters = new DeadLetters(this.#context, onGroup);
     this.#schedules = new Schedules(this.#context, this.#options);
-    this.#maintenance = new Maintenance(this.#context, {
+    this.#maintenance = new QueueMaintenance(this.#context, {
       maxCrashes: this.#options.maxCrashes,
       groups: this.#groups,
     });
@@ -250,7 +250,7 @@ export class Queue<T = unknown> {
   nextJob(value: InputOf<T>, options: EnqueueOptions<JobId> = {}): NextJob {
     return new NextJob(async () => {
       const job = await prepareJob(this.#context, this.#options, value, options);
-      return { context: this.#context, job, onPut: () => this.#groups.promote(job.body.group) };
+      return { context: this.#context, job, onEnqueued: () => this.#groups.promote(job.body.group) };
     });
   }
 
@@ -435,7 +435,7 @@ export class Queue<T = unknown> {
     options: ScheduleOptions & AbortOptions = {},
   ): Promise<Schedule> {
     const schedule = await this.#schedules.put(name, when, value, options);
-    this.#maintenance.use(); // until the connection closes
+    this.#maintenance.use(); // until the client closes
     return schedule;
   }
 
@@ -463,7 +463,7 @@ export class Queue<T = unknown> {
     options?: AbortOptions,
   ): Promise<readonly Schedule[]> {
     const put = await this.#schedules.putSet(set, schedules, signalOf(options, this.#title('scheduleAll')));
-    if (put.length > 0) this.#maintenance.use(); // until the connection closes
+    if (put.length > 0) this.#maintenance.use(); // until the client closes
     return put;
   }
 
@@ -543,7 +543,7 @@ export class Queue<T = unknown> {
   /** The signature without options, for use as a callback. @hidden */
   inspect(): Promise<QueueState>;
   async inspect(options?: AbortOptions): Promise<QueueState> {
-    return abortableRead(options, this.#title('inspect'), () => inspect(this.#context));
+    return abortableRead(options, this.#title('inspect'), () => inspectQueue(this.#context));
   }
 
   /**
@@ -641,7 +641,11 @@ export class Queue<T = unknown> {
    * @throws the same errors as `enqueue`
    */
   async forceRelease(id: JobId, options: AbortOptions & { readonly reason?: string } = {}): Promise<boolean> {
-    const isReleased = await forceRelease(this.#context, toJobId(id, this.#title('forceRelease')), options);
+    const isReleased = await forceReleaseJob(
+      this.#context,
+      toJobId(id, this.#title('forceRelease')),
+      options,
+    );
     if (isReleased) this.#maintenance.catchUp?.reset();
     return isReleased;
   }

@@ -11,7 +11,7 @@ const dialTimeoutMs = 5_000;
 const graceMs = 5_000;
 const outageMs = 25_000;
 /** The leased keys that are meant to outlive a call. */
-const lasting = /\/(session|did|keepers|result|excused)\//;
+const lasting = /\/(session|did|keepers|result|interrupted)\//;
 
 const partitions: Record<Outage['network'], PartitionOptions> = {
   'refuses connections': { refuses: true },

@@ -2,15 +2,15 @@ import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
 import { type State, waitingStates } from '../../src/queue/model/state.js';
-import { type Rule, transitions } from '../../src/queue/model/table.js';
+import { type TransitionRule, transitions } from '../../src/queue/model/table.js';
 
 const page = fileURLToPath(new URL('../../docs/guide/queues/job-states.md', import.meta.url));
-const rules: readonly (readonly [string, Rule])[] = Object.entries(transitions);
+const rules: readonly (readonly [string, TransitionRule])[] = Object.entries(transitions);
 const isWaiting = (state: State): boolean => (waitingStates as readonly State[]).includes(state);
 const merged = (state: State): string => (isWaiting(state) ? 'waiting' : state);
 
 /** Draws one edge per pair of states, labeled with all of its causes. */
-function diagram(edgeOf: (rule: Rule, from: State, to: State) => string | undefined): string {
+function diagram(edgeOf: (rule: TransitionRule, from: State, to: State) => string | undefined): string {
   const edges = new Map<string, Set<string>>();
   for (const [cause, rule] of rules) {
     const targets = rule.to === 'same' ? [] : rule.to;

@@ -8,7 +8,7 @@ const ignore = () => {};
 const forever = () => new Promise(ignore);
 
 describe('a loss does not count as a crash', () => {
-  it.each([1, 3])('in outages, with maxCrashes %i #excuse-outage', async (maxCrashes) => {
+  it.each([1, 3])('in outages, with maxCrashes %i #exempt-outage', async (maxCrashes) => {
     await using world = await World.open({ trace: false });
     const clients = [await world.client(), await world.client(), await world.client()] as const;
     await clients[0].queue('q').enqueueAll(jobsOf(named(9)));
@@ -32,7 +32,7 @@ describe('a loss does not count as a crash', () => {
     }
   });
 
-  it('in an outage during which a keep-alive thread covers for a blocked event loop #excuse-thread', async () => {
+  it('in an outage during which a keep-alive thread covers for a blocked event loop #exempt-thread', async () => {
     await using world = await World.open({ trace: false });
     const client = await world.client({ keepAlive: 'thread' });
     const queue = client.queue('q', { maxCrashes: 1 });
@@ -50,7 +50,7 @@ describe('a loss does not count as a crash', () => {
     expect(seen).toEqual(['a', 'a']);
   });
 
-  it('if the worker returns from a partition after its job was recovered #excuse-late', async () => {
+  it('if the worker returns from a partition after its job was recovered #exempt-late', async () => {
     await using world = await World.open({ trace: false });
     const [maintainer, worker] = [await world.client(), await world.client()];
     const queue = maintainer.queue('q');
@@ -68,7 +68,7 @@ describe('a loss does not count as a crash', () => {
     expect(await queue.get('a')).toMatchObject({ state: 'ready', crashes: 4 });
   });
 
-  it('in a shutdown that the handler outlasts, which keeps the claim for the TTL #excuse-shutdown', async () => {
+  it('in a shutdown that the handler outlasts, which keeps the claim for the TTL #exempt-shutdown', async () => {
     await using world = await World.open({ trace: false });
     const queue = (await world.client()).queue('q');
     await queue.enqueue(null, { id: 'a' });
@@ -104,7 +104,7 @@ describe('a loss does not count as a crash', () => {
 
 describe('a job is dead-lettered', () => {
   it.each([{}, { keepAlive: 'thread', maxStallMs: 20_000 }] as const)(
-    'if it blocks the event loop every time, with %j #excuse-stall',
+    'if it blocks the event loop every time, with %j #exempt-stall',
     async (options) => {
       await using world = await World.open({ trace: false });
       const worker = await world.client(options);
@@ -128,7 +128,7 @@ describe('a job is dead-lettered', () => {
     },
   );
 
-  it('if it makes its process shut down every time #excuse-limit', async () => {
+  it('if it makes its process shut down every time #exempt-limit', async () => {
     await using world = await World.open({ trace: false });
     const queue = (await world.client()).queue('q');
     await queue.enqueue(null, { id: 'a' });
@@ -200,7 +200,7 @@ describe('behind a backlog', () => {
   });
 });
 
-it('a client whose handlers stop in time writes no excuse', async () => {
+it('a client whose handlers stop in time writes no interruption marker', async () => {
   await using world = await World.open();
   const client = await world.client();
   await client.queue('q').enqueueAll(jobsOf(named(3)));
@@ -209,5 +209,5 @@ it('a client whose handlers stop in time writes no excuse', async () => {
 
   await world.run(client.close());
 
-  expect((await world.store.get(prefix('conclave/queue/q/excused/'))).count).toBe(0);
+  expect((await world.store.get(prefix('conclave/queue/q/interrupted/'))).count).toBe(0);
 });

@@ -1,15 +1,15 @@
 import { ConflictError } from '../../base/errors.js';
 import type { InputOf } from '../../base/schema.js';
 import { areDuplicates } from '../../queue/enqueue/duplicates.js';
-import type { JobToPut } from '../../queue/enqueue/next-job.js';
+import type { PreparedNextJob } from '../../queue/enqueue/next-job.js';
 import { bytesPerTransaction, jobsPerTransaction, splitForTransactions } from '../../queue/model/batch.js';
-import type { Entry } from './checkpoint.js';
+import type { CheckpointEntry } from './checkpoint.js';
 import { digestOf } from './digest.js';
 import type { CheckedOutboxOptions, OutboxId, OutboxRow } from './options.js';
 
 /** A row that is ready to be enqueued. */
-export interface RowJob<Id extends OutboxId> extends JobToPut {
-  readonly entry: Entry<Id>;
+export interface RowJob<Id extends OutboxId> extends PreparedNextJob {
+  readonly entry: CheckpointEntry<Id>;
 }
 
 /**

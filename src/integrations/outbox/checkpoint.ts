@@ -5,7 +5,7 @@ import type { KeyValue } from '../../store/model/results.js';
 import type { OutboxId } from './options.js';
 
 /** A row that has been enqueued. */
-export interface Entry<Id extends OutboxId> {
+export interface CheckpointEntry<Id extends OutboxId> {
   readonly id: Id;
   /** Undefined if a version of Conclave that stores only ids wrote the checkpoint. */
   readonly digest: string | undefined;
@@ -13,7 +13,7 @@ export interface Entry<Id extends OutboxId> {
 
 /** The rows that have been enqueued but may still be in the table. */
 export interface Checkpoint<Id extends OutboxId> {
-  readonly entries: readonly Entry<Id>[];
+  readonly entries: readonly CheckpointEntry<Id>[];
   /** The revision of the checkpoint key, which is never deleted. It is 0 until the first row is enqueued. */
   readonly modRevision: bigint;
 }
@@ -27,7 +27,7 @@ interface Stored {
 
 const version = 1;
 
-export function encodeCheckpoint(entries: readonly Entry<OutboxId>[]): string {
+export function encodeCheckpoint(entries: readonly CheckpointEntry<OutboxId>[]): string {
   const stored: Stored = {
     v: version,
     ids: entries.map(({ id }) => (typeof id === 'bigint' ? { bigint: String(id) } : id)),

@@ -1,5 +1,5 @@
 import { ConflictError } from '../../base/errors.js';
-import type { Entry } from './checkpoint.js';
+import type { CheckpointEntry } from './checkpoint.js';
 import { digestOf } from './digest.js';
 import type { OutboxId, OutboxRow } from './options.js';
 
@@ -37,7 +37,7 @@ export class Ownership {
     this.#title = title;
   }
 
-  add(entries: readonly Entry<OutboxId>[]): void {
+  add(entries: readonly CheckpointEntry<OutboxId>[]): void {
     for (const { digest } of entries) this.#verified.add(digest);
   }
 
@@ -45,8 +45,11 @@ export class Ownership {
    * Splits the entries of the current checkpoint, and forgets all others. An entry without a digest cannot be
    * verified, so it counts as this table's.
    */
-  split<Id extends OutboxId>(entries: readonly Entry<Id>[]): Record<'own' | 'unverified', Entry<Id>[]> {
-    const isOwn = ({ digest }: Entry<Id>): boolean => digest === undefined || this.#verified.has(digest);
+  split<Id extends OutboxId>(
+    entries: readonly CheckpointEntry<Id>[],
+  ): Record<'own' | 'unverified', CheckpointEntry<Id>[]> {
+    const isOwn = ({ digest }: CheckpointEntry<Id>): boolean =>
+      digest === undefined || this.#verified.has(digest);
     const own = entries.filter(isOwn);
     const unverified = entries.filter((entry) => !isOwn(entry));
     this.#verified = new Set(own.map(({ digest }) => digest));
@@ -54,8 +57,11 @@ export class Ownership {
   }
 
   /** Returns the unverified entries to keep, given that the drained table has none of their rows. */
-  keepMissing<Id extends OutboxId>(unverified: readonly Entry<Id>[], now: number): readonly Entry<Id>[] {
-    const sinceOf = ({ digest }: Entry<Id>): number => this.#missingSince.get(digest) ?? now;
+  keepMissing<Id extends OutboxId>(
+    unverified: readonly CheckpointEntry<Id>[],
+    now: number,
+  ): readonly CheckpointEntry<Id>[] {
+    const sinceOf = ({ digest }: CheckpointEntry<Id>): number => this.#missingSince.get(digest) ?? now;
     this.#missingSince = new Map(unverified.map((entry) => [entry.digest, sinceOf(entry)]));
     return unverified.filter((entry) => now - sinceOf(entry) < keepUnverifiedMs);
   }
@@ -67,7 +73,7 @@ export class Ownership {
    * @returns whether any entry was accepted
    * @throws RowMismatchError, in which case none was accepted
    */
-  verify(unverified: readonly Entry<OutboxId>[], rows: readonly OutboxRow[]): boolean {
+  verify(unverified: readonly CheckpointEntry<OutboxId>[], rows: readonly OutboxRow[]): boolean {
     const rowsById = new Map(rows.map((row) => [String(row.id), row]));
     const found = unverified.filter(({ id }) => rowsById.has(String(id)));
     const differing = found.filter(({ id, digest }) => {

@@ -7,17 +7,17 @@ import type { Hold } from '../../core/hold/hold.js';
 import { withoutDuplicates } from '../../queue/enqueue/duplicates.js';
 import { beginSending } from '../../queue/enqueue/tracing.js';
 import type { Move } from '../../queue/model/batch.js';
-import { toQueues } from '../../queue/enqueue/next-job.js';
+import { nextJobsMove } from '../../queue/enqueue/next-job.js';
 import { jobsPerTransaction } from '../../queue/model/batch.js';
 import { Queue } from '../../queue/queue.js';
 import { SizeLimit } from '../../queue/enqueue/size-limit.js';
 import { compare, put } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { Batches, type RowJob } from './batches.js';
-import { type Checkpoint, decodeCheckpoint, encodeCheckpoint, type Entry } from './checkpoint.js';
+import { type Checkpoint, decodeCheckpoint, encodeCheckpoint, type CheckpointEntry } from './checkpoint.js';
 import type { CheckedOutboxOptions, OutboxId, OutboxRow } from './options.js';
 import { Ownership } from './ownership.js';
-import { Table } from './table.js';
+import { TableAdapter } from './table.js';
 
 /** The rows for which the queue has room, and the comparisons that check that it still does. */
 interface Admitted<Id extends OutboxId> extends Move {
@@ -50,7 +50,7 @@ export class Relay<T, Id extends OutboxId> {
   readonly #client: ClientContext;
   readonly #options: CheckedOutboxOptions<T, Id>;
   readonly #key: string;
-  readonly #table: Table<T, Id>;
+  readonly #table: TableAdapter<T, Id>;
   readonly #batches: Batches<T, Id>;
   readonly #ownership: Ownership;
   readonly #sizeLimit: SizeLimit | undefined;
@@ -61,7 +61,7 @@ export class Relay<T, Id extends OutboxId> {
     this.#client = client;
     this.#options = options;
     this.#key = outboxKey(client.namespace, options.name);
-    this.#table = new Table(client.runtime, options);
+    this.#table = new TableAdapter(client.runtime, options);
     this.#batches = new Batches(options);
     this.#ownership = new Ownership(options.title);
     this.#sizeLimit = maxSize === Infinity ? undefined : new SizeLimit(layout, maxSize);
@@ -143,7 +143,7 @@ export class Relay<T, Id extends OutboxId> {
 
   async #commit(
     { jobs, ...room }: Admitted<Id>,
-    kept: readonly Entry<Id>[],
+    kept: readonly CheckpointEntry<Id>[],
     from: Checkpoint<Id>,
     leadership: Hold,
   ): Promise<Checkpoint<Id> | undefined> {
@@ -155,7 +155,7 @@ export class Relay<T, Id extends OutboxId> {
     // The jobs do not inherit this span's trace, because the rows are related only by when they were read.
     const sending = jobs[0] && beginSending(jobs[0].context, prepared);
     try {
-      const puts = await toQueues(jobs.filter(({ job }) => prepared.includes(job)));
+      const puts = await nextJobsMove(jobs.filter(({ job }) => prepared.includes(job)));
       const { succeeded, header } = await this.#client.store.txn(
         {
           if: [unchanged, ...leadership.guard(), ...room.if, ...puts.if],
@@ -175,7 +175,7 @@ export class Relay<T, Id extends OutboxId> {
       throw error;
     } finally {
       sending?.end();
-      for (const { onPut } of jobs) onPut();
+      for (const { onEnqueued } of jobs) onEnqueued();
     }
   }
 }

@@ -9,7 +9,7 @@ const maxIdLength = 512;
 const maxIdsPerRemove = 40;
 
 /** Wraps the user's `read` and `remove` functions with a timeout. */
-export class Table<T, Id extends OutboxId> {
+export class TableAdapter<T, Id extends OutboxId> {
   readonly #runtime: Runtime;
   readonly #options: CheckedOutboxOptions<T, Id>;
 

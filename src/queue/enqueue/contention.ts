@@ -18,7 +18,7 @@ const readsAfterWaste = 8;
  * Chooses the source of revisions from recent conflicts with other producers. A conflict costs one more request,
  * as reading first does, but it also sends the jobs twice and goes through the Raft log.
  */
-export class Contention {
+export class EnqueueContention {
   #witnessesLeft = 0;
   #readsLeft = 0;
   #wastedJobs = 0;

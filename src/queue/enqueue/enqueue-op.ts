@@ -1,10 +1,10 @@
 import { txn } from '../../store/model/operations.js';
 import { combineMoves, type Move, packed, packedLength } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
-import type { Position } from '../model/floors.js';
+import type { LanePosition } from '../model/floors.js';
 import { knownStateReads } from '../model/locate.js';
 import type { PreparedJob } from '../model/prepare-job.js';
-import { type Target, whenDue } from '../model/target.js';
+import { type JobTarget, whenDue } from '../model/target.js';
 import { transition } from '../model/transition.js';
 
 /** The number of plain jobs that fit in one transaction, in either form and with all ten priorities. */
@@ -27,19 +27,23 @@ export function allOrNothing(enqueues: readonly Move[], guards: readonly Move[])
 }
 
 /** Creates a job in a nested transaction, which runs `knownStateReads` instead if the id is taken. */
-export function unlessTaken({ layout }: QueueContext, id: string, enqueue: Move): Move {
+export function ifIdIsFree({ layout }: QueueContext, id: string, enqueue: Move): Move {
   return { if: [], then: [txn({ if: enqueue.if, then: enqueue.then, else: knownStateReads(layout, id) })] };
 }
 
 /** Returns where a new job starts. */
-export function firstTarget({ client }: QueueContext, job: PreparedJob, position: Position): Target {
+export function firstTarget({ client }: QueueContext, job: PreparedJob, position: LanePosition): JobTarget {
   const { after, runAt } = job;
   if (after) return { kind: 'held', after, runAt, index: position.index ?? 0 };
   return whenDue(job, client.runtime.wallNow(), position);
 }
 
 /** Returns the move that creates the job unless its id is taken. */
-export function enqueueMove({ layout }: QueueContext, { id, body, reusesId }: PreparedJob, to: Target): Move {
+export function enqueueMove(
+  { layout }: QueueContext,
+  { id, body, reusesId }: PreparedJob,
+  to: JobTarget,
+): Move {
   const cause = reusesId ? 'reuseId' : 'enqueue';
   return transition(layout, { cause, from: { id, state: 'absent' }, to, body });
 }

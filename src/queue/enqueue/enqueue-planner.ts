@@ -6,14 +6,14 @@ import { combineMoves, type Move, noMove } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { assumedFloors, type Floors } from '../model/floors.js';
 import type { PreparedJob } from '../model/prepare-job.js';
-import type { Target } from '../model/target.js';
+import type { JobTarget } from '../model/target.js';
 import {
   allOrNothing,
   enqueueMove,
   firstTarget,
   isPlain,
   plainJobsPerTransaction,
-  unlessTaken,
+  ifIdIsFree,
 } from './enqueue-op.js';
 
 /** What is known about a transaction before it has a session. */
@@ -23,7 +23,7 @@ export interface Draft {
   /** The floors of their lanes, if those were read. */
   readonly floors: Floors | undefined;
   /** The guard of the size limit. */
-  readonly room: Move;
+  readonly sizeGuard: Move;
   /** The reads that prepare the next attempt if a comparison fails. */
   readonly reads: readonly GetOp[];
   readonly mayUseWitness: boolean;
@@ -34,7 +34,7 @@ export interface Draft {
 export interface EnqueuePlan extends ExactlyOnceParts {
   /** If false, the first operations are the nested transactions of the jobs. */
   readonly isFlat: boolean;
-  readonly targets: readonly Target[];
+  readonly targets: readonly JobTarget[];
 }
 
 /** How long a group that had other jobs is assumed to be busy. */
@@ -53,7 +53,7 @@ export class EnqueuePlanner {
   /** See `ExactlyOnceRequest` for `reached` and `latest`. A witness is read last if a comparison fails. */
   plan(draft: Draft, reached: bigint, latest: Witness | undefined): EnqueuePlan {
     const { client, layout } = this.#context;
-    const { jobs, room, reads } = draft;
+    const { jobs, sizeGuard, reads } = draft;
     const witness = draft.mayUseWitness && latest && latest.revision > reached ? latest : undefined;
     const bodies = jobs.map(({ body }) => body);
     const floors = draft.floors ?? assumedFloors(layout, bodies, witness?.revision ?? reached);
@@ -64,9 +64,9 @@ export class EnqueuePlanner {
       const to = targets[i];
       if (!to) return noMove;
       const enqueue = enqueueMove(this.#context, job, to);
-      return isFlat ? enqueue : unlessTaken(this.#context, job.id, enqueue);
+      return isFlat ? enqueue : ifIdIsFree(this.#context, job.id, enqueue);
     });
-    const guards = [floors, room, proofBy(witness)];
+    const guards = [floors, sizeGuard, proofBy(witness)];
     const move = isFlat ? allOrNothing(enqueues, guards) : combineMoves([...enqueues, ...guards]);
     return {
       if: move.if,
@@ -80,7 +80,7 @@ export class EnqueuePlanner {
   }
 
   /** Lets the first job of each group that may be idle take a slot immediately. */
-  #targets(jobs: readonly PreparedJob[], floors: Floors): readonly Target[] {
+  #targets(jobs: readonly PreparedJob[], floors: Floors): readonly JobTarget[] {
     const now = this.#context.client.runtime.now();
     for (const [group, until] of this.#busyUntil) {
       if (until > now) break;
@@ -99,7 +99,7 @@ export class EnqueuePlanner {
   /** Returns the group of a job that got no slot. @param response undefined if it was lost */
   groupsToPromote(
     { body: { group } }: PreparedJob,
-    to: Target | undefined,
+    to: JobTarget | undefined,
     response: OpResult | undefined,
   ): readonly string[] {
     if (group === undefined || to?.kind !== 'lane') return [];

@@ -1,4 +1,4 @@
-import type { IfFailed, Prerequisite } from '../model/records.js';
+import type { IfFailed, Dependency } from '../model/records.js';
 import { prepareJob, type PreparedJob } from '../model/prepare-job.js';
 import type { CheckedQueueOptions, EnqueueOptions } from '../model/options.js';
 import { type JobId, toJobId } from '../model/job-id.js';
@@ -51,23 +51,23 @@ export async function prepareFlow(
     (jobs as readonly FlowJob<JobId>[]).map((job) => withStringIds(job, what)),
     what,
   );
-  const dependencies = new Set([...byId.values()].flatMap(({ after = [] }) => after));
+  const dependedOn = new Set([...byId.values()].flatMap(({ after = [] }) => after));
   const prepare = async (flowJob: FlowJob): Promise<PreparedJob> => {
     const { value, after = [], ...rest } = flowJob;
     delete rest.dependentsIfFailed;
-    const prerequisites = after.map((id): Prerequisite => {
+    const dependencies = after.map((id): Dependency => {
       const { dependentsIfFailed: ifFailed = 'hold' } = byId.get(id) ?? {};
       return ifFailed === 'hold' ? { id } : { id, ifFailed };
     });
-    const bytes = Buffer.byteLength(JSON.stringify(prerequisites));
+    const bytes = Buffer.byteLength(JSON.stringify(dependencies));
     if (bytes > maxAfterBytes)
       throw new RangeError(
         `${what}: job ${JSON.stringify(rest.id)} has too many dependencies: their ids total ${bytes} bytes (maximum ` +
           `${maxAfterBytes}). Split them among intermediate jobs.`,
       );
     const job = await prepareJob(context, options, value, rest);
-    const body = dependencies.has(job.id) ? { ...job.body, hasDependents: true as const } : job.body;
-    return { ...job, body, ...(after.length > 0 && { bytes: job.bytes + bytes, after: prerequisites }) };
+    const body = dependedOn.has(job.id) ? { ...job.body, hasDependents: true as const } : job.body;
+    return { ...job, body, ...(after.length > 0 && { bytes: job.bytes + bytes, after: dependencies }) };
   };
   return Promise.all(inOrder(byId, what).map(prepare));
 }

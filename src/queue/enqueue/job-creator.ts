@@ -16,7 +16,7 @@ import type { QueueContext } from '../model/context.js';
 import { floorReads, floorsIn, lanesOf } from '../model/floors.js';
 import { type KnownJobState, knownStateIn, knownStateReads } from '../model/locate.js';
 import type { PreparedJob } from '../model/prepare-job.js';
-import { Contention } from './contention.js';
+import { EnqueueContention } from './contention.js';
 import {
   type CreateRequest,
   isWithdrawn,
@@ -49,7 +49,7 @@ export class JobCreator {
   readonly #context: QueueContext;
   readonly #limit: SizeLimit | undefined;
   readonly #planner: EnqueuePlanner;
-  readonly #contention = new Contention();
+  readonly #contention = new EnqueueContention();
 
   constructor(context: QueueContext, maxSize: number) {
     this.maxSize = maxSize;
@@ -103,7 +103,7 @@ export class JobCreator {
         jobs,
         reads,
         floors: seen && floorsIn(lanes, seen.results, seen.revision),
-        room: (size && this.#limit?.guard(size, jobs)) ?? noMove,
+        sizeGuard: (size && this.#limit?.guard(size, jobs)) ?? noMove,
         mayUseWitness: !seen && source === 'witness',
         mayBeFlat: attempt <= flatAttempts,
       };
@@ -196,7 +196,7 @@ export class JobCreator {
   }
 }
 
-/** @param response the response to `unlessTaken` */
+/** @param response the response to `ifIdIsFree` */
 function existingIn(response: OpResult | undefined): KnownJobState | undefined {
   if (response?.kind !== 'txn' || response.succeeded) return undefined;
   return knownStateIn(response.responses as readonly GetResult[]);

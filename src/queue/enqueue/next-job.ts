@@ -15,26 +15,26 @@ import { beginSending, withTrace } from './tracing.js';
  * `Queue.nextJob`.
  */
 export class NextJob {
-  readonly #prepare: () => Promise<JobToPut>;
+  readonly #prepare: () => Promise<PreparedNextJob>;
 
   /** @internal */
-  constructor(prepare: () => Promise<JobToPut>) {
+  constructor(prepare: () => Promise<PreparedNextJob>) {
     this.#prepare = prepare;
   }
 
   /** Validates the value and the options. @internal */
-  prepare(): Promise<JobToPut> {
+  prepare(): Promise<PreparedNextJob> {
     return this.#prepare();
   }
 }
 
 /** A job that is enqueued as part of another transaction. */
-export interface JobToPut {
+export interface PreparedNextJob {
   /** The context of the job's queue. */
   readonly context: QueueContext;
   readonly job: PreparedJob;
   /** Must be called once the job was or may have been enqueued. */
-  readonly onPut: () => void;
+  readonly onEnqueued: () => void;
 }
 
 /** The maximum total size of the values, which leaves room in the request for the largest result. */
@@ -47,7 +47,7 @@ export async function prepareNext(
   next: readonly NextJob[],
   { client, layout }: QueueContext,
   acked: { readonly id: string; readonly result: unknown },
-): Promise<readonly JobToPut[]> {
+): Promise<readonly PreparedNextJob[]> {
   if (!Array.isArray(next) || !next.every((each) => each instanceof NextJob))
     throw new TypeError('next must be the result of queue.nextJob(value), or an array of such results');
   if (next.length > jobsPerTransaction)
@@ -86,8 +86,8 @@ export async function prepareNext(
 
 /** Traces the enqueue of jobs that `commit` includes in its own transaction. Calls `commit` synchronously. */
 export async function enqueueWith(
-  jobs: readonly JobToPut[],
-  commit: (traced: readonly JobToPut[]) => Promise<void>,
+  jobs: readonly PreparedNextJob[],
+  commit: (traced: readonly PreparedNextJob[]) => Promise<void>,
 ): Promise<void> {
   const sendings = jobs.map(({ context, job }) => beginSending(context, [job]));
   try {
@@ -97,25 +97,25 @@ export async function enqueueWith(
     throw error;
   } finally {
     for (const sending of sendings) sending?.end();
-    for (const { onPut } of jobs) onPut();
+    for (const { onEnqueued } of jobs) onEnqueued();
   }
 }
 
 /** Builds the move that enqueues the jobs. Costs one read. */
-export async function toQueues(jobs: readonly JobToPut[]): Promise<Move> {
+export async function nextJobsMove(jobs: readonly PreparedNextJob[]): Promise<Move> {
   const [first] = jobs;
   if (!first) return noMove;
   return enqueueAll(jobs, await readFloors(first.context.client.store, lanesOfAll(jobs)));
 }
 
-/** Measures the largest move that `toQueues` can build, which is the move that creates every floor. */
-function requestBytes(jobs: readonly JobToPut[]): number {
+/** Measures the largest move that `nextJobsMove` can build, which is the move that creates every floor. */
+function requestBytes(jobs: readonly PreparedNextJob[]): number {
   const move = enqueueAll(jobs, floorsIn(lanesOfAll(jobs), [], 1n));
   const traceBytes = Activity.hasSubscribers('enqueue') ? maxTraceBytes : 0;
   return Footprint.of(txn(move)).bytes + jobs.length * (encodingBytes + traceBytes);
 }
 
-function enqueueAll(jobs: readonly JobToPut[], floors: Floors): Move {
+function enqueueAll(jobs: readonly PreparedNextJob[], floors: Floors): Move {
   // 40 jobs can need 80 new floors. With these at the top level, the request would exceed 128 operations.
   const newFloors = chunks(floors.then, jobsPerTransaction).map((then) => txn({ then }));
   const enqueues = jobs.map(({ context, job }, i) =>
@@ -124,6 +124,6 @@ function enqueueAll(jobs: readonly JobToPut[], floors: Floors): Move {
   return { if: floors.if, then: [...newFloors, ...enqueues] };
 }
 
-function lanesOfAll(jobs: readonly JobToPut[]): readonly Lane[] {
+function lanesOfAll(jobs: readonly PreparedNextJob[]): readonly Lane[] {
   return distinctLanes(jobs.flatMap(({ context, job }) => lanesOf(context.layout, [job.body])));
 }

@@ -38,7 +38,7 @@ interface SendOptions extends CallLimits {
 type JobInput = readonly [value: unknown, options: EnqueueOptions<JobId>];
 
 /** For each job key, the progress of the calls that replace the job. */
-const replacementsOf = weakMemo<ClientContext, Map<string, Progress>>(() => new Map());
+const replacementsOf = weakMemo<ClientContext, Map<string, Submission>>(() => new Map());
 
 /** Validates, traces and enqueues the jobs of `Queue.enqueue` and its variants. */
 export class Producer {
@@ -65,34 +65,34 @@ export class Producer {
     const prepared = this.#options.schema
       ? Promise.all(jobs.map(([value, options]) => prepareJob(context, this.#options, value, options)))
       : jobs.map(([value, options]) => prepareWithoutSchema(context, this.#options, value, options));
-    const turn = this.#takeTurn(
+    const ordered = this.#orderReplacements(
       jobs.map(([, options]) => options),
       prepared,
     );
-    return turn || prepared instanceof Promise
-      ? this.#sendInTurn(prepared, turn, call)
+    return ordered || prepared instanceof Promise
+      ? this.#sendInOrder(prepared, ordered, call)
       : this.send(prepared, call);
   }
 
   /** Replacements reach the enqueuer in call order, even if an asynchronous schema validates them out of order. */
-  async #sendInTurn(
+  async #sendInOrder(
     preparing: PreparedJob[] | Promise<PreparedJob[]>,
-    turn: Turn | undefined,
+    ordered: OrderedCall | undefined,
     call: SendOptions,
   ): Promise<readonly Enqueued[]> {
     let timeout: EnqueueTimeout | undefined;
     try {
       const prepared = preparing instanceof Promise ? await preparing : preparing;
-      if (turn?.earlier) {
-        await turn.earlier.validated; // a slow schema is not an outage
+      if (ordered?.earlier) {
+        await ordered.earlier.validated; // a slow schema is not an outage
         timeout = new EnqueueTimeout(this.#context);
-        await turn.earlier.submitted;
+        await ordered.earlier.submitted;
         if (timeout.error) throw timeout.error;
       }
-      return await this.send(prepared, { ...call, timeout }, turn?.end);
+      return await this.send(prepared, { ...call, timeout }, ordered?.end);
     } finally {
       timeout?.cancel();
-      turn?.end();
+      ordered?.end();
     }
   }
 
@@ -158,7 +158,10 @@ export class Producer {
   }
 
   /** @param options not validated yet @returns undefined if the call replaces no job */
-  #takeTurn(options: readonly (EnqueueOptions<JobId> | null)[], preparing: unknown): Turn | undefined {
+  #orderReplacements(
+    options: readonly (EnqueueOptions<JobId> | null)[],
+    preparing: unknown,
+  ): OrderedCall | undefined {
     if (!options.some((each) => each?.replace)) return undefined;
     const { client, layout } = this.#context;
     const keys = options.flatMap((each) =>
@@ -169,30 +172,30 @@ export class Producer {
     const earlier = pending.length > 0 ? allOf(pending) : undefined;
     let end = (): void => {};
     const submitted = new Promise<void>((resolve) => (end = resolve));
-    const progress = allOf([...pending, { validated: Promise.resolve(preparing), submitted }]);
-    for (const key of keys) latest.set(key, progress);
-    void progress.submitted.then(() => {
-      for (const key of keys) if (latest.get(key) === progress) latest.delete(key);
+    const submission = allOf([...pending, { validated: Promise.resolve(preparing), submitted }]);
+    for (const key of keys) latest.set(key, submission);
+    void submission.submitted.then(() => {
+      for (const key of keys) if (latest.get(key) === submission) latest.delete(key);
     });
     return { earlier, end };
   }
 }
 
-interface Progress {
+interface Submission {
   readonly validated: Promise<unknown>;
   /** Resolves when the calls have reached the enqueuer, or failed. */
   readonly submitted: Promise<unknown>;
 }
 
-function allOf(calls: readonly Progress[]): Progress {
+function allOf(calls: readonly Submission[]): Submission {
   return {
     validated: Promise.allSettled(calls.map(({ validated }) => validated)).then(() => {}), // retains no jobs
     submitted: Promise.all(calls.map(({ submitted }) => submitted)),
   };
 }
 
-interface Turn {
+interface OrderedCall {
   /** Undefined if there is no earlier call, because even a needless `await` would let later calls overtake. */
-  readonly earlier: Progress | undefined;
+  readonly earlier: Submission | undefined;
   readonly end: () => void;
 }

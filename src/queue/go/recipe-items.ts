@@ -56,7 +56,7 @@ export class RecipeItems {
     wait.abortOn(this.#client.closing);
     try {
       if (wait.immediate) return await this.#dequeueFirst(wait);
-      return await this.#dequeueInTurn(wait);
+      return await this.#dequeueInOrder(wait);
     } finally {
       wait.end();
     }
@@ -76,7 +76,7 @@ export class RecipeItems {
   }
 
   /** Runs the calls in this process in call order, so that they do not compete for the same key. */
-  async #dequeueInTurn(wait: Wait): Promise<Uint8Array> {
+  async #dequeueInOrder(wait: Wait): Promise<Uint8Array> {
     const session = await this.#retryWhileWaiting(wait, () => wait.race(this.#client.session()));
     if (this.#client.isForOneSession) wait.abortOn(session.signal);
     const queue = this.#client.queues.of(session, `${this.#prefix} dequeue`);

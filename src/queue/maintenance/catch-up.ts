@@ -7,7 +7,7 @@ import { readTogether } from '../../store/read/read-together.js';
 import { fireSchedules } from './fire-schedules.js';
 import { promoteAllWaiting } from './group-lanes.js';
 import { promoteOverdue } from './promote-delayed.js';
-import { Loop, type MaintenanceContext, type Task } from './reconcile.js';
+import { TaskLoop, type MaintenanceContext, type MaintenanceTask } from './reconcile.js';
 import { rescueOrphans } from './rescue-orphans.js';
 import { resolveOnce } from './resolve-dependencies.js';
 
@@ -23,7 +23,7 @@ const maxRechecked = 100;
  */
 export class MaintenanceCatchUp {
   /** The latest loop of each task, while this process runs maintenance. */
-  readonly loops: Map<Task, Loop> = new Map();
+  readonly loops: Map<MaintenanceTask, TaskLoop> = new Map();
   readonly #context: MaintenanceContext;
   /** The session under which this process last caught up. Without it, maintenance may not have run. */
   #session: Session | undefined;
@@ -126,9 +126,9 @@ export class MaintenanceCatchUp {
     const context = { ...this.#context, dueBy: () => Math.min(reached, runtime.wallNow()) };
     if (scope === 'all')
       await Promise.all([
-        Loop.once(context, rescueOrphans),
-        Loop.once(context, fireSchedules),
-        Loop.once(context, (loop) => promoteOverdue(loop, ticket?.createRevision ?? revision)),
+        TaskLoop.once(context, rescueOrphans),
+        TaskLoop.once(context, fireSchedules),
+        TaskLoop.once(context, (loop) => promoteOverdue(loop, ticket?.createRevision ?? revision)),
       ]);
     const limit = scope === 'unblocked' && this.#hasReportedEmpty ? maxRechecked : Infinity;
     if (held.count > 0 && held.count <= limit) await resolveOnce(context);

@@ -1,14 +1,14 @@
 import { chunks } from '../../base/chunks.js';
 import { finishedAt, finishedWithin } from '../model/history.js';
 import { locate } from '../model/locate.js';
-import { maxProgressReads, type Progress, readProgress } from '../model/prerequisites.js';
+import { maxStatusReads, type DependencyStatus, readStatuses } from '../model/prerequisites.js';
 import type { State } from '../model/state.js';
-import type { Deletion, Dependent } from './dependency-graph.js';
+import type { Deletion, DependentJob } from './dependency-graph.js';
 import { skipBadJob } from './move-jobs.js';
 import type { MaintenanceContext } from './reconcile.js';
 
 /** Why a dependent can never run. */
-export interface Failure {
+export interface DependencyFailure {
   /** The dependency that caused it. */
   readonly cause?: string;
   readonly error: string;
@@ -19,10 +19,10 @@ const maxQuoted = 2_000;
 
 /** Evaluates dependencies during one pass. It reads each job once, however many jobs depend on it. */
 export class DependencyCheck {
-  readonly failed: Map<Dependent, Failure> = new Map();
+  readonly failed: Map<DependentJob, DependencyFailure> = new Map();
   readonly #context: MaintenanceContext;
   readonly #deletions: ReadonlyMap<string, Deletion> | undefined;
-  readonly #progress = new Map<string, Progress>();
+  readonly #statuses = new Map<string, DependencyStatus>();
   readonly #histories = new Map<string, Promise<State | undefined>>();
   readonly #errors = new Map<string, Promise<string>>();
 
@@ -33,12 +33,12 @@ export class DependencyCheck {
   }
 
   /** Updates `failed`, and `satisfied` in each job, for these dependencies. */
-  async run(edges: readonly (readonly [Dependent, readonly string[]])[]): Promise<void> {
+  async run(edges: readonly (readonly [DependentJob, readonly string[]])[]): Promise<void> {
     const context = this.#context;
-    const unread = [...new Set(edges.flatMap(([, ids]) => ids))].filter((id) => !this.#progress.has(id));
-    for (const ids of chunks(unread, maxProgressReads))
-      for (const [id, progress] of await readProgress(context, ids, context.signal))
-        this.#progress.set(id, progress);
+    const unread = [...new Set(edges.flatMap(([, ids]) => ids))].filter((id) => !this.#statuses.has(id));
+    for (const ids of chunks(unread, maxStatusReads))
+      for (const [id, status] of await readStatuses(context, ids, context.signal))
+        this.#statuses.set(id, status);
     for (const [job, ids] of edges) {
       const skip = skipBadJob(context, `job ${JSON.stringify(job.location.id)}`);
       if (job.isCorrupt)
@@ -57,14 +57,14 @@ export class DependencyCheck {
   }
 
   /** @returns whether the dependency is satisfied, or what happened to it if it never will be */
-  async #evaluate(job: Dependent, id: string): Promise<boolean | string> {
-    const progress = this.#progress.get(id);
-    if (!progress) return false;
-    if (job.nextRun) return !progress.isQueued;
-    if (progress.isUnfinished) return false;
+  async #evaluate(job: DependentJob, id: string): Promise<boolean | string> {
+    const status = this.#statuses.get(id);
+    if (!status) return false;
+    if (job.nextRun) return !status.isQueued;
+    if (status.isUnfinished) return false;
     const { ifFailed = 'hold', failsAfter } = job.after.get(id) ?? {};
     if (ifFailed === 'run') return true;
-    const { outcome } = progress;
+    const { outcome } = status;
     if (outcome instanceof Error) throw outcome;
     if (outcome.state === 'dead') {
       const fails =
@@ -76,7 +76,7 @@ export class DependencyCheck {
     if (outcome.state === 'absent' && job.satisfied.has(id) && !this.#deletions?.has(id)) return true;
     const state =
       outcome.state === 'absent'
-        ? await cached(this.#histories, id, () => this.#pastState(job, id, progress.revision))
+        ? await cached(this.#histories, id, () => this.#pastState(job, id, status.revision))
         : outcome.state;
     // The process that watched the job finish may know better, so only that process fails the dependent.
     if (outcome.state === 'absent' && !this.#deletions) return state === 'completed';
@@ -87,7 +87,7 @@ export class DependencyCheck {
   }
 
   /** Returns how a job finished, according to etcd's history. */
-  async #pastState(job: Dependent, id: string, to: bigint): Promise<State | undefined> {
+  async #pastState(job: DependentJob, id: string, to: bigint): Promise<State | undefined> {
     const context = this.#context;
     const { revision = job.createRevision, wasDead } = this.#deletions?.get(id) ?? {};
     if (wasDead === false) return (await finishedAt(context, id, revision, context.signal))?.state;

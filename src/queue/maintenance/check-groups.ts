@@ -20,7 +20,7 @@ import { delayIn } from '../model/location.js';
 import { type GroupLane, lanesIn, promoteAllWaiting, promoteWaiting } from './group-lanes.js';
 import { ifReadable } from './if-readable.js';
 import { readEach } from './move-jobs.js';
-import type { Loop, MaintenanceContext, Pass } from './reconcile.js';
+import type { TaskLoop, MaintenanceContext, TaskPass } from './reconcile.js';
 import { GroupWatch } from './watch-groups.js';
 
 const everyMs = 60_000;
@@ -37,7 +37,7 @@ const pauseAfterReading = (delayed: number): number => Math.min(10 * everyMs, 10
  * Watches the groups while there are any, and also checks them every minute. That check frees slots that belong
  * to no job, fills free slots in case a watch event was lost, and deletes the floors of empty groups.
  */
-export function checkGroups(loop: Loop): Pass {
+export function checkGroups(loop: TaskLoop): TaskPass {
   const { context } = loop;
   const { client, layout, signal } = context;
   const { runtime, store } = client;

@@ -2,17 +2,17 @@ import type { KeyValue } from '../../store/model/results.js';
 import type { QueueLayout } from '../model/keys.js';
 import { idIn } from '../model/lane.js';
 import { type NextRun, nextRunIn, waitingAt, type WaitingLocation } from '../model/location.js';
-import type { HeldRecord, Prerequisite } from '../model/records.js';
+import type { HeldRecord, Dependency } from '../model/records.js';
 import { ifReadable } from './if-readable.js';
-import type { Change } from './reconcile.js';
+import type { KeyChange } from './reconcile.js';
 
 /** A held job, or a pending next run, which depends on the current job with its id. */
-export interface Dependent {
+export interface DependentJob {
   readonly location: WaitingLocation;
   readonly createRevision: bigint;
   readonly nextRun: NextRun | undefined;
   /** The dependencies, by id. Empty if `isCorrupt`. */
-  readonly after: ReadonlyMap<string, Prerequisite>;
+  readonly after: ReadonlyMap<string, Dependency>;
   /** Another application overwrote the record, so the dependencies are unknown. */
   readonly isCorrupt: boolean;
   /** The dependencies that no longer block the job. */
@@ -30,7 +30,7 @@ export interface Deletion {
 /** The work for one pass. */
 export interface Pending {
   /** The dependents to evaluate, each with the ids of its dependencies that may have changed. */
-  readonly edges: Map<Dependent, Set<string>>;
+  readonly edges: Map<DependentJob, Set<string>>;
   readonly deletions: Map<string, Deletion>;
 }
 
@@ -39,8 +39,8 @@ export class DependencyGraph {
   /** The ids of jobs that are no longer held, but may still have notes. */
   readonly leftovers: Set<string> = new Set();
   readonly #layout: QueueLayout;
-  readonly #jobs = new Map<string, Dependent>();
-  readonly #dependentsOf = new Map<string, Set<Dependent>>();
+  readonly #jobs = new Map<string, DependentJob>();
+  readonly #dependentsOf = new Map<string, Set<DependentJob>>();
   #pending: Pending = { edges: new Map(), deletions: new Map() };
 
   constructor(layout: QueueLayout) {
@@ -68,7 +68,7 @@ export class DependencyGraph {
   }
 
   /** Applies a change of a key in `held`. */
-  apply({ key, kv }: Change): void {
+  apply({ key, kv }: KeyChange): void {
     const id = idIn(key);
     const before = this.#jobs.get(id);
     if (before) this.#remove(before);
@@ -108,7 +108,7 @@ export class DependencyGraph {
   }
 
   /** Makes the next pass check some dependencies of a job, unless the job is gone. @param ids default: all */
-  check(job: Dependent, ids: Iterable<string> = job.after.keys()): void {
+  check(job: DependentJob, ids: Iterable<string> = job.after.keys()): void {
     if (this.#jobs.get(job.location.id) !== job) return;
     const edges = this.#pending.edges.get(job) ?? new Set();
     for (const id of ids) edges.add(id);
@@ -136,7 +136,7 @@ export class DependencyGraph {
     for (const job of this.#dependentsOf.get(id) ?? []) this.check(job, [id]);
   }
 
-  #remove(job: Dependent): void {
+  #remove(job: DependentJob): void {
     this.#jobs.delete(job.location.id);
     this.#pending.edges.delete(job);
     for (const id of job.after.keys()) {
@@ -147,14 +147,14 @@ export class DependencyGraph {
   }
 }
 
-function decode(layout: QueueLayout, key: string, kv: KeyValue): Dependent | undefined {
+function decode(layout: QueueLayout, key: string, kv: KeyValue): DependentJob | undefined {
   const location = ifReadable(() => waitingAt(layout, key, kv));
   if (!location || !ifReadable(() => layout.job(location.id))) return undefined;
   const nextRun = nextRunIn(kv);
   const list = nextRun ? [{ id: location.id }] : (location.record as HeldRecord).after;
   const after = ifReadable(() => {
     for (const { id } of list) layout.job(id); // Throws if the list or an id is invalid.
-    return new Map(list.map((prerequisite) => [prerequisite.id, prerequisite]));
+    return new Map(list.map((dependency) => [dependency.id, dependency]));
   });
   return {
     location,

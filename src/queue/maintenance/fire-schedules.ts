@@ -17,7 +17,7 @@ import {
 } from '../schedule/schedule.js';
 import { ifReadable } from './if-readable.js';
 import { skipBadJob } from './move-jobs.js';
-import { type Loop, type MaintenanceContext, type Pass, reportRetry } from './reconcile.js';
+import { type TaskLoop, type MaintenanceContext, type TaskPass, reportRetry } from './reconcile.js';
 
 /** The limits on the occurrences that one transaction enqueues. */
 const jobsPerTransaction = 25;
@@ -43,7 +43,7 @@ interface Firing extends StoredSchedule {
  * Enqueues the jobs of schedules that are due by the clock of this process. Each occurrence fires once: the
  * transaction that enqueues its job also advances the schedule, and requires that the schedule is unchanged.
  */
-export async function fireSchedules(loop: Loop): Promise<Pass> {
+export async function fireSchedules(loop: TaskLoop): Promise<TaskPass> {
   const { context } = loop;
   const schedules = new Map<string, StoredSchedule>();
   const changed = new Map<string, KeyValue | undefined>();

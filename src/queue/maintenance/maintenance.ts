@@ -14,11 +14,11 @@ import { MaintenanceCatchUp } from './catch-up.js';
 import { checkGroups } from './check-groups.js';
 import { fireSchedules } from './fire-schedules.js';
 import { promoteDelayed } from './promote-delayed.js';
-import { type MaintenanceContext, reconcile, type Task } from './reconcile.js';
+import { type MaintenanceContext, reconcile, type MaintenanceTask } from './reconcile.js';
 import { rescueOrphans } from './rescue-orphans.js';
 import { resolveDependencies } from './resolve-dependencies.js';
 
-const tasks: readonly Task[] = [
+const tasks: readonly MaintenanceTask[] = [
   rescueOrphans,
   promoteDelayed,
   checkGroups,
@@ -30,7 +30,7 @@ const tasks: readonly Task[] = [
 const unusedMs = 60_000;
 const maxUnusedMs = 600_000;
 
-/** A connection's participation in the maintenance of one queue. */
+/** A client's participation in the maintenance of one queue. */
 interface Candidacy {
   /** The number of calls that currently need maintenance. */
   uses: number;
@@ -40,7 +40,7 @@ interface Candidacy {
   readonly catchUp: MaintenanceCatchUp;
 }
 
-/** The candidacies of each connection, by the prefix of the queue. */
+/** The candidacies of each client, by the prefix of the queue. */
 const candidaciesOf = weakMemo<ClientContext, Map<string, Candidacy>>(() => new Map());
 
 /**
@@ -49,7 +49,7 @@ const candidaciesOf = weakMemo<ClientContext, Map<string, Candidacy>>(() => new 
  *
  * A process leaves the wait queue once it no longer uses the queue and the queue has no jobs or schedules.
  */
-export class Maintenance {
+export class QueueMaintenance {
   readonly #context: Omit<MaintenanceContext, 'signal'>;
   readonly #acquirer: Acquirer;
 
@@ -61,16 +61,16 @@ export class Maintenance {
     this.#acquirer = new Acquirer(client, { waitQueues: [waitQueue], title: waitQueue.title, views });
   }
 
-  /** Undefined unless this connection takes part in the queue's maintenance, as it does during a `use`. */
+  /** Undefined unless this client takes part in the queue's maintenance, as it does during a `use`. */
   get catchUp(): MaintenanceCatchUp | undefined {
     const { client, layout } = this.#context;
     return candidaciesOf(client).get(layout.prefix)?.catchUp;
   }
 
   /**
-   * Joins the wait queue in the background, once for all `Queue` objects of this queue and connection.
+   * Joins the wait queue in the background, once for all `Queue` objects of this queue and client.
    *
-   * @returns a function that ends this use. Without a call, the process stays until the connection closes.
+   * @returns a function that ends this use. Without a call, the process stays until the client closes.
    */
   use(): () => void {
     const { client, layout } = this.#context;

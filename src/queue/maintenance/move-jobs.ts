@@ -5,7 +5,7 @@ import type { KeyValue } from '../../store/model/results.js';
 import { ReadPacer } from '../../store/read/read-pacer.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { type Move, type Sized, splitForTransactions } from '../model/batch.js';
-import { floorsIn, lanesOf, type Position, readFloors } from '../model/floors.js';
+import { floorsIn, lanesOf, type LanePosition, readFloors } from '../model/floors.js';
 import type { QueueLayout } from '../model/keys.js';
 import { type RunningLocation, type WaitingLocation, withBody } from '../model/location.js';
 import type { Routing } from '../model/records.js';
@@ -17,7 +17,7 @@ import { type MaintenanceContext, reportRetry } from './reconcile.js';
 export interface PlannedMove extends Sized {
   /** Set if the job may enter a lane. Otherwise the position is meaningless. */
   readonly routing?: Routing;
-  readonly build: (position: Position) => Move;
+  readonly build: (position: LanePosition) => Move;
 }
 
 /** The number of bodies per read. Each can be 1.5 MB. */

@@ -2,7 +2,7 @@ import { get } from '../../store/model/operations.js';
 import { backoffMs } from '../../store/request/retry.js';
 import { afterLoss, crashCount, crashLimit, lostSessions } from '../model/crashes.js';
 import type { RunningLocation } from '../model/location.js';
-import type { Blame } from '../model/records.js';
+import type { WorkerLosses } from '../model/records.js';
 import { readEach } from './move-jobs.js';
 import type { MaintenanceContext } from './reconcile.js';
 
@@ -10,38 +10,38 @@ import type { MaintenanceContext } from './reconcile.js';
 const reconnectMs = 6_000;
 /** The longest delay after a repeated crash. */
 const maxDelayMs = 120_000;
-/** The loss in a row from which even excused ones delay the job, because it may be causing them. */
+/** The loss in a row from which even exempt ones delay the job, because it may be causing them. */
 const firstDelayedLoss = 5;
 
 /** What becomes of a job whose worker was lost. */
 export interface Recovery {
-  readonly blame: Blame;
+  readonly losses: WorkerLosses;
   readonly isDead: boolean;
   readonly delayMs: number;
 }
 
-/** Decides on each orphan, by its id. Omits those for which an excuse would matter and may be about to arrive. */
+/** Decides on each orphan, by its id. Omits those for which a marker would matter and may be about to arrive. */
 export async function planRecoveries(
   context: MaintenanceContext,
   orphans: readonly RunningLocation[],
 ): Promise<ReadonlyMap<string, Recovery>> {
   const { runtime, options, reconnectedAt } = context.client;
   const mayBeEarly = runtime.now() < reconnectedAt + reconnectMs;
-  const excused = await excusesFor(context, orphans);
+  const interrupted = await interruptedSessions(context, orphans);
   // The lost process gets time to restart before the job can crash the next one.
   const backoff = { minMs: 2 * options.ttlMs, maxMs: maxDelayMs, jitter: 'half' } as const;
   const now = runtime.wallNow();
   const recoveries = new Map<string, Recovery>();
   for (const { id, record } of orphans) {
     const { maxCrashes = context.maxCrashes, session = '' } = record;
-    const blame = afterLoss(record, excused, now);
-    const isExcused = excused.has(session) && lostSessions(record).includes(session);
-    const count = isExcused ? 0 : crashCount({ ...record, crashes: record.crashes + 1, blame });
+    const losses = afterLoss(record, interrupted, now);
+    const isExempt = interrupted.has(session) && lostSessions(record).includes(session);
+    const count = isExempt ? 0 : crashCount({ ...record, crashes: record.crashes + 1, losses });
     if (mayBeEarly && count > 0 && count >= maxCrashes - 1) continue;
     const isDead = count >= crashLimit(record, maxCrashes, now);
-    const doublings = Math.max(count - 2, blame.losses - firstDelayedLoss);
+    const doublings = Math.max(count - 2, losses.streak - firstDelayedLoss);
     recoveries.set(id, {
-      blame,
+      losses,
       isDead,
       delayMs: doublings < 0 ? 0 : backoffMs(runtime, doublings, backoff),
     });
@@ -49,12 +49,12 @@ export async function planRecoveries(
   return recoveries;
 }
 
-async function excusesFor(
+async function interruptedSessions(
   context: MaintenanceContext,
   orphans: readonly RunningLocation[],
 ): Promise<ReadonlySet<string>> {
   const sessions = [...new Set(orphans.flatMap(({ record }) => lostSessions(record)))];
-  const reads = sessions.map((session) => get(context.layout.excuseOf(session), { keysOnly: true }));
-  const excuses = await readEach(context, reads);
-  return new Set(sessions.filter((_, i) => excuses[i]));
+  const reads = sessions.map((session) => get(context.layout.interruptionOf(session), { keysOnly: true }));
+  const markers = await readEach(context, reads);
+  return new Set(sessions.filter((_, i) => markers[i]));
 }

@@ -19,7 +19,7 @@ import {
   readEach,
   withBodies,
 } from './move-jobs.js';
-import type { Loop, Pass } from './reconcile.js';
+import type { TaskLoop, TaskPass } from './reconcile.js';
 import { StallDetector } from './stall-detector.js';
 
 /** How far ahead to search for the next due job. While there is none, the distance grows up to `resyncMs`. */
@@ -40,7 +40,7 @@ const toleranceMs = 1_000;
  * process gives a different time when the job arrives, the job is first moved to that time, unless a stall
  * of this process explains the difference.
  */
-export function promoteDelayed(loop: Loop): Pass {
+export function promoteDelayed(loop: TaskLoop): TaskPass {
   const { client, layout, signal } = loop.context;
   const promotion = new DelayedPromotion(loop, StallDetector.of(client, signal));
   loop.watch(layout.delayed, { exclude: ['delete'] }, (events, revision) =>
@@ -56,14 +56,14 @@ export function promoteDelayed(loop: Loop): Pass {
  * Promotes due jobs without a watch. Jobs that were written after `revision` are left to the process that runs
  * maintenance if their due time may need a correction.
  */
-export function promoteOverdue(loop: Loop, revision: bigint): Pass {
+export function promoteOverdue(loop: TaskLoop, revision: bigint): TaskPass {
   const promotion = new DelayedPromotion(loop);
   promotion.onPuts([], revision);
   return () => promotion.run();
 }
 
 class DelayedPromotion {
-  readonly #loop: Loop;
+  readonly #loop: TaskLoop;
   readonly #stalls: StallDetector | undefined;
   /** The earliest due time that the next pass reads. */
   #from = 0;
@@ -75,7 +75,7 @@ class DelayedPromotion {
   /** The jobs whose due time must be corrected, by id, with the corrected time in `runAt`. */
   readonly #skewed = new Map<string, WaitingLocation>();
 
-  constructor(loop: Loop, stalls?: StallDetector) {
+  constructor(loop: TaskLoop, stalls?: StallDetector) {
     this.#loop = loop;
     this.#stalls = stalls;
   }

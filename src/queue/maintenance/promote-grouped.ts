@@ -21,8 +21,8 @@ const maxConflicts = 5;
 /** The number of groups or jobs that one transaction reads. */
 const perRead = 100;
 
-/** The groups of one queue that a connection is filling. `Queue` objects that count the same slots share a key. */
-interface Fillings {
+/** The groups of one queue that a client is filling. `Queue` objects that count the same slots share a key. */
+interface PendingFills {
   /** The last check that was requested for each key. It starts when the previous one has finished. */
   readonly latest: Map<string, Promise<Search | undefined>>;
   /** The keys whose last check has not started. */
@@ -31,8 +31,8 @@ interface Fillings {
   retrying?: Promise<void> | undefined;
 }
 
-/** The fillings of each connection, by the prefix of the queue. */
-const fillingsOf = weakMemo<ClientContext, Map<string, Fillings>>(() => new Map());
+/** The pending fills of each client, by the prefix of the queue. */
+const fillsOf = weakMemo<ClientContext, Map<string, PendingFills>>(() => new Map());
 
 /**
  * Makes the waiting jobs of a group ready while the group has free slots. A process does this after it has
@@ -46,24 +46,24 @@ export class GroupPromotion {
   isWorker = false;
   readonly #context: QueueContext;
   readonly #concurrency: number;
-  readonly #queues: Map<string, Fillings>;
+  readonly #queues: Map<string, PendingFills>;
 
   /** @param concurrency the number of slots per group */
   constructor(context: QueueContext, concurrency: number) {
     this.#context = context;
     this.#concurrency = concurrency;
-    this.#queues = fillingsOf(context.client);
+    this.#queues = fillsOf(context.client);
   }
 
-  /** Whether this connection is filling any group of the queue. */
+  /** Whether this client is filling any group of the queue. */
   get isFilling(): boolean {
     return this.#queues.has(this.#context.layout.prefix);
   }
 
-  /** Waits for the checks that this connection has requested so far, but not for later ones. */
+  /** Waits for the checks that this client has requested so far, but not for later ones. */
   async untilFilled(): Promise<void> {
-    const fillings = this.#queues.get(this.#context.layout.prefix);
-    if (fillings) await Promise.all([...fillings.latest.values()]);
+    const fills = this.#queues.get(this.#context.layout.prefix);
+    if (fills) await Promise.all([...fills.latest.values()]);
   }
 
   /**
@@ -73,12 +73,12 @@ export class GroupPromotion {
   promote(group: string | undefined): void {
     const { client, layout } = this.#context;
     if (group === undefined || client.closed.aborted) return;
-    const fillings: Fillings = this.#queues.get(layout.prefix) ?? { latest: new Map(), due: new Set() };
-    this.#queues.set(layout.prefix, fillings);
+    const fills: PendingFills = this.#queues.get(layout.prefix) ?? { latest: new Map(), due: new Set() };
+    this.#queues.set(layout.prefix, fills);
     const key = JSON.stringify([group, this.#concurrency, this.isWorker]);
-    if (fillings.due.has(key)) return;
-    fillings.due.add(key);
-    fillings.latest.set(key, client.track(this.#promote(group, key, fillings)));
+    if (fills.due.has(key)) return;
+    fills.due.add(key);
+    fills.latest.set(key, client.track(this.#promote(group, key, fills)));
   }
 
   /** Calls `promote` for the groups that have a free slot, without a request for each of the others. */
@@ -99,21 +99,21 @@ export class GroupPromotion {
    *
    * @returns the search, which saves the next check from reading the floors first
    */
-  async #promote(group: string, key: string, fillings: Fillings): Promise<Search | undefined> {
+  async #promote(group: string, key: string, fills: PendingFills): Promise<Search | undefined> {
     const { client, layout } = this.#context;
     const { runtime, store, closed: signal } = client;
-    const previous = fillings.latest.get(key);
+    const previous = fills.latest.get(key);
     let search = previous && (await previous);
-    fillings.due.delete(key);
+    fills.due.delete(key);
     const fill = async (): Promise<void> =>
       this.#fill(group, (search ??= new Search(store, layout.group(group))), signal);
     const shouldRetry = (error: unknown): boolean => isWorthRetrying(client, error);
     while (await fill().then(() => false, shouldRetry))
-      await (fillings.retrying ??= retry(runtime, fill, { signal, shouldRetry, isBackground: true })
+      await (fills.retrying ??= retry(runtime, fill, { signal, shouldRetry, isBackground: true })
         .catch(() => {})
-        .then(() => (fillings.retrying = undefined)));
-    if (!fillings.due.has(key)) fillings.latest.delete(key);
-    if (fillings.latest.size === 0) this.#queues.delete(layout.prefix);
+        .then(() => (fills.retrying = undefined)));
+    if (!fills.due.has(key)) fills.latest.delete(key);
+    if (fills.latest.size === 0) this.#queues.delete(layout.prefix);
     return search;
   }
 

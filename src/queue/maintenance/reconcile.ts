@@ -21,7 +21,7 @@ export interface MaintenanceContext extends QueueContext {
 }
 
 /** One kind of maintenance. It starts its watches and returns its pass, which runs once immediately. */
-export type Task = (loop: Loop) => Pass | Promise<Pass>;
+export type MaintenanceTask = (loop: TaskLoop) => TaskPass | Promise<TaskPass>;
 
 /**
  * Does the work that was pending when it was called. Work that arrives later waits for the next pass, so a
@@ -30,10 +30,10 @@ export type Task = (loop: Loop) => Pass | Promise<Pass>;
  * @param isResync the periodic resync is due, and the task's mirror, if any, has just been verified. It is
  *   time to retry the jobs that were skipped.
  */
-export type Pass = (isResync: boolean) => Promise<void>;
+export type TaskPass = (isResync: boolean) => Promise<void>;
 
 /** A key that was written or, if `kv` is undefined, deleted. */
-export interface Change {
+export interface KeyChange {
   readonly key: string;
   readonly kv: KeyValue | undefined;
 }
@@ -65,15 +65,15 @@ const conflictsUntilResync = 3;
  */
 export async function reconcile(
   context: MaintenanceContext,
-  task: Task,
-  loops: Map<Task, Loop>,
+  task: MaintenanceTask,
+  loops: Map<MaintenanceTask, TaskLoop>,
 ): Promise<void> {
   const { signal } = context;
   const { runtime } = context.client;
   let failures = 0;
   while (!signal.aborted) {
     const startedAt = runtime.now();
-    const loop = new Loop(context);
+    const loop = new TaskLoop(context);
     loops.set(task, loop);
     await loop.run(task).catch((error: unknown) => {
       if (!signal.aborted) reportRetry(context, 'the queue', error, failures + 1);
@@ -98,7 +98,7 @@ export function reportRetry(
 }
 
 /** The watches and the timer of a task, from one start to the next. */
-export class Loop {
+export class TaskLoop {
   readonly context: MaintenanceContext;
   readonly #watches = new Set<() => void>();
   #mirror: Mirror | undefined;
@@ -120,8 +120,8 @@ export class Loop {
   }
 
   /** Runs the first pass of a task, without its watches. */
-  static async once(context: MaintenanceContext, task: Task): Promise<void> {
-    const loop = new Loop(context);
+  static async once(context: MaintenanceContext, task: MaintenanceTask): Promise<void> {
+    const loop = new TaskLoop(context);
     loop.#end();
     const pass = await task(loop);
     await pass(false);
@@ -196,16 +196,16 @@ export class Loop {
   async mirror(
     start: string,
     intervals: ResyncIntervals,
-    onChanges: (changes: readonly Change[], revision: bigint) => void,
+    onChanges: (changes: readonly KeyChange[], revision: bigint) => void,
   ): Promise<void> {
     const { client, signal } = this.context;
     const { header, count } = await client.store.get(prefix(start), { countOnly: true, signal });
     const { revision } = header;
     const pages = count > 0 ? scan(client.store, prefix(start), { pageSize: 500, revision, signal }) : [];
-    const listed: Change[] = [];
+    const listed: KeyChange[] = [];
     for await (const page of pages) for (const kv of page) listed.push({ key: toText(kv.key), kv });
     const modRevisions = new Map<string, bigint>();
-    const apply = (changes: readonly Change[], at: bigint): void => {
+    const apply = (changes: readonly KeyChange[], at: bigint): void => {
       for (const { key, kv } of changes) {
         if (kv) modRevisions.set(key, kv.modRevision);
         else modRevisions.delete(key);
@@ -219,7 +219,7 @@ export class Loop {
   }
 
   /** Settles when the task has to restart, or the signal has aborted. */
-  async run(task: Task): Promise<void> {
+  async run(task: MaintenanceTask): Promise<void> {
     const { client, signal } = this.context;
     const stopListening = whenAborted(signal, () => this.#end());
     try {
@@ -289,6 +289,6 @@ export class Loop {
   }
 }
 
-function toChange({ type, kv }: StoreEvent): Change {
+function toChange({ type, kv }: StoreEvent): KeyChange {
   return { key: toText(kv.key), kv: type === 'put' ? kv : undefined };
 }

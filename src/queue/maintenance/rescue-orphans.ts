@@ -2,7 +2,7 @@ import { chunks } from '../../base/chunks.js';
 import { isConclaveError } from '../../base/errors.js';
 import { get, type GetOp, prefix } from '../../store/model/operations.js';
 import { runningAt, type RunningLocation } from '../model/location.js';
-import type { Target } from '../model/target.js';
+import type { JobTarget } from '../model/target.js';
 import { transition } from '../model/transition.js';
 import { ifReadable } from './if-readable.js';
 import {
@@ -15,33 +15,33 @@ import {
   withBodies,
 } from './move-jobs.js';
 import { planRecoveries, type Recovery } from './plan-recoveries.js';
-import type { Loop, MaintenanceContext, Pass } from './reconcile.js';
+import type { TaskLoop, MaintenanceContext, TaskPass } from './reconcile.js';
 import { ClaimWatch, unpaired } from './watch-claims.js';
 
 /**
  * Recovers the jobs of lost workers. One transaction writes both a running job and its claim, so a running
  * job without a claim has lost its worker.
  */
-export async function rescueOrphans(loop: Loop): Promise<Pass> {
+export async function rescueOrphans(loop: TaskLoop): Promise<TaskPass> {
   const { context } = loop;
   /** The ids of the jobs that the next pass checks. */
-  const suspects = new Set<string>();
+  const candidates = new Set<string>();
   const claims = new ClaimWatch(loop, (id) => {
-    suspects.add(id);
+    candidates.add(id);
     loop.wakeAt(0);
   });
   await claims.scan();
 
   return async (isResync) => {
     if (isResync) await claims.scan();
-    const ids = [...suspects];
-    suspects.clear();
+    const ids = [...candidates];
+    candidates.clear();
     const orphans = await orphansAmong(context, ids);
     if (orphans.length > 0) context.client.runtime.probe('queue.orphans');
     const recoveries = await planRecoveries(context, orphans);
     for (const chunk of chunks(orphans, bodiesPerRead))
-      for (const id of await rescue(context, chunk, recoveries)) suspects.add(id);
-    if (suspects.size > 0) loop.retry();
+      for (const id of await rescue(context, chunk, recoveries)) candidates.add(id);
+    if (candidates.size > 0) loop.retry();
   };
 }
 
@@ -92,7 +92,7 @@ async function rescue(
 function moveOf(
   context: MaintenanceContext,
   from: RunningLocation,
-  { blame, isDead, delayMs }: Recovery,
+  { losses, isDead, delayMs }: Recovery,
   lease: bigint | undefined,
 ): PlannedMove {
   const { layout } = context;
@@ -103,13 +103,13 @@ function moveOf(
     if (!body) return discard(layout, from);
     if (from.cancelRevision)
       return transition(layout, { cause: 'stop', from, to: { kind: 'cancelled', at, lease } });
-    const waiting: Target =
+    const waiting: JobTarget =
       delayMs > 0 ? { kind: 'delayed', runAt: at + delayMs, keepsSlot: true } : { kind: 'lane', position };
     return transition(layout, {
       cause: 'crash',
       from,
       to: isDead ? { kind: 'dead', reason: 'crashed', at } : waiting,
-      blame,
+      losses,
       failure: { at, error: `its worker ${holder ? `${holder.name} ` : ''}was lost` },
     });
   };

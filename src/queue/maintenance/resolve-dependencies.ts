@@ -9,8 +9,8 @@ import { isFinished } from '../model/prerequisites.js';
 import type { HeldRecord } from '../model/records.js';
 import { whenDue } from '../model/target.js';
 import { transition } from '../model/transition.js';
-import { DependencyCheck, type Failure } from './check-dependencies.js';
-import { DependencyGraph, type Dependent, type Pending } from './dependency-graph.js';
+import { DependencyCheck, type DependencyFailure } from './check-dependencies.js';
+import { DependencyGraph, type DependentJob, type Pending } from './dependency-graph.js';
 import {
   bodiesPerRead,
   bytesOf,
@@ -20,7 +20,7 @@ import {
   readEach,
   withBodies,
 } from './move-jobs.js';
-import type { Loop, MaintenanceContext, Pass } from './reconcile.js';
+import type { TaskLoop, MaintenanceContext, TaskPass } from './reconcile.js';
 
 /** The dependencies that etcd's 128 operations let a release compare: in a full batch, and alone. */
 const maxGuardedInBatch = 16;
@@ -34,7 +34,7 @@ const checksWhileIdle = 100;
  * pending next runs. Every release of Conclave deletes a job's body when the job finishes, so this task
  * watches for those deletions while any job is held.
  */
-export async function resolveDependencies(loop: Loop): Promise<Pass> {
+export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
   const { context } = loop;
   const { client, layout, signal } = context;
   const graph = new DependencyGraph(layout);
@@ -117,10 +117,10 @@ async function resolve(
   context: MaintenanceContext,
   graph: DependencyGraph,
   { edges, deletions }: Pick<Pending, 'edges'> & Partial<Pending>,
-): Promise<{ readonly conflicts: readonly Dependent[]; readonly failures: number }> {
+): Promise<{ readonly conflicts: readonly DependentJob[]; readonly failures: number }> {
   const check = new DependencyCheck(context, deletions);
   const { failed } = check;
-  const isReady = (job: Dependent): boolean => job.satisfied.size === job.after.size && !failed.has(job);
+  const isReady = (job: DependentJob): boolean => job.satisfied.size === job.after.size && !failed.has(job);
   const jobs = [...edges.keys()];
   await check.run([...edges].map(([job, ids]) => [job, [...ids]]));
   // A dependency that was satisfied earlier may have been enqueued again.
@@ -154,7 +154,7 @@ async function resolve(
 
 function release(
   { client, layout, dueBy }: MaintenanceContext,
-  { location, nextRun, after }: Dependent,
+  { location, nextRun, after }: DependentJob,
 ): PlannedMove {
   const { id, record } = location;
   const guarded = [...after.keys()].slice(0, maxGuarded);
@@ -178,7 +178,7 @@ function release(
 /** @returns the ids of the jobs whose move failed a comparison */
 async function failDependents(
   context: MaintenanceContext,
-  failed: ReadonlyMap<Dependent, Failure>,
+  failed: ReadonlyMap<DependentJob, DependencyFailure>,
 ): Promise<readonly string[]> {
   const { client, layout } = context;
   const conflicts: string[] = [];
@@ -207,7 +207,7 @@ async function failDependents(
  */
 function updateNotes(
   { layout }: MaintenanceContext,
-  job: Dependent,
+  job: DependentJob,
   ids: Iterable<string>,
 ): readonly PlannedMove[] {
   const { location, createRevision, satisfied, noted } = job;
@@ -232,7 +232,7 @@ function removeNotes({ layout }: MaintenanceContext, id: string): PlannedMove {
   return { id, bytes: bytesOf(), build };
 }
 
-function inEnqueueOrder(a: Dependent, b: Dependent): number {
-  const indexOf = ({ location }: Dependent): number => (location.record as HeldRecord).index ?? 0;
+function inEnqueueOrder(a: DependentJob, b: DependentJob): number {
+  const indexOf = ({ location }: DependentJob): number => (location.record as HeldRecord).index ?? 0;
   return Number(a.createRevision - b.createRevision) || indexOf(a) - indexOf(b);
 }

@@ -9,7 +9,7 @@ const maxGapMs = 1.25 * tickMs;
 /** The number of ticks for which a stall is remembered, while the events that it held up arrive. */
 const ticksKept = 3;
 
-/** Detects that the process was blocked or paused, with one timer for all queues of a connection. */
+/** Detects that the process was blocked or paused, with one timer for all queues of a client. */
 export class StallDetector {
   static readonly #ofClient = weakMemo(({ runtime }: ClientContext) => new StallDetector(runtime));
   readonly #runtime: Runtime;
@@ -17,7 +17,7 @@ export class StallDetector {
   #ticks: readonly number[] = [];
   #timer: Timer | undefined;
 
-  /** Returns the connection's detector, which runs at least until the signal aborts. */
+  /** Returns the client's detector, which runs at least until the signal aborts. */
   static of(client: ClientContext, signal: AbortSignal): StallDetector {
     const detector = StallDetector.#ofClient(client);
     if (!detector.#users.has(signal)) void detector.#runUntil(signal);

@@ -3,7 +3,7 @@ import { messageKey, sessionPrefix } from '../../base/keys.js';
 import { prefix } from '../../store/model/operations.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
 import type { QueueLayout } from '../model/keys.js';
-import type { Loop, ResyncIntervals } from './reconcile.js';
+import type { TaskLoop, ResyncIntervals } from './reconcile.js';
 
 const intervals: ResyncIntervals = { everyMs: 60_000, whileEmptyMs: 600_000 };
 /** The number of events between two scans above which a queue is busy. A job causes four. */
@@ -18,15 +18,15 @@ const maxQuietEvents = 400;
  * deleted in any other way while the sessions are watched is found by the next scan.
  */
 export class ClaimWatch {
-  readonly #loop: Loop;
-  readonly #onSuspect: (id: string) => void;
+  readonly #loop: TaskLoop;
+  readonly #onCandidate: (id: string) => void;
   /** The number of events since the last scan. */
   #events = 0;
   #cancel: (() => void) | undefined;
 
-  constructor(loop: Loop, onSuspect: (id: string) => void) {
+  constructor(loop: TaskLoop, onCandidate: (id: string) => void) {
     this.#loop = loop;
-    this.#onSuspect = onSuspect;
+    this.#onCandidate = onCandidate;
   }
 
   /**
@@ -69,14 +69,14 @@ export class ClaimWatch {
     });
   }
 
-  #switchTo(...watch: Parameters<Loop['watch']>): void {
+  #switchTo(...watch: Parameters<TaskLoop['watch']>): void {
     const cancelPrevious = this.#cancel;
     this.#cancel = this.#loop.watch(...watch);
     cancelPrevious?.();
   }
 
   #report(kvs: readonly KeyValue[], role: 'running' | 'claim'): void {
-    for (const id of unpaired(this.#loop.context.layout, kvs, role).keys()) this.#onSuspect(id);
+    for (const id of unpaired(this.#loop.context.layout, kvs, role).keys()) this.#onCandidate(id);
   }
 }
 

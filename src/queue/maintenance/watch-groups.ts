@@ -5,7 +5,7 @@ import type { StoreEvent } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { lanesIn, promoteAllWaiting, promoteWaiting } from './group-lanes.js';
 import { ifReadable } from './if-readable.js';
-import type { Loop } from './reconcile.js';
+import type { TaskLoop } from './reconcile.js';
 
 /** How long changes are collected before their groups are checked. */
 const collectMs = 3_000;
@@ -18,7 +18,7 @@ const maxEvents = (lanes: number): number => Math.max(10, lanes / 10);
  * until the next check and then checks all groups, so that it does not receive an event for each job.
  */
 export class GroupWatch {
-  readonly #loop: Loop;
+  readonly #loop: TaskLoop;
   #watches: readonly (() => void)[] = [];
   /** The group of each event since the last check. */
   #changed: string[] | 'all' = [];
@@ -28,7 +28,7 @@ export class GroupWatch {
   /** The latest revision at which the queue is known to have had a group. */
   #neededAt = 0n;
 
-  constructor(loop: Loop) {
+  constructor(loop: TaskLoop) {
     this.#loop = loop;
   }
 

@@ -23,8 +23,8 @@ import { type JobId, toJobId } from '../model/job-id.js';
 import { idIn } from '../model/lane.js';
 import { deadAt, type DeadLocation } from '../model/location.js';
 import { overheadBytes } from '../model/prepare-job.js';
-import type { Prerequisite } from '../model/records.js';
-import type { Target } from '../model/target.js';
+import type { Dependency } from '../model/records.js';
+import type { JobTarget } from '../model/target.js';
 import { transition } from '../model/transition.js';
 import { type DeadLetter, letterIn } from '../read/dead-letter.js';
 
@@ -225,7 +225,7 @@ export class DeadLetters {
     const moves = [];
     for (const [index, from] of jobs.entries()) {
       const after = await this.#unresolved(from.letter?.record.after ?? [], signal);
-      const to: Target =
+      const to: JobTarget =
         after.length > 0
           ? { kind: 'held', after, runAt: undefined, index }
           : { kind: 'lane', position: floors.at(index) };
@@ -244,9 +244,9 @@ export class DeadLetters {
    * Returns the dependencies that a retried job must wait for: those that are unfinished or dead. A dead one may
    * be retried next, so its current dead letter must not fail the job again.
    */
-  async #unresolved(after: readonly Prerequisite[], signal: AbortSignal): Promise<readonly Prerequisite[]> {
+  async #unresolved(after: readonly Dependency[], signal: AbortSignal): Promise<readonly Dependency[]> {
     const { client, layout } = this.#context;
-    const unresolved: Prerequisite[] = [];
+    const unresolved: Dependency[] = [];
     for (let start = 0; start < after.length; start += dependenciesPerRead) {
       const some = after.slice(start, start + dependenciesPerRead);
       const keys = some.flatMap(({ id }) => [layout.job(id), layout.heldOf(id), layout.deadOf(id)]);

@@ -6,7 +6,7 @@ import { prefix } from '../../store/model/operations.js';
 import type { QueueContext } from '../model/context.js';
 
 /** Implements `Queue.forceRelease`. */
-export async function forceRelease(
+export async function forceReleaseJob(
   { client, layout }: QueueContext,
   id: string,
   options: AbortOptions & { readonly reason?: string },

@@ -45,7 +45,7 @@ export function storedFailure(runtime: Runtime, error: unknown): StoredFailure {
   const causes = causesOf(error);
   const stack = framesOf(error);
   return {
-    ...{ at, error: errorText(error), ...codeOf(error) },
+    ...{ at, error: failureText(error), ...codeOf(error) },
     ...(causes.length > 0 && { causes }),
     ...(stack !== '' && { stack }),
   };
@@ -86,7 +86,7 @@ function causesOf(error: unknown): NonNullable<StoredError['causes']> {
     for (const cause of [fieldOf(link, 'cause'), fieldOf(fieldOf(link, 'errors'), '0')])
       if (cause !== undefined && cause !== null && chain.size <= maxCauses) chain.add(cause);
   }
-  const links = [...chain].map((link) => ({ error: errorText(link), ...codeOf(link) }));
+  const links = [...chain].map((link) => ({ error: failureText(link), ...codeOf(link) }));
   return links
     .slice(1)
     .filter((link, i) => link.code !== undefined || !links[i]?.error.endsWith(link.error))
@@ -119,7 +119,7 @@ function truncate(text: string, length: number): string {
 }
 
 /** Describes any thrown value in about 1,000 characters at most, since it may contain a whole response. */
-export function errorText(error: unknown): string {
+export function failureText(error: unknown): string {
   let text: string;
   try {
     text = objectText(error) ?? String(error);

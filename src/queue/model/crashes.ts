@@ -1,22 +1,22 @@
-import type { Blame, JobRecord, JobRun } from './records.js';
+import type { WorkerLosses, JobRecord, JobRun } from './records.js';
 
 type OrphanRecord = JobRecord & Partial<JobRun>;
 
 /** After this many losses in a row, each counts, in case the job itself causes the outages or shutdowns. */
-const maxExcused = 20;
-/** The number of recent losses that can still be excused. */
+const maxExempt = 20;
+/** The number of recent losses that can still become exempt. */
 const maxSessions = 5;
 /** How long a job remains a suspect after its crash. */
 export const suspectMs = 600_000;
 
 /** Returns the number of a job's lost workers that count toward `maxCrashes`. */
-export function crashCount({ crashes, blame }: JobRecord): number {
-  return Math.max(0, crashes - (blame?.forgiven ?? 0));
+export function crashCount({ crashes, losses }: JobRecord): number {
+  return Math.max(0, crashes - (losses?.exempt ?? 0));
 }
 
 /** Returns the time since a job's latest crash. Older releases keep it only in `errors`, or not at all. */
-export function sinceCrashMs({ blame, errors }: JobRecord, now: number): number {
-  return now - (blame?.at ?? errors?.at(-1)?.at ?? 0);
+export function sinceCrashMs({ losses, errors }: JobRecord, now: number): number {
+  return now - (losses?.at ?? errors?.at(-1)?.at ?? 0);
 }
 
 /** Checks whether a job has to run alone, because it has crashed and its next crash would dead-letter it. */
@@ -30,22 +30,26 @@ export function crashLimit(record: JobRecord, maxCrashes: number, now: number): 
 }
 
 /** Resets the count, because the job has run without a crash. */
-export function afterHealthyRun({ crashes }: JobRecord): Blame | undefined {
-  return crashes > 0 ? { forgiven: crashes } : undefined;
+export function afterHealthyRun({ crashes }: JobRecord): WorkerLosses | undefined {
+  return crashes > 0 ? { exempt: crashes } : undefined;
 }
 
-/** Returns the lost sessions of an orphan whose excuses would lower its count. */
+/** Returns the lost sessions of an orphan whose interruption markers would lower its count. */
 export function lostSessions(record: OrphanRecord): readonly string[] {
-  const { blame, session } = record;
-  return (blame?.losses ?? 0) >= maxExcused
+  const { losses, session } = record;
+  return (losses?.streak ?? 0) >= maxExempt
     ? []
-    : [...(blame?.sessions ?? []), ...(session ? [session] : [])];
+    : [...(losses?.sessions ?? []), ...(session ? [session] : [])];
 }
 
-/** Adds the lost worker of an orphan, and applies the excuses, including those that came too late before. */
-export function afterLoss(record: OrphanRecord, excused: ReadonlySet<string>, at: number): Required<Blame> {
+/** Adds the lost worker of an orphan, and applies the markers, including those that came too late before. */
+export function afterLoss(
+  record: OrphanRecord,
+  interrupted: ReadonlySet<string>,
+  at: number,
+): Required<WorkerLosses> {
   const lost = lostSessions(record);
-  const blamed = lost.filter((session) => !excused.has(session));
-  const forgiven = record.crashes - crashCount(record) + lost.length - blamed.length;
-  return { forgiven, at, losses: (record.blame?.losses ?? 0) + 1, sessions: blamed.slice(-maxSessions) };
+  const counted = lost.filter((session) => !interrupted.has(session));
+  const exempt = record.crashes - crashCount(record) + lost.length - counted.length;
+  return { exempt, at, streak: (record.losses?.streak ?? 0) + 1, sessions: counted.slice(-maxSessions) };
 }

@@ -2,13 +2,13 @@ import { isDeepStrictEqual } from 'node:util';
 import { weakMemo } from '../../base/weak-memo.js';
 import { compare, type Op, prefix, put, remove, txn } from '../../store/model/operations.js';
 import { bytesPerTransaction, type Move } from './batch.js';
-import { firstLaneOf, type Position } from './floors.js';
+import { firstLaneOf, type LanePosition } from './floors.js';
 import type { QueueLayout } from './keys.js';
 import { type Lane, revisionIn } from './lane.js';
 import { isUnfinished, isWaiting, type JobLocation } from './location.js';
 import {
   type DeadRecord,
-  type Delay,
+  type DelayRecord,
   encode,
   type EndRecord,
   freshRecord,
@@ -19,7 +19,7 @@ import {
   type Routing,
 } from './records.js';
 import type { State } from './state.js';
-import type { DelayedTarget, FinalTarget, FrontTarget, HeldTarget, LaneTarget, Target } from './target.js';
+import type { DelayedTarget, FinalTarget, FrontTarget, HeldTarget, LaneTarget, JobTarget } from './target.js';
 
 /** A job in transit: where it comes from, and the data that it will have. */
 export interface MovingJob {
@@ -30,7 +30,7 @@ export interface MovingJob {
 }
 
 /** The writes that store a job at its target. */
-export interface Entry extends Move {
+export interface Placement extends Move {
   /** The job's new state. There are two if the transaction decides whether the job has a group slot. */
   readonly states: readonly State[];
   /** The key of the job's record, unless the job finishes. */
@@ -40,7 +40,7 @@ export interface Entry extends Move {
 /** The largest body that steps may produce. The rest of a request is reserved for the dead letter's errors. */
 export const maxBodyBytes: number = bytesPerTransaction;
 
-export function enter(layout: QueueLayout, job: MovingJob, to: Target): Entry {
+export function enter(layout: QueueLayout, job: MovingJob, to: JobTarget): Placement {
   const mover = new Mover(layout, job);
   switch (to.kind) {
     case 'lane':
@@ -79,7 +79,7 @@ class Mover {
     this.#slot = before?.group === this.#routing.group ? slotAt(from) : undefined;
   }
 
-  toLane({ position, slot: wanted }: LaneTarget): Entry {
+  toLane({ position, slot: wanted }: LaneTarget): Placement {
     const layout = this.#layout;
     const { from } = this.#job;
     const { priority, group } = this.#routing;
@@ -134,29 +134,29 @@ class Mover {
   }
 
   /** A job that has lost its worker has already waited for its turn. */
-  #frontAfterLoss(lane: Lane, { floorOf }: Position): Front | undefined {
+  #frontAfterLoss(lane: Lane, { floorOf }: LanePosition): Front | undefined {
     const { from, body, record } = this.#job;
-    if (record.blame?.at === undefined || from.state === 'ready' || from.state === 'grouped')
+    if (record.losses?.at === undefined || from.state === 'ready' || from.state === 'grouped')
       return undefined;
     const floor = floorOf?.(lane);
     const original = body?.place.startsWith(lane.prefix) ? body.place : lane.keyOf(0n, 0, this.#id);
     return floor === undefined ? undefined : frontOf(lane, original, floor);
   }
 
-  toFront({ key, floor }: FrontTarget): Entry {
+  toFront({ key, floor }: FrontTarget): Placement {
     const front = frontOf(this.#layout.ready.lane(this.#routing.priority), key, floor);
     return { states: ['ready'], ...front, then: this.#store(front.key, this.#record(this.#slot)) };
   }
 
-  toDelayed({ runAt, delayMs = Infinity, keepsSlot, index: given }: DelayedTarget): Entry {
+  toDelayed({ runAt, delayMs = Infinity, keepsSlot, index: given }: DelayedTarget): Placement {
     const { from } = this.#job;
     const key = this.#layout.delayedAt(runAt, this.#id);
     const { priority, group } = this.#routing;
     const index = isWaiting(from) && from.key === key ? from.record.delay?.index : given;
     // A job that kept its slot only because of a crash must not block its group for a delay of the caller's choice.
-    const isKept = from.state === 'delayed' && (runAt === from.runAt || from.record.blame?.at === undefined);
+    const isKept = from.state === 'delayed' && (runAt === from.runAt || from.record.losses?.at === undefined);
     const slot = keepsSlot || isKept ? this.#slot : undefined;
-    const delay: Delay = {
+    const delay: DelayRecord = {
       until: this.#layout.dueIn(key),
       priority,
       ...(delayMs !== Infinity && { ms: delayMs }),
@@ -168,7 +168,7 @@ class Mover {
     return { states: ['delayed'], key, if: [], then };
   }
 
-  toHeld({ after, runAt, index }: HeldTarget): Entry {
+  toHeld({ after, runAt, index }: HeldTarget): Placement {
     const layout = this.#layout;
     const key = layout.heldOf(this.#id);
     const { priority, group } = this.#routing;
@@ -184,7 +184,7 @@ class Mover {
     return { states: ['held'], key, if: [], then: [...then, remove(prefix(layout.endedFor(this.#id)))] };
   }
 
-  toRunning(run: object, claim: Op): Entry {
+  toRunning(run: object, claim: Op): Placement {
     const key = this.#layout.activeOf(this.#id);
     const { group } = this.#routing;
     // An older release may free the slot of a delayed job.
@@ -198,7 +198,7 @@ class Mover {
     };
   }
 
-  finish(to: FinalTarget): Entry {
+  finish(to: FinalTarget): Placement {
     const layout = this.#layout;
     const id = this.#id;
     const { from } = this.#job;

@@ -8,7 +8,7 @@ import { floorIn, hex16, type Lane } from './lane.js';
 import type { Routing } from './records.js';
 
 /** A position at the back of a lane. */
-export interface Position {
+export interface LanePosition {
   /** A revision that was read after the job was found. It must be above the lane's floor. */
   readonly revision: bigint;
   /** The job's position within its transaction. @default 0 */
@@ -22,7 +22,7 @@ export interface Position {
 /** The move that lets a whole batch enter its lanes: it checks their floors and creates missing ones. */
 export interface Floors extends Move {
   /** Returns the position of the batch's job with this index. */
-  readonly at: (index: number) => Position;
+  readonly at: (index: number) => LanePosition;
 }
 
 /** Returns the distinct lanes that jobs pass through: the lane of their group, if any, then a ready lane. */

@@ -7,7 +7,7 @@ import type { QueueContext } from './context.js';
 import { deadAt, type FinishedLocation, nextRunIn, outcomeAt } from './location.js';
 
 /** The revisions between which something happened: after `from`, and no later than `to`. */
-export interface Span {
+export interface RevisionRange {
   readonly from: bigint;
   readonly to: bigint;
 }
@@ -19,7 +19,7 @@ export interface Span {
 export async function deletionOf(
   context: QueueContext,
   key: string,
-  { from, to }: Span,
+  { from, to }: RevisionRange,
   signal: AbortSignal,
 ): Promise<bigint> {
   let [before, after] = [from, to];
@@ -41,7 +41,7 @@ export async function deletionOf(
 export async function finishedWithin(
   context: QueueContext,
   id: string,
-  span: Span,
+  span: RevisionRange,
   signal: AbortSignal,
 ): Promise<FinishedLocation | undefined> {
   const key = context.layout.job(id);

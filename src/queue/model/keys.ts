@@ -211,8 +211,8 @@ export class QueueLayout {
   }
 
   /** Returns the key that records that a worker's session ended without a crash. */
-  excuseOf(session: string): string {
-    return `${this.prefix}excused/${session}`;
+  interruptionOf(session: string): string {
+    return `${this.prefix}interrupted/${session}`;
   }
 
   delayedAt(due: number, id: string): string {

@@ -1,7 +1,7 @@
 import { compare, type Compare, type Op, prefix, remove } from '../../store/model/operations.js';
 import type { QueueLayout } from './keys.js';
 import { isUnfinished, type JobLocation, type RunningLocation } from './location.js';
-import type { Rule } from './table.js';
+import type { TransitionRule } from './table.js';
 
 /**
  * Returns the comparisons that hold while the job is still at this location.
@@ -11,7 +11,7 @@ import type { Rule } from './table.js';
 export function guard(
   layout: QueueLayout,
   from: JobLocation,
-  rule: Rule,
+  rule: TransitionRule,
   isNamed: boolean,
 ): readonly Compare[] {
   const { id } = from;
@@ -48,7 +48,7 @@ function runningGuard(layout: QueueLayout, from: RunningLocation): readonly Comp
 export function leave(
   layout: QueueLayout,
   from: JobLocation,
-  rule: Rule,
+  rule: TransitionRule,
   { isNamed, nextKey }: { readonly isNamed: boolean; readonly nextKey: string | undefined },
 ): readonly Op[] {
   const { id } = from;
@@ -65,7 +65,7 @@ export function leave(
 }
 
 /** Returns whether the transition may replace the stored outcome of an earlier job with the same id. */
-function reusesId({ from }: Rule): boolean {
+function reusesId({ from }: TransitionRule): boolean {
   return from.includes('dead');
 }
 

@@ -7,7 +7,7 @@ import {
   deadIn,
   type DeadRecord,
   decode,
-  type Delay,
+  type DelayRecord,
   type EndRecord,
   freshRecord,
   type HeldRecord,
@@ -129,7 +129,7 @@ export function waitingAt(
     return { ...found, routing: routingOf(held), runAt: held.runAt };
   }
   const runAt = layout.dueIn(key);
-  const current: Partial<Delay> = delay?.until === runAt ? delay : {};
+  const current: Partial<DelayRecord> = delay?.until === runAt ? delay : {};
   const withDelay = current === delay ? { ...record, delay } : record;
   return { ...found, record: withDelay, routing: routingOf(current), runAt };
 }
@@ -187,7 +187,7 @@ function routingOf({ priority = 0, group }: Partial<Routing>): Routing {
 }
 
 /** Returns the details of a delayed job, or undefined if an older or newer release stored the job. */
-export function delayIn(layout: QueueLayout, kv: KeyValue): Delay | undefined {
+export function delayIn(layout: QueueLayout, kv: KeyValue): DelayRecord | undefined {
   try {
     return waitingAt(layout, toText(kv.key), kv)?.record.delay;
   } catch {

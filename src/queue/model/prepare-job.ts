@@ -6,7 +6,7 @@ import type { QueueContext } from './context.js';
 import type { JobId } from './job-id.js';
 import type { QueueLayout } from './keys.js';
 import { type CheckedQueueOptions, checkEnqueueOptions, type EnqueueOptions } from './options.js';
-import type { NewBody, Prerequisite } from './records.js';
+import type { NewBody, Dependency } from './records.js';
 
 /** A validated job that is ready to be enqueued. */
 export interface PreparedJob extends Sized {
@@ -20,7 +20,7 @@ export interface PreparedJob extends Sized {
   readonly reusesId: boolean;
   /** The job may also replace an unfinished job with its id. */
   readonly replaces: boolean;
-  readonly after?: readonly Prerequisite[];
+  readonly after?: readonly Dependency[];
   /** The size of the value as JSON. */
   readonly valueBytes: number;
 }

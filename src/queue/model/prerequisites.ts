@@ -6,7 +6,7 @@ import type { QueueLayout } from './keys.js';
 import { outcomeAt } from './location.js';
 
 /** What a dependent needs to know about a job, without its value, options or errors. */
-export interface Progress {
+export interface DependencyStatus {
   readonly revision: bigint;
   /** The job is waiting or running. */
   readonly isQueued: boolean;
@@ -19,15 +19,15 @@ export interface Progress {
     | Error;
 }
 
-/** The maximum number of ids per `readProgress` call, given etcd's limit on operations. */
-export const maxProgressReads = 25;
+/** The maximum number of ids per `readStatuses` call, given etcd's limit on operations. */
+export const maxStatusReads = 25;
 
-/** Reads the progress of jobs, by id, each at one revision. Transfers no bodies or dead letters. */
-export async function readProgress(
+/** Reads the status of jobs, by id, each at one revision. Transfers no bodies or dead letters. */
+export async function readStatuses(
   { client, layout }: QueueContext,
   ids: readonly string[],
   signal: AbortSignal,
-): Promise<ReadonlyMap<string, Progress>> {
+): Promise<ReadonlyMap<string, DependencyStatus>> {
   const reads = ids.map((id) => [
     ...[layout.job(id), layout.heldOf(id), layout.deadOf(id), layout.cancelledOf(id)].map((key) =>
       get(key, { keysOnly: true }),
@@ -39,7 +39,7 @@ export async function readProgress(
     ids.map((id, i) => {
       const { revision = 0n, kvs = [] } = found[i] ?? {};
       const [body, held, dead, cancelled, result] = kvs;
-      const outcome: Progress['outcome'] = dead
+      const outcome: DependencyStatus['outcome'] = dead
         ? { state: 'dead', modRevision: dead.modRevision }
         : ((result && withoutResult(result)) ?? { state: cancelled ? 'cancelled' : 'absent' });
       return [
@@ -51,7 +51,7 @@ export async function readProgress(
 }
 
 /** A result can be large, so it is decoded once for all dependents and is not kept. */
-function withoutResult(kv: KeyValue): Progress['outcome'] {
+function withoutResult(kv: KeyValue): DependencyStatus['outcome'] {
   try {
     return { state: outcomeAt(kv).state };
   } catch (error) {

@@ -57,7 +57,7 @@ export interface JobRecord {
   readonly failures: number;
   /** The number of workers that were lost while running the job. */
   readonly crashes: number;
-  readonly blame?: Blame;
+  readonly losses?: WorkerLosses;
   /** The group slot that a ready or running job occupies. */
   readonly slot?: number;
   /** The most recent error. */
@@ -66,25 +66,25 @@ export interface JobRecord {
   readonly errors?: readonly StoredError[];
   /** The reason why the job is waiting again. */
   readonly because?: 'failed' | 'crashed' | 'returned' | 'retried';
-  readonly delay?: Delay;
+  readonly delay?: DelayRecord;
   /** The dependencies of a held job, or of a job that was dead-lettered while it was held. */
-  readonly after?: readonly Prerequisite[];
+  readonly after?: readonly Dependency[];
 }
 
 /** Which of a job's lost workers count toward `maxCrashes`. If an older release has dropped it, all of them do. */
-export interface Blame {
+export interface WorkerLosses {
   /** The number of lost workers that do not count. */
-  readonly forgiven: number;
+  readonly exempt: number;
   /** When the latest worker was lost, unless the job has had a healthy run since. */
   readonly at?: number;
   /** The number of lost workers since the latest healthy run, whether they count or not. */
-  readonly losses?: number;
-  /** The sessions of the latest workers that count. Their excuses may still arrive. */
+  readonly streak?: number;
+  /** The sessions of the latest workers that count. Their interruption markers may still arrive. */
   readonly sessions?: readonly string[];
 }
 
 /** A job that another job depends on. */
-export interface Prerequisite {
+export interface Dependency {
   readonly id: string;
   /** What happens to the dependent if this job does not complete. @default 'hold' */
   readonly ifFailed?: IfFailed;
@@ -109,7 +109,7 @@ export interface StoredError {
 }
 
 /** The details of a delayed job. An older release may leave stale ones in the record. */
-export interface Delay {
+export interface DelayRecord {
   /** The due time that these details were written for. They are stale if the key has a different one. */
   readonly until: number;
   /** The requested delay, or undefined if the job waits for a fixed time. */
@@ -137,7 +137,7 @@ export interface JobRun {
 
 /** The record of a job that is waiting for dependencies. */
 export interface HeldRecord extends JobRecord, Routing {
-  readonly after: readonly Prerequisite[];
+  readonly after: readonly Dependency[];
   readonly runAt?: number;
   /** The job's position in the transaction that enqueued it. */
   readonly index?: number;

@@ -2,11 +2,11 @@ import { ConflictError } from '../../base/errors.js';
 import { commitExactlyOnceAcrossSessions } from '../../core/commit/exactly-once.js';
 import { combineMoves } from './batch.js';
 import type { QueueContext } from './context.js';
-import { lanesOf, type Position, readFloors } from './floors.js';
+import { lanesOf, type LanePosition, readFloors } from './floors.js';
 import type { AtRevision } from './locate.js';
 import type { WaitingLocation } from './location.js';
 import type { HeldRecord, Routing } from './records.js';
-import { type Target, whenDue } from './target.js';
+import { type JobTarget, whenDue } from './target.js';
 import { type Transition, transition } from './transition.js';
 
 /** A `replace` or `change` of a waiting job. */
@@ -32,7 +32,7 @@ export async function rewriteWaiting(
   signal: AbortSignal,
 ): Promise<readonly string[] | undefined> {
   const { client, layout } = context;
-  const targetAt = (position: Position): Target => {
+  const targetAt = (position: LanePosition): JobTarget => {
     if (from.state === 'held') return heldTarget(context, from, runAt);
     if (runAt === undefined && from.runAt !== undefined) return { kind: 'delayed', runAt: from.runAt };
     return whenDue({ runAt, delayMs }, client.runtime.wallNow(), position);
@@ -50,7 +50,7 @@ export async function rewriteWaiting(
     : undefined;
 }
 
-function heldTarget({ layout }: QueueContext, from: WaitingLocation, runAt: number | undefined): Target {
+function heldTarget({ layout }: QueueContext, from: WaitingLocation, runAt: number | undefined): JobTarget {
   const { after, index = 0 }: Partial<HeldRecord> = from.record;
   if (after) return { kind: 'held', after, runAt: runAt ?? from.runAt, index };
   throw new ConflictError(

@@ -2,7 +2,7 @@ import type { JobRecord } from './records.js';
 import { finishedStates, type State, waitingStates } from './state.js';
 
 /** A row of the transition table: the legal edges for one cause, and what they do with the job's data. */
-export interface Rule {
+export interface TransitionRule {
   readonly from: readonly State[];
   /** `same`: the job stays at its key. */
   readonly to: readonly State[] | 'same';
@@ -20,7 +20,7 @@ export interface Rule {
 }
 
 /** The operation or event that causes a transition. */
-export type Cause =
+export type TransitionCause =
   | 'enqueue'
   | 'reuseId'
   | 'replace'
@@ -65,7 +65,7 @@ const unblocked: readonly State[] = ['delayed', 'grouped', 'ready'];
  * A job that finishes as `completed` or `cancelled` is `absent` as soon as its outcome is not retained, which
  * can be immediately.
  */
-export const transitions: Readonly<Record<Cause, Rule>> = {
+export const transitions: Readonly<Record<TransitionCause, TransitionRule>> = {
   // Producers. An id is free after a cancel only if the job was waiting.
   enqueue: { ...fresh, from: ['absent', 'cancelled'], to: waiting, nextRun: 'forbid' },
   reuseId: { ...fresh, from: notQueued, to: waiting, nextRun: 'forbid' },

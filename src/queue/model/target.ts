@@ -1,9 +1,9 @@
 import type { Op } from '../../store/model/operations.js';
-import type { Position } from './floors.js';
-import type { DeadReason, JobRun, Prerequisite } from './records.js';
+import type { LanePosition } from './floors.js';
+import type { DeadReason, JobRun, Dependency } from './records.js';
 
 /** Where a transition takes a job. Times are wall-clock milliseconds since the Unix epoch. */
-export type Target = LaneTarget | FrontTarget | DelayedTarget | HeldTarget | RunningTarget | FinalTarget;
+export type JobTarget = LaneTarget | FrontTarget | DelayedTarget | HeldTarget | RunningTarget | FinalTarget;
 
 /**
  * The back of the job's lane: `grouped` if the job needs a group slot, and otherwise `ready`. A job that is
@@ -11,7 +11,7 @@ export type Target = LaneTarget | FrontTarget | DelayedTarget | HeldTarget | Run
  */
 export interface LaneTarget {
   readonly kind: 'lane';
-  readonly position: Position;
+  readonly position: LanePosition;
   /**
    * A free slot for the job to occupy. With `if idle`, a new job occupies the first slot if its group has no
    * other jobs, which saves the transaction that would promote it.
@@ -40,7 +40,7 @@ export interface DelayedTarget {
 
 export interface HeldTarget {
   readonly kind: 'held';
-  readonly after: readonly Prerequisite[];
+  readonly after: readonly Dependency[];
   readonly runAt: number | undefined;
   /** The job's position within its transaction. */
   readonly index: number;
@@ -69,7 +69,7 @@ export type FinalTarget =
 export function whenDue(
   { runAt, delayMs }: { readonly runAt?: number | undefined; readonly delayMs?: number | undefined },
   now: number,
-  position: Position,
+  position: LanePosition,
 ): LaneTarget | DelayedTarget {
   return runAt !== undefined && runAt > now
     ? { kind: 'delayed', runAt, delayMs, index: position.index }

@@ -6,7 +6,7 @@ import type { QueueLayout } from './keys.js';
 import { guard, leave } from './leave.js';
 import { isUnfinished, type JobLocation } from './location.js';
 import {
-  type Blame,
+  type WorkerLosses,
   encode,
   freshRecord,
   type JobBody,
@@ -15,15 +15,15 @@ import {
   type NextRunRecord,
 } from './records.js';
 import type { State } from './state.js';
-import { type Cause, type Rule, transitions } from './table.js';
-import type { Target } from './target.js';
+import { type TransitionCause, type TransitionRule, transitions } from './table.js';
+import type { JobTarget } from './target.js';
 
 /** A transition to build. The row of `cause` in the table determines which of the optional inputs apply. */
 export interface Transition {
-  readonly cause: Cause;
+  readonly cause: TransitionCause;
   readonly from: JobLocation;
   /** Omitted if the job stays at its key. */
-  readonly to?: Target;
+  readonly to?: JobTarget;
   /** The new value and options. */
   readonly body?: NewBody;
   /** The parts of the value and options to update. */
@@ -33,7 +33,7 @@ export interface Transition {
   /** The failure or crash to count. */
   readonly failure?: StoredFailure;
   /** Replaces the record's. */
-  readonly blame?: Blame | undefined;
+  readonly losses?: WorkerLosses | undefined;
   /** An error to record that does not count as an attempt. */
   readonly error?: string | undefined;
   readonly nextRun?: Pick<NextRunRecord, 'next' | 'runAt'>;
@@ -66,13 +66,13 @@ export function transition(layout: QueueLayout, request: Transition): Move {
     return combineMoves([source, nextRunMove(layout, rule, request), { if: [], then: writes }]);
   }
   const record = nextRecord(rule, isUnfinished(from) ? from.record : freshRecord, request);
-  const entry = enter(layout, { from, body, isBodyChanged: body !== before, record }, to);
-  for (const state of entry.states) checkEdge(cause, from.state, state);
-  const exit = { if: [], then: leave(layout, from, rule, { isNamed, nextKey: entry.key }) };
-  return combineMoves([source, nextRunMove(layout, rule, request), exit, entry]);
+  const placement = enter(layout, { from, body, isBodyChanged: body !== before, record }, to);
+  for (const state of placement.states) checkEdge(cause, from.state, state);
+  const exit = { if: [], then: leave(layout, from, rule, { isNamed, nextKey: placement.key }) };
+  return combineMoves([source, nextRunMove(layout, rule, request), exit, placement]);
 }
 
-function checkEdge(cause: Cause, from: State, to: State | undefined): void {
+function checkEdge(cause: TransitionCause, from: State, to: State | undefined): void {
   const rule = transitions[cause];
   const isLegal = rule.to === 'same' ? to === undefined : to !== undefined && rule.to.includes(to);
   if (!isLegal || !rule.from.includes(from))
@@ -85,7 +85,7 @@ function bodyAt(location: JobLocation): JobBody | undefined {
 }
 
 /** Applies the columns `value`, `options` and `steps`. Returns the same object if nothing changes. */
-function nextBody(rule: Rule, body: JobBody | undefined, request: Transition): JobBody | undefined {
+function nextBody(rule: TransitionRule, body: JobBody | undefined, request: Transition): JobBody | undefined {
   if (rule.value === 'new') {
     if (!request.body) throw new TypeError(`${request.cause} requires a body`);
     // Dependents refer to the id, so they also depend on the job that replaces this one.
@@ -103,25 +103,29 @@ function nextBody(rule: Rule, body: JobBody | undefined, request: Transition): J
 }
 
 /** Applies the columns `failures` and `because`. The fields that belong to a state are added by `enter`. */
-function nextRecord(rule: Rule, record: JobRecord, { failure, blame, error }: Transition): JobRecord {
-  const kept = history(rule, blame ? { ...record, blame } : record, failure);
+function nextRecord(
+  rule: TransitionRule,
+  record: JobRecord,
+  { failure, losses, error }: Transition,
+): JobRecord {
+  const kept = history(rule, losses ? { ...record, losses } : record, failure);
   const next = error === undefined ? kept : { ...kept, error };
   return rule.because ? { ...next, because: rule.because } : next;
 }
 
 function history(
-  { failures: effect }: Rule,
+  { failures: effect }: TransitionRule,
   record: JobRecord,
   failure: StoredFailure | undefined,
 ): JobRecord {
   if (effect === 'reset') return freshRecord;
-  const { failures, crashes, blame, error, errors, because } = record;
+  const { failures, crashes, losses, error, errors, because } = record;
   const hasHistory = failures !== 0 || crashes !== 0 || (error ?? errors ?? because) !== undefined;
   if (effect === 'keep' && !hasHistory) return freshRecord;
   const kept = {
     failures,
     crashes,
-    ...(blame && { blame }),
+    ...(losses && { losses }),
     ...(error !== undefined && { error }),
     ...(errors && { errors }),
     ...(because && { because }),
@@ -134,7 +138,11 @@ function history(
 }
 
 /** Applies the column `nextRun`. */
-function nextRunMove(layout: QueueLayout, rule: Rule, { from, to, body, nextRun }: Transition): Move {
+function nextRunMove(
+  layout: QueueLayout,
+  rule: TransitionRule,
+  { from, to, body, nextRun }: Transition,
+): Move {
   if (rule.nextRun === 'keep') return noMove;
   const key = layout.heldOf(from.id);
   const isUnchanged = from.nextRun ? [compare.modRevision(key, '=', from.nextRun.modRevision)] : [];

@@ -28,7 +28,7 @@ export interface QueueState {
 }
 
 /** See `Queue.inspect`. Costs one read, in which etcd counts the waiting jobs. */
-export async function inspect({ client, layout }: QueueContext): Promise<QueueState> {
+export async function inspectQueue({ client, layout }: QueueContext): Promise<QueueState> {
   client.closing.throwIfAborted();
   const { revision, results } = await readTogether(client.store, [
     get(prefix(layout.active)),

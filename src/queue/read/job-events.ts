@@ -13,7 +13,7 @@ import {
   type WaitingLocation,
 } from '../model/location.js';
 import { attemptOf, bodyIn, type DeadReason } from '../model/records.js';
-import { outcomeOf } from './job-info.js';
+import { jobEndOf } from './job-info.js';
 
 /**
  * An event in the lifecycle of a job. Attempts are numbered from 1. Times are by the clock of the process
@@ -122,7 +122,7 @@ function eventIn(id: string, changes: Changes): JobEvent | undefined {
 
 function finishEvent(location: FinishedLocation): JobEvent {
   const { id } = location;
-  const outcome = outcomeOf(location);
+  const outcome = jobEndOf(location);
   if (outcome.state === 'dead') return { id, kind: 'dead', reason: outcome.reason, error: outcome.error };
   return outcome.state === 'completed'
     ? { id, kind: 'completed', result: outcome.result }

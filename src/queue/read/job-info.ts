@@ -84,7 +84,7 @@ export async function getJob(context: QueueContext, id: string): Promise<JobInfo
   if (location.nextRun) return nextRunInfo(id, location.nextRun);
   if (location.state === 'absent') return undefined;
   const errors = location.state === 'dead' && failedAttemptsIn(location.letter?.record ?? freshRecord);
-  return { ...outcomeOf(location), ...(errors && { errors }) };
+  return { ...jobEndOf(location), ...(errors && { errors }) };
 }
 
 export function infoOf(location: WaitingLocation | RunningLocation): JobInfo {
@@ -116,7 +116,7 @@ export function runningJobOf({ id, record, claim }: RunningLocation): RunningJob
   };
 }
 
-export function outcomeOf(location: FinishedLocation): JobEnd {
+export function jobEndOf(location: FinishedLocation): JobEnd {
   if (location.state === 'dead') {
     const { reason = 'unreadable', record } = location.letter ?? {};
     return { state: 'dead', reason, error: record?.error };

@@ -47,10 +47,10 @@ export interface JobPage<Job = JobInfo> {
   readonly next: string | undefined;
 }
 
-export type ListedState = keyof JobsByState;
-export type ListedJob = JobsByState[ListedState];
+export type ListableState = keyof JobsByState;
+export type ListedJob = JobsByState[ListableState];
 
-const listedStates: readonly ListedState[] = [
+const listedStates: readonly ListableState[] = [
   ...(['ready', 'grouped', 'delayed', 'held', 'running'] as const),
   ...(['waiting', 'completed', 'cancelled', 'dead'] as const),
 ];
@@ -71,7 +71,7 @@ const jobsPerRead = 25;
 export async function listJobs(
   store: Store,
   layout: QueueLayout,
-  options: JobsOptions<ListedState>,
+  options: JobsOptions<ListableState>,
   read: ValueReader = readValues,
 ): Promise<JobPage<ListedJob>> {
   const what = `${layout.title}: jobs`;
@@ -114,7 +114,7 @@ export async function readValues(
   return found;
 }
 
-function rangesOf(layout: QueueLayout, state: ListedState, group: string | undefined): readonly KeyRange[] {
+function rangesOf(layout: QueueLayout, state: ListableState, group: string | undefined): readonly KeyRange[] {
   const states = state === 'waiting' ? (['ready', 'grouped', 'delayed', 'held'] as const) : [state];
   return states.flatMap((each) => layout.prefixesOf(each, group)).map((start) => prefix(start));
 }
@@ -136,7 +136,7 @@ function readsOf(layout: QueueLayout, key: string, revision: bigint): readonly G
 function jobIn(
   layout: QueueLayout,
   [kv, body, held, claim]: JobValues,
-  state: ListedState,
+  state: ListableState,
   group: string | undefined,
 ): ListedJob | undefined {
   if (!kv) return undefined;

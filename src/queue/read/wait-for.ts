@@ -9,7 +9,7 @@ import { isUnavailable, retry } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
 import { deletionOf, finishedAt, readHistory } from '../model/history.js';
 import { type FinishedLookup, locateFinished } from '../model/locate.js';
-import { type JobEnd, outcomeOf } from './job-info.js';
+import { type JobEnd, jobEndOf } from './job-info.js';
 
 /** A key that existed at a revision. */
 interface Seen {
@@ -38,10 +38,10 @@ export async function waitFor(context: QueueContext, id: string, options: WaitOp
     while (found.body) {
       const deletedAt = await waitForDeletion(context, key, { ...found, kv: found.body }, signal);
       const finished = await finishedAt(context, id, deletedAt, signal);
-      if (finished) return outcomeOf(finished);
+      if (finished) return jobEndOf(finished);
       found = await find(context, id, wait); // the history is compacted, but the outcome may be retained
     }
-    if (found.location.state !== 'absent') return outcomeOf(found.location);
+    if (found.location.state !== 'absent') return jobEndOf(found.location);
     throw new NotFoundError(
       `${title}: the job finished while etcd could not be watched, and its outcome was not retained. ` +
         'Give jobs an id, and set keepMs longer than the longest etcd outage you expect.',

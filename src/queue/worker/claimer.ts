@@ -9,7 +9,7 @@ import type { CheckedQueueOptions } from '../model/options.js';
 import { BodyReader } from './body-reader.js';
 import { claim, type ClaimedJob, type ClaimRequest } from './claim.js';
 import { Delivery } from './delivery.js';
-import { excuseIfInterrupted } from './excuse.js';
+import { markIfInterrupted } from './excuse.js';
 import type { Isolation } from './isolation.js';
 import type { PendingReceive, PendingReceives } from './pending-receives.js';
 import { type ReadContext, type ReadJob, readJob } from './read-job.js';
@@ -77,10 +77,10 @@ export class Claimer {
   /** Records that the session may have a claim on the job, until the returned function is called. */
   #track(job: Pick<ClaimedJob, 'record'> | undefined, session: Session): () => void {
     const untrack = job && this.#context.isolation.track(job);
-    const dropExcuse = excuseIfInterrupted(this.#context, session);
+    const unmark = markIfInterrupted(this.#context, session);
     return () => {
       untrack?.();
-      dropExcuse();
+      unmark();
     };
   }
 

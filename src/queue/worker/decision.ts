@@ -1,16 +1,16 @@
 import { Cancellation } from '../../base/cancellation.js';
-import type { Processing, Verdict } from './tracing.js';
+import type { Processing, JobVerdict } from './tracing.js';
 
 export type SettleMethod = 'ack' | 'retry' | 'fail' | 'postpone' | 'cancel' | 'release' | 'timeoutMs';
 
 /** Records how a delivery is to be settled. The first call decides. */
-export class Decision {
+export class SettleDecision {
   /** A delivery that ends without a decision returns its job to the queue. */
-  verdict: Verdict = { kind: 'returned' };
+  verdict: JobVerdict = { kind: 'returned' };
   /** The trace activity of the attempt, once it has started. */
   processing: Processing | undefined;
   /** Called synchronously by the call that decides. It is set once the attempt has started. */
-  onMade: ((verdict: Verdict) => void) | undefined;
+  onMade: ((verdict: JobVerdict) => void) | undefined;
   /** Aborts when the settlement starts. */
   readonly over: Cancellation = new Cancellation();
   #method: SettleMethod | undefined;
@@ -30,7 +30,7 @@ export class Decision {
   }
 
   /** @returns the method of the first call */
-  decide(method: SettleMethod, verdict: Verdict = this.verdict): SettleMethod {
+  decide(method: SettleMethod, verdict: JobVerdict = this.verdict): SettleMethod {
     if (this.#method === undefined) {
       this.#method = method;
       this.verdict = verdict;

@@ -14,18 +14,18 @@ import { TicketWriter } from '../../core/wait-queue/ticket-writer.js';
 import { encodeTicket } from '../../core/wait-queue/ticket-value.js';
 import { detachCallback } from '../../core/session/tasks.js';
 import { isUnavailable, retry } from '../../store/request/retry.js';
-import { enqueueWith, NextJob, prepareNext, toQueues } from '../enqueue/next-job.js';
+import { enqueueWith, NextJob, prepareNext, nextJobsMove } from '../enqueue/next-job.js';
 import { storedFailure } from '../model/attempts.js';
 import type { QueueContext } from '../model/context.js';
 import { attemptOf, type JobBody } from '../model/records.js';
 import { transition } from '../model/transition.js';
-import { Decision, type SettleMethod } from './decision.js';
-import { afterFailure, completed, type Completion, type Failure } from './disposition.js';
+import { SettleDecision, type SettleMethod } from './decision.js';
+import { afterFailure, completed, type Completion, type AttemptFailure } from './disposition.js';
 import { FailJob } from './fail-job.js';
 import { ProgressWriter } from './progress.js';
 import { locationOf, type OwnedJob, settle } from './settle.js';
 import { Steps } from './steps.js';
-import { beginProcessing, reportSettling, type Verdict } from './tracing.js';
+import { beginProcessing, reportSettling, type JobVerdict } from './tracing.js';
 import { inUploadWindow, valueBytesOf } from './upload-window.js';
 import { WorkerStats } from './worker-stats.js';
 
@@ -74,7 +74,7 @@ export class Delivery<T = unknown> extends Hold {
   readonly enqueuedAt: Date;
   readonly #context: QueueContext;
   #job: OwnedJob;
-  readonly #decision: Decision;
+  readonly #decision: SettleDecision;
   #steps: Steps | undefined;
   #progress: ProgressWriter | undefined;
   /** Aborts when the job is canceled, lost or timed out. */
@@ -94,7 +94,7 @@ export class Delivery<T = unknown> extends Hold {
     value: T,
     { waitedMs, timeoutMs, maxRunning, permit, onEnd }: DeliveryOptions,
   ): Delivery<T> {
-    const decision = new Decision();
+    const decision = new SettleDecision();
     const ended = (): void => {
       delivery.#limit?.cancel();
       onEnd();
@@ -119,7 +119,13 @@ export class Delivery<T = unknown> extends Hold {
     return delivery;
   }
 
-  private constructor(grant: Grant, context: QueueContext, job: OwnedJob, value: T, decision: Decision) {
+  private constructor(
+    grant: Grant,
+    context: QueueContext,
+    job: OwnedJob,
+    value: T,
+    decision: SettleDecision,
+  ) {
     super(grant);
     this.id = job.id;
     this.value = value;
@@ -155,7 +161,7 @@ export class Delivery<T = unknown> extends Hold {
   }
 
   /** Whether the delivery ended because the job was lost, canceled or timed out. @internal */
-  get isTakenAway(): boolean {
+  get isRevoked(): boolean {
     return this.over.aborted && !this.#decision.isByHandler;
   }
 
@@ -340,7 +346,7 @@ export class Delivery<T = unknown> extends Hold {
   async handle(
     handler: (delivery: this) => unknown,
     { stop, graceMs, onHandled }: HandleOptions,
-  ): Promise<Trouble | undefined> {
+  ): Promise<ErrorReport | undefined> {
     if (this.isCancelled) {
       await this.release();
       return undefined;
@@ -351,13 +357,13 @@ export class Delivery<T = unknown> extends Hold {
       if (isConclaveError(stopped.reason, 'HOLD_LOST')) this.#unwanted.abort(stopped.reason);
     });
     const { runtime } = this.grant.ticket.session.options;
-    let trouble: Trouble | undefined;
+    let problem: ErrorReport | undefined;
     await this.runAndRelease(
       async () => {
         const running = this.#run(handler, stop);
         const grace = { signal: this.#unwanted, graceMs };
         try {
-          trouble = await raceWithGrace(runtime, running, grace);
+          problem = await raceWithGrace(runtime, running, grace);
         } catch {
           this.#decision.decide('cancel', { kind: 'cancelled' }); // the handler keeps running without its job
           detachCallback(running);
@@ -366,11 +372,11 @@ export class Delivery<T = unknown> extends Hold {
       },
       { stop },
     );
-    return this.#timeoutError ? { error: this.#timeoutError, hasFailed: true } : trouble;
+    return this.#timeoutError ? { error: this.#timeoutError, hasFailed: true } : problem;
   }
 
   /** Runs the handler and decides how to settle the job. Never rejects. */
-  async #run(handler: (delivery: this) => unknown, stop: StopSignals): Promise<Trouble | undefined> {
+  async #run(handler: (delivery: this) => unknown, stop: StopSignals): Promise<ErrorReport | undefined> {
     try {
       const result = await handler(this);
       // If an `ack` that the handler did not await turns out to be invalid, the attempt fails.
@@ -390,7 +396,7 @@ export class Delivery<T = unknown> extends Hold {
   }
 
   /** Acknowledges a job whose handler returned. @returns the reason if the result cannot be stored */
-  #done(result: unknown): Trouble | undefined {
+  #done(result: unknown): ErrorReport | undefined {
     if (this.#decision.isMade) return undefined;
     try {
       this.#decision.decide('ack', completed(result));
@@ -405,7 +411,7 @@ export class Delivery<T = unknown> extends Hold {
   }
 
   /** Ignores a job that was postponed, canceled or returned to the queue, because that uses no attempt. */
-  #recordAttempt(verdict: Verdict, durationMs: number): void {
+  #recordAttempt(verdict: JobVerdict, durationMs: number): void {
     const stats = WorkerStats.of(this.#context);
     if (verdict.failure)
       stats.recordFailure(this.id, 'counted' in verdict ? verdict.counted.error : undefined);
@@ -427,7 +433,7 @@ export class Delivery<T = unknown> extends Hold {
     );
     const settled = enqueueWith(prepared, (jobs) => {
       if (!this.#decision.isMade) this.#next = identity;
-      this.#decide('ack', jobs.length > 0 ? { ...done, next: () => toQueues(jobs) } : done);
+      this.#decide('ack', jobs.length > 0 ? { ...done, next: () => nextJobsMove(jobs) } : done);
       if (jobs.length === 0 || identity === this.#next) return super.release();
       throw new ConflictError(
         `job ${JSON.stringify(this.id)} was already acknowledged without these next jobs, so they were not enqueued`,
@@ -501,17 +507,17 @@ export class Delivery<T = unknown> extends Hold {
     void super.release().catch(() => {});
   }
 
-  #dead(error: unknown): Verdict {
+  #dead(error: unknown): JobVerdict {
     const { runtime } = this.grant.ticket.session.options;
     const counted = storedFailure(runtime, error === undefined ? 'undefined' : error);
     return { kind: 'dead', reason: 'failed', counted, failure: { error } };
   }
 
-  #afterFailure(failure: Failure): Verdict {
+  #afterFailure(failure: AttemptFailure): JobVerdict {
     return { ...afterFailure(this.grant.ticket.session.options.runtime, this.#job, failure), failure };
   }
 
-  #settle(method: SettleMethod, verdict: Verdict): Promise<void> {
+  #settle(method: SettleMethod, verdict: JobVerdict): Promise<void> {
     const { pending } = this.#decision;
     if (pending) return pending.catch(() => {}).then(() => this.#settle(method, verdict));
     this.#decide(method, verdict);
@@ -519,7 +525,7 @@ export class Delivery<T = unknown> extends Hold {
   }
 
   /** @throws ConflictError if the delivery was already settled by another method */
-  #decide(method: SettleMethod, verdict: Verdict): void {
+  #decide(method: SettleMethod, verdict: JobVerdict): void {
     const first = this.#decision.decide(method, verdict);
     if (first === method) return;
     throw new ConflictError(
@@ -529,7 +535,7 @@ export class Delivery<T = unknown> extends Hold {
 }
 
 /** An error to pass to `onError`. */
-export interface Trouble {
+export interface ErrorReport {
   readonly error: unknown;
   /** False if the job completed despite the error. */
   readonly hasFailed: boolean;

@@ -35,7 +35,7 @@ export function completed(result: unknown): Completion {
   return { kind: 'completed', result: JSON.parse(JSON.stringify(checkJson(result, resultOfJob))) as unknown };
 }
 
-export interface Failure {
+export interface AttemptFailure {
   /** Undefined if the worker gave no reason, in which case the job keeps its previous error. */
   readonly error: unknown;
   /** The delay before the next attempt. @default computed from the job's `backoff` */
@@ -48,7 +48,7 @@ export interface Failure {
 export function afterFailure(
   runtime: Runtime,
   { body, record }: { readonly body: JobBody; readonly record: JobRecord },
-  { error, delayMs, reason = 'failed' }: Failure,
+  { error, delayMs, reason = 'failed' }: AttemptFailure,
 ): Disposition {
   const counted = storedFailure(runtime, error);
   if (record.failures + 1 >= body.attempts) return { kind: 'dead', reason, counted };

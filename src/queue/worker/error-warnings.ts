@@ -29,13 +29,13 @@ export class ErrorWarnings {
     this.#omitted = 0;
     warn(
       `${this.#title}: error${where}${omitted}. Pass onError to receive every error; without it, at most one per minute is shown.`,
-      describe(error),
+      inspectThrown(error),
     );
   }
 }
 
 /** Inspecting a thrown value can run its getters, and an error in one must not stop the worker. */
-export function describe(error: unknown): string {
+export function inspectThrown(error: unknown): string {
   try {
     return inspect(error);
   } catch {

@@ -6,17 +6,17 @@ import type { QueueContext } from '../model/context.js';
 import { encode } from '../model/records.js';
 import { Retention } from '../model/retention.js';
 
-/** An excuse is read when a job is recovered or, if it came too late for that, at the job's next loss. */
+/** A marker is read when a job is recovered or, if it came too late for that, at the job's next loss. */
 const keepMs = 86_400_000;
 
 /** The number of unsettled claims of each session, by queue. */
 const claimsOf = weakMemo(startCounting);
 
 /**
- * Until the returned function is called, writes an *excuse* if the session ends in an outage or a shutdown.
+ * Until the returned function is called, writes an *interruption marker* if the session ends in an outage or a shutdown.
  * It tells maintenance that the jobs of this session did not crash their worker.
  */
-export function excuseIfInterrupted(context: QueueContext, session: Session): () => void {
+export function markIfInterrupted(context: QueueContext, session: Session): () => void {
   const claims = claimsOf(session);
   const add = (change: number): void => {
     const count = (claims.get(context) ?? 0) + change;
@@ -29,15 +29,15 @@ export function excuseIfInterrupted(context: QueueContext, session: Session): ()
 
 function startCounting(session: Session): Map<QueueContext, number> {
   const claims = new Map<QueueContext, number>();
-  session.onInterrupted(() => [...claims.keys()].map((context) => writeExcuse(context, session)));
+  session.onInterrupted(() => [...claims.keys()].map((context) => writeMarker(context, session)));
   return claims;
 }
 
-/** Retries until the client is closed. Never rejects: without an excuse, the loss counts as a crash. */
-async function writeExcuse({ client, layout }: QueueContext, session: Session): Promise<void> {
+/** Retries until the client is closed. Never rejects: without a marker, the loss counts as a crash. */
+async function writeMarker({ client, layout }: QueueContext, session: Session): Promise<void> {
   const { runtime, store, closed: signal } = client;
   const retention = Retention.of(client, keepMs);
-  const key = layout.excuseOf(session.id);
+  const key = layout.interruptionOf(session.id);
   const put = async (): Promise<unknown> => store.put(key, encode({}), { lease: await retention.lease() });
   const write = async (): Promise<void> => {
     // An interrupted write leaves its lease behind, so it starts only once etcd responds, and `close` awaits it.

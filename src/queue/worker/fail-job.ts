@@ -1,4 +1,4 @@
-import { errorText } from '../model/attempts.js';
+import { failureText } from '../model/attempts.js';
 
 const brand = Symbol.for('conclave.fail-job');
 
@@ -15,7 +15,7 @@ export class FailJob extends Error {
    * @param reason an error or a string, which is stored with the dead-letter job
    */
   constructor(reason: unknown) {
-    super(errorText(reason), { cause: reason });
+    super(failureText(reason), { cause: reason });
     Object.defineProperty(this, brand, { value: true });
   }
 }

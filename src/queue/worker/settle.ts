@@ -17,7 +17,7 @@ import { deletionOf, readHistory } from '../model/history.js';
 import { floorIn } from '../model/lane.js';
 import type { RunningLocation } from '../model/location.js';
 import type { JobBody, JobRecord } from '../model/records.js';
-import type { Target } from '../model/target.js';
+import type { JobTarget } from '../model/target.js';
 import { type Transition, transition } from '../model/transition.js';
 import type { Disposition } from './disposition.js';
 import { settleTogether } from './settle-together.js';
@@ -315,11 +315,11 @@ class Settlement {
       }
       case 'requeue': {
         const { delayMs, counted } = disposition;
-        const to: Target =
+        const to: JobTarget =
           revision === undefined
             ? { kind: 'delayed', runAt: at + delayMs, delayMs, keepsSlot: this.#job.keepsSlot }
             : { kind: 'lane', position: { revision } };
-        const requeue = { from, to, blame: afterHealthyRun(from.record) };
+        const requeue = { from, to, losses: afterHealthyRun(from.record) };
         return counted ? { ...requeue, cause: 'fail', failure: counted } : { ...requeue, cause: 'release' };
       }
     }

@@ -13,7 +13,7 @@ import { TokenSupply } from '../../core/tokens/token-supply.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import type { QueueContext } from '../model/context.js';
 import type { Delivery } from './delivery.js';
-import { describe, ErrorWarnings } from './error-warnings.js';
+import { inspectThrown, ErrorWarnings } from './error-warnings.js';
 import { WorkerStats } from './worker-stats.js';
 
 /** The minimum interval between reports that etcd is over quota, unless a job was claimed in between. */
@@ -26,7 +26,7 @@ interface SupervisorOptions extends DrainOptions {
 }
 
 /** Starts, stops and drains the loops of one `work` or `workBatches` call, and handles their errors. */
-export class Supervisor {
+export class WorkerSupervisor {
   /** Aborts with the caller's signal, on shutdown or close, or with an error that stops all loops. */
   readonly stop: AbortController = new AbortController();
   readonly drain: Drain;
@@ -128,7 +128,7 @@ export class Supervisor {
     } catch (thrown) {
       // A worker that is already stopping does not reject with this error.
       if (this.stop.signal.aborted)
-        warn(`${this.title}: onError threw while the worker was stopping`, describe(thrown));
+        warn(`${this.title}: onError threw while the worker was stopping`, inspectThrown(thrown));
       else this.stop.abort(thrown);
     }
   }

@@ -8,7 +8,7 @@ import type { QueueContext } from '../model/context.js';
 export type Processing = Activity<Activities['delivery']>;
 
 /** The disposition of a job, and the error of its attempt if that failed. */
-export type Verdict = Disposition & { readonly failure?: { readonly error: unknown } };
+export type JobVerdict = Disposition & { readonly failure?: { readonly error: unknown } };
 
 /** Runs and reports a call of `receive`. A timeout is not a failure: it means that the queue had no job. */
 export function reportReceiving<T extends object>(
@@ -47,7 +47,7 @@ export function beginProcessing(context: QueueContext, job: OwnedJob, hold?: obj
  */
 export function reportSettling(
   processing: Processing,
-  { job: { ticket }, verdict }: { readonly job: OwnedJob; readonly verdict: Verdict },
+  { job: { ticket }, verdict }: { readonly job: OwnedJob; readonly verdict: JobVerdict },
   settled: Promise<boolean>,
 ): void {
   if (processing.hasEnded) return;
@@ -73,7 +73,7 @@ function factsOf({ client, layout }: QueueContext): QueueFacts {
   return { namespace: client.namespace, queue: layout.name, endpoint: client.store.endpoint };
 }
 
-function howOf({ kind, failure }: Verdict): Activities['settle']['how'] {
+function howOf({ kind, failure }: JobVerdict): Activities['settle']['how'] {
   if (kind === 'requeue') return failure ? 'retry' : 'postpone';
   return ({ completed: 'ack', dead: 'fail', returned: 'release', cancelled: 'cancel' } as const)[kind];
 }

@@ -25,18 +25,18 @@ export function inUploadWindow<T>(
   send: (hasWaited: boolean) => Promise<T>,
 ): Promise<T> {
   if (bytes < minBytes) return send(false);
-  return sendInTurn(windowOf(store), Math.min(bytes, maxRequestBytes), send);
+  return sendWhenAdmitted(windowOf(store), Math.min(bytes, maxRequestBytes), send);
 }
 
-async function sendInTurn<T>(
+async function sendWhenAdmitted<T>(
   window: UploadWindow,
   bytes: number,
   send: (hasWaited: boolean) => Promise<T>,
 ): Promise<T> {
-  const turn = new Promise<void>((start) => window.waiting.push({ bytes, start }));
+  const admitted = new Promise<void>((start) => window.waiting.push({ bytes, start }));
   admit(window);
   const mustWait = window.waiting.length > 0;
-  if (mustWait) await turn;
+  if (mustWait) await admitted;
   try {
     return await send(mustWait);
   } finally {

@@ -13,7 +13,7 @@ import type { Delivery } from './delivery.js';
 import { Prefetcher } from './prefetch/prefetcher.js';
 import { Settlements } from './prefetch/settlements.js';
 import type { WorkerSlot } from './receive-call.js';
-import { Supervisor } from './supervisor.js';
+import { WorkerSupervisor } from './supervisor.js';
 
 export interface WorkOptions {
   /** The maximum number of jobs that this call runs concurrently. @default 1 */
@@ -100,7 +100,7 @@ export async function work<T>(
     throw new TypeError(
       `${title} requires a function or a module URL, such as new URL('./handler.js', import.meta.url) or pathToFileURL(path)`,
     );
-  const supervisor = new Supervisor(context, options, title);
+  const supervisor = new WorkerSupervisor(context, options, title);
   const prefetching =
     prefetch === 0
       ? undefined
@@ -124,14 +124,14 @@ class Worker<T> {
   readonly #context: QueueContext;
   readonly #receive: Receive<T>;
   readonly #handler: Handler<T>;
-  readonly #supervisor: Supervisor;
+  readonly #supervisor: WorkerSupervisor;
   readonly #prefetching: Prefetching<T> | undefined;
 
   constructor(
     context: QueueContext,
     receive: Receive<T>,
     handler: Handler<T>,
-    supervisor: Supervisor,
+    supervisor: WorkerSupervisor,
     prefetching: Prefetching<T> | undefined,
   ) {
     this.#context = context;
@@ -218,12 +218,12 @@ class Worker<T> {
     const { client } = this.#context;
     const supervisor = this.#supervisor;
     const handling = { stop: supervisor.drain, graceMs: supervisor.drainTimeoutMs, onHandled };
-    const trouble = await client.runCallback(
+    const problem = await client.runCallback(
       () => delivery.handle(this.#handler, handling),
       supervisor.title,
     );
-    if (!trouble) return;
-    if (trouble.hasFailed) supervisor.publishFailure(trouble.error, delivery);
-    supervisor.report(trouble.error, delivery);
+    if (!problem) return;
+    if (problem.hasFailed) supervisor.publishFailure(problem.error, delivery);
+    supervisor.report(problem.error, delivery);
   }
 }

@@ -276,7 +276,7 @@ export class Stage implements Scene, AsyncDisposable {
 /** Whether a key is attached to a session. Job results and similar keys have their own leases. */
 function isOfSession(key: string, lease: string): boolean {
   return (
-    key.startsWith(`${namespace}/`) && lease !== '0' && !/\/queue\/[^/]+\/(result|excused|id)\//.test(key)
+    key.startsWith(`${namespace}/`) && lease !== '0' && !/\/queue\/[^/]+\/(result|interrupted|id)\//.test(key)
   );
 }
 

@@ -159,7 +159,7 @@ function* ends({
   attempts,
   maxCrashes,
 }: JobsEvidence): Generator<string> {
-  const excused = changes.flatMap(({ key }) => key.split('/excused/')[1]?.replace(/^0+/, '') ?? []);
+  const excused = changes.flatMap(({ key }) => key.split('/interrupted/')[1]?.replace(/^0+/, '') ?? []);
   const nacks = grouped(
     operations.filter(({ call }) => call === 'nack'),
     ({ input }) => `${textOf(input, 'id')} ${numberOf(input, 'token')}`,

@@ -6,7 +6,7 @@ import type { QueueContext } from '../../model/context.js';
 import { crashCount } from '../../model/crashes.js';
 import { StartToken } from '../at-rate.js';
 import type { Delivery } from '../delivery.js';
-import type { Supervisor } from '../supervisor.js';
+import type { WorkerSupervisor } from '../supervisor.js';
 import type { Receive } from '../work.js';
 import { ExpectedJobs } from './expected-jobs.js';
 import { PauseWatch } from './pause-watch.js';
@@ -25,7 +25,7 @@ export class BatchBuffer<T> {
   readonly expected: ExpectedJobs;
   readonly #context: QueueContext;
   readonly #receive: Receive<T>;
-  readonly #supervisor: Supervisor;
+  readonly #supervisor: WorkerSupervisor;
   readonly #onChange: () => void;
   readonly #onError: (error: unknown) => void;
   readonly #pauses: PauseWatch;
@@ -41,7 +41,12 @@ export class BatchBuffer<T> {
   #delayMs = 0;
 
   /** @param onChange called when a job has arrived or left, or a receive has failed */
-  constructor(context: QueueContext, receive: Receive<T>, supervisor: Supervisor, onChange: () => void) {
+  constructor(
+    context: QueueContext,
+    receive: Receive<T>,
+    supervisor: WorkerSupervisor,
+    onChange: () => void,
+  ) {
     this.#context = context;
     this.#receive = receive;
     this.#supervisor = supervisor;

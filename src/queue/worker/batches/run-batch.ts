@@ -7,7 +7,7 @@ import { detachCallback } from '../../../core/session/tasks.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Delivery } from '../delivery.js';
 import { FailJob } from '../fail-job.js';
-import type { Supervisor } from '../supervisor.js';
+import type { WorkerSupervisor } from '../supervisor.js';
 
 /** The second argument of a batch handler. */
 export interface BatchContext {
@@ -29,7 +29,7 @@ export type BatchHandler<T> = (deliveries: readonly Delivery<T>[], batch: BatchC
 
 export interface BatchRun<T> {
   readonly context: QueueContext;
-  readonly supervisor: Supervisor;
+  readonly supervisor: WorkerSupervisor;
   readonly handler: BatchHandler<T>;
   /** Called when the handler has finished or is abandoned, before its jobs are settled. */
   readonly onHandled: () => void;
@@ -88,23 +88,23 @@ interface Failure {
 async function handleJob(
   delivery: Delivery,
   outcome: Promise<Failure | undefined>,
-  supervisor: Supervisor,
+  supervisor: WorkerSupervisor,
 ): Promise<void> {
   let failure: Failure | undefined;
   const awaitBatch = async (): Promise<void> => {
     failure = await outcome;
-    const isSettledByHandler = delivery.over.aborted && !delivery.isTakenAway;
+    const isSettledByHandler = delivery.over.aborted && !delivery.isRevoked;
     if (failure && !isSettledByHandler) throw failure.error;
   };
   try {
     const handling = { stop: supervisor.drain, graceMs: supervisor.drainTimeoutMs, onHandled: () => {} };
-    const trouble = await delivery.handle(awaitBatch, handling);
-    if (!trouble) return;
-    if (trouble.hasFailed) supervisor.publishFailure(trouble.error, delivery);
+    const problem = await delivery.handle(awaitBatch, handling);
+    if (!problem) return;
+    if (problem.hasFailed) supervisor.publishFailure(problem.error, delivery);
     // The error of the batch is reported once, unless it is this job's own timeout.
-    const isOfBatch = failure && trouble.error === failure.error;
-    if (!isOfBatch || (delivery.unwanted.aborted && delivery.unwanted.reason === trouble.error))
-      supervisor.report(trouble.error, delivery);
+    const isOfBatch = failure && problem.error === failure.error;
+    if (!isOfBatch || (delivery.unwanted.aborted && delivery.unwanted.reason === problem.error))
+      supervisor.report(problem.error, delivery);
   } catch (error) {
     supervisor.stopOrReport(error, delivery);
   }

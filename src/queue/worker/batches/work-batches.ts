@@ -3,7 +3,7 @@ import { checkOptions } from '../../../base/wait.js';
 import { whenAborted } from '../../../base/when-aborted.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Delivery } from '../delivery.js';
-import { Supervisor } from '../supervisor.js';
+import { WorkerSupervisor } from '../supervisor.js';
 import type { Receive, WorkOptions } from '../work.js';
 import { BatchBuffer } from './batch-buffer.js';
 import { type BatchHandler, runBatch } from './run-batch.js';
@@ -69,7 +69,7 @@ export async function workBatches<T>(
   checkIntegerRange(concurrency, `${title}: concurrency`);
   if (typeof handler !== 'function')
     throw new TypeError(`${title} requires a function; batches cannot run in child processes`);
-  const supervisor = new Supervisor(context, options, title);
+  const supervisor = new WorkerSupervisor(context, options, title);
   // A reserved token blocks other starts without counting as one, and it would expire during a longer wait.
   const tokenMs = rate ? rate.perMs / 10 : Infinity;
   const fullSize = Math.min(maxBatchSize, maxRunning, rate?.max ?? Infinity);
@@ -97,7 +97,7 @@ interface Settings<T> {
 /** Decides when to claim jobs and when to start a batch. */
 class BatchWorker<T> {
   readonly #context: QueueContext;
-  readonly #supervisor: Supervisor;
+  readonly #supervisor: WorkerSupervisor;
   readonly #settings: Settings<T>;
   readonly #buffer: BatchBuffer<T>;
   /** The batches whose jobs are not all settled. */
@@ -110,7 +110,12 @@ class BatchWorker<T> {
   #wake = (): void => {};
   #isWakeScheduled = false;
 
-  constructor(context: QueueContext, receive: Receive<T>, supervisor: Supervisor, settings: Settings<T>) {
+  constructor(
+    context: QueueContext,
+    receive: Receive<T>,
+    supervisor: WorkerSupervisor,
+    settings: Settings<T>,
+  ) {
     this.#context = context;
     this.#supervisor = supervisor;
     this.#settings = settings;

@@ -12,8 +12,8 @@ import type { Move } from '../../model/batch.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Search } from '../../model/search.js';
 import { workerTicketSpec } from '../worker-ticket.js';
-import type { IdleContext, Position } from './position.js';
-import { TurnWait } from './turn.js';
+import type { IdleContext, IdlePosition } from './position.js';
+import { IdleWait } from './turn.js';
 
 /** A process's ticket in the wait queue of idle workers. It only marks a position, and is never admitted. */
 export class IdleWorker {
@@ -40,16 +40,16 @@ export class IdleWorker {
   }
 
   /**
-   * Joins the wait queue, and resolves like `TurnWait.run`.
+   * Joins the wait queue, and resolves like `IdleWait.run`.
    *
    * @throws the signal's reason; SessionLostError; ConflictError if another client removed the ticket
    */
-  async nextTurn(session: Session, signal: AbortSignal): Promise<Position> {
+  async waitForJobs(session: Session, signal: AbortSignal): Promise<IdlePosition> {
     const before = this.#ticket;
     const ticket = await this.join(session, signal);
     signal.throwIfAborted();
     const stop = new AbortController();
-    const wait = new TurnWait(this.#context, ticket, (error) => stop.abort(error));
+    const wait = new IdleWait(this.#context, ticket, (error) => stop.abort(error));
     const subscriptions = [signal, ticket.session.signal].map((each) =>
       whenAborted(each, () => stop.abort(each.reason)),
     );

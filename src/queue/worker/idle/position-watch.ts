@@ -8,14 +8,14 @@ import type { Watch } from '../../../store/watch/watch.js';
 import type { IdleContext } from './position.js';
 
 /** What may have outdated a position that was read before `revision`. */
-export type Change = { readonly revision: bigint } & (
+export type PositionChange = { readonly revision: bigint } & (
   | { readonly kind: 'own ticket' | 'other' | 'unreported job' }
   // Without events, the watch has only started at this revision.
   | { readonly kind: 'jobs'; readonly events: readonly StoreEvent[] }
 );
 
 export interface PositionListener {
-  readonly changed: (change: Change) => void;
+  readonly changed: (change: PositionChange) => void;
   readonly ended: (error: unknown) => void;
 }
 

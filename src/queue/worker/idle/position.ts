@@ -18,7 +18,7 @@ export interface IdleContext extends QueueContext {
 }
 
 /** An idle worker's surroundings in the wait queue, and the first ready jobs, at one revision. */
-export interface Position {
+export interface IdlePosition {
   readonly revision: bigint;
   readonly pause: KeyValue | undefined;
   /** Empty while the queue is paused. */
@@ -50,7 +50,7 @@ export async function readPosition(
   { layout, waitQueue, search }: IdleContext,
   ticket: Ticket,
   signal: AbortSignal,
-): Promise<Position> {
+): Promise<IdlePosition> {
   const reads = [get(layout.paused), ...waitQueue.neighborQueries(ticket.createRevision, maxNeighbors)];
   const { revision, jobs, others } = await search.first(maxSharedJobs, signal, reads);
   // Some etcd versions serve stale reads (3.4.20 to 3.4.41).

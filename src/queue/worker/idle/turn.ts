@@ -4,8 +4,8 @@ import { raceSignal } from '../../../base/wait.js';
 import { contentOf } from '../../../core/wait-queue/ticket-value.js';
 import type { Ticket } from '../../../core/wait-queue/ticket.js';
 import type { KeyValue } from '../../../store/model/results.js';
-import { type Change, PositionWatch } from './position-watch.js';
-import { type IdleContext, isAsleep, maxNeighbors, type Position, readPosition } from './position.js';
+import { type PositionChange, PositionWatch } from './position-watch.js';
+import { type IdleContext, isAsleep, maxNeighbors, type IdlePosition, readPosition } from './position.js';
 import { wakeAll } from './wake-up.js';
 
 /** The number of workers at the back that check for stalls. They were alive most recently. */
@@ -29,11 +29,11 @@ interface StallCheck {
  * predecessor, and the backups check that the jobs get claimed. No guarantee depends on whose turn it is,
  * because every claim takes the first jobs.
  */
-export class TurnWait {
+export class IdleWait {
   readonly #context: IdleContext;
   readonly #ticket: Ticket;
   readonly #watch: PositionWatch;
-  readonly #changes: Change[] = [];
+  readonly #changes: PositionChange[] = [];
   #check: StallCheck | undefined;
   #stallMs = minStallMs;
   #notify: () => void = () => {};
@@ -42,7 +42,7 @@ export class TurnWait {
   constructor(context: IdleContext, ticket: Ticket, onFailure: (error: unknown) => void) {
     this.#context = context;
     this.#ticket = ticket;
-    const changed = (change: Change): void => {
+    const changed = (change: PositionChange): void => {
       this.#changes.push(change);
       this.#notify();
     };
@@ -54,8 +54,8 @@ export class TurnWait {
    *
    * @param predecessor the ticket ahead, if the worker has just joined
    */
-  async run(predecessor: KeyValue | undefined, signal: AbortSignal): Promise<Position> {
-    let change: Change | undefined;
+  async run(predecessor: KeyValue | undefined, signal: AbortSignal): Promise<IdlePosition> {
+    let change: PositionChange | undefined;
     if (predecessor && isAsleep(predecessor)) {
       // In a busy queue, the worker has left the back before it would start to watch the jobs as a backup.
       this.#checkLater(undefined);
@@ -87,7 +87,7 @@ export class TurnWait {
     this.#watch.close();
   }
 
-  async #read(signal: AbortSignal): Promise<Position> {
+  async #read(signal: AbortSignal): Promise<IdlePosition> {
     const { runtime } = this.#context.client;
     this.#changes.length = 0;
     const sentAt = runtime.now();
@@ -97,7 +97,7 @@ export class TurnWait {
   }
 
   /** Starts the watches and the check that a position calls for. */
-  #watchFrom(position: Position, mustCheck: boolean): void {
+  #watchFrom(position: IdlePosition, mustCheck: boolean): void {
     const { revision, pause, jobs, index, predecessor, claiming, successors } = position;
     const peers = predecessor ? successors.filter((each) => contentOf(each)?.backup) : [];
     const isInMiddle = peers.length >= backups;
@@ -110,7 +110,7 @@ export class TurnWait {
     else this.#watch.watchJobs({ withClaims: predecessor !== undefined });
   }
 
-  async #waitInFront({ revision }: Position, signal: AbortSignal): Promise<Change | undefined> {
+  async #waitInFront({ revision }: IdlePosition, signal: AbortSignal): Promise<PositionChange | undefined> {
     for (;;) {
       const change = await this.#nextChange(revision, signal);
       const events = change?.kind === 'jobs' ? change.events : [];
@@ -122,7 +122,10 @@ export class TurnWait {
    * Waits behind another worker. A backup that sees each job claimed before the next one arrives needs no check.
    * Otherwise, or once it has probably moved up, it stops watching the jobs until its check.
    */
-  async #waitBehind({ revision, index }: Position, signal: AbortSignal): Promise<Change | undefined> {
+  async #waitBehind(
+    { revision, index }: IdlePosition,
+    signal: AbortSignal,
+  ): Promise<PositionChange | undefined> {
     for (let arrivals = 0; ;) {
       const change = await this.#nextChange(revision, signal);
       if (change?.kind !== 'jobs' || change.events.length === 0) return change;
@@ -136,7 +139,7 @@ export class TurnWait {
   }
 
   /** Returns the next change after `revision`, or undefined when a check is due. */
-  async #nextChange(revision: bigint, signal: AbortSignal): Promise<Change | undefined> {
+  async #nextChange(revision: bigint, signal: AbortSignal): Promise<PositionChange | undefined> {
     while (!this.#check?.isDue) {
       const change = this.#changes.shift();
       if (!change) await raceSignal(new Promise<void>((resolve) => (this.#notify = resolve)), signal);
@@ -176,7 +179,7 @@ export class TurnWait {
  * be winning every job, so the first one must have waited for a quarter of the revisions since the check began.
  */
 function isStalled(
-  { revision, jobs: [job], index }: Position,
+  { revision, jobs: [job], index }: IdlePosition,
   earlier: NonNullable<StallCheck['earlier']>,
 ): boolean {
   if (!job) return false;

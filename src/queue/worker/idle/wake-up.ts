@@ -2,7 +2,7 @@ import { chunks } from '../../../base/chunks.js';
 import { compare, type Compare, prefix, put, txn, type TxnOp } from '../../../store/model/operations.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import type { QueueContext } from '../../model/context.js';
-import { maxNeighbors, type Position, ticketVersions } from './position.js';
+import { maxNeighbors, type IdlePosition, ticketVersions } from './position.js';
 
 const rewritesPerRequest = 100;
 
@@ -10,7 +10,7 @@ const rewritesPerRequest = 100;
  * Wakes a successor of the first worker for each `count` jobs that its claim leaves. The last of these workers
  * needs no wake-up, because it becomes first. A failure is ignored, because then they all do, one by one.
  */
-export function wakeSuccessors({ client }: QueueContext, position: Position, count: number): void {
+export function wakeSuccessors({ client }: QueueContext, position: IdlePosition, count: number): void {
   if (position.isWoken || position.predecessor) return;
   const { jobs, claiming, successors } = position;
   const left = jobs.slice(count + claiming.length, (maxNeighbors + 2) * count);

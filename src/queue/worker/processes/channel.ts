@@ -23,7 +23,7 @@ interface Pending {
 /**
  * Remote calls in both directions over Node's IPC channel. Calls start in the order in which they were made.
  */
-export class Channel<Remote extends Calls<Remote>, Local extends Calls<Local>> {
+export class IpcChannel<Remote extends Calls<Remote>, Local extends Calls<Local>> {
   readonly #send: (message: Message) => void;
   readonly #handlers: Handlers<Local>;
   readonly #pending = new Map<number, Pending>();

@@ -7,8 +7,8 @@ import { type Runtime, sharedClockMs, type Timer } from '../../../base/runtime.j
 import { settledWithin } from '../../../base/wait.js';
 import { whenAborted } from '../../../base/when-aborted.js';
 import type { Delivery } from '../delivery.js';
-import { errorText } from '../../model/attempts.js';
-import { Channel, type Handlers } from './channel.js';
+import { failureText } from '../../model/attempts.js';
+import { IpcChannel, type Handlers } from './channel.js';
 import { hasGroups, killGroup } from './kill-group.js';
 import { inherited, inheritedText, launcherIn } from './node-options.js';
 import { packError, unpackError } from './packed-error.js';
@@ -50,7 +50,7 @@ export class HandlerProcess {
   readonly exited: Promise<void>;
   readonly #child: ChildProcess;
   readonly #options: ProcessOptions;
-  readonly #channel: Channel<ChildCalls, ParentCalls>;
+  readonly #channel: IpcChannel<ChildCalls, ParentCalls>;
   #state: 'loading' | 'loaded' | 'killed' = 'loading';
   #delivery: Delivery | undefined;
   #renewal: Timer | undefined;
@@ -80,7 +80,7 @@ export class HandlerProcess {
   private constructor(child: ChildProcess, options: ProcessOptions) {
     this.#child = child;
     this.#options = options;
-    this.#channel = new Channel((message) => child.send(message, () => {}), this.#handlers());
+    this.#channel = new IpcChannel((message) => child.send(message, () => {}), this.#handlers());
     child.on('message', (message) => this.#channel.receive(message));
     child.on('error', (error) => this.#channel.close(error));
     child.on('exit', () => this.#kill());
@@ -144,7 +144,7 @@ export class HandlerProcess {
         if (!signal.aborted) this.#channel.notify('stop', packError(stopping.reason));
       }),
       whenAborted(delivery.over, () => {
-        if (delivery.isTakenAway) this.#kill();
+        if (delivery.isRevoked) this.#kill();
         else this.#renewDeadline();
       }),
     ];
@@ -182,7 +182,7 @@ export class HandlerProcess {
     const { id, timeoutMs } = delivery;
     if (timeoutMs === Infinity) return undefined;
     const kill = (): void => {
-      if (!delivery.over.aborted || delivery.isTakenAway) return;
+      if (!delivery.over.aborted || delivery.isRevoked) return;
       const problem = `the handler settled job ${JSON.stringify(id)} but kept running past its timeoutMs of ${timeoutMs}`;
       const text = `${problem}, so its process was killed. Return after calling ack, retry, fail, postpone or release.`;
       this.#channel.close(new WaitTimeoutError(text, timeoutMs));
@@ -241,7 +241,7 @@ export class HandlerProcess {
 
   #exitError(exitCode: number | null, signal: NodeJS.Signals | null): Error {
     const outcome = this.#crash
-      ? `crashed: ${errorText(this.#crash.cause)}`
+      ? `crashed: ${failureText(this.#crash.cause)}`
       : signal
         ? `was terminated by ${signal}${hints[signal] ?? ''}`
         : `exited with status ${String(exitCode)}`;

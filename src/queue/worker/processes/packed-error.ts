@@ -1,7 +1,7 @@
 import { isNativeError } from 'node:util/types';
 import { serialize } from 'node:v8';
 import * as errors from '../../../base/errors.js';
-import { errorText } from '../../model/attempts.js';
+import { failureText } from '../../model/attempts.js';
 import { FailJob, isFailJob } from '../fail-job.js';
 
 /** A thrown value in transit to another process. A structured clone would lose an error's name and fields. */
@@ -46,9 +46,9 @@ export function packError(error: unknown, parents: readonly unknown[] = []): Pac
       }
     });
     const kind = isFailJob(error) ? 'fail-job' : errors.isConclaveError(error) ? 'conclave' : 'error';
-    return { kind, name: errorText(error.name), fields };
+    return { kind, name: failureText(error.name), fields };
   } catch {
-    return { kind: 'value', value: errorText(error) };
+    return { kind: 'value', value: failureText(error) };
   }
 }
 

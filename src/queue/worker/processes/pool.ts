@@ -1,7 +1,7 @@
 import { sleep } from '../../../base/runtime.js';
 import { raceSignal } from '../../../base/wait.js';
 import { backoffMs, restartBackoff } from '../../../store/request/retry.js';
-import { errorText } from '../../model/attempts.js';
+import { failureText } from '../../model/attempts.js';
 import { HandlerProcess, type ProcessOptions } from './handler-process.js';
 
 /** The load time that causes a warning. Loading has no timeout, because a large model may take minutes. */
@@ -41,7 +41,7 @@ export class Pool {
         return await this.#start(signal);
       } catch (cause) {
         signal.throwIfAborted();
-        const problem = `cannot load ${url}: ${errorText(cause)}`;
+        const problem = `cannot load ${url}: ${failureText(cause)}`;
         if (!isReplacement) throw new Error(`${this.#title} stopped because it ${problem}`, { cause });
         this.#warnOnce(
           `cannot load ${url} in a new process, and keeps retrying. onError receives each error.`,

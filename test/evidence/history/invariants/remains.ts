@@ -37,7 +37,7 @@ export function judgeRemains({
 }
 
 /** Results and excuses are kept for a while, on a lease that belongs to no session. */
-const retained = /\/queue\/[^/]+\/(result|excused)\//;
+const retained = /\/queue\/[^/]+\/(result|interrupted)\//;
 
 function isLease(lease: string): boolean {
   return !/^0*$/.test(lease);

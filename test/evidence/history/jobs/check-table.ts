@@ -1,10 +1,10 @@
-import { type Cause, transitions as table } from '../../../../src/queue/model/table.js';
+import { type TransitionCause, transitions as table } from '../../../../src/queue/model/table.js';
 import type { Violation } from '../record.js';
 import { hasEdge, violatedColumns } from './columns.js';
 import { describe, isInProgress, type JobHistory } from './job-history.js';
 import type { Transition } from './timeline.js';
 
-const causes = Object.keys(table) as Cause[];
+const causes = Object.keys(table) as TransitionCause[];
 
 /** Checks that a row of the transition table explains every transition: its edge, its cause and its columns. */
 export function checkTable(history: JobHistory): Violation[] {
@@ -20,7 +20,7 @@ export function checkTable(history: JobHistory): Violation[] {
 }
 
 /** Returns the row of each transition that exactly one row explains. */
-export function rowsReached(history: JobHistory): Cause[] {
+export function rowsReached(history: JobHistory): TransitionCause[] {
   return history.timeline.transitions.flatMap((transition) => {
     const rows = rowsOf(history, transition);
     return rows.length === 1 ? rows : [];
@@ -47,7 +47,7 @@ function split(transition: Transition): Transition[] {
   ];
 }
 
-function rowsOf(history: JobHistory, transition: Transition): Cause[] {
+function rowsOf(history: JobHistory, transition: Transition): TransitionCause[] {
   return candidates(history, transition).filter(
     (cause) => violatedColumns(table[cause], transition).length === 0,
   );
@@ -58,7 +58,7 @@ function isRemoval({ before, after }: Transition): boolean {
   return Boolean(before.content && !after.content) || Boolean(before.nextRun && !after.nextRun && !isStarted);
 }
 
-function candidates(history: JobHistory, transition: Transition): Cause[] {
+function candidates(history: JobHistory, transition: Transition): TransitionCause[] {
   return causes.filter(
     (cause) => hasEdge(table[cause], transition) && isPossible(cause, history, transition),
   );
@@ -68,7 +68,11 @@ function candidates(history: JobHistory, transition: Transition): Cause[] {
  * Returns whether the cause was present. Without this, a permissive row such as `change` or `clear` would
  * explain almost anything.
  */
-function isPossible(cause: Cause, history: JobHistory, { id, at, before, after }: Transition): boolean {
+function isPossible(
+  cause: TransitionCause,
+  history: JobHistory,
+  { id, at, before, after }: Transition,
+): boolean {
   const isCalled = (name: string): boolean =>
     history.calls(name).some((call) => (call.input['id'] ?? id) === id && isInProgress(call, at));
   const isNewValue = after.content?.payload.tag !== before.content?.payload.tag;

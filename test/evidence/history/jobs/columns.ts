@@ -1,10 +1,10 @@
 import { isDeepStrictEqual as isEqual } from 'node:util';
-import type { Rule } from '../../../../src/queue/model/table.js';
+import type { TransitionRule } from '../../../../src/queue/model/table.js';
 import type { Content } from './snapshot.js';
 import type { Transition } from './timeline.js';
 
 /** Returns whether a row of the transition table has this edge. */
-export function hasEdge({ from, to }: Rule, { before, after }: Transition): boolean {
+export function hasEdge({ from, to }: TransitionRule, { before, after }: Transition): boolean {
   if (!from.includes(before.state)) return false;
   if (to === 'same') return before.key === after.key;
   // An outcome is not retained while etcd is over quota.
@@ -13,7 +13,7 @@ export function hasEdge({ from, to }: Rule, { before, after }: Transition): bool
 }
 
 /** Returns the columns of a row that do not describe what the transition did. */
-export function violatedColumns(rule: Rule, transition: Transition): string[] {
+export function violatedColumns(rule: TransitionRule, transition: Transition): string[] {
   const { before, after } = transition;
   const { content } = after;
   const holds = {
@@ -29,13 +29,13 @@ export function violatedColumns(rule: Rule, transition: Transition): string[] {
   return Object.entries(holds).flatMap(([column, isTrue]) => (isTrue ? [] : [column]));
 }
 
-function valueHolds({ value }: Rule, before: Content | undefined, after: Content): boolean {
+function valueHolds({ value }: TransitionRule, before: Content | undefined, after: Content): boolean {
   const isKept = before?.fingerprint === after.fingerprint;
   const isNew = before?.payload.tag !== after.payload.tag;
   return { keep: isKept, new: isNew, update: isKept || isNew }[value];
 }
 
-function optionsHold({ options }: Rule, before: Content | undefined, after: Content): boolean {
+function optionsHold({ options }: TransitionRule, before: Content | undefined, after: Content): boolean {
   switch (options) {
     case 'keep':
       return isEqual(after.options, before?.options);
@@ -48,7 +48,7 @@ function optionsHold({ options }: Rule, before: Content | undefined, after: Cont
   }
 }
 
-function stepsHold({ steps }: Rule, before: Content | undefined, after: Content): boolean {
+function stepsHold({ steps }: TransitionRule, before: Content | undefined, after: Content): boolean {
   const old = before?.steps ?? [];
   const isNewValue = before?.payload.tag !== after.payload.tag;
   if (steps === 'add') return after.steps.length > old.length && old.every((s) => after.steps.includes(s));
@@ -64,7 +64,7 @@ function lacksLatestStep({ before, after }: Transition): boolean {
   return isByWorker && isEqual(after.content?.steps, before.content?.steps.slice(0, -1));
 }
 
-function failuresHold(rule: Rule, { before, after }: Transition): boolean {
+function failuresHold(rule: TransitionRule, { before, after }: Transition): boolean {
   const { failures = 0, crashes = 0 } = before.record;
   const expected = {
     keep: [failures, crashes],
@@ -75,7 +75,7 @@ function failuresHold(rule: Rule, { before, after }: Transition): boolean {
   return isEqual([after.record.failures, after.record.crashes], expected);
 }
 
-function nextRunHolds({ nextRun }: Rule, { before, after }: Transition): boolean {
+function nextRunHolds({ nextRun }: TransitionRule, { before, after }: Transition): boolean {
   switch (nextRun) {
     case 'keep':
       return isEqual(after.nextRun, before.nextRun);

@@ -6,14 +6,14 @@ import { systemRuntime } from '../../../../base/runtime.js';
 import { serializable, serializableResponse } from '../../../../base/serializable.js';
 import { isCausedByDrain } from '../../../../core/context/drain.js';
 import type { Compare } from '../../../../store/model/operations.js';
-import type { Channel } from '../channel.js';
+import type { IpcChannel } from '../channel.js';
 import { packError } from '../packed-error.js';
 import { type PackedJson, packJson } from '../packed-json.js';
 import type { ProcessDelivery, ProcessHandler } from '../process-handler.js';
 import type { ChildCalls, JobFields, ParentCalls } from '../protocol.js';
 import { ProgressReporter } from './progress-reporter.js';
 
-export type Parent = Channel<ParentCalls, ChildCalls>;
+export type Parent = IpcChannel<ParentCalls, ChildCalls>;
 
 /** Counts across attempts, so that a leftover step is never mistaken for a step of the next job. */
 let stepCalls = 0;

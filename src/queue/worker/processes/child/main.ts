@@ -1,7 +1,7 @@
 // The entry point of a handler process. It loads the handler and runs the jobs that the parent sends.
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
-import { Channel } from '../channel.js';
+import { IpcChannel } from '../channel.js';
 import { killGroup } from '../kill-group.js';
 import { packError, unpackError } from '../packed-error.js';
 import type { ProcessHandler } from '../process-handler.js';
@@ -14,32 +14,35 @@ let watchdog: Worker;
 let handler: ProcessHandler;
 let attempt: Attempt;
 
-const parent: Parent = new Channel<ParentCalls, ChildCalls>((message) => process.send?.(message, () => {}), {
-  async startWatchdog(program) {
-    watchdog = new Worker(program, { eval: true, execArgv: [], env: {} });
-    await once(watchdog, 'message');
+const parent: Parent = new IpcChannel<ParentCalls, ChildCalls>(
+  (message) => process.send?.(message, () => {}),
+  {
+    async startWatchdog(program) {
+      watchdog = new Worker(program, { eval: true, execArgv: [], env: {} });
+      await once(watchdog, 'message');
+    },
+    async readClock() {
+      watchdog.postMessage('clock');
+      const [ms] = (await once(watchdog, 'message')) as [number];
+      return ms;
+    },
+    async load(url, tsNode) {
+      // Node defines these globals for a program on stdin. They would make an ES module detect CommonJS.
+      for (const name of ['module', 'exports', 'require', '__filename', '__dirname'])
+        Reflect.deleteProperty(globalThis, name);
+      if (tsNode) registerTsNode(tsNode);
+      handler = await loadHandler(url);
+    },
+    run(job, guard) {
+      attempt = new Attempt(parent, job, guard);
+      return attempt.run(handler);
+    },
+    runStep: (call) => attempt.runStep(call),
+    stop: (reason) => attempt.stop(unpackError(reason)),
+    abort: (reason, state) => attempt.abort(unpackError(reason), state),
+    exit: () => process.exit(),
   },
-  async readClock() {
-    watchdog.postMessage('clock');
-    const [ms] = (await once(watchdog, 'message')) as [number];
-    return ms;
-  },
-  async load(url, tsNode) {
-    // Node defines these globals for a program on stdin. They would make an ES module detect CommonJS.
-    for (const name of ['module', 'exports', 'require', '__filename', '__dirname'])
-      Reflect.deleteProperty(globalThis, name);
-    if (tsNode) registerTsNode(tsNode);
-    handler = await loadHandler(url);
-  },
-  run(job, guard) {
-    attempt = new Attempt(parent, job, guard);
-    return attempt.run(handler);
-  },
-  runStep: (call) => attempt.runStep(call),
-  stop: (reason) => attempt.stop(unpackError(reason)),
-  abort: (reason, state) => attempt.abort(unpackError(reason), state),
-  exit: () => process.exit(),
-});
+);
 
 process.on('message', (message) => parent.receive(message));
 process.on('disconnect', () => killGroup(process.pid));
