@@ -1,7 +1,7 @@
 import { chunks } from '../../base/chunks.js';
 import { finishedAt, finishedWithin } from '../model/history.js';
 import { locate } from '../model/locate.js';
-import { maxStatusReads, type DependencyStatus, readStatuses } from '../model/prerequisites.js';
+import { maxStatusReads, type DependencyStatus, readStatuses } from '../model/dependencies.js';
 import type { State } from '../model/state.js';
 import type { Deletion, DependentJob } from './dependency-graph.js';
 import { skipBadJob } from './move-jobs.js';

@@ -5,7 +5,7 @@ import { readTogether } from '../../store/read/read-together.js';
 import { scan } from '../../store/read/scan.js';
 import { combineMoves, type Move } from '../model/batch.js';
 import { idIn } from '../model/lane.js';
-import { isFinished } from '../model/prerequisites.js';
+import { isFinished } from '../model/dependencies.js';
 import type { HeldRecord } from '../model/records.js';
 import { whenDue } from '../model/target.js';
 import { transition } from '../model/transition.js';

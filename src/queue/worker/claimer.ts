@@ -9,7 +9,7 @@ import type { CheckedQueueOptions } from '../model/options.js';
 import { BodyReader } from './body-reader.js';
 import { claim, type ClaimedJob, type ClaimRequest } from './claim.js';
 import { Delivery } from './delivery.js';
-import { markIfInterrupted } from './excuse.js';
+import { markIfInterrupted } from './interruption-marker.js';
 import type { Isolation } from './isolation.js';
 import type { PendingReceive, PendingReceives } from './pending-receives.js';
 import { type ReadContext, type ReadJob, readJob } from './read-job.js';

@@ -1,7 +1,7 @@
 import { ResourceExhaustedError } from '../../base/errors.js';
 import type { Wait } from '../../base/wait.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
-import type { StartToken } from './at-rate.js';
+import type { StartToken } from './start-token.js';
 
 /** A request for one job. */
 export interface ReceiveCall {

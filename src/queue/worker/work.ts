@@ -8,7 +8,7 @@ import { checkOptions } from '../../base/wait.js';
 import type { Rate } from '../../core/tokens/rate.js';
 import { backoffMs, restartBackoff } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
-import { StartToken } from './at-rate.js';
+import { StartToken } from './start-token.js';
 import type { Delivery } from './delivery.js';
 import { Prefetcher } from './prefetch/prefetcher.js';
 import { Settlements } from './prefetch/settlements.js';

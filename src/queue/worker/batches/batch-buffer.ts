@@ -4,7 +4,7 @@ import { whenAborted } from '../../../base/when-aborted.js';
 import { backoffMs, restartBackoff } from '../../../store/request/retry.js';
 import type { QueueContext } from '../../model/context.js';
 import { crashCount } from '../../model/crashes.js';
-import { StartToken } from '../at-rate.js';
+import { StartToken } from '../start-token.js';
 import type { Delivery } from '../delivery.js';
 import type { WorkerSupervisor } from '../supervisor.js';
 import type { Receive } from '../work.js';

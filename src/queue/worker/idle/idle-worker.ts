@@ -13,7 +13,7 @@ import type { QueueContext } from '../../model/context.js';
 import type { Search } from '../../model/search.js';
 import { workerTicketSpec } from '../worker-ticket.js';
 import type { IdleContext, IdlePosition } from './position.js';
-import { IdleWait } from './turn.js';
+import { IdleWait } from './idle-wait.js';
 
 /** A process's ticket in the wait queue of idle workers. It only marks a position, and is never admitted. */
 export class IdleWorker {
