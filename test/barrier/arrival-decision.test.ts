@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Conclave, WaitOptions } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
-import { fates, opened, watched } from '../lock/lines.js';
+import { fates, opened, watched } from '../lock/wait-queues.js';
 import { outcome } from '../lock/observe.js';
 import { cyclicAt, isEntry, isProposal, isWithdrawal, keysBelow } from './parties.js';
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { CyclicBarrier, Place, BarrierRound } from '../../src/index.js';
 import { waitQueuePrefix } from '../../src/base/keys.js';
-import { places, Order, Stage, until } from '../lock/stage.js';
+import { places, Order, Stage, until } from '../lock/harness.js';
 import { outcome } from '../lock/observe.js';
 import type { Backend } from '../store/contract.js';
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, prefix } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
-import { opened, watched } from '../lock/lines.js';
+import { opened, watched } from '../lock/wait-queues.js';
 import { outcome } from '../lock/observe.js';
 import { arrivals, doubleAt, keysBelow } from './parties.js';
 

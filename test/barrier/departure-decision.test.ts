@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { BarrierEntry } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
-import { fates, opened, watched } from '../lock/lines.js';
+import { fates, opened, watched } from '../lock/wait-queues.js';
 import { outcome } from '../lock/observe.js';
 import { doubleAt, isLeave, isProposal, keysBelow } from './parties.js';
 

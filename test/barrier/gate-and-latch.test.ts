@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { toText } from '../../src/index.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
-import { fates, opened, watched } from '../lock/lines.js';
+import { fates, opened, watched } from '../lock/wait-queues.js';
 import { outcome } from '../lock/observe.js';
 import { keysBelow } from './parties.js';
 

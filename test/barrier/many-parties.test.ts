@@ -5,7 +5,7 @@ import { DepartureDecision } from '../../src/barrier/departure-decision.js';
 import type { Conclave } from '../../src/index.js';
 import type { OpResult } from '../../src/store/model/results.js';
 import { World } from '../../src/testing/index.js';
-import { opened, watched } from '../lock/lines.js';
+import { opened, watched } from '../lock/wait-queues.js';
 import { outcome } from '../lock/observe.js';
 import { cyclicAt, doubleAt, isProposal, keysBelow } from './parties.js';
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, prefix, type WaitOptions } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
-import { fullAfter, isExchange, opened, watched } from '../lock/lines.js';
+import { fullAfter, isExchange, opened, watched } from '../lock/wait-queues.js';
 import { outcome } from '../lock/observe.js';
 import { arrivals, isEntry, isProposal } from './parties.js';
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Conclave } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
-import { fates, opened, watched } from '../lock/lines.js';
+import { fates, opened, watched } from '../lock/wait-queues.js';
 import { outcome } from '../lock/observe.js';
 import { mentioning } from '../support/mentioning.js';
 import { arrivals, cyclicAt, isEntry, isEviction, keysBelow } from './parties.js';

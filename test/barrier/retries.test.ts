@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { Conclave, WaitOptions } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { currentLibrary } from '../evidence/workload/library.js';
-import { fates, opened, watched } from '../lock/lines.js';
+import { fates, opened, watched } from '../lock/wait-queues.js';
 import { outcome } from '../lock/observe.js';
 import { arrivals, isEntry, isEviction, isFence, isWithdrawal, keysBelow } from './parties.js';
 

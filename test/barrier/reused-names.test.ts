@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { ArrivalOptions, Conclave } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { libraryOf } from '../evidence/simulation/released.js';
-import { opened, watched } from '../lock/lines.js';
+import { opened, watched } from '../lock/wait-queues.js';
 import { outcome } from '../lock/observe.js';
 import { releases } from '../project/released/released.js';
 import { cyclicAt, isEviction, isFence, keysBelow } from './parties.js';

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { type Command, command } from '../../src/cli/command.js';
 import { parseCount } from '../../src/cli/args/option-values.js';
 import { mentioning } from '../support/mentioning.js';
-import { refusalOf } from './refusal.js';
+import { refusalOf } from './usage-error.js';
 
 const common = { description: 'Paint.', examples: [], run: async () => {} };
 

@@ -7,7 +7,7 @@ import { release } from '../../src/cli/commands/release.js';
 import { rwlock } from '../../src/cli/commands/rwlock.js';
 import { semaphore } from '../../src/cli/commands/semaphore.js';
 import { mentioning } from '../support/mentioning.js';
-import { refusalOf, usageMessageOf } from './refusal.js';
+import { refusalOf, usageMessageOf } from './usage-error.js';
 
 it("lock defaults to no timeout and the library's TTL", async () => {
   expect(await lock.prepare(['orders/42', '--', 'make', 'all'])).toMatchObject({

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { compactJson, parseJson } from '../../src/cli/io/json.js';
 import { mentioning } from '../support/mentioning.js';
-import { usageMessageOf } from './refusal.js';
+import { usageMessageOf } from './usage-error.js';
 
 describe('JSON input', () => {
   it.each([

@@ -5,7 +5,7 @@ import { bytesAsJson, printCells } from '../../src/cli/commands/kv/printing.js';
 import { kvPut } from '../../src/cli/commands/kv/put.js';
 import { compare, fromKey, get, prefix, put, range, remove } from '../../src/index.js';
 import { mentioning } from '../support/mentioning.js';
-import { refusalOf, usageMessageOf } from './refusal.js';
+import { refusalOf, usageMessageOf } from './usage-error.js';
 
 describe('the key range of a kv command', () => {
   it.each([

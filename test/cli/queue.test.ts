@@ -4,7 +4,7 @@ import { queuePush } from '../../src/cli/commands/queue/push.js';
 import { queueWork } from '../../src/cli/commands/queue/work.js';
 import { progressBar, StatusLine, type TerminalOutput } from '../../src/cli/io/status-line.js';
 import { mentioning } from '../support/mentioning.js';
-import { refusalOf } from './refusal.js';
+import { refusalOf } from './usage-error.js';
 
 describe('queue push', () => {
   it('defaults to an empty string as the value', async () => {

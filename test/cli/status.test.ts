@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { reportOf, type Viewport } from '../../src/cli/commands/status/report.js';
-import { sceneForEach, times } from '../dashboard/overview/scene.js';
+import { sceneForEach, times } from '../dashboard/overview/fixture.js';
 import { mentioning } from '../support/mentioning.js';
 
 const scene = sceneForEach();

@@ -2,7 +2,7 @@ import { describe, expect } from 'vitest';
 import { TransportError } from '../../src/store/transport.js';
 import { hasRegister, itEach, type RegisterRow } from './row.js';
 import { rows } from './rows.js';
-import { type Backend, Scene } from './scene.js';
+import { type Backend, Scene } from './fixture.js';
 import type { WriteFault } from './tap.js';
 
 const lateMs = 2_000;

@@ -1,7 +1,7 @@
 import { describe, expect } from 'vitest';
 import { itEach } from './row.js';
 import { rows } from './rows.js';
-import type { Backend } from './scene.js';
+import type { Backend } from './fixture.js';
 import { trafficOf } from './traffic.js';
 
 const few = 20;

@@ -1,9 +1,9 @@
 import { describe, expect } from 'vitest';
 import { ConclaveError } from '../../src/base/errors.js';
-import { aborted, Cast, type Participant } from './cast.js';
+import { aborted, Cast, type Participant } from './participants.js';
 import { itEach, type Row } from './row.js';
 import { rows } from './rows.js';
-import { type Backend, Scene } from './scene.js';
+import { type Backend, Scene } from './fixture.js';
 
 interface Deletion {
   /** How many of the two participants have started when the key is deleted. */

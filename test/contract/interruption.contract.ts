@@ -1,9 +1,9 @@
 import { describe, expect } from 'vitest';
 import { ClosedError, HoldLostError } from '../../src/base/errors.js';
-import { Cast } from './cast.js';
+import { Cast } from './participants.js';
 import { itEach, type Row } from './row.js';
 import { rows } from './rows.js';
-import { type Backend, Scene } from './scene.js';
+import { type Backend, Scene } from './fixture.js';
 
 type Interruption = 'close' | 'abort';
 const reason = new Error('aborted by the test');

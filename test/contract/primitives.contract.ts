@@ -4,7 +4,7 @@ import { costContract } from './cost.contract.js';
 import { deletedKeyContract } from './deleted-key.contract.js';
 import { interruptionContract } from './interruption.contract.js';
 import { rejectedWriteContract } from './rejected-write.contract.js';
-import type { Backend } from './scene.js';
+import type { Backend } from './fixture.js';
 
 /** Runs every row of rows.ts through the six kinds of fault. */
 export function primitivesContract(backend: Backend): void {

@@ -1,10 +1,10 @@
 import { describe, expect } from 'vitest';
 import { AuthError, InvalidRequestError } from '../../src/base/errors.js';
 import { TransportError } from '../../src/store/transport.js';
-import { Cast } from './cast.js';
+import { Cast } from './participants.js';
 import { hasRegister, itEach, type RegisterRow, type Row } from './row.js';
 import { rows } from './rows.js';
-import { type Backend, Scene } from './scene.js';
+import { type Backend, Scene } from './fixture.js';
 
 const denied = new TransportError('permission-denied', 'etcdserver: permission denied');
 const tooLarge = new TransportError('invalid-argument', 'etcdserver: request is too large');

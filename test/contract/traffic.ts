@@ -1,6 +1,6 @@
-import { Cast } from './cast.js';
+import { Cast } from './participants.js';
 import type { Row } from './row.js';
-import { type Backend, Scene } from './scene.js';
+import { type Backend, Scene } from './fixture.js';
 
 export interface Load {
   /** The number of concurrent participants, all on one client. */

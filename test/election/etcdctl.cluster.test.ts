@@ -6,7 +6,7 @@ import { connect } from '../../src/client/connect.js';
 import type { Election } from '../../src/election/election.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { EtcdctlCandidate, EtcdctlOnlooker } from '../support/rig/etcdctl-program.js';
-import { Onlooker, untilLineUp } from './onlooker.js';
+import { Onlooker, untilLineUp } from './leader-observer.js';
 
 let cluster: Cluster;
 let conclave: Conclave;

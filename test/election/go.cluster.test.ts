@@ -8,7 +8,7 @@ import { put } from '../../src/store/model/operations.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { GoBuild, type GoProgram } from '../support/rig/go-program.js';
 import { patience } from '../support/rig/patience.js';
-import { Onlooker, untilLineUp } from './onlooker.js';
+import { Onlooker, untilLineUp } from './leader-observer.js';
 
 const guardMs = 60_000;
 let go: GoBuild;

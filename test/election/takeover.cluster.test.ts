@@ -14,7 +14,7 @@ import { Cluster } from '../support/rig/cluster.js';
 import { figure } from '../support/rig/figure.js';
 import { guardMs } from '../support/rig/patience.js';
 import { Proxy } from '../support/rig/proxy.js';
-import { Onlooker, untilLineUp } from './onlooker.js';
+import { Onlooker, untilLineUp } from './leader-observer.js';
 
 const ttlMs = 3_000;
 /** Allows for an etcd leader change, which resets every lease to its full TTL. */

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, type Hold, type Lock as LockOf, put, remove } from '../../src/index.js';
 import { World, type RequestTo } from '../../src/testing/index.js';
-import { isTake, isWriteTo, mutexLine, opened, rwLine, standing } from './lines.js';
+import { isTake, isWriteTo, mutexLine, opened, rwLine, standing } from './wait-queues.js';
 import { outcome, ticketsOf } from './observe.js';
 
 type Lock = Pick<LockOf<Hold>, 'acquire'>;

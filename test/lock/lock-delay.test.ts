@@ -13,7 +13,7 @@ import {
   opened,
   standing,
   watched,
-} from './lines.js';
+} from './wait-queues.js';
 import { outcome } from './observe.js';
 
 const lockDelayMs = 4_000;

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { Conclave, Hold, Place, WaitOptions } from '../../src/index.js';
 import { put } from '../../src/index.js';
 import { outcome } from './observe.js';
-import { Order, places, type Stage, until } from './stage.js';
+import { Order, places, type Stage, until } from './harness.js';
 
 /** Any lock with one holder at a time: a mutex, a writer, a semaphore with one permit, or a multi-lock. */
 export interface Exclusive {

@@ -2,7 +2,7 @@ import { expect, it, vi } from 'vitest';
 import { LocalQueues } from '../../src/core/context/local-queue.js';
 import type { Conclave, Hold } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
-import { opened, permitLine, rwLine, standing } from './lines.js';
+import { opened, permitLine, rwLine, standing } from './wait-queues.js';
 import { outcome } from './observe.js';
 
 const limit = 10;

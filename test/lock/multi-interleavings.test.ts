@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { World } from '../../src/testing/index.js';
-import { fates, fullAfter, isRemoval, isTake, mutexLine, opened, standing, watched } from './lines.js';
+import { fates, fullAfter, isRemoval, isTake, mutexLine, opened, standing, watched } from './wait-queues.js';
 import { outcome } from './observe.js';
 
 const all = async (world: World): Promise<string[]> =>

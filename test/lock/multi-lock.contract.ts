@@ -4,7 +4,7 @@ import { compare, type Conclave, type Place, put } from '../../src/index.js';
 import type { Backend } from '../store/contract.js';
 import { lockContract } from './lock.contract.js';
 import { outcome } from './observe.js';
-import { Order, places, Stage, until } from './stage.js';
+import { Order, places, Stage, until } from './harness.js';
 
 /** Defines the tests that a multi-lock must pass on every backend. */
 export function multiLockContract(start: () => Promise<Backend>): void {

@@ -1,7 +1,7 @@
 import { describe } from 'vitest';
 import type { Backend } from '../store/contract.js';
 import { lockContract } from './lock.contract.js';
-import { Stage } from './stage.js';
+import { Stage } from './harness.js';
 
 /**
  * Defines the tests that a mutex must pass on every backend. Tasks within one process are covered in

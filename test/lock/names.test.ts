@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { ticketNameIn } from '../../src/base/keys.js';
 import { type Conclave, type Hold, prefix, toText } from '../../src/index.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
-import { isRemoval, opened } from './lines.js';
+import { isRemoval, opened } from './wait-queues.js';
 
 const kinds = [
   ['mutex', (client: Conclave): Promise<Hold> => client.mutex('m').acquire()],

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { put, remove, txn } from '../../src/index.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
-import { mutexLine, opened, standing, watched } from './lines.js';
+import { mutexLine, opened, standing, watched } from './wait-queues.js';
 import { outcome } from './observe.js';
 
 /** A mutex waiter watches only the ticket immediately ahead of its own. */

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, type Hold, put, type WaitOptions } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
-import { isWriteTo, mutexLine, rwLine, standing, watched } from './lines.js';
+import { isWriteTo, mutexLine, rwLine, standing, watched } from './wait-queues.js';
 import { outcome } from './observe.js';
 
 interface Lock {

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { prefix } from '../../src/index.js';
 import { type Method, TransportError } from '../../src/store/transport.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
-import { fullAfter, isBump, isExchange, isTake, mutexLine, opened, rwLine, standing } from './lines.js';
+import { fullAfter, isBump, isExchange, isTake, mutexLine, opened, rwLine, standing } from './wait-queues.js';
 import { outcome, ticketsOf } from './observe.js';
 
 type Txn = RequestTo<'txn'>;

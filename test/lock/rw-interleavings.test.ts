@@ -22,7 +22,7 @@ import {
   rwLine,
   standing,
   watched,
-} from './lines.js';
+} from './wait-queues.js';
 import { outcome } from './observe.js';
 
 /** Returns the modes of the tickets in the lock that all these tests use. */

@@ -4,7 +4,7 @@ import type { Place, RwLock, RwLockState } from '../../src/index.js';
 import type { Backend } from '../store/contract.js';
 import { lockContract } from './lock.contract.js';
 import { outcome } from './observe.js';
-import { Order, places, Stage, until } from './stage.js';
+import { Order, places, Stage, until } from './harness.js';
 
 /** Defines the tests that a read/write lock must pass on every backend. */
 export function rwLockContract(start: () => Promise<Backend>): void {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { World } from '../../src/testing/index.js';
-import { fates, fullAfter, isRemoval, isResize, opened, permitLine, standing, watched } from './lines.js';
+import { fates, fullAfter, isRemoval, isResize, opened, permitLine, standing, watched } from './wait-queues.js';
 import { outcome } from './observe.js';
 
 const weights = async (world: World): Promise<(number | undefined)[]> =>

@@ -4,7 +4,7 @@ import { waitQueuePrefix } from '../../src/base/keys.js';
 import type { Backend } from '../store/contract.js';
 import { lockContract } from './lock.contract.js';
 import { outcome } from './observe.js';
-import { Order, places, Stage, until } from './stage.js';
+import { Order, places, Stage, until } from './harness.js';
 
 /** Defines the tests that a semaphore must pass on every backend. */
 export function semaphoreContract(start: () => Promise<Backend>): void {

@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { type Conclave, type Hold, type LockOptions, put, toText } from '../../src/index.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
-import { isTake, mutexLine, opened, standing, watched } from './lines.js';
+import { isTake, mutexLine, opened, standing, watched } from './wait-queues.js';
 import { outcome } from './observe.js';
 
 const sorts = (request: RequestTo<'txn'>): boolean =>

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { until } from '../lock/stage.js';
-import type { Stage } from '../lock/stage.js';
+import { until } from '../lock/harness.js';
+import type { Stage } from '../lock/harness.js';
 import { outcome } from '../lock/observe.js';
 import {
   expectNothing,

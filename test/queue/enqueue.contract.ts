@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import * as z from 'zod';
 import { outcome } from '../lock/observe.js';
-import type { Stage } from '../lock/stage.js';
+import type { Stage } from '../lock/harness.js';
 import { expectNothing, pairOn, take, takeAll, tellingUntil, untilState } from './pair.js';
 
 const hourMs = 3_600_000;

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Stage } from '../lock/stage.js';
+import type { Stage } from '../lock/harness.js';
 import { expectNothing, mark, pairOn, take, tellingUntil, untilState } from './pair.js';
 
 /** Tests job dependencies. */

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, type Delivery, isConclaveError, prefix } from '../../src/index.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
-import { fates } from '../lock/lines.js';
+import { fates } from '../lock/wait-queues.js';
 import * as requests from './requests.js';
 
 type Txn = RequestTo<'txn'>;

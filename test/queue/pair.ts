@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import { expect } from 'vitest';
 import type { Delivery, Queue, QueueEvent, QueueOptions, QueueState } from '../../src/index.js';
-import type { Stage } from '../lock/stage.js';
-import { until } from '../lock/stage.js';
+import type { Stage } from '../lock/harness.js';
+import { until } from '../lock/harness.js';
 import { outcome } from '../lock/observe.js';
 import { eventually } from '../support/eventually.js';
 

@@ -1,9 +1,9 @@
 import { describe } from 'vitest';
-import { Stage } from '../lock/stage.js';
+import { Stage } from '../lock/harness.js';
 import type { Backend } from '../store/contract.js';
 import { controlContract } from './control.contract.js';
 import { deliveryContract } from './delivery.contract.js';
-import { endsContract } from './ends.contract.js';
+import { endsContract } from './outcomes.contract.js';
 import { enqueueContract } from './enqueue.contract.js';
 import { flowContract } from './flow.contract.js';
 import { workContract } from './work.contract.js';

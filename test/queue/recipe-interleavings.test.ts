@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { toText } from '../../src/base/bytes.js';
 import { prefix } from '../../src/index.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
-import { fullAfter, watched } from '../lock/lines.js';
+import { fullAfter, watched } from '../lock/wait-queues.js';
 import { outcome } from '../lock/observe.js';
 import { isClaim, isPut, isRemoval, player, type Player, text } from './recipe-fixture.js';
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, type FlowJob, prefix } from '../../src/index.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
-import { fates } from '../lock/lines.js';
+import { fates } from '../lock/wait-queues.js';
 import { isLook, isNote, isRelease } from './requests.js';
 
 type Txn = RequestTo<'txn'>;

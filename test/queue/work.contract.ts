@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { FailJob } from '../../src/index.js';
 import { outcome } from '../lock/observe.js';
-import type { Stage } from '../lock/stage.js';
+import type { Stage } from '../lock/harness.js';
 import { expectNothing, mark, pairOn, untilAborted, untilState } from './pair.js';
 
 /** Tests the guarantees of `work`. */

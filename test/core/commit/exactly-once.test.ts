@@ -8,7 +8,7 @@ import {
 import type { Session } from '../../../src/core/session/session.js';
 import { Store } from '../../../src/store/store.js';
 import { type Peer, type RequestTo, World } from '../../../src/testing/index.js';
-import { fates, fullAfter, isBump, watched } from '../../lock/lines.js';
+import { fates, fullAfter, isBump, watched } from '../../lock/wait-queues.js';
 import { outcome } from '../../lock/observe.js';
 
 /**

@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { Cancellation } from '../../../src/base/cancellation.js';
 import type { Conclave } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
-import { opened } from '../../lock/lines.js';
+import { opened } from '../../lock/wait-queues.js';
 import { outcome } from '../../lock/observe.js';
 
 const calls = 100;

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { World } from '../../../src/testing/index.js';
-import { opened } from '../../lock/lines.js';
+import { opened } from '../../lock/wait-queues.js';
 import { outcome } from '../../lock/observe.js';
 
 const count = 300;

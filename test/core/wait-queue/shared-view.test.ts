@@ -6,7 +6,7 @@ import { SessionWaiters } from '../../../src/core/wait-queue/session-waiters.js'
 import { prefix, put, remove } from '../../../src/store/model/operations.js';
 import { kvsOf, type OpResult } from '../../../src/store/model/results.js';
 import { World } from '../../../src/testing/index.js';
-import { opened, permitLine, standing } from '../../lock/lines.js';
+import { opened, permitLine, standing } from '../../lock/wait-queues.js';
 import { outcome } from '../../lock/observe.js';
 
 type Crowd = (client: Conclave, count: number, world: World) => Promise<unknown>;

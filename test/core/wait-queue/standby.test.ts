@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, ConflictError, type Hold, prefix, toText } from '../../../src/index.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
-import { fates, opened, permitLine, standing, type Watched, watched } from '../../lock/lines.js';
+import { fates, opened, permitLine, standing, type Watched, watched } from '../../lock/wait-queues.js';
 import { outcome } from '../../lock/observe.js';
 import { runFleet } from '../../support/fleet.js';
 

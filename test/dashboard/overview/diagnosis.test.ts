@@ -4,7 +4,7 @@ import { overQuota } from '../../../src/dashboard/overview/diagnosis/etcd.js';
 import type { Finding } from '../../../src/dashboard/overview/diagnosis/finding.js';
 import { groupFindings, problemOf } from '../../../src/dashboard/overview/diagnosis/root-causes.js';
 import { mentioning } from '../../support/mentioning.js';
-import { hang, mails, problem, sceneForEach, times } from './scene.js';
+import { hang, mails, problem, sceneForEach, times } from './fixture.js';
 
 const scene = sceneForEach();
 

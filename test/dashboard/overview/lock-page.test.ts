@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { sceneForEach } from './scene.js';
+import { sceneForEach } from './fixture.js';
 
 const scene = sceneForEach();
 const request = { view: 'line', thing: { namespace: 'conclave', kind: 'semaphore', name: 's' } } as const;

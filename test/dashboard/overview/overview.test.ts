@@ -5,7 +5,7 @@ import type { View, ViewRequest } from '../../../src/dashboard/overview/views.js
 import { prefix } from '../../../src/store/model/operations.js';
 import type { GetResult } from '../../../src/store/model/results.js';
 import { mentioning } from '../../support/mentioning.js';
-import { mails, problem, sceneForEach, times } from './scene.js';
+import { mails, problem, sceneForEach, times } from './fixture.js';
 
 const scene = sceneForEach();
 

@@ -5,7 +5,7 @@ import { patternOf } from '../../../src/dashboard/overview/queues/error-groups.j
 import { maxScannedKeys } from '../../../src/dashboard/overview/queues/newest-keys.js';
 import type { ViewRequest } from '../../../src/dashboard/overview/views.js';
 import type { GetResult } from '../../../src/store/model/results.js';
-import { hang, mails, sceneForEach, times } from './scene.js';
+import { hang, mails, sceneForEach, times } from './fixture.js';
 
 const scene = sceneForEach();
 const queuePage = { view: 'queue', thing: mails } as const;

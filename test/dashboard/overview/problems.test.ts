@@ -6,7 +6,7 @@ import { checkShards } from '../../../src/dashboard/overview/diagnosis/unowned-s
 import { checkEtcd } from '../../../src/dashboard/overview/diagnosis/etcd.js';
 import type { StoreView } from '../../../src/dashboard/overview/views.js';
 import { mentioning } from '../../support/mentioning.js';
-import { mails, problem, sceneForEach, times } from './scene.js';
+import { mails, problem, sceneForEach, times } from './fixture.js';
 
 const scene = sceneForEach();
 

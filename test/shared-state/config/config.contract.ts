@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type LiveValue, NotFoundError, type Place, put } from '../../../src/index.js';
 import { configKey } from '../../../src/base/keys.js';
-import { places, Stage } from '../../lock/stage.js';
+import { places, Stage } from '../../lock/harness.js';
 import { outcome } from '../../lock/observe.js';
 import type { Backend } from '../../store/contract.js';
 import { eventually } from '../../support/eventually.js';

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { type Conclave, type LiveValue, toText } from '../../../src/index.js';
 import { TransportError } from '../../../src/store/transport.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
-import { fates, opened } from '../../lock/lines.js';
+import { fates, opened } from '../../lock/wait-queues.js';
 import { outcome } from '../../lock/observe.js';
 import { limits, limitsLater } from './limits.js';
 import { Reader } from './reader.js';

@@ -3,7 +3,7 @@ import { toText } from '../../../src/base/bytes.js';
 import { type Conclave, type KeyValue, prefix } from '../../../src/index.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
 import { libraryOf } from '../../evidence/simulation/released.js';
-import { fates } from '../../lock/lines.js';
+import { fates } from '../../lock/wait-queues.js';
 import { outcome } from '../../lock/observe.js';
 import { runFleet } from '../../support/fleet.js';
 

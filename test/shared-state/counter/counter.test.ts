@@ -4,7 +4,7 @@ import { keepRecent } from '../../../src/core/context/per-client.js';
 import { Primitives } from '../../../src/client/primitives.js';
 import type { Conclave, Counter } from '../../../src/index.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
-import { fates } from '../../lock/lines.js';
+import { fates } from '../../lock/wait-queues.js';
 import { outcome } from '../../lock/observe.js';
 
 const key = 'conclave/counter/c';

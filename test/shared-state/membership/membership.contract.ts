@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { type Conclave, type Hold, prefix } from '../../../src/index.js';
 import { outcome } from '../../lock/observe.js';
-import { Stage } from '../../lock/stage.js';
+import { Stage } from '../../lock/harness.js';
 import type { Backend } from '../../store/contract.js';
 import { eventually } from '../../support/eventually.js';
 import { Watcher } from './watcher.js';

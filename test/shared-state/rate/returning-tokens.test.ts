@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { Conclave, RateLimiter } from '../../../src/index.js';
 import { prefix } from '../../../src/store/model/operations.js';
 import { World } from '../../../src/testing/index.js';
-import { fates, watched } from '../../lock/lines.js';
+import { fates, watched } from '../../lock/wait-queues.js';
 
 const perMs = 100_000;
 const limiter = (client: Conclave): RateLimiter => client.rateLimiter('api', { max: 100, perMs });

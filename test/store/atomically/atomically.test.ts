@@ -8,7 +8,7 @@ import {
   type Transaction,
 } from '../../../src/index.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
-import { fates } from '../../lock/lines.js';
+import { fates } from '../../lock/wait-queues.js';
 import { outcome } from '../../lock/observe.js';
 
 /** A commit writes in its `then` branch, whereas a fence writes only in its `else` branch. */

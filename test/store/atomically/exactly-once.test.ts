@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { atomically, type Conclave, isConclaveError, prefix, type Transaction } from '../../../src/index.js';
 import { Random } from '../../../src/testing/random.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
-import { fates } from '../../lock/lines.js';
+import { fates } from '../../lock/wait-queues.js';
 
 type Atomically = (client: Conclave, body: (txn: Transaction) => Promise<void>) => Promise<void>;
 

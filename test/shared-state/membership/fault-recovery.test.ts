@@ -8,7 +8,7 @@ import {
   type StandardSchema,
 } from '../../../src/index.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
-import { isTake } from '../../lock/lines.js';
+import { isTake } from '../../lock/wait-queues.js';
 import { outcome } from '../../lock/observe.js';
 import { Watcher } from './watcher.js';
 import { Worker } from './worker.js';

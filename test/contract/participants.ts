@@ -1,7 +1,7 @@
 import { whenAborted } from '../../src/base/when-aborted.js';
 import type { Hold } from '../../src/core/hold/hold.js';
 import type { Row, Turn } from './row.js';
-import type { Client, Scene } from './scene.js';
+import type { Client, Scene } from './fixture.js';
 
 /** One run of a row's `use`. */
 export interface Participant {

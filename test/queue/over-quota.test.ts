@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { World } from '../../src/testing/index.js';
-import { fullAfter } from '../lock/lines.js';
+import { fullAfter } from '../lock/wait-queues.js';
 import { isCancelled } from './requests.js';
 import { take } from './pair.js';
 

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import type { DeadLetter, Queue } from '../../src/index.js';
 import { outcome } from '../lock/observe.js';
-import type { Stage } from '../lock/stage.js';
+import type { Stage } from '../lock/harness.js';
 import { expectNothing, pairOn, take, takeAll } from './pair.js';
 
 const hourMs = 3_600_000;
