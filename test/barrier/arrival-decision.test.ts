@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Conclave, WaitOptions } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
-import { fates, opened, watched } from '../lock/wait-queues.js';
+import { networkFaults, opened, watched } from '../lock/wait-queues.js';
 import { outcome } from '../lock/observe.js';
 import { cyclicAt, isEntry, isProposal, isWithdrawal, keysBelow } from './parties.js';
 
@@ -39,11 +39,11 @@ async function expectClean(world: World, members: readonly Member[]): Promise<vo
   expect(await keysBelow(world, cyclicAt('b'))).toEqual([]);
 }
 
-describe.each(fates)('an arrival sent in a request %s', (_, strike) => {
+describe.each(networkFaults)('an arrival sent in a request %s', (_, inject) => {
   it('counts once and trips the round', async () => {
     await using world = await World.open();
     const [a, b] = await two(world);
-    const fault = strike(world, a.client, { method: 'txn', where: isEntry });
+    const fault = inject(world, a.client, { method: 'txn', where: isEntry });
 
     const trips = await world.run(Promise.all([a.wait(), b.wait()]));
 
@@ -61,7 +61,7 @@ describe.each(fates)('an arrival sent in a request %s', (_, strike) => {
     const [a, b] = await two(world);
     const stop = new AbortController();
     world.latency(a.client, { requestMs: 5, replyMs: 5 });
-    strike(world, a.client, { method: 'txn', where: isEntry });
+    inject(world, a.client, { method: 'txn', where: isEntry });
     const given = outcome(a.barrier.wait({ signal: stop.signal }));
     await world.advance(7);
 
@@ -71,20 +71,20 @@ describe.each(fates)('an arrival sent in a request %s', (_, strike) => {
     await world.advance(40_000);
     const waiting = watched(world, b.barrier.wait());
     await world.settle();
-    expect(waiting.isIn).toBe(false);
+    expect(waiting.isResolved).toBe(false);
     await world.run(a.wait());
     await world.run(waiting.promise);
     await expectClean(world, [a, b]);
   });
 });
 
-describe.each(fates)('a proposal %s', (_, strike) => {
+describe.each(networkFaults)('a proposal %s', (_, inject) => {
   it('trips its own round once and does not trip a later round #barrier-1', async () => {
     await using world = await World.open();
     const [a, b] = await two(world);
     const first = a.wait();
     await world.settle();
-    const fault = strike(world, b.client, { method: 'txn', where: isProposal });
+    const fault = inject(world, b.client, { method: 'txn', where: isProposal });
 
     const [mine, theirs] = (await world.run(Promise.all([first, b.wait()]))) as {
       round: bigint;
@@ -104,7 +104,7 @@ describe.each(fates)('a proposal %s', (_, strike) => {
     const [a, b, c] = await three(world);
     const waiting = [a.wait(), b.wait()];
     await world.settle();
-    const fault = strike(world, a.client, { method: 'txn', where: isProposal });
+    const fault = inject(world, a.client, { method: 'txn', where: isProposal });
 
     await world.expireSession(b.client);
 
@@ -115,7 +115,7 @@ describe.each(fates)('a proposal %s', (_, strike) => {
   });
 });
 
-describe.each(fates)('a withdrawal %s', (_, strike) => {
+describe.each(networkFaults)('a withdrawal %s', (_, inject) => {
   it('does not break the round or affect a later ticket #barrier-2', async () => {
     await using world = await World.open();
     const [a, b, c] = await three(world);
@@ -123,7 +123,7 @@ describe.each(fates)('a withdrawal %s', (_, strike) => {
     const stop = new AbortController();
     const given = outcome(a.barrier.wait({ signal: stop.signal }));
     await world.settle();
-    const fault = strike(world, a.client, { method: 'txn', where: isWithdrawal });
+    const fault = inject(world, a.client, { method: 'txn', where: isWithdrawal });
 
     stop.abort('enough');
 
@@ -220,7 +220,7 @@ describe('a round', () => {
 
     expect(await first).toBe('enough');
     await world.advance(1_000);
-    expect(second.isIn).toBe(false);
+    expect(second.isResolved).toBe(false);
     await world.run(c.wait());
     expect(await world.run(second.promise)).toMatchObject({ index: 0 });
     await expectClean(world, [b, c]);
@@ -291,7 +291,7 @@ describe('a round', () => {
       world.heal(c.client);
       await world.advance(5_000);
 
-      expect(first.isIn).toBe(code !== undefined);
+      expect(first.isResolved).toBe(code !== undefined);
       if (code) expect(await first.promise).toMatchObject({ code, party: 'client-3' });
       await a.client.close();
       await first.promise;
@@ -397,7 +397,7 @@ describe('a round', () => {
     world.partition(a.client);
     stop.abort('enough');
     await world.advance(4_000);
-    expect(first.isIn).toBe(false);
+    expect(first.isResolved).toBe(false);
     await world.advance(2_000);
     expect(await first.promise).toBe('enough');
     world.heal(a.client);

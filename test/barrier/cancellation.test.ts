@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { Probe } from '../../src/base/probes.js';
 import type { BarrierEntry, Conclave } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
-import { fates, opened, watched } from '../lock/wait-queues.js';
+import { networkFaults, opened, watched } from '../lock/wait-queues.js';
 import { outcome } from '../lock/observe.js';
 import { doubleAt, isProposal, keysBelow } from './parties.js';
 
@@ -17,29 +17,29 @@ const probes: readonly Probe[] = [
 ];
 
 /** What a party was told: `passed`, `left`, or the code of an error. */
-type Told = string[];
+type Log = string[];
 interface Party {
   readonly client: Conclave;
-  readonly told: Told;
+  readonly log: Log;
   readonly work: () => Promise<void>;
   readonly signal: AbortSignal | undefined;
 }
-type Play = (party: Party) => Promise<void>;
+type Scenario = (party: Party) => Promise<void>;
 
-const plays: Readonly<Record<string, Play>> = {
-  wait: async ({ client, told, signal }) => {
+const scenarios: Readonly<Record<string, Scenario>> = {
+  wait: async ({ client, log, signal }) => {
     await client.cyclicBarrier('b', { parties: 2 }).wait({ signal });
-    told.push('passed');
+    log.push('passed');
   },
-  'enter and leave': async ({ client, told, work, signal }) => {
+  'enter and leave': async ({ client, log, work, signal }) => {
     const entry = await client.doubleBarrier('b', { parties: 2 }).enter({ signal });
     await work();
     await entry.leave({ signal });
-    told.push('left');
+    log.push('left');
   },
-  run: async ({ client, told, work, signal }) => {
+  run: async ({ client, log, work, signal }) => {
     await client.doubleBarrier('b', { parties: 2 }).run(work, { signal });
-    told.push('left');
+    log.push('left');
   },
 };
 
@@ -59,58 +59,58 @@ const afterProbes =
 const inFlight: Points = (world, client, nth, interrupt) =>
   void world.sleep(client, 2 * nth + 1).then(interrupt);
 
-interface Scene {
-  readonly play: Play;
-  readonly how: 'close' | 'abort';
+interface Case {
+  readonly scenario: Scenario;
+  readonly mode: 'close' | 'abort';
   /** How much later the other party calls, or earlier if negative. The later party also stays inside longer. */
   readonly lagMs: number;
 }
 
 /** @returns what both parties were told, or undefined if the call had ended before the point */
-async function interruptAt({ play, how, lagMs }: Scene, points: Points, nth: number) {
+async function interruptAt({ scenario, mode, lagMs }: Case, points: Points, nth: number) {
   await using world = await World.open();
   const [client, other] = [await opened(world, ttlMs), await opened(world, ttlMs)];
-  const [mine, theirs]: [Told, Told] = [[], []];
+  const [mine, theirs]: [Log, Log] = [[], []];
   const stop = new AbortController();
-  const call = async (who: Conclave, told: Told, delayMs: number, signal?: AbortSignal): Promise<void> => {
-    world.latency(who, { requestMs: 2, replyMs: 2 });
-    if (delayMs > 0) await world.sleep(who, delayMs);
+  const call = async (client: Conclave, log: Log, delayMs: number, signal?: AbortSignal): Promise<void> => {
+    world.latency(client, { requestMs: 2, replyMs: 2 });
+    if (delayMs > 0) await world.sleep(client, delayMs);
     const work = async (): Promise<void> => {
-      told.push('passed');
-      if (delayMs > 0) await world.sleep(who, 3 * delayMs);
+      log.push('passed');
+      if (delayMs > 0) await world.sleep(client, 3 * delayMs);
     };
-    await play({ client: who, told, work, signal }).catch((error: unknown) =>
-      told.push((error as { code: string }).code),
+    await scenario({ client, log, work, signal }).catch((error: unknown) =>
+      log.push((error as { code: string }).code),
     );
   };
   const interruption = { hasHappened: false };
   const calling = watched(world, call(client, mine, -lagMs, stop.signal));
   void call(other, theirs, lagMs);
   points(world, client, nth, () => {
-    if (calling.isIn) return;
+    if (calling.isResolved) return;
     interruption.hasHappened = true;
-    if (how === 'close') void client.close();
+    if (mode === 'close') void client.close();
     else stop.abort({ code: 'CLOSED' });
   });
   await world.advance(1_000);
-  const told = `${mine.join()} | ${theirs.join()}`;
+  const log = `${mine.join()} | ${theirs.join()}`;
   await world.run(Promise.all([client.close(), other.close()]));
   expect(await keysBelow(world, 'conclave/')).toEqual([]);
-  return interruption.hasHappened ? told : undefined;
+  return interruption.hasHappened ? log : undefined;
 }
 
-describe.each(['close', 'abort'] as const)('%s at any point', (how) => {
+describe.each(['close', 'abort'] as const)('%s at any point', (mode) => {
   // guarantees.md: barrier-close
-  it.each(Object.entries(plays))(
+  it.each(Object.entries(scenarios))(
     'of %s leaves the parties in agreement #barrier-sweep',
-    async (name, play) => {
+    async (name, scenario) => {
       const seen = new Set<string>();
       for (const lagMs of [-2, 4]) {
         for (const points of [inFlight, afterProbes(0), afterProbes(4)]) {
           for (let nth = 0; ; nth++) {
-            const told = await interruptAt({ play, how, lagMs }, points, nth);
-            if (told === undefined) break;
-            seen.add(told);
+            const log = await interruptAt({ scenario, mode, lagMs }, points, nth);
+            if (log === undefined) break;
+            seen.add(log);
           }
         }
       }
@@ -180,10 +180,10 @@ describe('a party that stops waiting to leave', () => {
     await world.run(Promise.all([theirs.leave(), leaving]));
   });
 
-  it.each(fates)('breaks the round once with a request %s #barrier-leave-late', async (_, strike) => {
+  it.each(networkFaults)('breaks the round once with a request %s #barrier-leave-late', async (_, inject) => {
     await using world = await World.open();
     const { a, mine, theirs } = await inside(world);
-    const fault = strike(world, a, { method: 'txn', where: isProposal });
+    const fault = inject(world, a, { method: 'txn', where: isProposal });
 
     expect(await world.run(outcome(mine.leave({ timeoutMs: 10 })))).toMatchObject({ code: 'WAIT_TIMEOUT' });
 
@@ -219,7 +219,7 @@ describe('a party that closes before it sees the round trip', () => {
     const closing = watched(world, a.close());
 
     await world.advance(1_000);
-    expect([closing.isIn, leaving.isIn]).toEqual([false, false]);
+    expect([closing.isResolved, leaving.isResolved]).toEqual([false, false]);
     await world.run(closing.promise);
     expect(world.calls(a).map(({ method }) => method)).toContain('leaseRevoke');
     expect(await running).toMatchObject({ code: 'CLOSED' });

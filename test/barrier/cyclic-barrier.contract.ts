@@ -1,35 +1,35 @@
 import { describe, expect, it } from 'vitest';
 import type { CyclicBarrier, Place, BarrierRound } from '../../src/index.js';
 import { waitQueuePrefix } from '../../src/base/keys.js';
-import { places, Order, Stage, until } from '../lock/harness.js';
+import { places, Order, Harness, until } from '../lock/harness.js';
 import { outcome } from '../lock/observe.js';
 import type { Backend } from '../store/contract.js';
 
 /** Defines the tests that a cyclic barrier must pass on every backend. */
 export function cyclicBarrierContract(start: () => Promise<Backend>): void {
-  const stage = Stage.on(start);
+  const harness = Harness.on(start);
 
   describe.each(places)('a cyclic barrier %s', (_, newPlace) => {
     const at = (parties: number, place: Place = newPlace()) => {
       const start = waitQueuePrefix('conclave', 'cyclic-barrier', place);
-      const count = async (): Promise<number> => (await stage.keysBelow(`${start}in/`)).length;
+      const count = async (): Promise<number> => (await harness.keysBelow(`${start}in/`)).length;
       return {
-        one: stage.one.cyclicBarrier(place, { parties }),
-        other: stage.other.cyclicBarrier(place, { parties }),
-        untilIn: (wanted: number) => until(count, wanted),
+        one: harness.one.cyclicBarrier(place, { parties }),
+        other: harness.other.cyclicBarrier(place, { parties }),
+        untilArrived: (wanted: number) => until(count, wanted),
         /** Resolves when the barrier has no keys left. */
-        untilGone: () => until(async () => (await stage.keysBelow(start)).length, 0),
+        untilGone: () => until(async () => (await harness.keysBelow(start)).length, 0),
       };
     };
     const indices = (trips: readonly BarrierRound[]): number[] => trips.map(({ index }) => index).sort();
 
     it('releases all parties once all have arrived, and gives each its index', async () => {
-      const { one, other, untilIn, untilGone } = at(3);
+      const { one, other, untilArrived, untilGone } = at(3);
       const order = new Order();
-      const first = order.note('first', one.wait());
-      await untilIn(1);
-      const second = order.note('second', other.wait());
-      await untilIn(2);
+      const first = order.record('first', one.wait());
+      await untilArrived(1);
+      const second = order.record('second', other.wait());
+      await untilArrived(2);
       expect(order.seen).toEqual([]);
 
       const trips = [await one.wait(), await first, await second];
@@ -85,15 +85,15 @@ export function cyclicBarrierContract(start: () => Promise<Backend>): void {
     });
 
     it('does not count a party that aborted or timed out', async () => {
-      const { one, other, untilIn, untilGone } = at(2);
+      const { one, other, untilArrived, untilGone } = at(2);
       const stop = new AbortController();
       const given = outcome(one.wait({ signal: stop.signal }));
-      await untilIn(1);
+      await untilArrived(1);
       stop.abort('enough');
       expect(await given).toBe('enough');
       await untilGone();
       const waiting = other.wait();
-      await untilIn(1);
+      await untilArrived(1);
       expect(await outcome(one.wait({ timeoutMs: 0 }))).toMatchObject({ index: 1 });
       expect(await waiting).toMatchObject({ index: 0 });
       expect(await outcome(other.wait({ timeoutMs: 0 }))).toMatchObject({
@@ -106,10 +106,10 @@ export function cyclicBarrierContract(start: () => Promise<Backend>): void {
 
     it('keeps waiting after a third client is rejected with CONFLICT', async () => {
       const place = newPlace();
-      const { one, other, untilIn } = at(2, place);
+      const { one, other, untilArrived } = at(2, place);
       const waiting = one.wait();
-      await untilIn(1);
-      const third = stage.another();
+      await untilArrived(1);
+      const third = harness.another();
       const closed = outcome(third.cyclicBarrier(place, { parties: 3 }).wait());
       expect(await closed).toMatchObject({ code: 'CONFLICT' });
       expect(await outcome(Promise.all([waiting, other.wait()]))).toHaveLength(2);
@@ -117,23 +117,23 @@ export function cyclicBarrierContract(start: () => Promise<Backend>): void {
 
     it('rejects a caller with a different number of parties, and continues the round #barrier-12', async () => {
       const place = newPlace();
-      const { one, other, untilIn, untilGone } = at(2, place);
+      const { one, other, untilArrived, untilGone } = at(2, place);
       const waiting = one.wait();
-      await untilIn(1);
-      expect(await outcome(stage.other.cyclicBarrier(place, { parties: 3 }).wait())).toMatchObject({
+      await untilArrived(1);
+      expect(await outcome(harness.other.cyclicBarrier(place, { parties: 3 }).wait())).toMatchObject({
         code: 'CONFLICT',
         message: expect.stringMatching(/ 2\b.* 3\b| 3\b.* 2\b/) as unknown,
       });
-      await untilIn(1);
+      await untilArrived(1);
       await other.wait();
       await waiting;
       await untilGone();
     });
 
     it('reports the number of arrivals, starting with the current state', async () => {
-      const { one, other, untilIn, untilGone } = at(2);
+      const { one, other, untilArrived, untilGone } = at(2);
       const waiting = one.wait();
-      await untilIn(1);
+      await untilArrived(1);
       const seen: number[] = [];
       for await (const { arrived, parties } of other.observe()) {
         expect(parties).toBe(2);

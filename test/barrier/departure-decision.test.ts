@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { BarrierEntry } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
-import { fates, opened, watched } from '../lock/wait-queues.js';
+import { networkFaults, opened, watched } from '../lock/wait-queues.js';
 import { outcome } from '../lock/observe.js';
 import { doubleAt, isLeave, isProposal, keysBelow } from './parties.js';
 
@@ -33,12 +33,12 @@ async function expectClean(world: World, all: readonly Member[]): Promise<void> 
   expect(await keysBelow(world, doubleAt('b'))).toEqual([]);
 }
 
-describe.each(fates)('a request %s', (_, strike) => {
+describe.each(networkFaults)('a request %s', (_, inject) => {
   it('counts a departure once, and all parties leave', async () => {
     await using world = await World.open();
     const all = await inside(world, 2);
     const [a, b] = all as [(typeof all)[0], (typeof all)[0]];
-    const fault = strike(world, a.client, { method: 'txn', where: isLeave });
+    const fault = inject(world, a.client, { method: 'txn', where: isLeave });
 
     await world.run(Promise.all([a.pass.leave(), b.pass.leave()]));
 
@@ -52,7 +52,7 @@ describe.each(fates)('a request %s', (_, strike) => {
     const [a, b, c] = all as [(typeof all)[0], (typeof all)[0], (typeof all)[0]];
     const leaving = [a.pass.leave(), b.pass.leave()];
     await world.settle();
-    const fault = strike(world, c.client, { method: 'txn', where: isProposal });
+    const fault = inject(world, c.client, { method: 'txn', where: isProposal });
 
     await world.run(Promise.all([...leaving, c.pass.leave()]));
 
@@ -110,7 +110,7 @@ describe('a round inside a double barrier', () => {
     expect(await outcome(b!.barrier.enter())).toMatchObject({ code: 'CONFLICT' });
     const leaving = watched(world, outcome(pass.leave()));
     await world.settle();
-    expect(leaving.isIn).toBe(false);
+    expect(leaving.isResolved).toBe(false);
 
     await world.advance(ttlMs + 2_000);
 
@@ -175,7 +175,7 @@ describe('a round inside a double barrier', () => {
     await world.settle();
 
     expect(seen?.signal.reason).toMatchObject({ code: 'CLOSED' });
-    expect(closing.isIn).toBe(false);
+    expect(closing.isResolved).toBe(false);
     expect(await keysBelow(world, `${doubleAt('b')}in/`)).toHaveLength(2);
     finish();
     await world.run(closing.promise);
@@ -226,7 +226,7 @@ describe('a round inside a double barrier', () => {
     await world.advance(60); // b has arrived, and its proposal to trip the round is in flight
     const third = watched(world, outcome(a.barrier.enter()));
     await world.settle();
-    expect(third.isIn).toBe(true);
+    expect(third.isResolved).toBe(true);
     expect(await third.promise).toMatchObject({ code: 'CONFLICT' });
     const passes = await world.run(Promise.all([first, second]));
     world.latency(b.client, {});

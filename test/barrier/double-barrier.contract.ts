@@ -1,40 +1,40 @@
 import { describe, expect, it } from 'vitest';
 import type { Place } from '../../src/index.js';
 import { waitQueuePrefix } from '../../src/base/keys.js';
-import { places, Order, Stage, until } from '../lock/harness.js';
+import { places, Order, Harness, until } from '../lock/harness.js';
 import { outcome } from '../lock/observe.js';
 import type { Backend } from '../store/contract.js';
 
 /** Defines the tests that a double barrier must pass on every backend. */
 export function doubleBarrierContract(start: () => Promise<Backend>): void {
-  const stage = Stage.on(start);
+  const harness = Harness.on(start);
 
   describe.each(places)('a double barrier %s', (_, newPlace) => {
     const at = (parties: number, place: Place = newPlace()) => {
       const start = waitQueuePrefix('conclave', 'double-barrier', place);
-      const count = async (): Promise<number> => (await stage.keysBelow(`${start}in/`)).length;
+      const count = async (): Promise<number> => (await harness.keysBelow(`${start}in/`)).length;
       return {
-        one: stage.one.doubleBarrier(place, { parties }),
-        other: stage.other.doubleBarrier(place, { parties }),
-        untilIn: (wanted: number) => until(count, wanted),
+        one: harness.one.doubleBarrier(place, { parties }),
+        other: harness.other.doubleBarrier(place, { parties }),
+        untilArrived: (wanted: number) => until(count, wanted),
         /** Resolves when the barrier has no keys left. */
-        untilGone: () => until(async () => (await stage.keysBelow(start)).length, 0),
+        untilGone: () => until(async () => (await harness.keysBelow(start)).length, 0),
       };
     };
 
     it('admits the parties once all have arrived, and releases them once all leave', async () => {
-      const { one, other, untilIn, untilGone } = at(2);
+      const { one, other, untilArrived, untilGone } = at(2);
       const order = new Order();
-      const first = order.note('in', one.enter());
-      await untilIn(1);
+      const first = order.record('in', one.enter());
+      await untilArrived(1);
       expect(order.seen).toEqual([]);
       const [mine, theirs] = await Promise.all([first, other.enter()]);
       expect([mine.index, theirs.index]).toEqual([0, 1]);
       expect(mine.round).toBe(theirs.round);
       expect(mine.signal.aborted).toBe(false);
 
-      const leaving = order.note('out', mine.leave());
-      await untilIn(1);
+      const leaving = order.record('out', mine.leave());
+      await untilArrived(1);
       expect(order.seen).toEqual(['in']);
       await theirs.leave();
       await leaving;
@@ -78,12 +78,12 @@ export function doubleBarrierContract(start: () => Promise<Backend>): void {
     });
 
     it('rejects a party that arrives while a round is inside or full', async () => {
-      const { one, other, untilIn, untilGone } = at(2);
+      const { one, other, untilArrived, untilGone } = at(2);
       const passes = await Promise.all([one.enter(), other.enter()]);
       expect(await outcome(one.enter())).toMatchObject({ code: 'CONFLICT' });
-      await untilIn(2);
+      await untilArrived(2);
       const firstOut = passes[0].leave();
-      await untilIn(1);
+      await untilArrived(1);
       expect(await outcome(other.enter())).toMatchObject({ code: 'CONFLICT' });
       await passes[1].leave();
       await firstOut;
@@ -98,10 +98,10 @@ export function doubleBarrierContract(start: () => Promise<Backend>): void {
     });
 
     it('does not count a party that timed out', async () => {
-      const { one, other, untilIn, untilGone } = at(2);
+      const { one, other, untilArrived, untilGone } = at(2);
       expect(await outcome(one.enter({ timeoutMs: 30 }))).toMatchObject({ code: 'WAIT_TIMEOUT' });
       const waiting = one.enter();
-      await untilIn(1);
+      await untilArrived(1);
       const passes = await Promise.all([waiting, other.enter()]);
       await Promise.all(passes.map((pass) => pass.leave()));
       await untilGone();
@@ -109,15 +109,15 @@ export function doubleBarrierContract(start: () => Promise<Backend>): void {
 
     it('breaks on leave if a party closed without leaving, and identifies that party', async () => {
       const place = newPlace();
-      const { one, untilIn, untilGone } = at(3, place);
-      const gone = stage.another();
+      const { one, untilArrived, untilGone } = at(3, place);
+      const gone = harness.another();
       const [mine, another, theirs] = await Promise.all([
         one.enter(),
         one.enter(),
         gone.doubleBarrier(place, { parties: 3 }).enter(),
       ]);
       const leaving = outcome(mine.leave());
-      await untilIn(2);
+      await untilArrived(2);
 
       await gone.close();
 
@@ -133,13 +133,13 @@ export function doubleBarrierContract(start: () => Promise<Backend>): void {
     });
 
     it('breaks for the other parties if one times out while leaving', async () => {
-      const { one, other, untilIn, untilGone } = at(2);
+      const { one, other, untilArrived, untilGone } = at(2);
       const [mine, theirs] = await Promise.all([one.enter(), other.enter()]);
       expect(await outcome(mine.leave({ timeoutMs: 0 }))).toMatchObject({
         code: 'WAIT_TIMEOUT',
         message: expect.stringMatching(/ 1\D+2\b/) as unknown,
       });
-      await untilIn(1);
+      await untilArrived(1);
       expect(await outcome(theirs.leave())).toMatchObject({ code: 'BROKEN_BARRIER', key: mine.key });
       await untilGone();
     });
@@ -175,9 +175,9 @@ export function doubleBarrierContract(start: () => Promise<Backend>): void {
     });
 
     it('reports the number of arrivals', async () => {
-      const { one, other, untilIn, untilGone } = at(2);
+      const { one, other, untilArrived, untilGone } = at(2);
       const waiting = one.enter();
-      await untilIn(1);
+      await untilArrived(1);
       const seen: number[] = [];
       let theirs: ReturnType<typeof other.enter> | undefined;
       for await (const { arrived } of other.observe()) {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { toText } from '../../src/index.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
-import { fates, opened, watched } from '../lock/wait-queues.js';
+import { networkFaults, opened, watched } from '../lock/wait-queues.js';
 import { outcome } from '../lock/observe.js';
 import { keysBelow } from './parties.js';
 
@@ -22,11 +22,11 @@ const writes =
 const arrives = ({ then }: RequestTo<'txn'>): boolean =>
   then.some((op) => op.kind === 'put' && toText(op.key).includes('/arrived/'));
 
-describe.each(fates)('a request %s', (_, strike) => {
+describe.each(networkFaults)('a request %s', (_, inject) => {
   it('closes a gate once, and does not close it again after it is opened', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world, ttlMs), await opened(world, ttlMs)];
-    const fault = strike(world, a, { method: 'txn', where: writes('/gate/') });
+    const fault = inject(world, a, { method: 'txn', where: writes('/gate/') });
 
     await world.run(a.gate('g').close());
 
@@ -43,7 +43,7 @@ describe.each(fates)('a request %s', (_, strike) => {
       await using world = await World.open();
       const [a, b] = [await opened(world, ttlMs), await opened(world, ttlMs)];
       await b.gate(place).close();
-      const fault = strike(world, a, { method: 'txn', where: writes('/gate/') });
+      const fault = inject(world, a, { method: 'txn', where: writes('/gate/') });
 
       const opening = await world.run(outcome(a.gate(place).open()));
 
@@ -63,7 +63,7 @@ describe.each(fates)('a request %s', (_, strike) => {
     const [a, b] = [await opened(world, ttlMs), await opened(world, ttlMs)];
     const latch = b.latch('l', { count: 3 });
     await latch.arrive('b');
-    const fault = strike(world, a, { method: 'txn', where: arrives });
+    const fault = inject(world, a, { method: 'txn', where: arrives });
 
     expect(await world.run(a.latch('l', { count: 3 }).arrive('a'))).toBe(true);
 
@@ -81,7 +81,7 @@ describe.each(fates)('a request %s', (_, strike) => {
     const [a, b] = [await opened(world, ttlMs), await opened(world, ttlMs)];
     const latch = b.latch('l', { count: 3 });
     await latch.arrive('b');
-    const fault = strike(world, a, { method: 'txn', where: writes('/latch/') });
+    const fault = inject(world, a, { method: 'txn', where: writes('/latch/') });
 
     const resetting = await world.run(outcome(a.latch('l', { count: 3 }).reset()));
 
@@ -110,7 +110,7 @@ describe('a waiter at a gate', () => {
     world.heal(b);
     await world.advance(5_000);
 
-    expect(waiting.isIn).toBe(true);
+    expect(waiting.isResolved).toBe(true);
     await a.gate('g').open();
   });
 
@@ -125,7 +125,7 @@ describe('a waiter at a gate', () => {
       world.breakStreams(b, 'watch');
       await world.advance(3_000);
     }
-    expect(waiting.isIn).toBe(false);
+    expect(waiting.isResolved).toBe(false);
     await a.gate('g').open();
     await world.run(waiting.promise);
   });
@@ -141,13 +141,13 @@ describe('a waiter at a gate', () => {
     await world.expireSession(c);
     await a.gate('g').open();
     await world.settle();
-    expect(waiting.every(({ isIn }) => isIn)).toBe(true);
+    expect(waiting.every(({ isResolved }) => isResolved)).toBe(true);
     expect(world.watches(b)).toEqual([]);
     // It reads and watches the exact key, not a prefix.
-    const asked = world
+    const requested = world
       .calls(b)
       .map(({ method, request }) => [method, 'range' in request && request.range.end === undefined]);
-    expect(asked).toEqual([
+    expect(requested).toEqual([
       ['get', true],
       ['watch', true],
     ]);
@@ -161,9 +161,9 @@ describe('a waiter at a gate', () => {
     const waiting = watched(world, b.gate('g').wait());
     world.crash(a);
     await world.advance(4_000);
-    expect(waiting.isIn).toBe(false);
+    expect(waiting.isResolved).toBe(false);
     await world.advance(4_000);
-    expect(waiting.isIn).toBe(true);
+    expect(waiting.isResolved).toBe(true);
   });
 
   it('learns on timeout which client closed the gate, and tolerates an etcd outage', async () => {
@@ -215,10 +215,10 @@ describe('a gate', () => {
     await world.settle();
     await hold.release();
     await (await world.run(next, { limitMs: 1_000 })).release();
-    expect(waiting.isIn).toBe(false);
+    expect(waiting.isResolved).toBe(false);
     await a.gate({ path: 'conclave/x/' }).open();
     await world.settle();
-    expect(waiting.isIn).toBe(true);
+    expect(waiting.isResolved).toBe(true);
   });
 
   it('that is closed with whileAlive while its Conclave closes rejects with ClosedError #gate-closed-error', async () => {
@@ -278,7 +278,7 @@ describe('a latch', () => {
     world.compactUnderWatches(b);
     world.heal(b);
     await world.advance(5_000);
-    expect(waiting.isIn).toBe(true);
+    expect(waiting.isResolved).toBe(true);
     await latch.reset();
   });
 

@@ -1,18 +1,18 @@
 import { describe, expect, it } from 'vitest';
 import type { Gate, Place } from '../../src/index.js';
 import { gateKey } from '../../src/base/keys.js';
-import { places, Order, Stage, until } from '../lock/harness.js';
+import { places, Order, Harness, until } from '../lock/harness.js';
 import { outcome } from '../lock/observe.js';
 import type { Backend } from '../store/contract.js';
 
 /** Defines the tests that a gate must pass on every backend. */
 export function gateContract(start: () => Promise<Backend>): void {
-  const stage = Stage.on(start);
+  const harness = Harness.on(start);
 
   describe.each(places)('a gate %s', (_, newPlace) => {
     const at = (place: Place = newPlace()): { one: Gate; other: Gate; key: string } => ({
-      one: stage.one.gate(place),
-      other: stage.other.gate(place),
+      one: harness.one.gate(place),
+      other: harness.other.gate(place),
       key: gateKey('conclave', place),
     });
 
@@ -27,15 +27,15 @@ export function gateContract(start: () => Promise<Backend>): void {
       const { one, other, key } = at();
       await one.close();
       const order = new Order();
-      const waiting = [order.note('one', one.wait()), order.note('other', other.wait())];
+      const waiting = [order.record('one', one.wait()), order.record('other', other.wait())];
       expect(await outcome(other.wait({ timeoutMs: 0 }))).toMatchObject({ code: 'WAIT_TIMEOUT' });
-      await stage.one.store.get('any');
+      await harness.one.store.get('any');
       expect(order.seen).toEqual([]);
 
       await other.open();
 
       await Promise.all(waiting);
-      expect(await stage.keysBelow(key)).toEqual([]);
+      expect(await harness.keysBelow(key)).toEqual([]);
     });
 
     it('lets only one close succeed, and names that process in the error of a later close', async () => {
@@ -63,23 +63,23 @@ export function gateContract(start: () => Promise<Backend>): void {
     it('is unaffected by a longer key with the same prefix', async () => {
       const place = newPlace();
       const longer = typeof place === 'string' ? `${place}x` : { path: `${place.path}x` };
-      const neighbour = stage.one.gate(longer);
-      await neighbour.close();
-      await expect(stage.other.gate(place).wait({ timeoutMs: 0 })).resolves.toBeUndefined();
+      const neighbor = harness.one.gate(longer);
+      await neighbor.close();
+      await expect(harness.other.gate(place).wait({ timeoutMs: 0 })).resolves.toBeUndefined();
       const { one, other } = at(place);
       await one.close();
       const waiting = other.wait();
       await one.open();
       await waiting;
-      await neighbour.open();
+      await neighbor.open();
     });
 
     it('opens when the client that closed it with whileAlive shuts down', async () => {
       const place = newPlace();
-      const closer = stage.another();
+      const closer = harness.another();
       await closer.gate(place).close({ whileAlive: true });
-      const waiting = stage.other.gate(place).wait();
-      await until(async () => (await stage.keysBelow(gateKey('conclave', place))).length, 1);
+      const waiting = harness.other.gate(place).wait();
+      await until(async () => (await harness.keysBelow(gateKey('conclave', place))).length, 1);
 
       await closer.close();
 
@@ -88,7 +88,7 @@ export function gateContract(start: () => Promise<Backend>): void {
 
     it('stays closed when the client that closed it without whileAlive shuts down', async () => {
       const place = newPlace();
-      const closer = stage.another();
+      const closer = harness.another();
       await closer.gate(place).close();
       await closer.close();
       const { one } = at(place);
@@ -99,12 +99,12 @@ export function gateContract(start: () => Promise<Backend>): void {
 
   it('opening by path writes the key again and then deletes it, because Go clients before 3.6 wait for both events #barrier-27', async () => {
     const path = `/go/${Math.floor(performance.now())}`;
-    const gate = stage.one.gate({ path });
+    const gate = harness.one.gate({ path });
     await gate.close();
-    const { header } = await stage.one.store.get(path);
+    const { header } = await harness.one.store.get(path);
     await gate.open();
     const seen: string[] = [];
-    for await (const notice of stage.other.store.watch(path, { startRevision: header.revision })) {
+    for await (const notice of harness.other.store.watch(path, { startRevision: header.revision })) {
       if (notice.kind === 'events') seen.push(...notice.events.map(({ type }) => type));
       if (seen.at(-1) === 'delete') break;
     }
@@ -113,14 +113,14 @@ export function gateContract(start: () => Promise<Backend>): void {
 
   it('a gate shared with another application uses the path as its key, regardless of the value', async () => {
     const path = `/etcd/${Math.floor(performance.now())}`;
-    await stage.one.store.put(path, '');
-    const gate = stage.other.gate({ path });
+    await harness.one.store.put(path, '');
+    const gate = harness.other.gate({ path });
     expect(await outcome(gate.close())).toMatchObject({ code: 'ALREADY_EXISTS' });
     const waiting = gate.wait();
-    await stage.one.store.remove(path);
+    await harness.one.store.remove(path);
     await waiting;
     await gate.close();
-    expect((await stage.one.store.get(path)).kvs[0]?.lease).toBe(0n);
+    expect((await harness.one.store.get(path)).kvs[0]?.lease).toBe(0n);
     await gate.open();
   });
 }

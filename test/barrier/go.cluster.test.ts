@@ -59,14 +59,14 @@ async function allWatchesCancelled(): Promise<void> {
  */
 async function waiting(theirs: GoProgram): Promise<{ passed: Promise<string> }> {
   const before = await watchers();
-  const passed = theirs.ask('wait');
+  const passed = theirs.request('wait');
   passed.catch(() => {}); // the program is killed first if the test fails
   await vi.waitFor(async () => expect(await watchers()).toBe(before + 1), wait);
   return { passed };
 }
 
 /** Writes other keys, so that closing the gate is not the latest revision in etcd. */
-async function happenSomethingElse(): Promise<void> {
+async function writeUnrelatedKey(): Promise<void> {
   for (let i = 0; i < 3; i++) await conclave.store.put('something/else', String(i));
 }
 
@@ -74,24 +74,24 @@ describe('a gate shared with a Go barrier', { timeout: 3 * guardMs }, () => {
   it('is closed by the first client that tries', async () => {
     await using theirs = await program();
     await gate.close();
-    expect(await theirs.ask('hold')).toBe('held already');
+    expect(await theirs.request('hold')).toBe('held already');
     await gate.open();
-    expect(await theirs.ask('hold')).toBe('held');
+    expect(await theirs.request('hold')).toBe('held');
     await expect(gate.close()).rejects.toMatchObject({ code: 'ALREADY_EXISTS' });
-    await theirs.ask('release');
+    await theirs.request('release');
     await gate.close();
     await gate.open();
   });
 
   it('lets Conclave waiters pass when Go opens it, regardless of which side closed it', async () => {
     await using theirs = await program();
-    for (const close of [() => theirs.ask('hold'), () => gate.close()]) {
+    for (const close of [() => theirs.request('hold'), () => gate.close()]) {
       await close();
       await expect(gate.wait({ timeoutMs: 0 })).rejects.toMatchObject({ code: 'WAIT_TIMEOUT' });
       await allWatchesCancelled();
       const ours = gate.wait();
       await vi.waitFor(async () => expect(await watchers()).toBe(sessionWatches + 1), wait);
-      expect(await theirs.ask('release')).toBe('released');
+      expect(await theirs.request('release')).toBe('released');
       await ours;
     }
   });
@@ -100,29 +100,29 @@ describe('a gate shared with a Go barrier', { timeout: 3 * guardMs }, () => {
   it('lets Go waiters pass when Conclave opens it, including late ones, regardless of which side closed it', async () => {
     await using theirs = await program();
     await using others = await program();
-    for (const close of [() => gate.close(), () => theirs.ask('hold')]) {
+    for (const close of [() => gate.close(), () => theirs.request('hold')]) {
       await close();
-      await happenSomethingElse();
+      await writeUnrelatedKey();
       await allWatchesCancelled();
       const all = [await waiting(theirs), await waiting(others)];
-      await happenSomethingElse();
+      await writeUnrelatedKey();
       await gate.open();
       expect(await Promise.all(all.map(({ passed }) => passed))).toEqual(['passed', 'passed']);
     }
-    expect(await theirs.ask('wait')).toBe('passed');
+    expect(await theirs.request('wait')).toBe('passed');
   });
 
   it('releases a Go waiter that missed an earlier release by Go when Conclave opens it', async () => {
     await using theirs = await program();
     await using sleeper = await program();
-    await theirs.ask('hold');
-    await happenSomethingElse();
+    await theirs.request('hold');
+    await writeUnrelatedKey();
     await allWatchesCancelled();
     const { passed } = await waiting(sleeper);
     // A limitation of Go clients before 3.6: they also wait for a put.
-    await theirs.ask('release');
-    expect(await theirs.ask('wait')).toBe('passed');
-    expect(sleeper.said).toEqual(['ready']);
+    await theirs.request('release');
+    expect(await theirs.request('wait')).toBe('passed');
+    expect(sleeper.output).toEqual(['ready']);
     await gate.close();
     await gate.open();
     expect(await passed).toBe('passed');

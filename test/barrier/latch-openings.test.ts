@@ -51,7 +51,7 @@ describe('a waiter at a latch that opens and is reset', () => {
     const late = watched(world, b.latch('l', { count: 2 }).wait());
     await world.advance(5_000);
 
-    expect([early.isIn, late.isIn]).toEqual([true, false]);
+    expect([early.isResolved, late.isResolved]).toEqual([true, false]);
     await latch.arrive('2');
     await world.run(late.promise);
     await latch.reset();
@@ -70,7 +70,7 @@ describe('a waiter at a latch that opens and is reset', () => {
     const late = outcome(b.latch('l', { count: 1 }).wait({ timeoutMs: 5_000 }));
 
     expect(await world.run(late)).toMatchObject({ code: 'WAIT_TIMEOUT' });
-    expect(early.isIn).toBe(true);
+    expect(early.isResolved).toBe(true);
   });
 
   it('passes even if its read is answered after that of a later waiter #latch-slow-read', async () => {
@@ -85,7 +85,7 @@ describe('a waiter at a latch that opens and is reset', () => {
 
     await world.run(outcome(b.latch('l', { count: 1 }).wait({ timeoutMs: 1_000 })));
 
-    expect(early.isIn).toBe(true);
+    expect(early.isResolved).toBe(true);
   });
 });
 

@@ -1,28 +1,28 @@
 import { describe, expect, it } from 'vitest';
 import type { CountDownLatch, Place } from '../../src/index.js';
 import { waitQueuePrefix } from '../../src/base/keys.js';
-import { places, Order, Stage } from '../lock/harness.js';
+import { places, Order, Harness } from '../lock/harness.js';
 import { outcome } from '../lock/observe.js';
 import type { Backend } from '../store/contract.js';
 
 /** Defines the tests that a latch must pass on every backend. */
 export function latchContract(start: () => Promise<Backend>): void {
-  const stage = Stage.on(start);
+  const harness = Harness.on(start);
 
   describe.each(places)('a latch %s', (_, newPlace) => {
     const at = (
       count: number,
       place: Place = newPlace(),
     ): { one: CountDownLatch; other: CountDownLatch; start: string } => ({
-      one: stage.one.latch(place, { count }),
-      other: stage.other.latch(place, { count }),
+      one: harness.one.latch(place, { count }),
+      other: harness.other.latch(place, { count }),
       start: waitQueuePrefix('conclave', 'latch', place),
     });
 
     it('opens for current and later waiters once the count is reached', async () => {
       const { one, other } = at(3);
       const order = new Order();
-      const waiting = [order.note('one', one.wait()), order.note('other', other.wait())];
+      const waiting = [order.record('one', one.wait()), order.record('other', other.wait())];
       expect(await one.remaining()).toBe(3);
       expect(await one.arrive()).toBe(true);
       expect(await other.arrive()).toBe(true);
@@ -70,7 +70,7 @@ export function latchContract(start: () => Promise<Backend>): void {
 
       await other.reset();
 
-      expect(await stage.keysBelow(start)).toEqual([]);
+      expect(await harness.keysBelow(start)).toEqual([]);
       expect(await one.remaining()).toBe(2);
       expect(await one.arrive('a')).toBe(true); // counts toward the new latch
       expect(await other.remaining()).toBe(1);
@@ -82,7 +82,7 @@ export function latchContract(start: () => Promise<Backend>): void {
       const { one, other } = at(2);
       await one.arrive();
       const waiting = outcome(other.wait());
-      await stage.other.store.get('any');
+      await harness.other.store.get('any');
       await one.reset();
       // If the reset came before the wait started, the wait applies to the next latch.
       await one.arrive();
@@ -94,8 +94,8 @@ export function latchContract(start: () => Promise<Backend>): void {
 
     it('rejects a client whose count differs from the stored count', async () => {
       const place = newPlace();
-      const first = stage.one.latch(place, { count: 2 });
-      const other = stage.other.latch(place, { count: 3 });
+      const first = harness.one.latch(place, { count: 2 });
+      const other = harness.other.latch(place, { count: 3 });
       await first.arrive();
       const attempts = [other.arrive(), other.wait(), other.remaining(), other.observe().next()].map(
         (attempt: Promise<unknown>) => outcome(attempt),

@@ -42,9 +42,9 @@ async function costOf(
   let read = 0;
   const execute = world.engine.execute.bind(world.engine);
   world.engine.execute = ((method, request) => {
-    const answer = execute(method, request);
-    if (method === 'txn') read += keysIn((answer as { responses: readonly OpResult[] }).responses);
-    return answer;
+    const response = execute(method, request);
+    if (method === 'txn') read += keysIn((response as { responses: readonly OpResult[] }).responses);
+    return response;
   }) satisfies typeof execute;
   const arrivals = vi.spyOn(ArrivalDecision.prototype, 'resultIn').mock;
   const departures = vi.spyOn(DepartureDecision.prototype, 'resultIn').mock;
@@ -142,7 +142,7 @@ describe('parties in a single process', () => {
     const last = client.cyclicBarrier('b', { parties: 3 }).wait();
     await world.advance(500);
 
-    expect(waiting.isIn).toBe(true);
+    expect(waiting.isResolved).toBe(true);
     expect(await last).toMatchObject({ index: 2 });
   });
 

@@ -32,7 +32,7 @@ describe.each(arrivals)('a %s barrier over quota', (kind, arriveAt) => {
     world.engine.noSpace = false;
     const more = [arrive(c, 4), arrive(c, 4)];
     await world.advance(2_000);
-    expect(waiting.isIn).toBe(false);
+    expect(waiting.isResolved).toBe(false);
     await world.run(Promise.all([...more, arrive(c, 4)]));
     expect(await waiting.promise).toMatchObject({ index: 0 });
   });
@@ -53,7 +53,7 @@ describe.each(arrivals)('a %s barrier over quota', (kind, arriveAt) => {
     expect(await world.run(aborted)).toBe('enough');
     world.engine.noSpace = false;
     await world.advance(3_000);
-    expect(waiting.isIn).toBe(false);
+    expect(waiting.isResolved).toBe(false);
     await world.run(Promise.all([waiting.promise, arrive(a, 2)]));
   });
 
@@ -125,7 +125,7 @@ it('a party whose own departure exceeds the quota has left, and gets its outcome
   fullAfter(world, (request) => isExchange(request) && (world.engine.noSpace = true));
   const second = watched(world, mine!.leave());
   await world.advance(10_000);
-  expect(second.isIn).toBe(false);
+  expect(second.isResolved).toBe(false);
 
   world.engine.noSpace = false;
   expect(await world.run(Promise.all([first, second.promise]))).toEqual([undefined, undefined]);

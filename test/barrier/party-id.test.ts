@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Conclave } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
-import { fates, opened, watched } from '../lock/wait-queues.js';
+import { networkFaults, opened, watched } from '../lock/wait-queues.js';
 import { outcome } from '../lock/observe.js';
 import { mentioning } from '../support/mentioning.js';
 import { arrivals, cyclicAt, isEntry, isEviction, keysBelow } from './parties.js';
@@ -17,25 +17,28 @@ describe.each(arrivals)('a party id at a %s barrier', (kind, arriveAt) => {
   const arrive = (client: Conclave, id?: string): Promise<unknown> => outcome(arriveAt(client, 3, { id }));
 
   // guarantees.md: barrier-party-id
-  it.each(fates)('counts a restarted process once, with a request %s #barrier-id', async (_, strike) => {
-    for (const where of [isEntry, isEviction]) {
-      await using world = await World.open();
-      const [other, crashed, restarted] = await clients(world);
-      const waiting = watched(world, arrive(other, 'a/b'));
-      void arrive(crashed, 'a');
-      await world.settle();
-      world.crash(crashed);
-      const fault = strike(world, restarted, { method: 'txn', where });
+  it.each(networkFaults)(
+    'counts a restarted process once, with a request %s #barrier-id',
+    async (_, inject) => {
+      for (const where of [isEntry, isEviction]) {
+        await using world = await World.open();
+        const [other, crashed, restarted] = await clients(world);
+        const waiting = watched(world, arrive(other, 'a/b'));
+        void arrive(crashed, 'a');
+        await world.settle();
+        world.crash(crashed);
+        const fault = inject(world, restarted, { method: 'txn', where });
 
-      const again = arrive(restarted, 'a');
-      await world.advance(2 * ttlMs);
+        const again = arrive(restarted, 'a');
+        await world.advance(2 * ttlMs);
 
-      expect([fault.hasFired, waiting.isIn]).toEqual([true, false]);
-      expect((await world.store.get(`${start}left`)).kvs).toMatchObject([{ version: 2n }]);
-      const passed = await world.run(Promise.all([waiting.promise, again, arrive(other)]));
-      expect(passed).toMatchObject([{ index: 0 }, { index: 1 }, { index: 2 }]);
-    }
-  });
+        expect([fault.hasFired, waiting.isResolved]).toEqual([true, false]);
+        expect((await world.store.get(`${start}left`)).kvs).toMatchObject([{ version: 2n }]);
+        const passed = await world.run(Promise.all([waiting.promise, again, arrive(other)]));
+        expect(passed).toMatchObject([{ index: 0 }, { index: 1 }, { index: 2 }]);
+      }
+    },
+  );
 
   it('rejects all but one of several live callers', async () => {
     await using world = await World.open();
@@ -43,7 +46,9 @@ describe.each(arrivals)('a party id at a %s barrier', (kind, arriveAt) => {
     const calls = [a, a, b, b, c].map((client) => watched(world, arrive(client, 'twin')));
     await world.advance(1_000);
 
-    const replaced = await Promise.all(calls.filter(({ isIn }) => isIn).map(({ promise }) => promise));
+    const replaced = await Promise.all(
+      calls.filter(({ isResolved }) => isResolved).map(({ promise }) => promise),
+    );
     const conflict = { code: 'CONFLICT', message: expect.stringMatching(mentioning('twin')) as string };
     expect(replaced).toMatchObject([conflict, conflict, conflict, conflict]);
     expect(await keysBelow(world, `${start}in/`)).toHaveLength(1);

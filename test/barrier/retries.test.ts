@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { Conclave, WaitOptions } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { currentLibrary } from '../evidence/workload/library.js';
-import { fates, opened, watched } from '../lock/wait-queues.js';
+import { networkFaults, opened, watched } from '../lock/wait-queues.js';
 import { outcome } from '../lock/observe.js';
 import { arrivals, isEntry, isEviction, isFence, isWithdrawal, keysBelow } from './parties.js';
 
@@ -24,7 +24,7 @@ describe.each(arrivals)('a retry at a %s barrier', (kind, arriveAt) => {
   async function expectToWaitForAnother(world: World, client: Conclave): Promise<void> {
     const retry = watched(world, arrive(client));
     await world.advance(25_000);
-    expect(retry.isIn).toBe(false);
+    expect(retry.isResolved).toBe(false);
     expect(await keysBelow(world, `${start}in/`)).toHaveLength(1);
     await world.run(arrive(await world.client()));
     expect(await world.run(retry.promise)).toMatchObject({ index: 0 });
@@ -117,12 +117,12 @@ describe.each(arrivals)('a retry at a %s barrier', (kind, arriveAt) => {
     await expectToWaitForAnother(world, await client.withSession());
   });
 
-  it.each(fates)('counts once with a removal %s', async (_, strike) => {
+  it.each(networkFaults)('counts once with a removal %s', async (_, inject) => {
     for (const where of [isFence, isEviction]) {
       await using world = await World.open();
       const client = await opened(world, ttlMs);
       await rejectBySessionLoss(world, client);
-      const fault = strike(world, client, { method: 'txn', where });
+      const fault = inject(world, client, { method: 'txn', where });
       await expectToWaitForAnother(world, client);
       expect(fault.hasFired).toBe(true);
     }
@@ -245,15 +245,15 @@ describe('a double barrier', () => {
   });
 });
 
-it.each(fates)(
+it.each(networkFaults)(
   'a latch counts a retry with its id once after an outage and a request %s',
-  async (_, strike) => {
+  async (_, inject) => {
     await using world = await World.open();
     const client = await opened(world, ttlMs);
     const latch = () => client.latch('l', { count: 3 });
     await latch().arrive('other');
     world.latency(client, { replyMs: 10 });
-    strike(world, client, { method: 'txn', where: () => true });
+    inject(world, client, { method: 'txn', where: () => true });
     const first = outcome(latch().arrive('a'));
     await world.settle();
     await loseSession(world, client);

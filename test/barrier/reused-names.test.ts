@@ -40,7 +40,7 @@ describe('a ticket with a reused name at a cyclic barrier', () => {
     world.delayReply(client, { method: 'get', ms: 100 });
     const rejected = arrive(client, { id: 'a' }, 9);
     await world.settle();
-    const heir = watched(world, arrive(client, {}, 9));
+    const successor = watched(world, arrive(client, {}, 9));
     await world.settle();
     world.deny(client, cyclicAt('b'));
     expect(await world.run(rejected)).toMatchObject({ code: 'AUTH' });
@@ -49,7 +49,7 @@ describe('a ticket with a reused name at a cyclic barrier', () => {
     void arrive(client, {}, 9);
     await world.advance(1_000);
 
-    expect(heir.isIn).toBe(false);
+    expect(successor.isResolved).toBe(false);
     expect(await keysIn(world, 'in')).toHaveLength(3);
   });
 
@@ -59,7 +59,7 @@ describe('a ticket with a reused name at a cyclic barrier', () => {
     for (const id of ['a', 'b']) void arrive(twin, { id }, 9);
     await world.settle();
     world.delayReply(client, { method: 'get', ms: 300 });
-    const heir = watched(world, arrive(client, { id: 'b' }, 9));
+    const successor = watched(world, arrive(client, { id: 'b' }, 9));
     await world.settle();
     world.delayReply(client, { method: 'get', ms: 100 });
     const rejected = arrive(client, { id: 'a' }, 9);
@@ -72,7 +72,7 @@ describe('a ticket with a reused name at a cyclic barrier', () => {
     void arrive(client, {}, 9);
     await world.advance(1_000);
 
-    expect([fault.hasFired, heir.isIn]).toEqual([true, false]);
+    expect([fault.hasFired, successor.isResolved]).toEqual([true, false]);
   });
 
   it.each(releases.map(({ commit }) => commit))(

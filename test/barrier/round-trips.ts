@@ -19,7 +19,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
   const waiting = async <T>(
     client: CountedClient,
     work: () => Promise<T>,
-  ): Promise<{ promise: Promise<T>; asked: () => Method[] }> => {
+  ): Promise<{ promise: Promise<T>; sent: () => Method[] }> => {
     // Background cleanup creates revisions, and a revision between the request and the watch would cost an
     // extra read.
     await eventually(() => expect(one.transport.unanswered + other.transport.unanswered).toBe(0));
@@ -30,7 +30,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
       expect(created(client)).toBe(watches + 1);
       expect(client.transport.watchesCreated).toBe(watches + 1);
     });
-    return { promise, asked: () => client.transport.calls.slice(before) };
+    return { promise, sent: () => client.transport.calls.slice(before) };
   };
 
   beforeAll(async () => {
@@ -53,11 +53,11 @@ export function roundTrips(start: () => Promise<Backend>): void {
       expect(await requests(one, () => gate.wait())).toEqual(['get']);
       expect(await requests(one, () => gate.open())).toEqual(['get']);
       expect(await requests(one, () => gate.close())).toEqual(['txn']);
-      const { promise, asked } = await waiting(other, () => other.conclave.gate(place).wait());
+      const { promise, sent } = await waiting(other, () => other.conclave.gate(place).wait());
       const opening = typeof place === 'string' ? ['get', 'txn'] : ['get', 'txn', 'txn'];
       expect(await requests(one, () => gate.open())).toEqual(opening);
       await promise;
-      expect(asked()).toEqual(['get']);
+      expect(sent()).toEqual(['get']);
     }
   });
 
@@ -67,7 +67,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
     expect(await requests(one, () => latch.arrive())).toEqual(['txn', 'txn']);
     expect(await requests(one, () => latch.arrive())).toEqual(['txn']);
     expect(await requests(one, () => latch.remaining())).toEqual(['txn']);
-    const { promise, asked } = await waiting(other, () => other.conclave.latch(name, { count: 3 }).wait());
+    const { promise, sent } = await waiting(other, () => other.conclave.latch(name, { count: 3 }).wait());
     const more = await requests(other, async () => {
       const all = Array.from({ length: 50 }, () => other.conclave.latch(name, { count: 3 }).wait());
       await latch.arrive();
@@ -77,7 +77,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
     // the watch.
     expect(more.length).toBeLessThanOrEqual(2);
     await promise;
-    expect(asked()).toEqual(['txn', ...more]);
+    expect(sent()).toEqual(['txn', ...more]);
     await latch.reset();
   });
 
@@ -88,7 +88,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
     const before = other.transport.calls.length;
     await other.conclave.cyclicBarrier(name, { parties: 2 }).wait();
     await first.promise;
-    await eventually(() => expect(first.asked()).toEqual(['txn', 'txn']));
+    await eventually(() => expect(first.sent()).toEqual(['txn', 'txn']));
     await eventually(() => {
       expect(other.transport.calls.slice(before)).toEqual(['txn', 'txn', 'txn']);
     });
@@ -102,14 +102,14 @@ export function roundTrips(start: () => Promise<Backend>): void {
     let pass: Awaited<ReturnType<NonNullable<typeof theirs>['enter']>> | undefined;
     expect(await requests(other, async () => (pass = await theirs?.enter()))).toEqual(['txn', 'txn']);
     const first = await entering.promise;
-    expect(entering.asked()).toEqual(['txn']);
+    expect(entering.sent()).toEqual(['txn']);
 
     const leaving = await waiting(one, async () => first?.leave());
     const watches = created(other);
-    const asked = await requests(other, async () => pass?.leave());
-    expect(asked.slice(0, 2)).toEqual(['txn', 'txn']);
+    const sent = await requests(other, async () => pass?.leave());
+    expect(sent.slice(0, 2)).toEqual(['txn', 'txn']);
     await leaving.promise;
-    await eventually(() => expect(leaving.asked()).toEqual(['txn', 'txn']));
+    await eventually(() => expect(leaving.sent()).toEqual(['txn', 'txn']));
     expect(created(other)).toBe(watches);
   });
 }

@@ -49,7 +49,7 @@ it.each([
   ['', /endpoints.*http:\/\/127\.0\.0\.1:2379/],
   [[undefined], /endpoints.*string/],
 ])('connect({ endpoints: %j }) rejects with TypeError', async (endpoints, message) => {
-  const refusal = connect({ endpoints: endpoints as string });
-  await expect(refusal).rejects.toThrow(TypeError);
-  await expect(refusal).rejects.toThrow(message);
+  const rejection = connect({ endpoints: endpoints as string });
+  await expect(rejection).rejects.toThrow(TypeError);
+  await expect(rejection).rejects.toThrow(message);
 });

@@ -4,17 +4,17 @@ import { CallbackContext } from '../../src/base/callback-context.js';
 
 it('a chain of nested callbacks does not retain the contexts that have finished', () => {
   const context = new CallbackContext<string>();
-  let asked = 0;
+  let calls = 0;
   const gone = (): undefined => {
-    asked++;
+    calls++;
   };
-  const oneAfterTheOther = (callbacks: number): void => {
-    if (callbacks > 0) return context.run(gone, () => oneAfterTheOther(callbacks - 1));
-    asked = 0;
+  const runSequentially = (callbacks: number): void => {
+    if (callbacks > 0) return context.run(gone, () => runSequentially(callbacks - 1));
+    calls = 0;
     expect(context.around()).toEqual([]);
   };
 
-  oneAfterTheOther(1_000);
+  runSequentially(1_000);
 
-  expect(asked).toBe(1);
+  expect(calls).toBe(1);
 });

@@ -9,15 +9,15 @@ import { report } from '../../src/base/diagnostics.js';
 it('a subscriber receives events after the channel had no subscribers for a while', async () => {
   setFlagsFromString('--expose-gc');
   const collectGarbage = runInNewContext('gc') as () => void;
-  const heard: number[] = [];
+  const received: number[] = [];
   for (let lagMs = 0; lagMs < 20; lagMs++) {
-    const hear = (message: unknown): void => void heard.push((message as { lagMs: number }).lagMs);
-    subscribe('conclave:event-loop-lag', hear);
+    const listener = (message: unknown): void => void received.push((message as { lagMs: number }).lagMs);
+    subscribe('conclave:event-loop-lag', listener);
     await delay(1); // lets finalizers run for the previous garbage collection
     report('conclave:event-loop-lag', () => ({ lagMs }));
-    unsubscribe('conclave:event-loop-lag', hear);
+    unsubscribe('conclave:event-loop-lag', listener);
     await turn();
     collectGarbage();
   }
-  expect(heard).toEqual(Array.from({ length: 20 }, (_, i) => i));
+  expect(received).toEqual(Array.from({ length: 20 }, (_, i) => i));
 });

@@ -17,8 +17,8 @@ it.each([
   ['tz', 'timeZone'],
   ['ttl', 'sessionTtlMs'],
   ['maxRetries', 'attempts'],
-])('suggests for the option %s the option %s', (typed, meant) => {
-  expect(() => checkOptions({ [typed]: 1 }, known, 'call')).toThrow(`Did you mean ${meant}?`);
+])('suggests for the option %s the option %s', (typed, suggestion) => {
+  expect(() => checkOptions({ [typed]: 1 }, known, 'call')).toThrow(`Did you mean ${suggestion}?`);
 });
 
 it.each(['color', 'x', 'constructor', 'prefix'])('suggests nothing for %s', (typed) => {

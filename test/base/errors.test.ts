@@ -32,8 +32,8 @@ describe('a Conclave error', () => {
 describe('a diagnostic event', () => {
   it('is computed only if the channel has a subscriber', () => {
     const name = 'conclave:event-loop-lag';
-    const heard: unknown[] = [];
-    const listener = (message: unknown): void => void heard.push(message);
+    const received: unknown[] = [];
+    const listener = (message: unknown): void => void received.push(message);
     const payload = (): { lagMs: number } => ({ lagMs: 7 });
     report(name, () => {
       throw new Error('computed for nobody');
@@ -42,6 +42,6 @@ describe('a diagnostic event', () => {
     report(name, payload);
     unsubscribe(name, listener);
     report(name, payload);
-    expect(heard).toEqual([{ lagMs: 7 }]);
+    expect(received).toEqual([{ lagMs: 7 }]);
   });
 });

@@ -14,7 +14,7 @@ type JsonValue = string | number | boolean | null | JsonValue[] | { [name: strin
 type Any = ReturnType<typeof JSON.parse>;
 type Branded = string & { readonly brand: 'id' };
 
-declare enum Colour {
+declare enum Color {
   red = 'red',
 }
 
@@ -38,7 +38,7 @@ it('Json accepts types that survive a JSON round trip', () => {
   expectTypeOf<Json<JsonValue>>().toBeUnknown();
   expectTypeOf<Json<Any>>().toBeUnknown();
   expectTypeOf<Json<unknown[]>>().toBeUnknown();
-  expectTypeOf<Json<Branded | Colour | null>>().toBeUnknown();
+  expectTypeOf<Json<Branded | Color | null>>().toBeUnknown();
   expectTypeOf<Json<{ readonly to: string | undefined }>>().toBeUnknown();
   expectTypeOf<Json<readonly [string, Mail]>>().toBeUnknown();
   expectTypeOf<NotJson<Mail>>().toBeNever();

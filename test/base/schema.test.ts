@@ -11,13 +11,13 @@ import {
   validate,
 } from '../../src/base/schema.js';
 
-type Answer = SchemaResult<number> | Promise<SchemaResult<number>>;
+type ValidationResult = SchemaResult<number> | Promise<SchemaResult<number>>;
 
-function schema(answer: (value: unknown) => Answer): StandardSchema<unknown, number> {
-  return { '~standard': { version: 1, vendor: 'test', validate: answer } };
+function schema(validate: (value: unknown) => ValidationResult): StandardSchema<unknown, number> {
+  return { '~standard': { version: 1, vendor: 'test', validate } };
 }
 
-async function refusal(schema: StandardSchema, value: unknown): Promise<InvalidValueError> {
+async function rejection(schema: StandardSchema, value: unknown): Promise<InvalidValueError> {
   const error: unknown = await validate(schema, value, 'job "17"').catch((reason: unknown) => reason);
   if (!(error instanceof InvalidValueError)) throw new Error(`refused with ${String(error)}`);
   return error;
@@ -27,8 +27,8 @@ describe('a schema', () => {
   it.each([
     ['synchronously', (value: unknown) => ({ value: Number(value) })],
     ['asynchronously', async (value: unknown) => ({ value: Number(value) })],
-  ])('that validates %s returns its output value', async (_, answer) => {
-    expect(await validate(schema(answer), '5', 'it')).toBe(5);
+  ])('that validates %s returns its output value', async (_, result) => {
+    expect(await validate(schema(result), '5', 'it')).toBe(5);
   });
 
   it('that rejects a value produces an error with the path and message of each issue', async () => {
@@ -37,7 +37,7 @@ describe('a schema', () => {
       { message: 'is missing', path: ['name'] },
       { message: 'is strange', path: [] },
     ];
-    const error = await refusal(
+    const error = await rejection(
       schema(() => ({ issues })),
       {},
     );
@@ -55,7 +55,7 @@ describe('a schema', () => {
 
   it('that reports many issues lists the first few in the message and all of them in the error', async () => {
     const issues = Array.from({ length: 1_000 }, (_, i) => ({ message: `wrong ${i}` }));
-    const error = await refusal(
+    const error = await rejection(
       schema(async () => ({ issues })),
       {},
     );
@@ -64,7 +64,7 @@ describe('a schema', () => {
   });
 
   it('that reports an empty list of issues still rejects the value', async () => {
-    const error = await refusal(
+    const error = await rejection(
       schema(() => ({ issues: [] })),
       {},
     );
@@ -74,7 +74,7 @@ describe('a schema', () => {
 
   it('does not leak secrets from the value into the error', async () => {
     const path = [{ key: 'password', input: { password: 'secret' }, value: 'secret' }];
-    const error = await refusal(
+    const error = await rejection(
       schema(() => ({ issues: [{ message: 'too short', path }] })),
       {},
     );
@@ -84,10 +84,10 @@ describe('a schema', () => {
   it.each([
     ['throws', () => Promise.reject(new Error('no connection')), 'no connection'],
     ['throws a non-Error value', () => Promise.reject('no connection'), 'no connection'],
-    ['returns undefined', () => undefined as unknown as Answer, 'schema'],
-    ['returns null', () => null as unknown as Answer, 'schema'],
-  ])('that %s rejects the value with a cause', async (_, answer, message) => {
-    const error = await refusal(schema(answer), {});
+    ['returns undefined', () => undefined as unknown as ValidationResult, 'schema'],
+    ['returns null', () => null as unknown as ValidationResult, 'schema'],
+  ])('that %s rejects the value with a cause', async (_, validate, message) => {
+    const error = await rejection(schema(validate), {});
     expect(error.message).toMatch(new RegExp(`job "17".*${message}`));
     expect(error).toMatchObject({
       issues: [{ message: expect.stringContaining(message) as unknown }],
@@ -100,7 +100,7 @@ describe('a schema', () => {
     const throwing = schema(() => {
       throw cause;
     });
-    expect(await refusal(throwing, {})).toMatchObject({ cause, issues: [{ message: cause.message }] });
+    expect(await rejection(throwing, {})).toMatchObject({ cause, issues: [{ message: cause.message }] });
   });
 });
 
@@ -130,14 +130,14 @@ describe('a Standard Schema library', () => {
       tries: 5,
     });
     expect(await validate(each, { name: 'a' }, 'it')).toEqual({ name: 'a', tries: 3 });
-    expect((await refusal(each, { name: 5 })).issues).toMatchObject([{ path: ['name'] }]);
+    expect((await rejection(each, { name: 5 })).issues).toMatchObject([{ path: ['name'] }]);
   });
 
   it.each([
     ['zod', laterZod],
     ['valibot', laterValibot],
   ])('reports asynchronous issues: %s', async (_, each) => {
-    expect((await refusal(each, { name: 'taken' })).issues).toEqual([
+    expect((await rejection(each, { name: 'taken' })).issues).toEqual([
       { message: 'is taken', path: ['name'] },
     ]);
   });

@@ -6,8 +6,8 @@ const listeners = (signal: AbortSignal): number => getEventListeners(signal, 'ab
 
 it('all subscribers of a signal share one listener, which is removed afterward', () => {
   const stop = new AbortController();
-  const heard: number[] = [];
-  const forget = Array.from({ length: 1_000 }, (_, i) => whenAborted(stop.signal, () => heard.push(i)));
+  const received: number[] = [];
+  const forget = Array.from({ length: 1_000 }, (_, i) => whenAborted(stop.signal, () => received.push(i)));
   expect(listeners(stop.signal)).toBe(1);
   for (const each of forget.slice(2)) each();
   forget[5]?.();
@@ -15,24 +15,24 @@ it('all subscribers of a signal share one listener, which is removed afterward',
 
   stop.abort();
 
-  expect(heard).toEqual([0, 1]);
+  expect(received).toEqual([0, 1]);
   expect(listeners(stop.signal)).toBe(0);
 });
 
 it('unsubscribing twice does not remove another subscriber', () => {
   const stop = new AbortController();
-  let heard = 0;
-  const forget = whenAborted(stop.signal, () => heard++);
+  let received = 0;
+  const forget = whenAborted(stop.signal, () => received++);
   forget();
   expect(listeners(stop.signal)).toBe(0);
-  whenAborted(stop.signal, () => heard++);
+  whenAborted(stop.signal, () => received++);
   forget();
   stop.abort();
-  expect(heard).toBe(1);
+  expect(received).toBe(1);
 });
 
 it('the callback runs immediately if the signal is already aborted', () => {
-  let heard = 0;
-  whenAborted(AbortSignal.abort(), () => heard++)();
-  expect(heard).toBe(1);
+  let received = 0;
+  whenAborted(AbortSignal.abort(), () => received++)();
+  expect(received).toBe(1);
 });

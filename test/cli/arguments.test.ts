@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { type Command, command } from '../../src/cli/command.js';
 import { parseCount } from '../../src/cli/args/option-values.js';
 import { mentioning } from '../support/mentioning.js';
-import { refusalOf } from './usage-error.js';
+import { usageErrorOf } from './usage-error.js';
 
 const common = { description: 'Paint.', examples: [], run: async () => {} };
 
@@ -78,14 +78,14 @@ describe('a command', () => {
       ['CONCLAVE_PASSWORD', '--password-file'],
     ],
   ])('rejects %j with a message that mentions %j', async (args, parts) => {
-    expect(await refusalOf(paint, args)).toMatch(mentioning(...parts));
-    expect(await refusalOf(paint, args)).not.toContain('secret');
+    expect(await usageErrorOf(paint, args)).toMatch(mentioning(...parts));
+    expect(await usageErrorOf(paint, args)).not.toContain('secret');
   });
 
   it('reports a missing required option with its description', async () => {
     const size = { value: 'N', description: 'how large', isRequired: true } as const;
     const cut = command({ ...common, name: 'cut', operands: ['NAME'], options: { size } });
-    expect(await refusalOf(cut, ['a'])).toMatch(
+    expect(await usageErrorOf(cut, ['a'])).toMatch(
       mentioning('--size', 'how large', 'conclave cut NAME --size N [OPTIONS]'),
     );
   });
@@ -108,7 +108,7 @@ describe('a command that runs a child command', () => {
     ['required', ['a']],
     ['required', ['a', '--']],
   ] as const)('reports that the %s child command is missing in %j', async (child, args) => {
-    expect(await refusalOf(command({ ...watched, child }), args)).toMatch(mentioning('-- CMD'));
+    expect(await usageErrorOf(command({ ...watched, child }), args)).toMatch(mentioning('-- CMD'));
   });
 
   it('is the only kind that reads a child command after "--"; other commands read operands there', async () => {

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { root } from '../project/program.js';
 
-export interface Ended {
+export interface ExitResult {
   readonly status: number | null;
   readonly stdout: string;
   readonly stderr: string;
@@ -17,7 +17,7 @@ export interface Ended {
 export class ConclaveProgram implements AsyncDisposable {
   readonly child: ChildProcess;
   /** Settles when the process has exited and its output is complete. */
-  readonly ended: Promise<Ended>;
+  readonly ended: Promise<ExitResult>;
   stdout = '';
   stderr = '';
   /** Tracked separately because output can still arrive after `child.exitCode` is set. */
@@ -70,19 +70,19 @@ export class ConclaveProgram implements AsyncDisposable {
 export function conclave(
   args: readonly string[],
   env: Readonly<Record<string, string | undefined>> = {},
-): Promise<Ended> {
+): Promise<ExitResult> {
   return new ConclaveProgram(args, env).feed().ended;
 }
 
 /** Polls until `condition` is true, so that tests do not depend on fixed delays. */
 export async function until(
   condition: () => boolean | Promise<boolean>,
-  what: string,
+  description: string,
   timeoutMs = 30_000,
 ): Promise<void> {
   const end = performance.now() + timeoutMs;
   while (!(await condition())) {
-    if (performance.now() > end) throw new Error(`not within ${timeoutMs} ms: ${what}`);
+    if (performance.now() > end) throw new Error(`not within ${timeoutMs} ms: ${description}`);
     await delay(20);
   }
 }

@@ -31,8 +31,8 @@ it.each([checkPermissions, checkHistory])('%o times out if the watch delivers no
   const checking = Promise.resolve(
     check({ conclave: withoutWatches(), reachable: [], hasLogin: false, sessionTtlMs: 15_000 }),
   );
-  const told = checking.catch((error: unknown) => error);
+  const failure = checking.catch((error: unknown) => error);
   await new Promise(setImmediate);
   timeout.abort(new DOMException('too long', 'TimeoutError'));
-  expect(await told).toMatchObject({ code: 'UNAVAILABLE' });
+  expect(await failure).toMatchObject({ code: 'UNAVAILABLE' });
 });

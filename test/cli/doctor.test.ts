@@ -9,7 +9,7 @@ import type { ClusterMember, MemberStatus } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { mentioning } from '../support/mentioning.js';
 
-function answered(endpoint: string, status: Partial<MemberStatus> = {}, clusterId = 1n): ReachableMember {
+function reachable(endpoint: string, status: Partial<MemberStatus> = {}, clusterId = 1n): ReachableMember {
   return {
     endpoint,
     status: {
@@ -100,22 +100,22 @@ describe('versions', () => {
   });
 
   it('produce a warning if they differ, and each is reported once', () => {
-    const mixed = [answered('a'), answered('b', { version: '3.7.5' }), answered('c')];
+    const mixed = [reachable('a'), reachable('b', { version: '3.7.5' }), reachable('c')];
     expect(verdicts(evaluateVersions(mixed, false))).toEqual(['warning', 'ok', 'ok']);
   });
 });
 
 describe('endpoints', () => {
   it('are ok if all are reachable', () => {
-    expect(verdicts(evaluateEndpoints([answered('a'), answered('b')]))).toEqual(['ok']);
+    expect(verdicts(evaluateEndpoints([reachable('a'), reachable('b')]))).toEqual(['ok']);
   });
 
   it('produce a note if there is only one', () => {
-    expect(verdicts(evaluateEndpoints([answered('a')]))).toEqual(['note', 'ok']);
+    expect(verdicts(evaluateEndpoints([reachable('a')]))).toEqual(['note', 'ok']);
   });
 
   it('produce a problem for each one that is unreachable', () => {
-    const found = evaluateEndpoints([answered('a'), { endpoint: 'b', error: new Error('refused') }]);
+    const found = evaluateEndpoints([reachable('a'), { endpoint: 'b', error: new Error('refused') }]);
     expect(verdicts(found)).toEqual(['problem']);
     expect(texts(found)).toMatch(mentioning('b', 'refused'));
   });
@@ -127,7 +127,7 @@ describe('endpoints', () => {
   });
 
   it('are a problem if they belong to two clusters, which would both grant the same lock', () => {
-    expect(verdicts(evaluateEndpoints([answered('a'), answered('b', {}, 2n)]))).toEqual(['problem']);
+    expect(verdicts(evaluateEndpoints([reachable('a'), reachable('b', {}, 2n)]))).toEqual(['problem']);
   });
 });
 
@@ -139,13 +139,13 @@ describe('members', () => {
     [4, 'warning'],
     [5, 'ok'],
   ] as const)('a count of %i is rated %s', (count, verdict) => {
-    expect(verdicts(evaluateMembers(members(count), [answered('a')]))).toEqual([verdict]);
+    expect(verdicts(evaluateMembers(members(count), [reachable('a')]))).toEqual([verdict]);
   });
 
   it('are not counted if they cannot vote', () => {
     const found = evaluateMembers(
       [...members(3), ...members(1, { isLearner: true, name: '' })],
-      [answered('a')],
+      [reachable('a')],
     );
     expect(found).toEqual([
       expect.objectContaining({
@@ -157,9 +157,9 @@ describe('members', () => {
 
   it('are a problem if they never started, have no leader or are a learner used as an endpoint', () => {
     const unstarted = [...members(2), ...members(1, { name: '' })];
-    expect(verdicts(evaluateMembers(unstarted, [answered('a')]))).toEqual(['problem']);
-    expect(verdicts(evaluateMembers(members(3), [answered('a', { leader: 0n })]))).toEqual(['problem']);
-    expect(verdicts(evaluateMembers(members(3), [answered('a', { isLearner: true })]))).toEqual(['problem']);
+    expect(verdicts(evaluateMembers(unstarted, [reachable('a')]))).toEqual(['problem']);
+    expect(verdicts(evaluateMembers(members(3), [reachable('a', { leader: 0n })]))).toEqual(['problem']);
+    expect(verdicts(evaluateMembers(members(3), [reachable('a', { isLearner: true })]))).toEqual(['problem']);
   });
 });
 
@@ -167,16 +167,19 @@ describe('space', () => {
   const gibibyte = 2n ** 30n;
 
   it('is ok if the database is small', () =>
-    expect(verdicts(evaluateSpace([answered('a')]))).toEqual(['ok']));
+    expect(verdicts(evaluateSpace([reachable('a')]))).toEqual(['ok']));
 
   it('is a problem if etcd is over quota', () => {
-    const [alarm] = evaluateSpace([answered('a', { errors: ['memberID:1 alarm:NOSPACE '] }), answered('b')]);
+    const [alarm] = evaluateSpace([
+      reachable('a', { errors: ['memberID:1 alarm:NOSPACE '] }),
+      reachable('b'),
+    ]);
     expect(alarm).toMatchObject({ verdict: 'problem', advice: expect.stringContaining('disarm') as string });
   });
 
   it('is a warning if the database is close to the default quota', () => {
     const full = { dbSizeBytes: (gibibyte * 17n) / 10n, dbSizeInUseBytes: (gibibyte * 17n) / 10n };
-    expect(verdicts(evaluateSpace([answered('a', full)]))).toEqual(['warning']);
+    expect(verdicts(evaluateSpace([reachable('a', full)]))).toEqual(['warning']);
   });
 
   it.each([
@@ -185,12 +188,12 @@ describe('space', () => {
     { size: 3n * gibibyte, quota: -1n, verdict: 'ok' },
   ])('of $size bytes is rated $verdict if a member reports a quota of $quota', ({ size, quota, verdict }) => {
     const status = { dbSizeBytes: size, dbSizeInUseBytes: size, dbSizeQuotaBytes: quota };
-    const roomy = { ...status, dbSizeQuotaBytes: 100n * gibibyte };
-    expect(verdicts(evaluateSpace([answered('a', roomy), answered('b', status)]))).toEqual([verdict]);
+    const largeQuota = { ...status, dbSizeQuotaBytes: 100n * gibibyte };
+    expect(verdicts(evaluateSpace([reachable('a', largeQuota), reachable('b', status)]))).toEqual([verdict]);
   });
 
   it('is a warning if most of the database file is unused', () => {
-    const found = evaluateSpace([answered('a', { dbSizeBytes: gibibyte, dbSizeInUseBytes: 1_000n })]);
+    const found = evaluateSpace([reachable('a', { dbSizeBytes: gibibyte, dbSizeInUseBytes: 1_000n })]);
     expect(verdicts(found)).toEqual(['warning']);
     expect(texts(found)).toContain('defragment');
   });

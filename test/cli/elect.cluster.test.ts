@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { mentioning } from '../support/mentioning.js';
-import { type ConclaveProgram, type Ended, until } from './conclave-program.js';
+import { type ConclaveProgram, type ExitResult, until } from './conclave-program.js';
 import { commandLine, waitingCommand } from './fixture.js';
 
 const cli = commandLine();
@@ -72,7 +72,7 @@ it('a candidate yields to a candidate with higher priority', async () => {
   await until(async () => (await candidates()) === 2, 'low stands');
   await using high = elect(cli.name, 'high', '--priority', '5', ...waitingCommand);
   await until(async () => (await candidates()) === 3, 'high stands');
-  const inspect = (): Promise<Ended> => cli.run('inspect', cli.name, '--kind', 'election', '--json');
+  const inspect = (): Promise<ExitResult> => cli.run('inspect', cli.name, '--kind', 'election', '--json');
   await until(async () => {
     const { waiters } = JSON.parse((await inspect()).stdout) as { waiters: { value: string }[] };
     return waiters.map(({ value }) => value).join() === 'high,low';

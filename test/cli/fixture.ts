@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, beforeEach } from 'vitest';
 import { type Conclave, connect } from '../../src/index.js';
 import { Cluster } from '../support/rig/cluster.js';
-import { ConclaveProgram, type Ended } from './conclave-program.js';
+import { ConclaveProgram, type ExitResult } from './conclave-program.js';
 
 /** Runs the CLI against an etcd cluster that the tests of one file share. */
 export class CommandLine {
@@ -16,7 +16,7 @@ export class CommandLine {
   }
 
   /** Runs the CLI to completion with an empty stdin. */
-  run(...args: readonly string[]): Promise<Ended> {
+  run(...args: readonly string[]): Promise<ExitResult> {
     return this.start(...args).feed().ended;
   }
 

@@ -78,16 +78,16 @@ describe('conclave semaphore', () => {
   });
 
   it('exits with 64 if the limit is missing, differs from the stored limit or is below --permits', async () => {
-    const refusals = [
+    const rejections = [
       [[], mentioning(cli.name, 'limit')],
       [['--limit', '2'], undefined],
       [['--limit', '3'], mentioning('limit', 2, 3)],
       [['--permits', '3'], mentioning('permits', 2, 3)],
     ] as const;
-    for (const [options, why] of refusals) {
+    for (const [options, reason] of rejections) {
       const { status, stderr } = await cli.run('semaphore', cli.name, ...options, '--', 'true');
-      expect([options, status]).toEqual([options, why === undefined ? 0 : 64]);
-      expect(stderr).toMatch(why ?? /^$/);
+      expect([options, status]).toEqual([options, reason === undefined ? 0 : 64]);
+      expect(stderr).toMatch(reason ?? /^$/);
     }
   });
 

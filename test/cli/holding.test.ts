@@ -7,7 +7,7 @@ import { release } from '../../src/cli/commands/release.js';
 import { rwlock } from '../../src/cli/commands/rwlock.js';
 import { semaphore } from '../../src/cli/commands/semaphore.js';
 import { mentioning } from '../support/mentioning.js';
-import { refusalOf, usageMessageOf } from './usage-error.js';
+import { usageErrorOf, usageMessageOf } from './usage-error.js';
 
 it("lock defaults to no timeout and the library's TTL", async () => {
   expect(await lock.prepare(['orders/42', '--', 'make', 'all'])).toMatchObject({
@@ -59,7 +59,7 @@ it.each([
   [members, ['a', '--shards', 'x'], ['--shards', '"x"']],
   [members, ['a', '--shards', '2', '--watch'], ['--shards', '--watch']],
 ])('conclave $name rejects %j with a message that mentions %j', async (command, args, parts) => {
-  expect(await refusalOf(command, args)).toMatch(mentioning(...parts));
+  expect(await usageErrorOf(command, args)).toMatch(mentioning(...parts));
 });
 
 describe('--kind', () => {

@@ -27,8 +27,10 @@ describe('JSON input', () => {
     ['line 1', '[', "jq -c '.[]'"],
     ['line 2', 'Hello', "Unexpected token 'H'"],
     ['stdin', '{to:dan}', 'Expected property name'],
-  ])('on %s, where shell quoting does not apply, rejects %s with %s', async (what, saved, why) => {
-    expect(await usageMessageOf(() => parseJson(saved, what))).toMatch(mentioning(what, why));
+  ])('on %s, where shell quoting does not apply, rejects %s with %s', async (description, saved, reason) => {
+    expect(await usageMessageOf(() => parseJson(saved, description))).toMatch(
+      mentioning(description, reason),
+    );
   });
 
   it.each([
@@ -36,8 +38,8 @@ describe('JSON input', () => {
     ['[1152921504606846976]', ['1152921504606846976', '1152921504606847000']],
     ['-1e400', ['-1e400', '-Infinity']],
   ])('rejects %s because JavaScript would read a different number', async (typed, numbers) => {
-    const refusal = await usageMessageOf(() => parseJson(typed, 'VALUE'));
-    expect(refusal).toMatch(mentioning('VALUE', ...numbers));
+    const rejection = await usageMessageOf(() => parseJson(typed, 'VALUE'));
+    expect(rejection).toMatch(mentioning('VALUE', ...numbers));
   });
 });
 

@@ -5,7 +5,7 @@ import { bytesAsJson, printCells } from '../../src/cli/commands/kv/printing.js';
 import { kvPut } from '../../src/cli/commands/kv/put.js';
 import { compare, fromKey, get, prefix, put, range, remove } from '../../src/index.js';
 import { mentioning } from '../support/mentioning.js';
-import { refusalOf, usageMessageOf } from './usage-error.js';
+import { usageErrorOf, usageMessageOf } from './usage-error.js';
 
 describe('the key range of a kv command', () => {
   it.each([
@@ -30,7 +30,7 @@ describe('the key range of a kv command', () => {
       ['--sort', 'key', 'version', 'create', 'mod', 'value', '"size"'],
     ],
   ])('rejects %j with a message that mentions %j', async (args, parts) => {
-    expect(await refusalOf(kvGet, args)).toMatch(mentioning(...parts));
+    expect(await usageErrorOf(kvGet, args)).toMatch(mentioning(...parts));
   });
 });
 
@@ -53,7 +53,7 @@ describe('kv put', () => {
     ],
     [['', 'b'], ['KEY']],
   ])('rejects %j with a message that mentions %j', async (args, parts) => {
-    expect(await refusalOf(kvPut, args)).toMatch(mentioning(...parts));
+    expect(await usageErrorOf(kvPut, args)).toMatch(mentioning(...parts));
   });
 });
 

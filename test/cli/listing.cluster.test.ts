@@ -43,9 +43,9 @@ it('ls shows each lock with its holder, start time, token and number of waiters'
 it('ls and inspect warn about two locks whose names look alike', async () => {
   const holds = [await nightly.mutex('caf\u00e9').acquire(), await nightly.mutex('cafe\u0301').acquire()];
 
-  const said = [await cli.run('ls'), await cli.run('inspect', 'caf\u00e9')].map(({ stderr }) => stderr);
+  const output = [await cli.run('ls'), await cli.run('inspect', 'caf\u00e9')].map(({ stderr }) => stderr);
   for (const hold of holds) await hold.release();
-  for (const stderr of said) expect(stderr).toMatch(mentioning('caf\\u00e9', 'cafe\\u0301'));
+  for (const stderr of output) expect(stderr).toMatch(mentioning('caf\\u00e9', 'cafe\\u0301'));
 });
 
 it('ls --json prints an object per line, with large numbers as strings', async () => {

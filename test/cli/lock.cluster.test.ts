@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { refusingEndpoint } from '../support/rig/ports.js';
 import { eventually } from '../support/eventually.js';
 import { mentioning } from '../support/mentioning.js';
-import { conclave, type ConclaveProgram, type Ended, until } from './conclave-program.js';
+import { conclave, type ConclaveProgram, type ExitResult, until } from './conclave-program.js';
 import { commandLine } from './fixture.js';
 
 const cli = commandLine();
@@ -12,7 +12,7 @@ function lock(options: readonly string[], ...command: readonly string[]): Concla
   return cli.start('lock', cli.name, ...options, ...rest);
 }
 
-function run(options: readonly string[], ...command: readonly string[]): Promise<Ended> {
+function run(options: readonly string[], ...command: readonly string[]): Promise<ExitResult> {
   return lock(options, ...command).feed().ended;
 }
 
@@ -49,16 +49,16 @@ describe('conclave lock', () => {
     const script = 'echo $CONCLAVE_KEY $CONCLAVE_FENCING_TOKEN';
     const [first, second] = [await run([], 'sh', '-c', script), await run([], 'sh', '-c', script)];
     expect(first.stdout).toMatch(new RegExp(`^conclave/lock/${cli.name}/[0-9a-f]+-1 \\d+\n$`));
-    const token = (ended: Ended): bigint => BigInt(ended.stdout.trim().split(' ')[1]!);
+    const token = (ended: ExitResult): bigint => BigInt(ended.stdout.trim().split(' ')[1]!);
     expect(token(second)).toBeGreaterThan(token(first));
   });
 
   it('holds the lock while the command runs', async () => {
     await using holder = lock([], 'sh', '-c', 'echo ready; read line; echo done');
     await holder.printed('ready');
-    const taken = await run(['--try'], 'echo', 'ran');
-    expect(taken).toMatchObject({ status: 75, stdout: '' });
-    expect(taken.stderr).toMatch(mentioning(cli.name, holder.child.pid!));
+    const contended = await run(['--try'], 'echo', 'ran');
+    expect(contended).toMatchObject({ status: 75, stdout: '' });
+    expect(contended.stderr).toMatch(mentioning(cli.name, holder.child.pid!));
     holder.feed('\n');
     expect((await holder.ended).status).toBe(0);
     expect(await run(['--try'], 'echo', 'ran')).toMatchObject({ status: 0, stdout: 'ran\n' });

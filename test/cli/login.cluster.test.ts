@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Certificates } from '../support/rig/certificates.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { mentioning } from '../support/mentioning.js';
-import { conclave, type Ended } from './conclave-program.js';
+import { conclave, type ExitResult } from './conclave-program.js';
 
 const password = 'correct horse';
 let certificates: Certificates;
@@ -28,7 +28,7 @@ afterAll(async () => {
   await certificates[Symbol.asyncDispose]();
 });
 
-function ls(args: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<Ended> {
+function ls(args: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<ExitResult> {
   const { authority, client } = certificates;
   const tls = ['--ca', authority.certFile, '--cert', client.certFile, '--key', client.keyFile];
   return conclave(['ls', '--json', '--endpoints', cluster.endpoints.join(','), ...tls, ...args], env);

@@ -44,8 +44,8 @@ function isRunning(pid: number): boolean {
   }
 }
 
-const stubborn = 'echo asked to stop';
-const obedient = 'echo asked to stop; exit 0';
+const ignoreSignal = 'echo asked to stop';
+const exitOnSignal = 'echo asked to stop; exit 0';
 
 async function revokeLeaseOf(key: string): Promise<void> {
   await cluster.etcdctl('lease', 'revoke', /([0-9a-f]+)-\d+$/.exec(key)![1]!);
@@ -54,7 +54,7 @@ async function revokeLeaseOf(key: string): Promise<void> {
 // guarantees.md: force-release
 // runbooks.md: runbooks
 it('kills the command immediately when its lease is revoked, because another process may hold the lock', async () => {
-  await using held = await holdUnder(stubborn);
+  await using held = await holdUnder(ignoreSignal);
   const { program, pid, key } = held;
   await revokeLeaseOf(key);
   const { status, stdout, stderr } = await program.ended;
@@ -67,7 +67,7 @@ it('kills the command immediately when its lease is revoked, because another pro
 // guarantees.md: force-release
 it('kills the command as soon as it detects that its ticket was deleted', async () => {
   // The holder reads its ticket at each renewal, which happens every third of the TTL.
-  await using held = await holdUnder(stubborn, '15s');
+  await using held = await holdUnder(ignoreSignal, '15s');
   const { program, key } = held;
   await cluster.etcdctl('del', key);
   const { status, stdout, stderr } = await program.ended;
@@ -79,7 +79,7 @@ it('kills the command as soon as it detects that its ticket was deleted', async 
 // Whether SIGTERM comes first depends on how late conclave notices the expiry: child.realtime.test.ts covers that.
 // guarantees.md: network-partition
 it('kills a command that ignores SIGTERM when etcd is unresponsive for too long', async () => {
-  await using held = await holdUnder(stubborn, '3s');
+  await using held = await holdUnder(ignoreSignal, '3s');
   const { program, pid } = held;
   cluster.stop(0);
   const { status, stderr } = await program.ended;
@@ -90,7 +90,7 @@ it('kills a command that ignores SIGTERM when etcd is unresponsive for too long'
 
 // guarantees.md: process-pause
 it('kills the command immediately when conclave resumes from a pause after the lease expired', async () => {
-  await using held = await holdUnder(stubborn, '3s');
+  await using held = await holdUnder(ignoreSignal, '3s');
   const { program, pid, key } = held;
   program.child.kill('SIGSTOP');
   await until(async () => (await cluster.etcdctl('get', key)) === '', 'etcd gives the lock away');
@@ -113,7 +113,7 @@ it('also exits with 76 without a command', async () => {
 });
 
 it('exits on a signal even if etcd is unavailable and the lock cannot be released', async () => {
-  await using held = await holdUnder(obedient);
+  await using held = await holdUnder(exitOnSignal);
   const { program, pid } = held;
   cluster.stop(0);
   program.child.kill('SIGTERM');

@@ -3,13 +3,13 @@ import { changes, poll } from '../../src/cli/commands/ls-watch.js';
 import { Screen } from '../../src/cli/io/screen.js';
 import { type Conclave, type ListEntry, UnavailableError } from '../../src/index.js';
 
-const pauses = vi.hoisted((): number[] => []);
+const delays = vi.hoisted((): number[] => []);
 vi.mock('node:timers/promises', () => ({
-  setTimeout: (ms: number) => Promise.resolve(void pauses.push(ms)),
+  setTimeout: (ms: number) => Promise.resolve(void delays.push(ms)),
 }));
 afterEach(() => {
   vi.restoreAllMocks();
-  pauses.length = 0;
+  delays.length = 0;
 });
 
 function entry(name: string, token = 1n, waiting = 0): ListEntry {
@@ -18,7 +18,7 @@ function entry(name: string, token = 1n, waiting = 0): ListEntry {
 }
 
 /** Fakes an etcd on which a read takes `tookMs` and every second read fails. */
-function slowAndShaky(tookMs: number): Conclave {
+function slowFlakyClient(tookMs: number): Conclave {
   let now = 0;
   let reads = 0;
   vi.spyOn(performance, 'now').mockImplementation(() => now);
@@ -37,12 +37,12 @@ it.each([
 ])('conclave ls --watch waits %s after each read and resumes after an outage', async (_, tookMs, pauseMs) => {
   const over = new AbortController();
   const seen: string[] = [];
-  for await (const look of poll(slowAndShaky(tookMs), {}, over.signal)) {
-    seen.push(look instanceof Error ? look.message : look.map(({ name }) => name).join());
+  for await (const snapshot of poll(slowFlakyClient(tookMs), {}, over.signal)) {
+    seen.push(snapshot instanceof Error ? snapshot.message : snapshot.map(({ name }) => name).join());
     if (seen.length === 4) over.abort();
   }
   expect(seen).toEqual(['a', 'away', 'a', 'away']);
-  expect(pauses).toEqual([pauseMs, 1_000, pauseMs, 1_000]);
+  expect(delays).toEqual([pauseMs, 1_000, pauseMs, 1_000]);
 });
 
 it('conclave ls --watch stops immediately, even while etcd is unresponsive', async () => {

@@ -9,7 +9,7 @@ useVirtualClock();
 let stores = 0;
 
 /** Connects to a new in-memory etcd, in the namespace `conclave`. */
-async function looking(): Promise<Conclave> {
+async function connectFresh(): Promise<Conclave> {
   return connect(`memory:whereabouts-${stores++}`);
 }
 
@@ -23,7 +23,7 @@ function times(count: number, key: (i: string) => string): string[] {
 }
 
 it('lists the namespaces that have data, with a summary of their contents', async () => {
-  await using conclave = await looking();
+  await using conclave = await connectFresh();
   const { store } = conclave;
   const here = await namespaceHint(conclave);
   expect(here).toMatch(mentioning('conclave', ...store.endpoints));
@@ -39,7 +39,7 @@ it('lists the namespaces that have data, with a summary of their contents', asyn
 });
 
 it('reads a bounded number of keys and no values, however many keys etcd has', async () => {
-  await using conclave = await looking();
+  await using conclave = await connectFresh();
   await fill(conclave, [
     ...times(1_000, (i) => `/registry/pods/${i}`),
     ...times(1_000, (i) => `conclave/config/${i}`),
@@ -55,7 +55,7 @@ it('reads a bounded number of keys and no values, however many keys etcd has', a
 });
 
 it('names only the current namespace if the user cannot read the others', async () => {
-  await using conclave = await looking();
+  await using conclave = await connectFresh();
   const here = await namespaceHint(conclave);
   await fill(conclave, ['shop/gate/g']);
   vi.spyOn(conclave.store, 'get').mockRejectedValue(new AuthError('permission denied'));

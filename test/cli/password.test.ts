@@ -10,31 +10,31 @@ class FakeTerminal extends PassThrough implements TerminalInput {
     this.modes.push(isRaw);
   }
 
-  ask(): Promise<string> {
+  prompt(): Promise<string> {
     return readHidden(this, 'Password: ', (text) => (this.shown += text));
   }
 }
 
-function type(...chunks: string[]): { terminal: FakeTerminal; answer: Promise<string> } {
+function type(...chunks: string[]): { terminal: FakeTerminal; password: Promise<string> } {
   const terminal = new FakeTerminal();
-  const answer = terminal.ask();
+  const password = terminal.prompt();
   for (const chunk of chunks) terminal.write(chunk);
-  return { terminal, answer };
+  return { terminal, password };
 }
 
 it('reads up to the return key without echoing', async () => {
-  const { terminal, answer } = type('se', 'cret\rmore');
-  expect(await answer).toBe('secret');
+  const { terminal, password } = type('se', 'cret\rmore');
+  expect(await password).toBe('secret');
   expect(terminal.shown).toBe('Password: \n');
 });
 
 it('supports backspace', async () => {
-  expect(await type('ab\u007fc😀\b!\r').answer).toBe('ac!');
+  expect(await type('ab\u007fc😀\b!\r').password).toBe('ac!');
 });
 
 it('restores the terminal mode', async () => {
-  const { terminal, answer } = type('x\r');
-  await answer;
+  const { terminal, password } = type('x\r');
+  await password;
   expect(terminal.modes).toEqual([true, false]);
   expect(terminal.destroyed).toBe(true);
 });
@@ -43,7 +43,7 @@ it.each([
   ['Ctrl-C', '\u0003'],
   ['Ctrl-D', '\u0004'],
 ])('exits on %s and restores the terminal mode', async (_, key) => {
-  const { terminal, answer } = type(`x${key}`);
-  await expect(answer).rejects.toMatchObject({ status: 130 });
+  const { terminal, password } = type(`x${key}`);
+  await expect(password).rejects.toMatchObject({ status: 130 });
   expect(terminal.modes).toEqual([true, false]);
 });

@@ -5,7 +5,7 @@ import { beforeEach, describe, expect, it, vi } from 'vitest';
 import type { Queue } from '../../src/index.js';
 import { patience } from '../support/rig/patience.js';
 import { mentioning } from '../support/mentioning.js';
-import { type ConclaveProgram, type Ended, until } from './conclave-program.js';
+import { type ConclaveProgram, type ExitResult, until } from './conclave-program.js';
 import { commandLine } from './fixture.js';
 
 const cli = commandLine();
@@ -19,7 +19,7 @@ function start(command: string, ...args: readonly string[]): ConclaveProgram {
   return cli.start('queue', command, cli.name, ...args);
 }
 
-function run(command: string, ...args: readonly string[]): Promise<Ended> {
+function run(command: string, ...args: readonly string[]): Promise<ExitResult> {
   return start(command, ...args).feed().ended;
 }
 
@@ -248,13 +248,13 @@ describe('conclave queue stat', () => {
 });
 
 describe('conclave queue dead, retry and cancel', () => {
-  async function bury(id: string): Promise<void> {
+  async function deadLetter(id: string): Promise<void> {
     await queue.enqueue('x', { id });
     await (await queue.receive()).fail(new Error('broken\nbeyond repair'));
   }
 
   it('list, retry and drop dead-letter jobs', async () => {
-    for (const id of ['a', 'b', 'c', 'd']) await bury(id);
+    for (const id of ['a', 'b', 'c', 'd']) await deadLetter(id);
     const { stdout } = await run('dead');
     expect(stdout).toMatch(
       /^ID +REASON +ATTEMPTS +SINCE +ERROR\na +failed +1 +\S+Z +Error: broken beyond repair\n/,
@@ -272,7 +272,7 @@ describe('conclave queue dead, retry and cancel', () => {
   });
 
   it('keep their deprecated spellings, which name the replacement on stderr', async () => {
-    for (const id of ['a', 'b', 'c']) await bury(id);
+    for (const id of ['a', 'b', 'c']) await deadLetter(id);
     const spellings = [
       [['dead', '--retry', 'a'], 'put back\n', 'queue retry NAME ID'],
       [['dead', '--drop', 'b'], 'dropped\n', 'queue drop NAME ID'],

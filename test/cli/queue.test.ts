@@ -4,7 +4,7 @@ import { queuePush } from '../../src/cli/commands/queue/push.js';
 import { queueWork } from '../../src/cli/commands/queue/work.js';
 import { progressBar, StatusLine, type TerminalOutput } from '../../src/cli/io/status-line.js';
 import { mentioning } from '../support/mentioning.js';
-import { refusalOf } from './usage-error.js';
+import { usageErrorOf } from './usage-error.js';
 
 describe('queue push', () => {
   it('defaults to an empty string as the value', async () => {
@@ -28,12 +28,12 @@ describe('queue push', () => {
     [['{"to":"dan"}', '--as', 'text'], /^$/],
     [['{"to":"dan"}', '--as', 'json'], /^$/],
     [['dan {admin}'], /^$/],
-  ])('with %j warns only if JSON may be enqueued as a string by accident', async (args, told) => {
+  ])('with %j warns only if JSON may be enqueued as a string by accident', async (args, expected) => {
     const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
     await queuePush.prepare(['q', ...args]);
-    const said = write.mock.calls.join('');
+    const output = write.mock.calls.join('');
     write.mockRestore();
-    expect(said).toMatch(told);
+    expect(output).toMatch(expected);
   });
 
   it.each([
@@ -51,14 +51,14 @@ describe('queue push', () => {
       ['--priority', '0', '9', '"10"'],
     ],
   ])('rejects %j with a message that mentions %j', async (args, parts) => {
-    expect(await refusalOf(queuePush, args)).toMatch(mentioning(...parts));
+    expect(await usageErrorOf(queuePush, args)).toMatch(mentioning(...parts));
   });
 });
 
 it.each([[['q']], [['q', 'a', '--all']]])(
   'queue retry %j is rejected, because it needs either ID or --all',
   async (args) => {
-    expect(await refusalOf(queueRetry, args)).toMatch(mentioning('ID', '--all'));
+    expect(await usageErrorOf(queueRetry, args)).toMatch(mentioning('ID', '--all'));
   },
 );
 

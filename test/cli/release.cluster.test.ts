@@ -1,16 +1,16 @@
 import { expect, it } from 'vitest';
 import type { ReleaseRequest } from '../../src/index.js';
 import { mentioning } from '../support/mentioning.js';
-import { type Ended, until } from './conclave-program.js';
+import { type ExitResult, until } from './conclave-program.js';
 import { commandLine } from './fixture.js';
 
 const cli = commandLine();
 
-function release(...options: readonly string[]): Promise<Ended> {
+function release(...options: readonly string[]): Promise<ExitResult> {
   return cli.run('release', cli.name, ...options);
 }
 
-const asLine = (kind: string): RegExp =>
+const linePattern = (kind: string): RegExp =>
   new RegExp(`^${kind}: other \\(.+:\\d+\\), token \\d+, conclave/.+-\\d+\n`);
 
 // runbooks.md: runbooks
@@ -19,7 +19,7 @@ it('requests a release, prints the holder and exits with 0 once the lock is rele
   hold.releaseRequested.addEventListener('abort', () => void hold.release());
   const { status, stdout, stderr } = await release('--reason', 'deploy', '--deadline', '60s');
   expect([status, stderr]).toEqual([0, '']);
-  expect(stdout).toMatch(asLine('asked'));
+  expect(stdout).toMatch(linePattern('asked'));
   expect(stdout).toMatch(/\nreleased\n$/);
   const request = hold.releaseRequested.reason as ReleaseRequest;
   expect([request.reason, request.deadlineMs]).toEqual(['deploy', 60_000]);
@@ -29,7 +29,7 @@ it('exits with 75 and names the holder if the lock is still held after the deadl
   await using hold = await cli.other.mutex(cli.name).acquire();
   const { status, stdout, stderr } = await release('--deadline', '200ms');
   expect(status).toBe(75);
-  expect(stdout).toMatch(asLine('asked'));
+  expect(stdout).toMatch(linePattern('asked'));
   expect(stderr).toMatch(mentioning('other', process.pid, '--force'));
   await until(() => hold.releaseRequested.aborted, 'it is asked');
   expect([hold.isHeld(), hold.releaseRequested.aborted]).toEqual([true, true]);
@@ -39,9 +39,9 @@ it('exits with 75 and names the holder if the lock is still held after the deadl
 });
 
 it('exits with 0 if the lock is free', async () => {
-  const told = { status: 0, stdout: 'free\n', stderr: expect.stringContaining(cli.name) as string };
-  expect(await release()).toEqual(told);
-  expect(await release('--force')).toEqual(told);
+  const expected = { status: 0, stdout: 'free\n', stderr: expect.stringContaining(cli.name) as string };
+  expect(await release()).toEqual(expected);
+  expect(await release('--force')).toEqual(expected);
 });
 
 it('sends the request to all holders, for every kind of resource', async () => {
@@ -90,7 +90,7 @@ it('--force force-releases the lock, prints the holder and passes the reason to 
   const hold = await cli.other.mutex(cli.name).acquire();
   const { status, stdout, stderr } = await release('--force', '--reason', 'stuck since noon');
   expect([status, stderr]).toEqual([0, '']);
-  expect(stdout).toMatch(asLine('released by force'));
+  expect(stdout).toMatch(linePattern('released by force'));
   await until(() => hold.signal.aborted, 'the holder is told');
   expect((hold.signal.reason as Error).message).toContain('stuck since noon');
 });

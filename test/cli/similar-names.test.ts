@@ -6,10 +6,10 @@ import { World } from '../../src/testing/index.js';
 import { mentioning } from '../support/mentioning.js';
 
 const [composed, decomposed] = ['caf\u00e9', 'cafe\u0301'];
-const told = expect.stringMatching(mentioning('caf\\u00e9', 'cafe\\u0301')) as string;
+const expected = expect.stringMatching(mentioning('caf\\u00e9', 'cafe\\u0301')) as string;
 
 it('names that look alike are reported with their escaped code points', () => {
-  expect(lookAlikes([composed, 'cafe', decomposed, composed])).toEqual([told]);
+  expect(lookAlikes([composed, 'cafe', decomposed, composed])).toEqual([expected]);
   expect(lookAlikes([composed, composed, 'cafe'])).toEqual([]);
 });
 
@@ -18,7 +18,7 @@ it('names that look alike are separate locks, and inspecting one reports the oth
   const client = await world.client();
   await client.mutex(decomposed).acquire();
 
-  expect(await lookAlikesOf(client, composed)).toEqual([told]);
+  expect(await lookAlikesOf(client, composed)).toEqual([expected]);
   expect(await lookAlikesOf(client, decomposed)).toEqual([]);
   expect(await lookAlikesOf(client, 'cafe')).toEqual([]);
   expect(await checkNames({ conclave: client } as unknown as CheckContext)).toMatchObject([
@@ -27,6 +27,6 @@ it('names that look alike are separate locks, and inspecting one reports the oth
 
   await client.mutex(composed).acquire({ timeoutMs: 0 });
   expect(await checkNames({ conclave: client } as unknown as CheckContext)).toMatchObject([
-    { verdict: 'warning', text: told },
+    { verdict: 'warning', text: expected },
   ]);
 });

@@ -6,7 +6,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 
 import { refusingEndpoint } from '../support/rig/ports.js';
 import { mentioning } from '../support/mentioning.js';
-import type { Ended } from './conclave-program.js';
+import type { ExitResult } from './conclave-program.js';
 import { commandLine } from './fixture.js';
 
 const cli = commandLine();
@@ -18,7 +18,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
-function snapshot(...args: string[]): Promise<Ended> {
+function snapshot(...args: string[]): Promise<ExitResult> {
   return cli.run('snapshot', ...args);
 }
 

@@ -1,25 +1,25 @@
 import { expect, it } from 'vitest';
 import { reportOf, type Viewport } from '../../src/cli/commands/status/report.js';
-import { sceneForEach, times } from '../dashboard/overview/fixture.js';
+import { fixtureForEach, times } from '../dashboard/overview/fixture.js';
 import { mentioning } from '../support/mentioning.js';
 
-const scene = sceneForEach();
+const fixture = fixtureForEach();
 const pipe: Viewport = { width: Infinity, height: Infinity };
 const terminal: Viewport = { width: 79, height: 22 };
 
 async function report(viewport: Viewport): Promise<readonly string[]> {
-  const home = await scene.read({ view: 'home' });
+  const home = await fixture.read({ view: 'home' });
   return reportOf(home, Date.parse(home.summary.at), viewport);
 }
 
 it('shows problems first, then the holders and their ages', async () => {
-  await scene.api.mutex('backup').acquire();
-  await scene.api.mutex('orders/42').acquire();
-  await scene.wait(scene.worker.mutex('orders/42').acquire());
-  await scene.api.queue('mails').enqueue(1);
-  await scene.api.queue('mails').pause();
-  await scene.worker.election('cron').campaign('eu-1');
-  await scene.world.advance(192_000);
+  await fixture.api.mutex('backup').acquire();
+  await fixture.api.mutex('orders/42').acquire();
+  await fixture.wait(fixture.worker.mutex('orders/42').acquire());
+  await fixture.api.queue('mails').enqueue(1);
+  await fixture.api.queue('mails').pause();
+  await fixture.worker.election('cron').campaign('eu-1');
+  await fixture.world.advance(192_000);
 
   expect((await report(terminal)).join('\n')).toMatchInlineSnapshot(`
     "etcd at member-1 is reachable; namespace conclave
@@ -45,14 +45,14 @@ it('shows problems first, then the holders and their ages', async () => {
 
 it('escapes terminal control characters in all names', async () => {
   const name = 'a\x1b[2J\n\r\x9b\u202e';
-  const client = await scene.world.client({ holder: name, namespace: name });
+  const client = await fixture.world.client({ holder: name, namespace: name });
   await Promise.all([
     client.mutex(name).acquire(),
     client.election(name).campaign(name),
     client.gate(name).close(),
   ]);
   await Promise.all([client.queue(name).enqueue(1), client.group(name).join(name)]);
-  await scene.world.advance(60_000);
+  await fixture.world.advance(60_000);
 
   for (const viewport of [pipe, terminal]) {
     const text = (await report(viewport)).join('');
@@ -62,8 +62,8 @@ it('escapes terminal control characters in all names', async () => {
 });
 
 it.each([0, 1, 60])('fits any screen with %d problems and counts the omitted rows', async (gates) => {
-  await scene.plant(times(50, (i) => `conclave/lock/${'long'.repeat(50)}${i}/1`));
-  await scene.plant(times(gates, (i) => `conclave/gate/${i}`));
+  await fixture.putKeys(times(50, (i) => `conclave/lock/${'long'.repeat(50)}${i}/1`));
+  await fixture.putKeys(times(gates, (i) => `conclave/gate/${i}`));
 
   for (const viewport of [terminal, { width: 40, height: 15 }, { width: 200, height: 20 }]) {
     const lines = await report(viewport);
@@ -76,7 +76,7 @@ it.each([0, 1, 60])('fits any screen with %d problems and counts the omitted row
 });
 
 it('omits advice before it omits a problem or a table', async () => {
-  await scene.plant(times(12, (i) => `conclave/gate/${i}`));
+  await fixture.putKeys(times(12, (i) => `conclave/gate/${i}`));
   const text = (await report({ width: 200, height: 22 })).join('\n');
   // Advice is the indented line below its problem.
   expect([/^warning/gm, /^ +\S/gm, /^GATE/gm].map((part) => text.match(part)?.length)).toEqual([12, 4, 1]);
@@ -85,21 +85,21 @@ it('omits advice before it omits a problem or a table', async () => {
 /** Creates a deadlock that blocks the handler of a queue. */
 async function blockQueue(name: string): Promise<void> {
   const [first, second, worker] = await Promise.all(
-    ['first', 'second', 'worker'].map((role) => scene.world.client({ holder: `${name}-${role}` })),
+    ['first', 'second', 'worker'].map((role) => fixture.world.client({ holder: `${name}-${role}` })),
   );
   await first!.mutex(`${name}/a`).acquire();
   await second!.mutex(`${name}/b`).acquire();
-  await scene.wait(first!.mutex(`${name}/b`).acquire());
-  await scene.wait(second!.mutex(`${name}/a`).acquire());
+  await fixture.wait(first!.mutex(`${name}/b`).acquire());
+  await fixture.wait(second!.mutex(`${name}/a`).acquire());
   await worker!.queue(name).enqueueAll([{ value: 1 }, { value: 2 }]);
-  await scene.wait(
+  await fixture.wait(
     worker!.queue(name).work(({ signal }) => worker!.mutex(`${name}/a`).run(() => {}, { signal })),
   );
 }
 
 it('shows the consequences of a root cause beneath it, followed by the advice', async () => {
   await blockQueue('refunds');
-  await scene.world.advance(300_000);
+  await fixture.world.advance(300_000);
 
   const text = (await report(pipe)).join('\n');
 
@@ -110,7 +110,7 @@ it('shows the consequences of a root cause beneath it, followed by the advice', 
 
 it('shortens root causes to one line that names the affected queues, before it omits any', async () => {
   for (let i = 0; i < 6; i++) await blockQueue(`q${i}`);
-  await scene.world.advance(300_000);
+  await fixture.world.advance(300_000);
 
   const lines = await report(terminal);
 
@@ -120,9 +120,9 @@ it('shortens root causes to one line that names the affected queues, before it o
 });
 
 it('lists barriers, latches and rate limiters', async () => {
-  await scene.wait(scene.api.doubleBarrier('migration', { parties: 3 }).enter());
-  await scene.wait(scene.api.rateLimiter('partner', { max: 100, perMs: 90_000 }).take());
-  await scene.world.advance(5_000);
+  await fixture.wait(fixture.api.doubleBarrier('migration', { parties: 3 }).enter());
+  await fixture.wait(fixture.api.rateLimiter('partner', { max: 100, perMs: 90_000 }).take());
+  await fixture.world.advance(5_000);
 
   const text = (await report(pipe)).join('\n');
 
@@ -131,11 +131,11 @@ it('lists barriers, latches and rate limiters', async () => {
 });
 
 it('freezes the ages while etcd is unavailable', async () => {
-  await scene.api.mutex('backup').acquire();
-  await scene.world.advance(30_000);
+  await fixture.api.mutex('backup').acquire();
+  await fixture.world.advance(30_000);
   await report(pipe);
-  scene.world.partition(scene.viewer);
-  await scene.world.advance(45_000);
+  fixture.world.partition(fixture.viewer);
+  await fixture.world.advance(45_000);
 
   const lines = await report(pipe);
   expect(lines[0]).toMatch(mentioning('member-1', '45 s'));

@@ -2,7 +2,7 @@ import type { Command } from '../../src/cli/command.js';
 import { Failure } from '../../src/cli/failure.js';
 
 /** Returns the usage error message with which `command` rejects `args`. */
-export async function refusalOf(command: Command, args: readonly string[]): Promise<string> {
+export async function usageErrorOf(command: Command, args: readonly string[]): Promise<string> {
   return usageMessageOf(() => command.prepare(args));
 }
 

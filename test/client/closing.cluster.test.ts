@@ -64,7 +64,7 @@ it(
     expect({ ...ended, errors: client.errors }).toEqual({ code: 0, signal: null, errors: '' });
     await expect(waiting).rejects.toMatchObject({ code: 'CLOSED' });
     // Only its pipes were still open when close resolved.
-    const { resources } = await client.told('closed');
+    const { resources } = await client.waitForEvent('closed');
     figure('resources of the process after close', JSON.stringify(resources));
     expect(resources).not.toContain('Timeout');
     expect(resources).not.toContain('TCPSocketWrap');

@@ -30,13 +30,13 @@ describe('connect without a reachable etcd', { timeout: guardMs }, () => {
 
   it.each(['nothing listens', 'nothing answers'])(
     '(%s) rejects with UNAVAILABLE and lists the endpoints',
-    async (what) => {
+    async (description) => {
       const [port] = await freePorts(1);
       await using proxy = await Proxy.start(`http://127.0.0.1:${port}`);
-      await proxy.set(what === 'nothing answers' ? 'silent' : 'refuse');
+      await proxy.set(description === 'nothing answers' ? 'silent' : 'refuse');
       const endpoints = [proxy.endpoint, `http://127.0.0.1:${port}`];
       const { error, afterMs } = await failure({ endpoints, dialTimeoutMs });
-      figure(`unavailable since ${what}, dial timeout 1000 ms`, afterMs);
+      figure(`unavailable since ${description}, dial timeout 1000 ms`, afterMs);
       expect(error).toMatchObject({ code: 'UNAVAILABLE' });
       for (const endpoint of endpoints) expect(error.message).toContain(endpoint);
     },
@@ -68,16 +68,16 @@ describe('connect without a reachable etcd', { timeout: guardMs }, () => {
     await using cluster = await Cluster.start();
     await using proxy = await Proxy.start(cluster.endpoints[0]!);
     await proxy.set('refuse');
-    const said: string[] = [];
+    const messages: string[] = [];
     const etcdIsBack = (error: Error): void => {
-      said.push(error.message);
+      messages.push(error.message);
       void proxy.set('pass');
     };
-    const patiently = { dialTimeoutMs, connectTimeoutMs: Infinity, onUnavailable: etcdIsBack };
-    await using conclave = await connect({ endpoints: [proxy.endpoint], ...patiently });
+    const noTimeout = { dialTimeoutMs, connectTimeoutMs: Infinity, onUnavailable: etcdIsBack };
+    await using conclave = await connect({ endpoints: [proxy.endpoint], ...noTimeout });
     await conclave.mutex(randomUUID()).run(async () => {});
-    expect(said[0]).toContain(proxy.endpoint);
-    expect(said[0]).toContain('ECONNREFUSED');
+    expect(messages[0]).toContain(proxy.endpoint);
+    expect(messages[0]).toContain('ECONNREFUSED');
   });
 
   // upgrades.md: upgrades
@@ -189,10 +189,10 @@ describe('on an etcd with authentication', { timeout: guardMs }, () => {
 describe('on an etcd with TLS', { timeout: guardMs }, () => {
   it('a certificate from an untrusted authority causes a descriptive AuthError immediately', async () => {
     await using certificates = await Certificates.create();
-    await using strangers = await Certificates.create();
+    await using untrusted = await Certificates.create();
     await using cluster = await Cluster.start({ certificates });
     const { endpoints } = cluster;
-    const tls = { ca: strangers.authority.cert };
+    const tls = { ca: untrusted.authority.cert };
     const { error, afterMs } = await failure({ endpoints, tls, connectTimeoutMs: Infinity });
     expect(error).toMatchObject({ code: 'AUTH' });
     expect(error.message).toMatch(/certificate/);

@@ -5,21 +5,21 @@ import { type Peer, World } from '../../src/testing/index.js';
 import { useVirtualClock } from '../support/virtual-clock.js';
 
 describe('connect while no member responds', () => {
-  interface Try {
+  interface Attempt {
     readonly peer: Peer;
     readonly ending: Promise<unknown>;
-    readonly said: readonly string[];
+    readonly messages: readonly string[];
   }
 
   /** Does what `connect` does once it has a transport. `ending` resolves to the error, or to "answered". */
-  function start(world: World, options: FirstAnswerOptions & { readonly dialTimeoutMs?: number }): Try {
+  function start(world: World, options: FirstAnswerOptions & { readonly dialTimeoutMs?: number }): Attempt {
     const peer = world.peer();
     const { runtime, transport } = peer;
     const conclave = Conclave.over(transport, { runtime });
     world.partition(peer, { refuses: true });
-    const said: string[] = [];
+    const messages: string[] = [];
     const onUnavailable = ({ code, message }: UnavailableError): void => {
-      said.push(`${world.now()} ${code} ${message}`);
+      messages.push(`${world.now()} ${code} ${message}`);
     };
     const ending = waitForFirstResponse(conclave, {
       runtime,
@@ -30,19 +30,19 @@ describe('connect while no member responds', () => {
       .then(() => 'answered')
       .catch((error: unknown) => error)
       .finally(() => conclave.close());
-    return { peer, ending, said };
+    return { peer, ending, messages };
   }
 
   it('waits for a response and reports the cause every five seconds', async () => {
     await using world = await World.open();
-    const { peer, ending, said } = start(world, { connectTimeoutMs: Infinity });
+    const { peer, ending, messages } = start(world, { connectTimeoutMs: Infinity });
     await world.advance(600_000);
-    expect(said.slice(0, 2)).toEqual([
+    expect(messages.slice(0, 2)).toEqual([
       expect.stringMatching(/^50\d\d UNAVAILABLE .*member-1, member-2, member-3/),
       expect.stringMatching(/^100\d\d UNAVAILABLE/),
     ]);
-    expect(said.length).toBeGreaterThan(115);
-    expect(said.length).toBeLessThanOrEqual(120);
+    expect(messages.length).toBeGreaterThan(115);
+    expect(messages.length).toBeLessThanOrEqual(120);
 
     world.heal(peer);
     await world.advance(2_000);
@@ -51,13 +51,13 @@ describe('connect while no member responds', () => {
 
   it('times out after `connectTimeoutMs`, which defaults to `dialTimeoutMs`', async () => {
     await using world = await World.open();
-    const [patient, usual] = [start(world, { connectTimeoutMs: 12_000 }), start(world, {})];
+    const [longWait, usual] = [start(world, { connectTimeoutMs: 12_000 }), start(world, {})];
     await world.advance(5_000);
     expect(await usual.ending).toMatchObject({ code: 'UNAVAILABLE' });
-    expect(usual.said).toEqual([]);
+    expect(usual.messages).toEqual([]);
     await world.advance(7_000);
-    expect(await patient.ending).toMatchObject({ code: 'UNAVAILABLE' });
-    expect(patient.said.length).toBe(2);
+    expect(await longWait.ending).toMatchObject({ code: 'UNAVAILABLE' });
+    expect(longWait.messages.length).toBe(2);
   });
 
   it('rejects with the abort reason', async () => {
@@ -73,10 +73,10 @@ describe('connect while no member responds', () => {
   it('pauses between reports, however short `dialTimeoutMs` is', async () => {
     await using world = await World.open();
     const options = { connectTimeoutMs: 10_000, dialTimeoutMs: 0 };
-    const { ending, said } = start(world, options);
+    const { ending, messages } = start(world, options);
     await world.advance(10_000);
     expect(await ending).toMatchObject({ code: 'UNAVAILABLE' });
-    expect(said.length).toBeLessThanOrEqual(10);
+    expect(messages.length).toBeLessThanOrEqual(10);
   });
 });
 

@@ -4,8 +4,8 @@ import { connect } from '../../src/index.js';
 // monitoring.md: probes
 it('reports how long a computation blocked the event loop', async () => {
   await using conclave = await connect('memory:');
-  const asked = conclave.health();
+  const checking = conclave.health();
   const until = performance.now() + 100;
   while (performance.now() < until);
-  expect((await asked).lagMs).toBeGreaterThan(80);
+  expect((await checking).lagMs).toBeGreaterThan(80);
 });

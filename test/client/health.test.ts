@@ -60,13 +60,13 @@ it('reports how long the process was paused during the check', async () => {
   await using world = await World.open();
   const client = await world.client();
   world.delayReply(client, { method: 'get', ms: 30 });
-  const asked = client.health();
+  const checking = client.health();
   await world.advance(5);
   world.pause(client);
   await world.advance(400);
   world.resume(client);
   await world.advance(100);
-  expect((await asked).lagMs).toBe(395); // a timer was due 5 ms later
+  expect((await checking).lagMs).toBe(395); // a timer was due 5 ms later
 });
 
 it('reports connected: false after close, without sending a request', async () => {
@@ -99,8 +99,8 @@ it('does not reject if the Conclave closes during the check, and leaves no timer
   await using world = await World.open();
   const client = await world.client();
   world.partition(client);
-  const asked = client.health();
+  const checking = client.health();
   await world.advance(100);
   await world.run(client.close());
-  expect(await asked).toMatchObject({ connected: false });
+  expect(await checking).toMatchObject({ connected: false });
 });

@@ -27,17 +27,17 @@ export interface Client {
 const sessionTtlMs = 60_000;
 /** Longer than the slowest documented recovery, which takes one TTL. */
 const hangMs = 150_000;
-let scenes = 0;
+let fixtureCount = 0;
 
 /**
  * Clients in a namespace of their own. They run in virtual time even on etcd: the clock advances only while
  * no request is in flight, so a minute of waiting is cheap and a busy machine causes no timeout.
  */
-export class Scene {
-  readonly #id = ++scenes;
+export class Fixture {
+  readonly #id = ++fixtureCount;
   readonly #backend: Backend;
   readonly #clients: (Client & { readonly runtime: PeerRuntime })[] = [];
-  readonly #clock = new VirtualClock(() => this.#untilAnswered());
+  readonly #clock = new VirtualClock(() => this.#untilResponded());
   readonly #expiries = new Map<bigint, Timer>();
   readonly #deleted: string[] = [];
   readonly #transport: Transport;
@@ -45,17 +45,17 @@ export class Scene {
   readonly operator: Conclave;
 
   /** Runs `test`, closes all clients, and checks that no session or timer is left. */
-  static async run<T>(backend: Backend, label: string, test: (scene: Scene) => Promise<T>): Promise<T> {
-    const scene = new Scene(backend);
+  static async run<T>(backend: Backend, label: string, test: (fixture: Fixture) => Promise<T>): Promise<T> {
+    const fixture = new Fixture(backend);
     try {
-      const result = await test(scene);
-      await scene.#checkClosed();
+      const result = await test(fixture);
+      await fixture.#checkClosed();
       return result;
     } catch (cause) {
       throw new Error(`${label}: ${String(cause)}`, { cause });
     } finally {
-      for (const { runtime } of scene.#clients) runtime.stop('crashed');
-      await Promise.all(scene.#clients.map(({ conclave }) => conclave.store.close()));
+      for (const { runtime } of fixture.#clients) runtime.stop('crashed');
+      await Promise.all(fixture.#clients.map(({ conclave }) => conclave.store.close()));
     }
   }
 
@@ -67,7 +67,7 @@ export class Scene {
 
   client(): Client {
     const tap = new Tap(this.#transport, {
-      progressPatienceMs: this.#backend.watchLagMs,
+      progressTimeoutMs: this.#backend.watchLagMs,
       onLease: (id, ttlSeconds) => this.#expireLater(id, ttlSeconds),
     });
     const runtime = this.#newRuntime(this.#clients.length + 1);
@@ -115,14 +115,14 @@ export class Scene {
   }
 
   /** Advances time until `promise` settles, and fails if it hangs. */
-  async until<T>(what: string, promise: Promise<T>): Promise<T> {
+  async until<T>(description: string, promise: Promise<T>): Promise<T> {
     let isSettled = false;
     const isDone = (): boolean => isSettled;
     void Promise.allSettled([promise]).then(() => (isSettled = true));
     const limit = this.#clock.now() + hangMs;
     await this.settle(isDone);
     while (!isDone() && (await this.#clock.step(limit))) await this.settle(isDone);
-    if (!isDone()) throw new Error(`${what} hangs, with the keys ${(await this.keys()).join(', ')}`);
+    if (!isDone()) throw new Error(`${description} hangs, with the keys ${(await this.keys()).join(', ')}`);
     return promise;
   }
 
@@ -167,7 +167,7 @@ export class Scene {
     return leases.filter((_id, index) => found[index]?.grantedTtlSeconds === sessionTtlMs / 1_000);
   }
 
-  async #untilAnswered(): Promise<void> {
+  async #untilResponded(): Promise<void> {
     await nextTurn();
     while (this.#clients.some(({ tap }) => tap.isBusy)) await this.#backend.pause();
   }

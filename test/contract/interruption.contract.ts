@@ -1,9 +1,9 @@
 import { describe, expect } from 'vitest';
 import { ClosedError, HoldLostError } from '../../src/base/errors.js';
-import { Cast } from './participants.js';
+import { Participants } from './participants.js';
 import { itEach, type Row } from './row.js';
 import { rows } from './rows.js';
-import { type Backend, Scene } from './fixture.js';
+import { type Backend, Fixture } from './fixture.js';
 
 type Interruption = 'close' | 'abort';
 const reason = new Error('aborted by the test');
@@ -11,12 +11,14 @@ const reason = new Error('aborted by the test');
 export function interruptionContract(backend: Backend): void {
   describe.each<Interruption>(['close', 'abort'])(
     '%s at any step settles the call and blocks no other client',
-    (how) => {
+    (interruption) => {
       itEach(
-        rows.filter(({ abort }) => how === 'close' || !abort),
+        rows.filter(({ abort }) => interruption === 'close' || !abort),
         async (row) => {
           const at = (step: number): Promise<number> =>
-            Scene.run(backend, `${how} at step ${step}`, (scene) => interrupt(scene, row, { how, step }));
+            Fixture.run(backend, `${interruption} at step ${step}`, (fixture) =>
+              interrupt(fixture, row, { interruption, step }),
+            );
           const steps = await at(Infinity);
           expect(steps).toBeGreaterThan(0);
           await Promise.all(Array.from({ length: steps }, (_, index) => at(index + 1)));
@@ -32,42 +34,43 @@ export function interruptionContract(backend: Backend): void {
  * @returns the number of steps that the participant took
  */
 async function interrupt(
-  scene: Scene,
+  fixture: Fixture,
   row: Row,
-  { how, step }: { how: Interruption; step: number },
+  { interruption, step }: { interruption: Interruption; step: number },
 ): Promise<number> {
-  const cast = new Cast(scene, row, 2);
-  const [other, client] = [scene.client(), scene.client()];
-  const first = cast.start(other);
-  await scene.settle(() => first.hasWorked);
+  const participants = new Participants(fixture, row, 2);
+  const [other, client] = [fixture.client(), fixture.client()];
+  const first = participants.start(other);
+  await fixture.settle(() => first.hasWorked);
   let steps = 0;
   let closing: Promise<void> | undefined;
   client.tap.onStep = () => {
     if (++steps !== step) return;
-    if (how === 'close') closing = client.conclave.close();
+    if (interruption === 'close') closing = client.conclave.close();
     else subject.controller.abort(reason);
   };
-  const subject = cast.start(client);
-  await scene.settle(() => !subject.isPending);
-  cast.finishWork();
+  const subject = participants.start(client);
+  await fixture.settle(() => !subject.isPending);
+  participants.finishWork();
 
-  await scene.until('the interrupted call', Promise.all([subject.settled, closing]));
+  await fixture.until('the interrupted call', Promise.all([subject.settled, closing]));
   client.tap.onStep = undefined;
-  if (subject.error !== undefined && how === 'abort') expect(subject.error).toBe(reason);
+  if (subject.error !== undefined && interruption === 'abort') expect(subject.error).toBe(reason);
   // `close` releases a hold that has no callback, and calls on a released hold reject with HoldLostError.
   const usedReleasedHold = subject.hasWorked && subject.error instanceof HoldLostError;
-  if (subject.error !== undefined && how === 'close' && !usedReleasedHold)
+  if (subject.error !== undefined && interruption === 'close' && !usedReleasedHold)
     expect(subject.error).toBeInstanceOf(ClosedError);
 
-  await scene.settle(() => !first.isPending);
+  await fixture.settle(() => !first.isPending);
   if (row.isAllOrNone && !subject.hasWorked) expect(first.hasWorked, 'the other party passed').toBe(false);
-  const substitutes = first.isPending && !subject.hasWorked ? [cast.start(other)] : [];
-  await cast.succeed('the other participant', [first, ...substitutes]);
-  await cast.proceed(other);
-  await scene.eventually(async () => {
-    expect((await scene.primitiveKeys()).filter((key) => !row.remains?.test(key)).join(), 'keys left').toBe(
-      '',
-    );
+  const substitutes = first.isPending && !subject.hasWorked ? [participants.start(other)] : [];
+  await participants.succeed('the other participant', [first, ...substitutes]);
+  await participants.proceed(other);
+  await fixture.eventually(async () => {
+    expect(
+      (await fixture.primitiveKeys()).filter((key) => !row.persistentKeys?.test(key)).join(),
+      'keys left',
+    ).toBe('');
   });
   return steps;
 }

@@ -1,7 +1,7 @@
 import { whenAborted } from '../../src/base/when-aborted.js';
 import type { Hold } from '../../src/core/hold/hold.js';
 import type { Row, Turn } from './row.js';
-import type { Client, Scene } from './fixture.js';
+import type { Client, Fixture } from './fixture.js';
 
 /** One run of a row's `use`. */
 export interface Participant {
@@ -16,21 +16,21 @@ export interface Participant {
 }
 
 /** The participants of one scene. Their work lasts until `finishWork`. */
-export class Cast {
-  readonly #scene: Scene;
+export class Participants {
+  readonly #fixture: Fixture;
   readonly #row: Row;
   readonly #parties: number;
   readonly #finished = new AbortController();
   #started = 0;
 
-  constructor(scene: Scene, row: Row, parties: number) {
-    this.#scene = scene;
+  constructor(fixture: Fixture, row: Row, parties: number) {
+    this.#fixture = fixture;
     this.#row = row;
     this.#parties = parties;
   }
 
   /** Starts a participant with a new object, by default on a new client. */
-  start({ conclave }: Client = this.#scene.client()): Participant {
+  start({ conclave }: Client = this.#fixture.client()): Participant {
     return this.run((turn) => this.#row.use(this.#row.create(conclave, this.#parties), turn));
   }
 
@@ -57,10 +57,10 @@ export class Cast {
   }
 
   /** Waits for the participants, and throws the first error among them. */
-  async succeed(what: string, participants: readonly Participant[]): Promise<void> {
-    await this.#scene.until(what, Promise.all(participants.map(({ settled }) => settled)));
+  async succeed(description: string, participants: readonly Participant[]): Promise<void> {
+    await this.#fixture.until(description, Promise.all(participants.map(({ settled }) => settled)));
     const cause = participants.find(({ error }) => error !== undefined)?.error;
-    if (cause instanceof Error) throw new Error(`${what} failed with ${String(cause)}`, { cause });
+    if (cause instanceof Error) throw new Error(`${description} failed with ${String(cause)}`, { cause });
   }
 
   /** Checks that the primitive still works for a full set of new participants on this client. */

@@ -39,7 +39,7 @@ export interface Row<Primitive = unknown> {
   /** Whether either all parties start their work or none does. */
   readonly isAllOrNone?: true;
   /** The keys that are meant to outlive all participants. @default none */
-  readonly remains?: RegExp;
+  readonly persistentKeys?: RegExp;
   /** The keys that hold a participant's input, which only another participant can replace. @default none */
   readonly input?: RegExp;
 }

@@ -40,7 +40,7 @@ export const rows: readonly Row[] = [
       write: (limit) => client.semaphore('x').resize(limit),
       stored: async () => (await client.semaphore('x').inspect()).limit,
     }),
-    remains: /\/limit$/,
+    persistentKeys: /\/limit$/,
   }),
   row({
     name: 'multiLock',
@@ -117,7 +117,7 @@ export const rows: readonly Row[] = [
         stored: () => latch.remaining(),
       };
     },
-    remains: /\/latch\//,
+    persistentKeys: /\/latch\//,
     input: /\/arrived\//,
   }),
   row({
@@ -142,7 +142,7 @@ export const rows: readonly Row[] = [
     use: (shards, turn) =>
       untilWorked(turn, (work, signal) => shards.run((_shard, hold) => work(hold), { signal })),
     register: { notApplicable: 'Callers write nothing: the planner derives the plan from the members.' },
-    remains: /\/shards\/x$/,
+    persistentKeys: /\/shards\/x$/,
   }),
   row({
     name: 'config',
@@ -164,7 +164,7 @@ export const rows: readonly Row[] = [
         local: () => config.current,
       };
     },
-    remains: /\/config\//,
+    persistentKeys: /\/config\//,
   }),
   row({
     name: 'settings',
@@ -186,7 +186,7 @@ export const rows: readonly Row[] = [
         local: () => settings.current.get('s'),
       };
     },
-    remains: /\/config\//,
+    persistentKeys: /\/config\//,
   }),
   row({
     name: 'counter',
@@ -197,7 +197,7 @@ export const rows: readonly Row[] = [
       stored: async () => Number((await client.counter('x').get()).value),
     }),
     abort: noSignal,
-    remains: /\/counter\//,
+    persistentKeys: /\/counter\//,
   }),
   row({
     name: 'ids',
@@ -205,14 +205,14 @@ export const rows: readonly Row[] = [
     use: (ids, { work }) => around(work, () => ids.nextMany(6)),
     register: { notApplicable: 'Callers write no value, and ids are only guaranteed to be unique.' },
     abort: noSignal,
-    remains: /\/ids\//,
+    persistentKeys: /\/ids\//,
   }),
   row({
     name: 'rateLimiter',
     create: (client) => client.rateLimiter('x', { max: 1_000, perMs: 600_000 }),
     use: (limiter, { work, signal }) => around(work, () => limiter.take({ signal })),
     register: { notApplicable: 'Callers write no value, and tokens are interchangeable.' },
-    remains: /\/rate\//,
+    persistentKeys: /\/rate\//,
   }),
   row({
     name: 'queue',
@@ -227,7 +227,7 @@ export const rows: readonly Row[] = [
       write: (value) => client.queue<number>('x').enqueue(value, { id: 'job', replace: true }),
       stored: async () => (await client.queue<number>('x').jobs()).jobs[0]?.value,
     }),
-    remains: jobKeys,
+    persistentKeys: jobKeys,
   }),
   row({
     name: 'queue.work',
@@ -244,7 +244,7 @@ export const rows: readonly Row[] = [
       notApplicable:
         'A call starts a long-lived worker, which batches its own claims. The row "queue" covers calls per job.',
     },
-    remains: jobKeys,
+    persistentKeys: jobKeys,
     input: /\/(job|active)\/[^/]+$/,
   }),
   row({
@@ -256,7 +256,7 @@ export const rows: readonly Row[] = [
       await queue.dequeue({ signal });
     },
     register: (client) => newestItem(client, (item) => client.queue(goPlace(client)).enqueue(item)),
-    remains: /\/go\//,
+    persistentKeys: /\/go\//,
     input: /\/go\//,
   }),
   row({
@@ -269,7 +269,7 @@ export const rows: readonly Row[] = [
     },
     register: (client) =>
       newestItem(client, (item) => client.queue(goPlace(client), { prioritized: true }).enqueue(item, 1)),
-    remains: /\/go\//,
+    persistentKeys: /\/go\//,
     input: /\/go\//,
   }),
   row({
@@ -283,7 +283,7 @@ export const rows: readonly Row[] = [
         ),
       ),
     register: { notApplicable: 'guarantees.md states that competing transactions commit in any order.' },
-    remains: /\/data\//,
+    persistentKeys: /\/data\//,
   }),
 ];
 

@@ -18,19 +18,19 @@ import {
 export type WriteFault = <Response>(send: () => Promise<Response>) => Promise<Response>;
 
 /** What the store still has to send on a stream. */
-interface Owed {
+interface Outstanding {
   responses: number;
   progressSince: number;
 }
 
 interface StreamHooks<Command, Message> {
-  readonly onCommand: (command: Command, owed: Owed) => void;
-  readonly onMessage: (message: Message, owed: Owed) => void;
+  readonly onCommand: (command: Command, outstanding: Outstanding) => void;
+  readonly onMessage: (message: Message, outstanding: Outstanding) => void;
 }
 
 export interface TapOptions {
   /** How long to wait for the response to a progress request, in real time. etcd ignores some of them. */
-  readonly progressPatienceMs: number;
+  readonly progressTimeoutMs: number;
   /** Called when a lease is granted or renewed. */
   readonly onLease: (id: bigint, ttlSeconds: number) => void;
 }
@@ -56,7 +56,7 @@ export class Tap implements Transport {
   readonly #inner: Transport;
   readonly #options: TapOptions;
   /** The open streams, each with the function that ends it. */
-  readonly #streams = new Map<Owed, (error: TransportError) => void>();
+  readonly #streams = new Map<Outstanding, (error: TransportError) => void>();
   #inFlight = 0;
 
   constructor(inner: Transport, options: TapOptions) {
@@ -67,10 +67,12 @@ export class Tap implements Transport {
 
   /** Whether the store owes this client a response. */
   get isBusy(): boolean {
-    const since = performance.now() - this.#options.progressPatienceMs;
+    const since = performance.now() - this.#options.progressTimeoutMs;
     return (
       this.#inFlight > 0 ||
-      [...this.#streams.keys()].some((owed) => owed.responses > 0 || owed.progressSince > since)
+      [...this.#streams.keys()].some(
+        (outstanding) => outstanding.responses > 0 || outstanding.progressSince > since,
+      )
     );
   }
 
@@ -107,18 +109,18 @@ export class Tap implements Transport {
 
   watchStream(endpoint: string, listener: StreamListener<WatchMessage>): Stream<WatchCommand> {
     return this.#open(listener, (tapped) => this.#inner.watchStream(endpoint, tapped), {
-      onCommand: ({ kind }, owed) => {
-        if (kind === 'progress') owed.progressSince = performance.now();
+      onCommand: ({ kind }, outstanding) => {
+        if (kind === 'progress') outstanding.progressSince = performance.now();
         if (kind !== 'create') return;
-        owed.responses++;
+        outstanding.responses++;
         this.requests++;
       },
-      onMessage: (message, owed) => {
+      onMessage: (message, outstanding) => {
         this.bytes += bytesIn(message);
-        if (message.watchId === -1n) owed.progressSince = -Infinity;
+        if (message.watchId === -1n) outstanding.progressSince = -Infinity;
         else this.onStep?.();
         if (!message.created) return;
-        owed.responses--;
+        outstanding.responses--;
         this.watchedAt = performance.now();
       },
     });
@@ -126,9 +128,9 @@ export class Tap implements Transport {
 
   keepAliveStream(endpoint: string, listener: StreamListener<KeepAliveMessage>): Stream<KeepAliveCommand> {
     return this.#open(listener, (tapped) => this.#inner.keepAliveStream(endpoint, tapped), {
-      onCommand: (_command, owed) => owed.responses++,
-      onMessage: ({ lease, ttlSeconds }, owed) => {
-        owed.responses--;
+      onCommand: (_command, outstanding) => outstanding.responses++,
+      onMessage: ({ lease, ttlSeconds }, outstanding) => {
+        outstanding.responses--;
         if (ttlSeconds > 0) this.#options.onLease(lease, ttlSeconds);
       },
     });
@@ -154,9 +156,9 @@ export class Tap implements Transport {
     open: (listener: StreamListener<Message>) => Stream<Command>,
     { onCommand, onMessage }: StreamHooks<Command, Message>,
   ): Stream<Command> {
-    const owed = { responses: 0, progressSince: -Infinity };
+    const outstanding = { responses: 0, progressSince: -Infinity };
     const close = (): void => {
-      this.#streams.delete(owed);
+      this.#streams.delete(outstanding);
       stream.close();
     };
     const ended = (error: TransportError): void => {
@@ -165,14 +167,14 @@ export class Tap implements Transport {
     };
     const stream = open({
       message: (message) => {
-        onMessage(message, owed);
-        if (this.#streams.has(owed)) listener.message(message);
+        onMessage(message, outstanding);
+        if (this.#streams.has(outstanding)) listener.message(message);
       },
       ended,
     });
-    this.#streams.set(owed, ended);
+    this.#streams.set(outstanding, ended);
     const send = (command: Command): void => {
-      onCommand(command, owed);
+      onCommand(command, outstanding);
       stream.send(command);
     };
     return { send, close };

@@ -63,25 +63,25 @@ async function healthy(name: string, host: number): Promise<void> {
   await vi.waitFor(() => hosts.start(host, check).done(), { timeout: 60_000, interval: 200 });
 }
 
-async function follow(block: string, env?: Readonly<Record<string, string>>): Promise<void> {
+async function runBlock(block: string, env?: Readonly<Record<string, string>>): Promise<void> {
   for (const command of await documentedCommands(block, env)) await compose(command);
 }
 
 it('the doctor finds no problems in the cluster that compose.yaml starts', async () => {
-  await follow('start');
+  await runBlock('start');
   await conclave.expectHealthy();
 });
 
 it('the restore procedure in the README recovers the data, and fencing tokens keep increasing if it is repeated', async () => {
   await conclave.run('queue', 'push', 'receipts', 'to print');
-  await follow('save');
+  await runBlock('save');
   const [snapshot = ''] = readdirSync(join(folder, 'snapshots'));
   const status = ['etcdutl', 'snapshot', 'status', '--write-out=json', `/snapshots/${snapshot}`];
   let latest = await conclave.token();
 
   for (let restores = 0; restores < 2; restores++) {
     const bump = await revisionBump(await hosts.start(0, containerOf('etcd-0', folder, status)).done());
-    await follow('restore', { SNAPSHOT: snapshot, BUMP: bump });
+    await runBlock('restore', { SNAPSHOT: snapshot, BUMP: bump });
 
     expect(await conclave.run('queue', 'jobs', 'receipts')).toContain('to print');
     const token = await conclave.token();

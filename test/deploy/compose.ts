@@ -33,9 +33,9 @@ export function containerOf(name: string, folder: string, command: readonly stri
   const { image, environment, volumes } = services[name]!;
   const mounts = volumes.map((volume) => {
     const [source = '', target = ''] = volume.split(':');
-    const place = join(folder, source.startsWith('./') ? source : join('disks', source));
-    mkdirSync(place, { recursive: true });
-    return [target, place];
+    const path = join(folder, source.startsWith('./') ? source : join('disks', source));
+    mkdirSync(path, { recursive: true });
+    return [target, path];
   });
   return {
     image,

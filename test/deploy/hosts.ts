@@ -123,10 +123,10 @@ export class Running {
 
 /** Maps the contents of an image to local files. */
 function programsOf(image: string): Readonly<Record<string, string>> {
-  const line = /^quay\.io\/coreos\/etcd:v(3\.[56])\.\d+$/.exec(image)?.[1] as '3.5' | '3.6' | undefined;
-  if (line !== undefined)
+  const series = /^quay\.io\/coreos\/etcd:v(3\.[56])\.\d+$/.exec(image)?.[1] as '3.5' | '3.6' | undefined;
+  if (series !== undefined)
     return Object.fromEntries(
-      programs.map((program) => [`/usr/local/bin/${program}`, pathOf(line, program)]),
+      programs.map((program) => [`/usr/local/bin/${program}`, pathOf(series, program)]),
     );
   const system = Object.fromEntries(['/usr', '/bin', '/lib', '/lib64'].map((folder) => [folder, folder]));
   if (image.startsWith('busybox:')) return system;

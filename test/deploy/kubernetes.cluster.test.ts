@@ -61,7 +61,7 @@ async function start(pod: PodSpec): Promise<Running[]> {
       const { initContainers, containers } = podOf(name, pod);
       for (const each of initContainers) await hosts.start(host, each).done();
       const member = hosts.start(host, containers[0]!);
-      await answers(host, podOf(name, pod).probe('readinessProbe'), 200);
+      await responds(host, podOf(name, pod).probe('readinessProbe'), 200);
       return member;
     }),
   );
@@ -78,10 +78,10 @@ it('conclave ui passes its readiness probe, and requires its token to serve metr
   const { template } = (manifest('ui.yaml', 'Deployment') as StatefulSet).spec;
   const pod = new Pod(template.spec, { folder, fields: {} });
   const ui = hosts.start(outside, pod.containers[0]!);
-  await Promise.race([answers(outside, pod.probe('readinessProbe'), 200), ui.done()]);
+  await Promise.race([responds(outside, pod.probe('readinessProbe'), 200), ui.done()]);
 
   const url = 'http://program:8379/metrics';
-  await answers(0, url, 401);
+  await responds(0, url, 401);
   const scrape = `fetch('${url}', { headers: { authorization: 'Bearer ${token}' } }).then((r) => r.text()).then(console.log)`;
   expect(await hosts.program(0, [process.execPath, '-e', scrape]).done()).toContain('conclave_up 1');
   await ui.kill();
@@ -119,13 +119,13 @@ it('a member that waits for a quorum passes its startup and liveness probes, but
   const pod = podOf(first, spec.template.spec);
   hosts.start(0, pod.containers[0]!);
 
-  await answers(0, pod.probe('startupProbe'), 200);
-  await answers(0, pod.probe('livenessProbe'), 200);
-  await answers(0, pod.probe('readinessProbe'), 503);
+  await responds(0, pod.probe('startupProbe'), 200);
+  await responds(0, pod.probe('livenessProbe'), 200);
+  await responds(0, pod.probe('readinessProbe'), 503);
 });
 
 /** Polls a URL from a host until the response has the expected status. */
-async function answers(host: number, url: string, expected: number): Promise<void> {
+async function responds(host: number, url: string, expected: number): Promise<void> {
   const script = 'fetch(process.argv[1]).then(({ status }) => console.log(status))';
   await vi.waitFor(
     async () => {

@@ -153,24 +153,24 @@ export class Pod {
 
 /** Creates a volume that is owned by root and writable by the pod's group, as `fsGroup` specifies. */
 function disk(folder: string, claim: string, group: number): string {
-  const place = join(folder, 'disks', claim);
-  mkdirSync(place, { recursive: true });
-  chownSync(place, 0, group);
-  chmodSync(place, 0o2775);
-  return place;
+  const path = join(folder, 'disks', claim);
+  mkdirSync(path, { recursive: true });
+  chownSync(path, 0, group);
+  chmodSync(path, 0o2775);
+  return path;
 }
 
 /** @param secret its name determines its files: `etcd-member` contains `ca.crt` and `member.*` */
 function secretFolder(folder: string, secret: NonNullable<Volume['secret']>, group: number): string {
-  const place = join(folder, 'secrets', secret.secretName);
-  if (existsSync(place)) return place; // a member may be reading it
-  mkdirSync(place, { recursive: true });
+  const path = join(folder, 'secrets', secret.secretName);
+  if (existsSync(path)) return path; // a member may be reading it
+  mkdirSync(path, { recursive: true });
   const own = secret.secretName.replace('etcd-', '');
   for (const file of readdirSync(join(folder, 'certificates'))) {
     if (file !== 'ca.crt' && !file.startsWith(`${own}.`)) continue;
-    copyFileSync(join(folder, 'certificates', file), join(place, file));
-    chownSync(join(place, file), 0, group);
-    chmodSync(join(place, file), secret.defaultMode);
+    copyFileSync(join(folder, 'certificates', file), join(path, file));
+    chownSync(join(path, file), 0, group);
+    chmodSync(join(path, file), secret.defaultMode);
   }
-  return place;
+  return path;
 }

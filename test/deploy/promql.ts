@@ -26,16 +26,16 @@ export function parseQuery(text: string): Query {
   let by: string[] | undefined;
   parser.parse(text).iterate({
     enter: ({ name, from, to, node }) => {
-      const said = text.slice(from, to);
+      const source = text.slice(from, to);
       if (name === '⚠') throw new SyntaxError(`no PromQL at ${from}: ${text}`);
       if (name === 'VectorSelector') selectors.push([]);
-      if (name === 'Identifier') selectors.at(-1)?.push({ label: '__name__', operator: '=', value: said });
+      if (name === 'Identifier') selectors.at(-1)?.push({ label: '__name__', operator: '=', value: source });
       if (name === 'UnquotedLabelMatcher') {
-        const [, label = '', operator = '', value = ''] = /^(\w+)\s*([=!~]+)\s*"(.*)"$/.exec(said) ?? [];
+        const [, label = '', operator = '', value = ''] = /^(\w+)\s*([=!~]+)\s*"(.*)"$/.exec(source) ?? [];
         selectors.at(-1)?.push({ label, operator, value });
       }
       if (name !== 'GroupingLabels') return;
-      const labels = said.match(/\w+/g) ?? [];
+      const labels = source.match(/\w+/g) ?? [];
       groupings.push(...labels);
       if (node.parent?.name === 'AggregateModifier') by ??= labels;
     },

@@ -17,7 +17,7 @@ const never = (): Promise<void> => new Promise(() => {});
 const processesOfService = 50;
 
 /** The activity of each kind of client, keyed by the id of its row in docs/operations/capacity.md. */
-const occupations: Readonly<Record<string, (client: Conclave, service: number, index: number) => unknown>> = {
+const workloads: Readonly<Record<string, (client: Conclave, service: number, index: number) => unknown>> = {
   holder: (client, _, index) => client.mutex(`own ${index}`).acquire(),
   waiter: (client, service) => client.mutex(`wanted ${service}`).run(never),
   worker: (client, service) => client.queue(`jobs ${service}`).work(never),
@@ -41,8 +41,8 @@ async function costOf(names: readonly string[], count: number): Promise<Cost> {
   const all = await Promise.all(Array.from({ length: count }, () => world.client()));
   all.forEach((client, index) => {
     const service = Math.floor(index / names.length / processesOfService);
-    const begun = occupations[names[index % names.length] ?? '']?.(client, service, index);
-    void Promise.resolve(begun).catch(() => {}); // the world is never closed, so these calls stay pending
+    const started = workloads[names[index % names.length] ?? '']?.(client, service, index);
+    void Promise.resolve(started).catch(() => {}); // the world is never closed, so these calls stay pending
   });
   await world.advance(settlingMs);
   const before = all.map((client) => world.calls(client).length);
@@ -78,25 +78,25 @@ function documentedCosts(): ReadonlyMap<string, Cost> {
  * Allows a 20% deviation: some work is shared by all clients, and some may fall outside the measured minute.
  */
 function expectAbout(cost: Cost, expected: Cost): void {
-  for (const [what, value] of Object.entries(expected) as [keyof Cost, number][]) {
-    expect(cost[what], what).toBeGreaterThan(0.8 * value);
-    expect(cost[what], what).toBeLessThan(1.2 * value);
+  for (const [metric, value] of Object.entries(expected) as [keyof Cost, number][]) {
+    expect(cost[metric], metric).toBeGreaterThan(0.8 * value);
+    expect(cost[metric], metric).toBeLessThan(1.2 * value);
   }
 }
 
 // capacity.md: idle-cost
 it('an idle process costs what docs/operations/capacity.md specifies', { timeout: 60_000 }, async () => {
   const documented = documentedCosts();
-  expect([...documented.keys()]).toEqual(Object.keys(occupations));
+  expect([...documented.keys()]).toEqual(Object.keys(workloads));
   for (const [name, expected] of documented) expectAbout(await costOf([name], 16), expected);
 });
 
 // capacity.md: idle-cost
 it(`the cost per process stays the same with ${clients} processes`, { timeout: 3_600_000 }, async () => {
   const documented = [...documentedCosts().values()];
-  const mean = (what: keyof Cost): number =>
-    documented.reduce((sum, cost) => sum + cost[what], 0) / documented.length;
-  const cost = await costOf(Object.keys(occupations), clients);
+  const mean = (metric: keyof Cost): number =>
+    documented.reduce((sum, cost) => sum + cost[metric], 0) / documented.length;
+  const cost = await costOf(Object.keys(workloads), clients);
   figure(`each of ${clients} processes`, JSON.stringify(cost));
   expectAbout(cost, {
     requests: mean('requests'),

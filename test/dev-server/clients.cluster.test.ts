@@ -29,20 +29,20 @@ describe("etcd's official Go client", { timeout: guardMs }, () => {
     await using theirs = go.start([server.address], 20, 'lock', 'shared/lock');
     const { fencingToken } = await theirs.holds();
     const next = conclave.mutex({ path: 'shared/lock' }).acquire();
-    expect(await theirs.ask('write a 1')).toBe('written true');
-    expect(await theirs.ask('release')).toBe('released');
+    expect(await theirs.request('write a 1')).toBe('written true');
+    expect(await theirs.request('release')).toBe('released');
     await using hold = await next;
     expect(hold.fencingToken).toBeGreaterThan(fencingToken);
   });
 
   it('wins an election and is observed by another client', async (context) => {
     if (go.lacks !== undefined) context.skip(go.lacks);
-    await using onlooker = go.start([server.address], 20, 'observe', 'shared/election');
+    await using observer = go.start([server.address], 20, 'observe', 'shared/election');
     await using first = go.start([server.address], 20, 'elect', 'shared/election', 'a');
     const { key, fencingToken } = await first.holds();
-    expect(await onlooker.lines(1)).toEqual([`leader ${key} ${fencingToken} a`]);
-    expect(await first.ask('proclaim b')).toBe('proclaimed');
-    expect(await onlooker.lines(2)).toContain(`leader ${key} ${fencingToken} b`);
+    expect(await observer.lines(1)).toEqual([`leader ${key} ${fencingToken} a`]);
+    expect(await first.request('proclaim b')).toBe('proclaimed');
+    expect(await observer.lines(2)).toContain(`leader ${key} ${fencingToken} b`);
   });
 });
 

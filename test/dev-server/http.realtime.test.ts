@@ -80,17 +80,17 @@ describe('the lock service', () => {
       body: JSON.stringify({ name }),
       signal: leaving.signal,
     });
-    await placesBelow('lock/', 2);
+    await untilKeyCount('lock/', 2);
     const next = post('/v3/lock/lock', { name });
-    await placesBelow('lock/', 3);
+    await untilKeyCount('lock/', 3);
     leaving.abort();
     await expect(gone).rejects.toThrow();
-    await placesBelow('lock/', 2);
+    await untilKeyCount('lock/', 2);
 
     await post('/v3/lock/unlock', { key: first.key });
 
     expect(await next).toMatchObject({ key: expect.any(String) as string });
-    await placesBelow('lock/', 1);
+    await untilKeyCount('lock/', 1);
   });
 });
 
@@ -124,7 +124,7 @@ it('serves the health, readiness, version and metrics endpoints', async () => {
   server.engine.noSpace = false;
 });
 
-async function placesBelow(prefix: string, count: number): Promise<void> {
+async function untilKeyCount(prefix: string, count: number): Promise<void> {
   const key = base64(prefix);
   await expect
     .poll(() => post('/v3/kv/range', { key, range_end: base64(prefix.replace('/', '0')) }))

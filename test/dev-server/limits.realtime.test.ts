@@ -29,13 +29,13 @@ it.each([
   [2.5, 'resource-exhausted', /^grpc: received message larger than max \(\d+ vs. 2097152\)$/],
 ])('rejects a request of %s MiB as etcd does', async (mebibytes, status, text) => {
   const request = put('large', Buffer.alloc(mebibytes * 1024 * 1024));
-  const answer = transport.unary(server.address, 'put', request, options);
-  await expect(answer).rejects.toMatchObject({ status, detail: expect.stringMatching(text) as string });
+  const response = transport.unary(server.address, 'put', request, options);
+  await expect(response).rejects.toMatchObject({ status, detail: expect.stringMatching(text) as string });
 });
 
 it('keeps serving after receiving malformed bytes', async () => {
   const { port } = new URL(server.address);
-  for (const rubbish of [
+  for (const garbage of [
     'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\xff\xff\xff\xff',
     'PR',
     '\x16\x03\x01\x02',
@@ -43,7 +43,7 @@ it('keeps serving after receiving malformed bytes', async () => {
   ]) {
     const socket = connectSocket(Number(port), '127.0.0.1');
     socket.on('error', () => {});
-    socket.end(Buffer.from(rubbish, 'latin1'));
+    socket.end(Buffer.from(garbage, 'latin1'));
     await new Promise((resolve) => socket.on('close', resolve).resume());
   }
   const { header } = await transport.unary(server.address, 'put', put('a', '1'), options);
@@ -51,7 +51,7 @@ it('keeps serving after receiving malformed bytes', async () => {
 });
 
 /** Sends raw bytes that no real client would send, and returns the server's error message. */
-async function told(path: string, ...chunks: readonly Buffer[]): Promise<string> {
+async function errorFor(path: string, ...chunks: readonly Buffer[]): Promise<string> {
   const session = connectHttp2(server.address);
   try {
     const stream = session.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc' });
@@ -71,7 +71,7 @@ function frame(message: Buffer): Buffer {
 
 it('rejects a message whose declared length is too large before it arrives', async () => {
   const announced = Buffer.from([0, 0xff, 0xff, 0xff, 0xff]);
-  expect(await told('/etcdserverpb.KV/Put', announced)).toBe(
+  expect(await errorFor('/etcdserverpb.KV/Put', announced)).toBe(
     'grpc: received message larger than max (4294967295 vs. 2097152)',
   );
 });
@@ -79,7 +79,9 @@ it('rejects a message whose declared length is too large before it arrives', asy
 it('stops decoding a transaction at the operation limit', async () => {
   const million = frame(Buffer.alloc(2_000_000, Buffer.from([0x12, 0x00])));
   const before = process.memoryUsage().heapUsed;
-  expect(await told('/etcdserverpb.KV/Txn', million)).toBe('etcdserver: too many operations in txn request');
+  expect(await errorFor('/etcdserverpb.KV/Txn', million)).toBe(
+    'etcdserver: too many operations in txn request',
+  );
   expect(process.memoryUsage().heapUsed - before).toBeLessThan(50_000_000);
 });
 
@@ -89,7 +91,7 @@ it('accepts transactions nested as deeply as etcd allows, and decodes no deeper'
     writer.message(4, 0); // wrap everything written so far in an operation,
     writer.message(2, 0); // and make that the only operation of a transaction
   }
-  expect(await told('/etcdserverpb.KV/Txn', writer.takeFrame())).toBe(
+  expect(await errorFor('/etcdserverpb.KV/Txn', writer.takeFrame())).toBe(
     'etcdserver: too many operations in txn request',
   );
 
@@ -105,6 +107,8 @@ it('accepts transactions nested as deeply as etcd allows, and decodes no deeper'
 });
 
 it("responds to an unknown method or service with gRPC's standard message", async () => {
-  expect(await told('/etcdserverpb.KV/Nothing')).toBe('unknown method Nothing for service etcdserverpb.KV');
-  expect(await told('/none.Such/Call')).toBe('unknown service none.Such');
+  expect(await errorFor('/etcdserverpb.KV/Nothing')).toBe(
+    'unknown method Nothing for service etcdserverpb.KV',
+  );
+  expect(await errorFor('/none.Such/Call')).toBe('unknown service none.Such');
 });

@@ -34,7 +34,7 @@ it.each([
   ['the largest TTL', 'lease/grant', json({ TTL: largest }), 'too large lease TTL'],
   ['a read at the largest revision', 'kv/range', json({ key, revision: largest }), 'future revision'],
   ['a compaction at the largest revision', 'kv/compaction', json({ revision: largest }), 'future revision'],
-])('conclave dev with a 96 MB heap rejects %s and keeps serving', async (_, path, body, refusal) => {
-  expect(await post(path, body)).toContain(refusal);
+])('conclave dev with a 96 MB heap rejects %s and keeps serving', async (_, path, body, rejection) => {
+  expect(await post(path, body)).toContain(rejection);
   expect(await post('kv/range', json({ key, limit: largest }))).toContain('"revision":"1"');
 });

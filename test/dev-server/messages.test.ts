@@ -19,8 +19,8 @@ const rpcs = servicesOf(new Engine({ runtime: systemRuntime }), {
 /** Fields added in 3.5 and 3.6, which the proto files of `etcd3` lack. */
 const newer = new Set(['authRevision', 'hash_revision', 'storageVersion', 'dbSizeQuota']);
 
-const ofEtcd = rpcs.filter(({ path }) => path.startsWith('/etcdserverpb.'));
-const known = ofEtcd.flatMap((rpc) => {
+const etcdRpcs = rpcs.filter(({ path }) => path.startsWith('/etcdserverpb.'));
+const known = etcdRpcs.flatMap((rpc) => {
   const [, service = '', method = ''] = rpc.path.split('/');
   const definition = root.lookupService(service).methods[method];
   definition?.resolve();
@@ -33,7 +33,7 @@ it('defines every RPC in the proto files of etcd3', () => {
       (method) => `/etcdserverpb.${service}/${method}`,
     ),
   );
-  expect(ofEtcd.map(({ path }) => path)).toEqual(expect.arrayContaining(paths));
+  expect(etcdRpcs.map(({ path }) => path)).toEqual(expect.arrayContaining(paths));
 });
 
 it.each(known)("uses etcd's field numbers for $rpc.path", ({ rpc, definition }) => {
@@ -48,5 +48,5 @@ it.each(known)("uses etcd's field numbers for $rpc.path", ({ rpc, definition }) 
 
 it('defines every JSON gateway path', () => {
   const paths = known.flatMap(({ definition }) => definition.options?.['(google.api.http).post'] as string);
-  expect(ofEtcd.flatMap(({ httpPaths }) => httpPaths)).toEqual(expect.arrayContaining(paths));
+  expect(etcdRpcs.flatMap(({ httpPaths }) => httpPaths)).toEqual(expect.arrayContaining(paths));
 });

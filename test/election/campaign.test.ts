@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { ConflictError, SessionLostError, WaitTimeoutError } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
-import { isTake, lineUp, Observer, outcome, ticketsOf, warm } from './fixture.js';
+import { isTicketCreation, candidateValues, Observer, outcome, ticketsOf, warm } from './fixture.js';
 
-const take = { method: 'txn', where: isTake } as const;
+const ticketCreation = { method: 'txn', where: isTicketCreation } as const;
 
 describe('a candidate', () => {
   // guarantees.md: lost-candidate
@@ -18,7 +18,7 @@ describe('a candidate', () => {
 
     expect(await waiting).toMatchObject({ code: 'SESSION_LOST', reason: 'revoked' });
     expect(leadership.isHeld()).toBe(true);
-    expect(await lineUp(leader.election('e'))).toEqual(['a']);
+    expect(await candidateValues(leader.election('e'))).toEqual(['a']);
   });
 
   // guarantees.md: lost-candidate
@@ -48,12 +48,12 @@ describe('a candidate', () => {
   it('rejects at its own session deadline if etcd is unreachable, regardless of the leader', async () => {
     await using world = await World.open();
     const leader = await world.client({ sessionTtlMs: 60_000 });
-    const away = await world.client({ sessionTtlMs: 3_000 });
+    const partitioned = await world.client({ sessionTtlMs: 3_000 });
     await using leadership = await leader.election('e').campaign('a');
-    const waiting = outcome(away.election('e').campaign('b'));
+    const waiting = outcome(partitioned.election('e').campaign('b'));
     await world.settle();
 
-    world.partition(away);
+    world.partition(partitioned);
     await world.advance(3_000);
 
     expect(await waiting).toMatchObject({ code: 'SESSION_LOST', reason: 'expired' });
@@ -99,15 +99,15 @@ describe('a candidate', () => {
     const [leader, other] = [await world.client(), await world.client()];
     const leadership = await leader.election('e').campaign('a');
     const waiting = other.election('e').campaign('b');
-    let isCrowned = false;
-    void waiting.then(() => (isCrowned = true));
+    let isElected = false;
+    void waiting.then(() => (isElected = true));
     await world.settle();
     world.jumpWall(other, 3_600_000);
     world.latency(other, { requestMs: 300 });
 
     await leadership.resign();
     await world.advance(200);
-    expect(isCrowned).toBe(false);
+    expect(isElected).toBe(false);
     await world.advance(1_000);
 
     const next = await waiting;
@@ -131,9 +131,9 @@ describe('a candidate', () => {
 
     await world.advance(16_000);
 
-    const crowned = await second;
-    expect(crowned.fencingToken).toBeGreaterThan(leadership.fencingToken);
-    await crowned.resign();
+    const elected = await second;
+    expect(elected.fencingToken).toBeGreaterThan(leadership.fencingToken);
+    await elected.resign();
     await (await third).resign();
   });
 
@@ -156,9 +156,9 @@ describe('a candidate', () => {
 
     world.heal(cut);
     await world.advance(5_000);
-    const crowned = await second;
-    expect(crowned.isHeld()).toBe(true);
-    await crowned.resign();
+    const elected = await second;
+    expect(elected.isHeld()).toBe(true);
+    await elected.resign();
     await world.advance(1_000);
 
     await (await third).resign();
@@ -170,7 +170,7 @@ describe('a candidate', () => {
     const first = await client.election('e').campaign('a');
     const waiting = client.election('e').campaign('b');
     await world.settle();
-    expect(await lineUp(client.election('e'))).toEqual(['a', 'b']);
+    expect(await candidateValues(client.election('e'))).toEqual(['a', 'b']);
 
     await first.resign();
     await (await waiting).resign();
@@ -189,7 +189,7 @@ describe('a candidate', () => {
     expect(error).toBeInstanceOf(WaitTimeoutError);
     expect(String(error)).toContain('the-leader');
     await world.settle();
-    expect(await lineUp(leader.election('e'))).toEqual([leadership.value]);
+    expect(await candidateValues(leader.election('e'))).toEqual([leadership.value]);
   });
 });
 
@@ -197,7 +197,7 @@ describe("the request that creates a candidate's ticket", () => {
   it('is recovered if its response is lost, and the candidate is elected', async () => {
     await using world = await World.open();
     const client = await warm(world);
-    const fault = world.dropReply(client, take);
+    const fault = world.dropReply(client, ticketCreation);
 
     await using leadership = await world.run(client.election('e').campaign('a'));
 
@@ -210,21 +210,21 @@ describe("the request that creates a candidate's ticket", () => {
     await using world = await World.open();
     const client = await warm(world, { sessionTtlMs: 60_000 });
     const [kept, given] = [client.election('kept'), client.election('given')];
-    world.delayRequest(client, { ...take, ms: 20_000 });
+    world.delayRequest(client, { ...ticketCreation, ms: 20_000 });
     await using leadership = await world.run(kept.campaign('a'));
-    world.delayRequest(client, { ...take, ms: 20_000 });
+    world.delayRequest(client, { ...ticketCreation, ms: 20_000 });
     await (await world.run(given.campaign('a'))).resign();
 
     await world.advance(30_000);
 
-    expect(await lineUp(kept)).toEqual([leadership.value]);
+    expect(await candidateValues(kept)).toEqual([leadership.value]);
     expect(await ticketsOf(world, 'given')).toEqual([]);
   });
 
   it('leaves no candidate if it is aborted in flight', async () => {
     await using world = await World.open();
     const client = await warm(world);
-    world.delayRequest(client, { ...take, ms: 8_000, isSilent: true });
+    world.delayRequest(client, { ...ticketCreation, ms: 8_000, isSilent: true });
     const stop = new AbortController();
     const waiting = outcome(client.election('e').campaign('a', { signal: stop.signal }));
     await world.settle();
@@ -247,7 +247,7 @@ describe("the request that creates a candidate's ticket", () => {
     );
 
     expect(leadership.isHeld()).toBe(true);
-    expect(await lineUp(other.election('e'))).toEqual(['a']);
+    expect(await candidateValues(other.election('e'))).toEqual(['a']);
     expect(world.revision).toBe(before + 3n); // the new client's session and its warm-up
   });
 });
@@ -275,7 +275,7 @@ describe('a resignation', () => {
     await world.advance(30_000);
 
     expect(next.isHeld()).toBe(true);
-    expect(await lineUp(client.election('e'))).toEqual(['b']);
+    expect(await candidateValues(client.election('e'))).toEqual(['b']);
   });
 
   it('rejects if the leadership is already lost, but disposal does not', async () => {
@@ -297,15 +297,15 @@ describe('a leader', () => {
     const leadership = await cut.election('e').campaign('a');
     const lostAt: number[] = [];
     leadership.signal.addEventListener('abort', () => lostAt.push(world.now()));
-    const crownedAt: number[] = [];
+    const electedAt: number[] = [];
     const next = other.election('e').campaign('b');
-    void next.then(() => crownedAt.push(world.now()));
+    void next.then(() => electedAt.push(world.now()));
     await world.settle();
 
     world.partition(cut);
     await world.advance(10_000);
 
-    expect(lostAt[0]).toBeLessThan(crownedAt[0] ?? 0);
+    expect(lostAt[0]).toBeLessThan(electedAt[0] ?? 0);
     expect(await outcome(leadership.commit([]))).toMatchObject({ code: 'HOLD_LOST' });
     await (await next).resign();
   });

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Election, Leadership } from '../../src/index.js';
 import { eventually } from '../support/eventually.js';
 import type { Backend } from '../store/contract.js';
-import { lineUp, outcome } from './fixture.js';
+import { candidateValues, outcome } from './fixture.js';
 import { type CountedClient, countedClient, requests } from '../lock/counted-client.js';
 
 /**
@@ -23,8 +23,8 @@ export function elections(start: () => Promise<Backend>): void {
     await work();
     return count() - before;
   };
-  const untilLine = (election: Election, values: readonly string[]): Promise<void> =>
-    eventually(async () => expect(await lineUp(election)).toEqual(values));
+  const untilQueued = (election: Election, values: readonly string[]): Promise<void> =>
+    eventually(async () => expect(await candidateValues(election)).toEqual(values));
   /** Resolves once the waiter's watch exists. After that, events need no further read. */
   const untilWatching = (client: CountedClient, created: number): Promise<void> =>
     eventually(() => expect(client.transport.watchesCreated).toBeGreaterThan(created));
@@ -62,13 +62,13 @@ export function elections(start: () => Promise<Backend>): void {
       const leadership = await other.conclave.election(name).campaign('a');
       const created = one.transport.watchesCreated;
       let next: Promise<Leadership> | undefined;
-      const asked = await requests(one, async () => {
+      const sent = await requests(one, async () => {
         next = one.conclave.election(name).campaign('b');
         await untilWatching(one, created);
       });
-      expect(asked.slice(0, 1)).toEqual(['txn']);
+      expect(sent.slice(0, 1)).toEqual(['txn']);
       // One extra read is needed if the revision advanced between creating the ticket and the watch.
-      expect(asked.length).toBeLessThanOrEqual(2);
+      expect(sent.length).toBeLessThanOrEqual(2);
       const after = await requests(one, async () => {
         await leadership.resign();
         await next;
@@ -89,7 +89,7 @@ export function elections(start: () => Promise<Backend>): void {
       const name = randomUUID();
       const leadership = await other.conclave.election(name).campaign('0');
       const seen: (string | undefined)[] = [];
-      const asked = await requests(one, async () => {
+      const sent = await requests(one, async () => {
         const created = await watches(one, async () => {
           for await (const { leader } of one.conclave.election(name).observe()) {
             seen.push(leader?.value);
@@ -101,7 +101,7 @@ export function elections(start: () => Promise<Backend>): void {
         expect(created).toBe(1);
       });
       expect(seen).toEqual([...Array.from({ length: 21 }, (_, i) => String(i)), undefined]);
-      expect(asked).toEqual(['get']);
+      expect(sent).toEqual(['get']);
     });
 
     it('yielding to a higher priority costs 1 more', async () => {
@@ -111,13 +111,13 @@ export function elections(start: () => Promise<Backend>): void {
       const low = one.conclave.election(name).campaign('low');
       await untilWatching(one, created);
       let high: Promise<Leadership> | undefined;
-      const asked = await requests(one, async () => {
+      const sent = await requests(one, async () => {
         high = other.conclave.election(name).campaign('high', { priority: 1 });
         await eventually(async () => {
-          expect(await lineUp(other.conclave.election(name))).toEqual(['a', 'high', 'low']);
+          expect(await candidateValues(other.conclave.election(name))).toEqual(['a', 'high', 'low']);
         });
       });
-      expect(asked).toEqual(['txn']);
+      expect(sent).toEqual(['txn']);
       await leadership.resign();
       await (await high)?.resign();
       await (await low).resign();
@@ -131,7 +131,7 @@ export function elections(start: () => Promise<Backend>): void {
     expect(await mine.candidates()).toEqual([]);
     const first = await mine.campaign('a');
     const waiting = theirs.campaign('b');
-    await untilLine(mine, ['a', 'b']);
+    await untilQueued(mine, ['a', 'b']);
 
     const { key, fencingToken } = first;
     expect(await theirs.leader()).toEqual({ value: 'a', key, fencingToken });
@@ -175,16 +175,16 @@ export function elections(start: () => Promise<Backend>): void {
     expect(await outcome(election.campaign('b', { timeoutMs: 0 }))).toMatchObject({ code: 'WAIT_TIMEOUT' });
     const stop = new AbortController();
     const stopped = outcome(election.campaign('c', { signal: stop.signal }));
-    await untilLine(election, ['a', 'c']);
+    await untilQueued(election, ['a', 'c']);
     stop.abort('enough');
     expect(await stopped).toBe('enough');
     const fresh = countedClient(backend);
     const ended = outcome(fresh.conclave.election(name).campaign('d'));
-    await untilLine(election, ['a', 'd']);
+    await untilQueued(election, ['a', 'd']);
     await fresh.conclave.close();
     expect(await ended).toMatchObject({ code: 'CLOSED' });
 
-    await untilLine(election, ['a']);
+    await untilQueued(election, ['a']);
     expect(leadership.isHeld()).toBe(true);
   });
 
@@ -193,9 +193,9 @@ export function elections(start: () => Promise<Backend>): void {
     const [mine, theirs] = [one.conclave.election(name), other.conclave.election(name)];
     const leadership = await mine.campaign('leader', { priority: -1 });
     const low = theirs.campaign('low');
-    await untilLine(mine, ['leader', 'low']);
+    await untilQueued(mine, ['leader', 'low']);
     const high = mine.campaign('high', { priority: 2.5 });
-    await untilLine(mine, ['leader', 'high', 'low']);
+    await untilQueued(mine, ['leader', 'high', 'low']);
 
     expect(leadership.isHeld()).toBe(true);
     expect((await mine.candidates()).map(({ priority }) => priority)).toEqual([-1, 2.5, undefined]);
@@ -209,9 +209,9 @@ export function elections(start: () => Promise<Backend>): void {
     const [mine, theirs] = [one.conclave.election(name), other.conclave.election(name)];
     const leadership = await mine.campaign('a');
     const b = theirs.campaign('b');
-    await untilLine(mine, ['a', 'b']);
+    await untilQueued(mine, ['a', 'b']);
     const c = theirs.campaign('c');
-    await untilLine(mine, ['a', 'b', 'c']);
+    await untilQueued(mine, ['a', 'b', 'c']);
     const [, , wanted] = await mine.candidates();
 
     await leadership.transferTo(wanted?.key ?? '');
@@ -328,7 +328,7 @@ export function elections(start: () => Promise<Backend>): void {
 
   it('proclaim and transferTo reject invalid arguments before any request', async () => {
     await using leadership = await one.conclave.election(randomUUID()).campaign('a');
-    const asked = await requests(one, async () => {
+    const sent = await requests(one, async () => {
       expect(await outcome(leadership.proclaim(5 as never))).toBeInstanceOf(TypeError);
       expect(await outcome(leadership.proclaim('\ud800'))).toBeInstanceOf(TypeError);
       for (const key of [5 as never, leadership.key])
@@ -338,6 +338,6 @@ export function elections(start: () => Promise<Backend>): void {
       const signal = AbortSignal.abort('enough');
       expect(await outcome(leadership.transferTo('x', { signal }))).toBe('enough');
     });
-    expect(asked).toEqual([]);
+    expect(sent).toEqual([]);
   });
 }

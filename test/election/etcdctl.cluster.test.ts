@@ -5,8 +5,8 @@ import type { Conclave } from '../../src/client/conclave.js';
 import { connect } from '../../src/client/connect.js';
 import type { Election } from '../../src/election/election.js';
 import { Cluster } from '../support/rig/cluster.js';
-import { EtcdctlCandidate, EtcdctlOnlooker } from '../support/rig/etcdctl-program.js';
-import { Onlooker, untilLineUp } from './leader-observer.js';
+import { EtcdctlCandidate, EtcdctlObserver } from '../support/rig/etcdctl-program.js';
+import { LeaderObserver, untilCandidates } from './leader-observer.js';
 
 let cluster: Cluster;
 let conclave: Conclave;
@@ -30,32 +30,32 @@ beforeEach(() => {
 
 describe('a path shared with etcdctl elect', () => {
   it('reports etcdctl as the leader, and elects Conclave when etcdctl resigns', async () => {
-    await using onlooker = new Onlooker(election);
-    await onlooker.until(undefined);
+    await using observer = new LeaderObserver(election);
+    await observer.until(undefined);
     await using theirs = new EtcdctlCandidate(cluster.endpoints, path, 'theirs');
     const [key] = await theirs.leads();
     expect(await election.leader()).toMatchObject({ key, value: 'theirs' });
     const next = election.campaign('ours');
-    await untilLineUp(election, 'theirs', 'ours');
+    await untilCandidates(election, 'theirs', 'ours');
     await theirs.interrupt();
     await using leadership = await next;
     expect(leadership.value).toBe('ours');
-    await onlooker.until('ours');
-    expect(onlooker.values).toEqual([undefined, 'theirs', 'ours']);
+    await observer.until('ours');
+    expect(observer.values).toEqual([undefined, 'theirs', 'ours']);
   });
 
   it('shows a Conclave leader to etcdctl, and elects etcdctl only after Conclave resigns', async () => {
-    await using onlooker = new EtcdctlOnlooker(cluster.endpoints, path);
+    await using observer = new EtcdctlObserver(cluster.endpoints, path);
     const leadership = await election.campaign('ours');
-    expect(await onlooker.lines(2)).toEqual([leadership.key, 'ours']);
+    expect(await observer.lines(2)).toEqual([leadership.key, 'ours']);
     await using theirs = new EtcdctlCandidate(cluster.endpoints, path, 'theirs');
-    await untilLineUp(election, 'ours', 'theirs');
+    await untilCandidates(election, 'ours', 'theirs');
     await leadership.proclaim('ours still');
-    expect((await onlooker.lines(4)).slice(2)).toEqual([leadership.key, 'ours still']);
+    expect((await observer.lines(4)).slice(2)).toEqual([leadership.key, 'ours still']);
     expect(theirs.output).toBe('');
     await leadership.resign();
     const held = await theirs.leads();
-    expect((await onlooker.lines(6)).slice(4)).toEqual(held);
+    expect((await observer.lines(6)).slice(4)).toEqual(held);
     expect(held[1]).toBe('theirs');
     await theirs.interrupt();
     expect(await election.leader()).toBeUndefined();

@@ -16,13 +16,16 @@ export async function ticketsOf(world: World, name: string): Promise<readonly Ke
 }
 
 /** Returns the parsed value of the leader's ticket. */
-export async function noteOf(world: World, name: string): Promise<{ value?: string; transferTo?: string }> {
+export async function metadataOf(
+  world: World,
+  name: string,
+): Promise<{ value?: string; transferTo?: string }> {
   const [leader] = await ticketsOf(world, name);
   return JSON.parse(Buffer.from(leader?.value ?? []).toString() || '{}') as object;
 }
 
 /** Returns the candidates' values, starting with the leader's. */
-export async function lineUp(election: Election): Promise<readonly string[]> {
+export async function candidateValues(election: Election): Promise<readonly string[]> {
   return (await election.candidates()).map(({ value }) => value);
 }
 
@@ -34,7 +37,7 @@ export async function warm(world: World, options: Parameters<World['client']>[0]
 }
 
 /** Matches a transaction that creates the ticket of a mutex or a candidate. */
-export function isTake({ then }: RequestTo<'txn'>): boolean {
+export function isTicketCreation({ then }: RequestTo<'txn'>): boolean {
   return then.some((op) => op.kind === 'put' && op.lease !== 0n && !op.ignoreValue) && then.length > 1;
 }
 

@@ -8,7 +8,7 @@ import { put } from '../../src/store/model/operations.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { GoBuild, type GoProgram } from '../support/rig/go-program.js';
 import { patience } from '../support/rig/patience.js';
-import { Onlooker, untilLineUp } from './leader-observer.js';
+import { LeaderObserver, untilCandidates } from './leader-observer.js';
 
 const guardMs = 60_000;
 let go: GoBuild;
@@ -43,32 +43,32 @@ const candidate = (value: string, ttlSeconds = 60): GoProgram =>
 
 describe('an election shared with a Go program', { timeout: 2 * guardMs }, () => {
   it('reports every value that a Go leader proclaims, and elects Conclave only after Go resigns', async () => {
-    await using onlooker = new Onlooker(other.election({ path }));
-    await onlooker.until(undefined);
+    await using observer = new LeaderObserver(other.election({ path }));
+    await observer.until(undefined);
     await using theirs = candidate('gopher');
     const { key, fencingToken } = await theirs.holds();
     expect(await election.leader()).toEqual({ key, fencingToken, value: 'gopher' });
-    await onlooker.until('gopher');
+    await observer.until('gopher');
     const next = election.campaign('ours');
-    await untilLineUp(election, 'gopher', 'ours');
-    expect(await theirs.ask('proclaim mole')).toBe('proclaimed');
-    await onlooker.until('mole');
+    await untilCandidates(election, 'gopher', 'ours');
+    expect(await theirs.request('proclaim mole')).toBe('proclaimed');
+    await observer.until('mole');
     await expect(election.campaign('hasty', { timeoutMs: 50 })).rejects.toMatchObject({
       code: 'WAIT_TIMEOUT',
     });
 
-    expect(await theirs.ask('release')).toBe('released');
+    expect(await theirs.request('release')).toBe('released');
     await using leadership = await next;
     expect(leadership.fencingToken).toBeGreaterThan(fencingToken);
-    await onlooker.until('ours');
-    expect(onlooker.values).toEqual([undefined, 'gopher', 'mole', 'ours']);
+    await observer.until('ours');
+    expect(observer.values).toEqual([undefined, 'gopher', 'mole', 'ours']);
   });
 
   it('elects Conclave when the lease of a killed Go leader expires', async () => {
     await using theirs = candidate('gopher', 2);
     const { key } = await theirs.holds();
     const next = election.campaign('ours');
-    await untilLineUp(election, 'gopher', 'ours');
+    await untilCandidates(election, 'gopher', 'ours');
     await theirs.kill();
     await using leadership = await next;
     expect((await one.store.get(key)).count).toBe(0);
@@ -76,25 +76,25 @@ describe('an election shared with a Go program', { timeout: 2 * guardMs }, () =>
   });
 
   it('shows every Conclave value unchanged to a Go observer', async () => {
-    await using onlooker = go.start(cluster.endpoints, 60, 'observe', path);
+    await using observer = go.start(cluster.endpoints, 60, 'observe', path);
     const leadership = await election.campaign('ours: {"v":1}');
     const { key, fencingToken } = leadership;
-    const told = (value: string): string => `leader ${key} ${fencingToken} ${value}`;
-    expect(await onlooker.lines(1)).toEqual([told('ours: {"v":1}')]);
+    const leaderLine = (value: string): string => `leader ${key} ${fencingToken} ${value}`;
+    expect(await observer.lines(1)).toEqual([leaderLine('ours: {"v":1}')]);
     await leadership.proclaim('ours still');
-    expect(await onlooker.lines(2)).toContain(told('ours still'));
+    expect(await observer.lines(2)).toContain(leaderLine('ours still'));
     await leadership.resign();
     await using theirs = candidate('gopher');
     const held = await theirs.holds();
-    expect((await onlooker.lines(3)).at(-1)).toBe(`leader ${held.key} ${held.fencingToken} gopher`);
+    expect((await observer.lines(3)).at(-1)).toBe(`leader ${held.key} ${held.fencingToken} gopher`);
   });
 
   it('elects a waiting Go candidate only after Conclave resigns', async () => {
     const leadership = await election.campaign('ours');
     await using theirs = candidate('gopher');
-    await untilLineUp(election, 'ours', 'gopher');
+    await untilCandidates(election, 'ours', 'gopher');
     await leadership.proclaim('ours still');
-    expect(theirs.said).toEqual([]);
+    expect(theirs.output).toEqual([]);
     await leadership.resign();
     const { key } = await theirs.holds();
     expect(await election.leader()).toMatchObject({ key, value: 'gopher' });
@@ -105,7 +105,7 @@ describe('an election shared with a Go program', { timeout: 2 * guardMs }, () =>
     const leadership = await session.election({ path }).campaign('ours');
     const guard = leadership.guard();
     await using theirs = candidate('gopher');
-    await untilLineUp(election, 'ours', 'gopher');
+    await untilCandidates(election, 'ours', 'gopher');
     await one.store.lease.revoke(session.leaseId);
     await theirs.holds();
     const late = { if: guard, then: [put(`mark/${path}`, 'late')] };
@@ -117,26 +117,26 @@ describe('an election shared with a Go program', { timeout: 2 * guardMs }, () =>
   it('elects Go and Conclave candidates in order of arrival', async () => {
     const first = await election.campaign('1');
     await using second = candidate('2');
-    await untilLineUp(election, '1', '2');
+    await untilCandidates(election, '1', '2');
     const third = other.election({ path }).campaign('3');
-    await untilLineUp(election, '1', '2', '3');
+    await untilCandidates(election, '1', '2', '3');
     await using fourth = candidate('4');
-    await untilLineUp(election, '1', '2', '3', '4');
-    await using onlooker = new Onlooker(election);
-    await onlooker.until('1');
+    await untilCandidates(election, '1', '2', '3', '4');
+    await using observer = new LeaderObserver(election);
+    await observer.until('1');
 
     await first.resign();
     await second.holds();
-    await onlooker.until('2');
-    await second.ask('release');
+    await observer.until('2');
+    await second.request('release');
     const leadership = await third;
-    expect(fourth.said).toEqual([]);
+    expect(fourth.output).toEqual([]);
     await leadership.resign();
     await fourth.holds();
-    await fourth.ask('release');
-    await onlooker.until(undefined);
-    expect(onlooker.values).toEqual(['1', '2', '3', '4', undefined]);
-    const tokens = onlooker.seen.slice(0, 4).map(({ leader }) => leader!.fencingToken);
+    await fourth.request('release');
+    await observer.until(undefined);
+    expect(observer.values).toEqual(['1', '2', '3', '4', undefined]);
+    const tokens = observer.seen.slice(0, 4).map(({ leader }) => leader!.fencingToken);
     expect(tokens).toEqual([...tokens].sort((a, b) => (a < b ? -1 : 1)));
   });
 
@@ -145,7 +145,7 @@ describe('an election shared with a Go program', { timeout: 2 * guardMs }, () =>
     const { key } = await theirs.holds();
     await one.store.remove(key); // simulates a force-release by an operator
     await using leadership = await election.campaign('ours');
-    expect(await theirs.ask(`write mark/${path} theirs`)).toBe('written false');
+    expect(await theirs.request(`write mark/${path} theirs`)).toBe('written false');
     await leadership.commit([put(`mark/${path}`, 'ours')]);
     await vi.waitFor(async () => expect(await election.leader()).toMatchObject({ value: 'ours' }), patience);
   });

@@ -8,7 +8,7 @@ import {
   SessionLostError,
 } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
-import { lineUp, Observer, outcome, ticketsOf } from './fixture.js';
+import { candidateValues, Observer, outcome, ticketsOf } from './fixture.js';
 
 /** A `lead` callback that records its arguments and finishes when the test ends it. */
 class Work {
@@ -62,8 +62,8 @@ class Work {
 }
 
 function isPending(promise: Promise<unknown>): Promise<boolean> {
-  const still = Symbol('still');
-  return Promise.race([promise, Promise.resolve(still)]).then((first) => first === still);
+  const pending = Symbol('still');
+  return Promise.race([promise, Promise.resolve(pending)]).then((first) => first === pending);
 }
 
 describe('lead', () => {
@@ -215,7 +215,7 @@ describe('lead', () => {
 
     await leading;
     await world.settle();
-    expect(await lineUp(other.election('e'))).toEqual([leadership.value]);
+    expect(await candidateValues(other.election('e'))).toEqual([leadership.value]);
     expect(work.held).toEqual([]);
   });
 
@@ -228,10 +228,10 @@ describe('lead', () => {
     stop.abort('enough');
     await expect(world.run(leading, { limitMs: 0 })).resolves.toBeUndefined();
 
-    const away = await world.client();
-    world.partition(away);
+    const partitioned = await world.client();
+    world.partition(partitioned);
     const again = new AbortController();
-    const trying = away.election('e').lead(() => {}, { signal: again.signal });
+    const trying = partitioned.election('e').lead(() => {}, { signal: again.signal });
     await world.advance(90_000);
     again.abort('enough');
     await expect(world.run(trying, { limitMs: 0 })).resolves.toBeUndefined();
@@ -290,28 +290,28 @@ describe('lead', () => {
     await using world = await World.open();
     const client = await world.client();
     const stop = new AbortController();
-    const told: unknown[] = [];
+    const errors: unknown[] = [];
     const startedAt: number[] = [];
     const leading = client.election('e').lead(
       () => {
         startedAt.push(world.now());
         throw new Error(`failure ${startedAt.length}`);
       },
-      { signal: stop.signal, onError: (error) => told.push(error) },
+      { signal: stop.signal, onError: (error) => errors.push(error) },
     );
     await world.advance(400_000);
     stop.abort();
     await leading;
 
-    expect(told.map(String).slice(0, 3)).toEqual([
+    expect(errors.map(String).slice(0, 3)).toEqual([
       'Error: failure 1',
       'Error: failure 2',
       'Error: failure 3',
     ]);
-    const pauses = startedAt.slice(1).map((at, i) => at - (startedAt[i] ?? 0));
+    const delays = startedAt.slice(1).map((at, i) => at - (startedAt[i] ?? 0));
     [1_000, 2_000, 4_000, 8_000, 16_000, 32_000, 60_000, 60_000].forEach((ms, i) => {
-      expect(pauses[i]).toBeLessThanOrEqual(ms);
-      expect(pauses[i]).toBeGreaterThanOrEqual(ms * 0.75);
+      expect(delays[i]).toBeLessThanOrEqual(ms);
+      expect(delays[i]).toBeGreaterThanOrEqual(ms * 0.75);
     });
   });
 
@@ -331,10 +331,10 @@ describe('lead', () => {
     stop.abort();
     await leading;
 
-    const pauses = startedAt.slice(1).map((at, i) => at - (startedAt[i] ?? 0));
-    expect(pauses[2]).toBeGreaterThanOrEqual(3_000); // after three errors
-    expect(pauses[3]).toBe(1_000);
-    expect(pauses[4]).toBeLessThanOrEqual(1_000);
+    const delays = startedAt.slice(1).map((at, i) => at - (startedAt[i] ?? 0));
+    expect(delays[2]).toBeGreaterThanOrEqual(3_000); // after three errors
+    expect(delays[3]).toBe(1_000);
+    expect(delays[4]).toBeLessThanOrEqual(1_000);
   });
 
   it('does not shorten a long pauseMs after an error #election-12', async () => {
@@ -615,7 +615,7 @@ describe('lead, during shutdown,', () => {
     await client.close();
 
     expect(await leading).toBeInstanceOf(ClosedError);
-    expect(await lineUp(other.election('e'))).toEqual([leadership.value]);
+    expect(await candidateValues(other.election('e'))).toEqual([leadership.value]);
   });
 
   it('aborts its callback and keeps leading while close waits for the callback', async () => {

@@ -4,7 +4,7 @@ import type { Election, Observation } from '../../src/election/election.js';
 import { eventually } from '../support/eventually.js';
 
 /** Records everything that an election's `observe()` yields on a real etcd. */
-export class Onlooker implements AsyncDisposable {
+export class LeaderObserver implements AsyncDisposable {
   readonly seen: Observation[] = [];
   readonly #stop = new AbortController();
   readonly #ended: Promise<void>;
@@ -46,7 +46,7 @@ export class Onlooker implements AsyncDisposable {
 }
 
 /** Resolves when the candidates have these values in this order, starting with the leader's. */
-export async function untilLineUp(election: Election, ...values: readonly string[]): Promise<void> {
+export async function untilCandidates(election: Election, ...values: readonly string[]): Promise<void> {
   await eventually(async () =>
     expect((await election.candidates()).map(({ value }) => value)).toEqual(values),
   );

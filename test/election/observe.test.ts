@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { ClosedError, put, remove } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
-import { lineUp, Observer, outcome } from './fixture.js';
+import { candidateValues, Observer, outcome } from './fixture.js';
 
 describe('observe', () => {
   // guarantees.md: observers-complete
@@ -108,18 +108,18 @@ describe('observe', () => {
   // guarantees.md: observers-complete
   it('reports the changes made during an outage in order once etcd is reachable again', async () => {
     await using world = await World.open();
-    const [one, away] = [await world.client({ sessionTtlMs: 600_000 }), await world.client()];
+    const [one, partitioned] = [await world.client({ sessionTtlMs: 600_000 }), await world.client()];
     const leadership = await one.election('e').campaign('a');
-    const observer = new Observer(away.election('e'));
+    const observer = new Observer(partitioned.election('e'));
     await world.settle();
 
-    world.partition(away, { refuses: true });
+    world.partition(partitioned, { refuses: true });
     await leadership.proclaim('b');
     await leadership.resign();
     await world.advance(180_000);
     await using next = await one.election('e').campaign('c');
     expect(observer.values).toEqual(['a']);
-    world.heal(away);
+    world.heal(partitioned);
     await world.advance(5_000);
 
     expect(next.value).toBe('c');
@@ -129,13 +129,13 @@ describe('observe', () => {
 
   it('waits for etcd if it starts during an outage #election-27', async () => {
     await using world = await World.open();
-    const [one, away] = [await world.client(), await world.client()];
+    const [one, partitioned] = [await world.client(), await world.client()];
     await using leadership = await one.election('e').campaign('a');
-    world.partition(away, { refuses: true });
+    world.partition(partitioned, { refuses: true });
 
-    const observer = new Observer(away.election('e'));
+    const observer = new Observer(partitioned.election('e'));
     await world.advance(120_000);
-    world.heal(away);
+    world.heal(partitioned);
     await world.advance(10_000);
 
     expect(leadership.isHeld()).toBe(true);
@@ -146,17 +146,17 @@ describe('observe', () => {
   // guarantees.md: election-compaction
   it('may skip compacted changes, but reports only real states #election-28', async () => {
     await using world = await World.open();
-    const [one, away] = [await world.client({ sessionTtlMs: 600_000 }), await world.client()];
+    const [one, partitioned] = [await world.client({ sessionTtlMs: 600_000 }), await world.client()];
     const leadership = await one.election('e').campaign('a');
-    const observer = new Observer(away.election('e'));
+    const observer = new Observer(partitioned.election('e'));
     await world.settle();
 
-    world.partition(away, { refuses: true });
+    world.partition(partitioned, { refuses: true });
     await leadership.proclaim('b');
     await leadership.proclaim('c');
     await world.store.put('elsewhere', 'x');
     world.compact();
-    world.heal(away);
+    world.heal(partitioned);
     await world.advance(5_000);
     await leadership.resign();
     await world.settle();
@@ -249,7 +249,7 @@ describe('observe', () => {
     await using world = await World.open({ seed: 7 });
     const [one, two] = [await world.client({ sessionTtlMs: 600_000 }), await world.client()];
     const observer = new Observer(two.election('e'));
-    const told: (string | undefined)[] = [undefined];
+    const expected: (string | undefined)[] = [undefined];
     world.lagWatches(two, [0, 300]);
     await world.advance(1_000);
     for (let round = 0; round < 60; round++) {
@@ -259,7 +259,7 @@ describe('observe', () => {
       if (round % 20 === 5) world.compactUnderWatches(two);
       await world.advance(100);
       await leadership.resign();
-      told.push(`${round}`, `${round}'`, undefined);
+      expected.push(`${round}`, `${round}'`, undefined);
     }
     await world.advance(60_000);
 
@@ -267,8 +267,8 @@ describe('observe', () => {
     expect(revisions).toEqual([...new Set(revisions)].sort((a, b) => (a < b ? -1 : 1)));
     // The observed values are a subsequence of the actual values.
     let at = 0;
-    for (const value of observer.values) at = told.indexOf(value, at) + 1 || Infinity;
-    expect(at).toBeLessThanOrEqual(told.length);
+    for (const value of observer.values) at = expected.indexOf(value, at) + 1 || Infinity;
+    expect(at).toBeLessThanOrEqual(expected.length);
     expect(observer.values.at(-1)).toBeUndefined();
     expect(observer.seen.length).toBeGreaterThan(60);
     await observer.stop();
@@ -307,8 +307,8 @@ describe('observe', () => {
     }
     await world.settle();
 
-    const lines = world.watches(client).map(({ range }) => Buffer.from(range.key).toString());
-    expect(lines.filter((key) => key.includes('/election/'))).toEqual([]);
+    const prefixes = world.watches(client).map(({ range }) => Buffer.from(range.key).toString());
+    expect(prefixes.filter((key) => key.includes('/election/'))).toEqual([]);
   });
 
   it('throws the abort reason and cancels its watch', async () => {
@@ -392,11 +392,11 @@ describe('observe', () => {
       (async () => {
         for await (const { leader } of slow.election('e').observe({ signal: stop.signal })) {
           values.push(leader?.value);
-          if (values.length === 2) await new Promise((resolve) => (goOn = resolve));
+          if (values.length === 2) await new Promise((resolve) => (resume = resolve));
         }
       })(),
     );
-    let goOn: (value?: unknown) => void = () => {};
+    let resume: (value?: unknown) => void = () => {};
     await world.settle();
     for (let i = 1; i <= 9; i++) {
       await leadership.proclaim(String(i));
@@ -404,7 +404,7 @@ describe('observe', () => {
     }
     expect(values).toEqual(['0', '1']);
 
-    goOn();
+    resume();
     await world.advance(20_000);
 
     expect(values).toEqual(['0', '1', '2', '3', '4', '5', '6', '7', '8', '9']);
@@ -460,7 +460,7 @@ describe('observe', () => {
     await world.settle();
 
     expect(observer.values).toEqual([undefined, 'a']);
-    expect(await lineUp(client.election('e'))).toEqual(['a', 'b']);
+    expect(await candidateValues(client.election('e'))).toEqual(['a', 'b']);
     await observer.stop();
   });
 });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Conclave, Election, Leadership } from '../../src/index.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
-import { isTake, lineUp, outcome } from './fixture.js';
+import { isTicketCreation, candidateValues, outcome } from './fixture.js';
 
 const isYield = ({ then }: RequestTo<'txn'>): boolean =>
   then.some(({ kind }) => kind === 'remove') && then.some(({ kind }) => kind === 'put');
@@ -15,7 +15,7 @@ function atConfirmation(react: () => void): typeof confirmation {
 }
 
 /** An election in which every candidate has its own client, and resigns as soon as it leads. */
-class Scene {
+class Fixture {
   readonly world: World;
   readonly client: Conclave;
   readonly election: Election;
@@ -28,9 +28,9 @@ class Scene {
     this.election = client.election('e');
   }
 
-  static async open(world: World): Promise<[Scene, Leadership]> {
-    const scene = new Scene(world, await world.client());
-    return [scene, await scene.election.campaign('leader')];
+  static async open(world: World): Promise<[Fixture, Leadership]> {
+    const fixture = new Fixture(world, await world.client());
+    return [fixture, await fixture.election.campaign('leader')];
   }
 
   async join(value: string, priority = 0, client?: Conclave): Promise<Conclave> {
@@ -50,59 +50,59 @@ describe('candidates with equal priority', () => {
   // guarantees.md: candidate-order
   it('keep their order and yield once each, even if later ones are faster #equals-yield-once', async () => {
     await using world = await World.open();
-    const [scene] = await Scene.open(world);
-    for (const n of [1, 2, 3, 4]) world.latency(await scene.join(`w${n}`), { requestMs: 10 - 2 * n });
+    const [fixture] = await Fixture.open(world);
+    for (const n of [1, 2, 3, 4]) world.latency(await fixture.join(`w${n}`), { requestMs: 10 - 2 * n });
     const before = world.revision;
 
-    await scene.join('high', 1);
+    await fixture.join('high', 1);
 
-    expect(await lineUp(scene.election)).toEqual(['leader', 'high', 'w1', 'w2', 'w3', 'w4']);
+    expect(await candidateValues(fixture.election)).toEqual(['leader', 'high', 'w1', 'w2', 'w3', 'w4']);
     expect(world.revision - before).toBe(6n); // a session, a ticket and four yields
   });
 
   it('keep their order if one of them joined behind the higher priority #equals-keep-rank', async () => {
     await using world = await World.open();
-    const [scene] = await Scene.open(world);
-    world.lagWatches(await scene.join('early'), 1_000);
-    await scene.join('high', 1);
-    await scene.join('late');
+    const [fixture] = await Fixture.open(world);
+    world.lagWatches(await fixture.join('early'), 1_000);
+    await fixture.join('high', 1);
+    await fixture.join('late');
     await world.advance(3_000);
 
-    expect(await lineUp(scene.election)).toEqual(['leader', 'high', 'early', 'late']);
+    expect(await candidateValues(fixture.election)).toEqual(['leader', 'high', 'early', 'late']);
   });
 
   // guarantees.md: candidate-order
   it('lead in order if the leader resigns while they are yielding #first-out-of-turn', async () => {
     await using world = await World.open();
-    const [scene, leadership] = await Scene.open(world);
-    await scene.join('w1');
-    const slow = await scene.join('w2');
+    const [fixture, leadership] = await Fixture.open(world);
+    await fixture.join('w1');
+    const slow = await fixture.join('w2');
     world.partition(slow, { refuses: true });
-    await scene.join('high', 1);
-    expect(await lineUp(scene.election)).toEqual(['leader', 'w2', 'high', 'w1']);
+    await fixture.join('high', 1);
+    expect(await candidateValues(fixture.election)).toEqual(['leader', 'w2', 'high', 'w1']);
 
     await leadership.resign();
     world.compact(); // it misses the states in which it was still waiting
     world.heal(slow);
     await world.advance(5_000);
 
-    expect(scene.leaders).toEqual(['high', 'w1', 'w2']);
+    expect(fixture.leaders).toEqual(['high', 'w1', 'w2']);
   });
 
   // guarantees.md: candidate-order
   it('lead in order if one of them is first by the time it finds its ticket #found-out-of-turn', async () => {
     await using world = await World.open();
-    const [scene, leadership] = await Scene.open(world);
-    const client = await scene.join('w1');
-    world.dropReply(client, { method: 'txn', where: isTake, isSilent: true });
-    await scene.join('w2', 0, client);
-    await scene.join('high', 1);
-    expect(await lineUp(scene.election)).toEqual(['leader', 'w2', 'high', 'w1']);
+    const [fixture, leadership] = await Fixture.open(world);
+    const client = await fixture.join('w1');
+    world.dropReply(client, { method: 'txn', where: isTicketCreation, isSilent: true });
+    await fixture.join('w2', 0, client);
+    await fixture.join('high', 1);
+    expect(await candidateValues(fixture.election)).toEqual(['leader', 'w2', 'high', 'w1']);
 
     await leadership.resign();
     await world.advance(10_000);
 
-    expect(scene.leaders).toEqual(['high', 'w1', 'w2']);
+    expect(fixture.leaders).toEqual(['high', 'w1', 'w2']);
   });
 });
 
@@ -110,95 +110,95 @@ describe('a transfer', () => {
   // guarantees.md: atomic-transfer
   it('goes to a target whose yield is still in flight #transfer-fences-yield', async () => {
     await using world = await World.open();
-    const [scene, leadership] = await Scene.open(world);
-    const fault = world.delayRequest(await scene.join('target'), { ...yielding, ms: 500, isSilent: true });
-    await scene.join('high', 5);
+    const [fixture, leadership] = await Fixture.open(world);
+    const fault = world.delayRequest(await fixture.join('target'), { ...yielding, ms: 500, isSilent: true });
+    await fixture.join('high', 5);
     expect(fault.hasFired).toBe(true);
 
-    await leadership.transferTo(await scene.keyOf('target'));
+    await leadership.transferTo(await fixture.keyOf('target'));
     await world.advance(2_000);
 
-    expect(scene.leaders).toEqual(['target', 'high']);
+    expect(fixture.leaders).toEqual(['target', 'high']);
   });
 
   it('goes to a target that yields just before the confirmation #confirmation-is-guarded', async () => {
     await using world = await World.open();
-    const [scene, leadership] = await Scene.open(world);
-    world.delayRequest(await scene.join('target'), { ...yielding, ms: 200, isSilent: true });
-    await scene.join('high', 5);
-    world.delayRequest(scene.client, { ...confirmation, ms: 400, isSilent: true });
+    const [fixture, leadership] = await Fixture.open(world);
+    world.delayRequest(await fixture.join('target'), { ...yielding, ms: 200, isSilent: true });
+    await fixture.join('high', 5);
+    world.delayRequest(fixture.client, { ...confirmation, ms: 400, isSilent: true });
 
-    await world.run(leadership.transferTo(await scene.keyOf('target')));
+    await world.run(leadership.transferTo(await fixture.keyOf('target')));
     await world.advance(2_000);
 
-    expect(scene.leaders).toEqual(['target', 'high']);
+    expect(fixture.leaders).toEqual(['target', 'high']);
   });
 
   it('accepts every key that its target has had #target-stays-addressable', async () => {
     for (const yields of [0, 1, 2]) {
       await using world = await World.open();
-      const [scene, leadership] = await Scene.open(world);
-      await scene.join('target');
-      const keys = [await scene.keyOf('target')];
+      const [fixture, leadership] = await Fixture.open(world);
+      await fixture.join('target');
+      const keys = [await fixture.keyOf('target')];
       for (const priority of [1, 2]) {
-        await scene.join(`p${priority}`, priority);
-        keys.push(await scene.keyOf('target'));
+        await fixture.join(`p${priority}`, priority);
+        keys.push(await fixture.keyOf('target'));
       }
       expect(new Set(keys).size).toBe(3);
 
       await leadership.transferTo(keys[yields] ?? '');
       await world.advance(100);
 
-      expect(scene.leaders).toEqual(['target', 'p2', 'p1']);
+      expect(fixture.leaders).toEqual(['target', 'p2', 'p1']);
     }
   });
 
   // guarantees.md: atomic-transfer
   it('that rejects does not change who leads next, even if the leader resigns immediately #rejected-transfer', async () => {
     await using world = await World.open();
-    const [scene, leadership] = await Scene.open(world);
-    await scene.join('first');
-    world.lagWatches(await scene.join('second'), 1_000);
-    const target = await scene.join('target');
+    const [fixture, leadership] = await Fixture.open(world);
+    await fixture.join('first');
+    world.lagWatches(await fixture.join('second'), 1_000);
+    const target = await fixture.join('target');
     world.partition(target, { refuses: true });
 
-    const transfer = leadership.transferTo(await scene.keyOf('target'), { timeoutMs: 100 });
+    const transfer = leadership.transferTo(await fixture.keyOf('target'), { timeoutMs: 100 });
     await expect(world.run(transfer)).rejects.toMatchObject({ code: 'WAIT_TIMEOUT' });
     await leadership.resign();
     await world.advance(1_500);
-    expect(await lineUp(scene.election)).toEqual(['target', 'first', 'second']);
+    expect(await candidateValues(fixture.election)).toEqual(['target', 'first', 'second']);
     world.compact();
     world.heal(target);
     await world.advance(10_000);
 
-    expect(scene.leaders).toEqual(['first', 'second', 'target']);
+    expect(fixture.leaders).toEqual(['first', 'second', 'target']);
   });
 
   it('resolves if it is aborted while the response to its confirmation is lost #confirmation-is-resolved', async () => {
     await using world = await World.open();
-    const [scene, leadership] = await Scene.open(world);
-    await scene.join('first');
-    await scene.join('target');
+    const [fixture, leadership] = await Fixture.open(world);
+    await fixture.join('first');
+    await fixture.join('target');
     const stop = new AbortController();
     const fault = world.dropReply(
-      scene.client,
+      fixture.client,
       atConfirmation(() => stop.abort()),
     );
 
-    await world.run(leadership.transferTo(await scene.keyOf('target'), { signal: stop.signal }));
+    await world.run(leadership.transferTo(await fixture.keyOf('target'), { signal: stop.signal }));
     await world.advance(100);
 
     expect([fault.hasFired, stop.signal.aborted]).toEqual([true, true]);
-    expect(scene.leaders).toEqual(['target', 'first']);
+    expect(fixture.leaders).toEqual(['target', 'first']);
   });
 
   it('confirms nothing after the leader has lost its ticket #confirmation-needs-leader', async () => {
     await using world = await World.open();
-    const [scene, leadership] = await Scene.open(world);
-    const target = await scene.join('target');
+    const [fixture, leadership] = await Fixture.open(world);
+    const target = await fixture.join('target');
     world.lagWatches(target, 2_000);
-    world.delayRequest(scene.client, { ...confirmation, ms: 400, isSilent: true });
-    const transfer = outcome(leadership.transferTo(await scene.keyOf('target')));
+    world.delayRequest(fixture.client, { ...confirmation, ms: 400, isSilent: true });
+    const transfer = outcome(leadership.transferTo(await fixture.keyOf('target')));
     await world.advance(100);
 
     await world.store.remove(leadership.key);
@@ -208,15 +208,15 @@ describe('a transfer', () => {
 
   it('rejects and keeps the leadership if etcd runs out of space before the confirmation', async () => {
     await using world = await World.open();
-    const [scene, leadership] = await Scene.open(world);
-    await scene.join('target');
-    world.delayRequest(scene.client, {
+    const [fixture, leadership] = await Fixture.open(world);
+    await fixture.join('target');
+    world.delayRequest(fixture.client, {
       ...atConfirmation(() => (world.engine.noSpace = true)),
       ms: 1,
       isSilent: true,
     });
 
-    const transfer = leadership.transferTo(await scene.keyOf('target'));
+    const transfer = leadership.transferTo(await fixture.keyOf('target'));
 
     await expect(world.run(transfer)).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
     expect(leadership.isHeld()).toBe(true);
@@ -225,51 +225,51 @@ describe('a transfer', () => {
 
   it('cannot be redirected once it has succeeded #one-successor', async () => {
     await using world = await World.open();
-    const scene = new Scene(world, await world.client());
+    const fixture = new Fixture(world, await world.client());
     const stop = new AbortController();
     const outcomes: unknown[] = [];
     const work = async (leadership: Leadership): Promise<void> => {
-      await world.sleep(scene.client, 1_000);
-      const keys = [await scene.keyOf('b'), await scene.keyOf('a'), await scene.keyOf('b')];
+      await world.sleep(fixture.client, 1_000);
+      const keys = [await fixture.keyOf('b'), await fixture.keyOf('a'), await fixture.keyOf('b')];
       outcomes.push(...(await Promise.all(keys.map((key) => outcome(leadership.transferTo(key))))));
       stop.abort();
     };
-    const leading = scene.election.lead(work, { signal: stop.signal });
+    const leading = fixture.election.lead(work, { signal: stop.signal });
     await world.settle();
-    await scene.join('a');
-    await scene.join('b');
+    await fixture.join('a');
+    await fixture.join('b');
 
     await world.run(leading);
     await world.advance(100);
 
     expect(outcomes).toMatchObject([undefined, { code: 'CONFLICT' }, undefined]);
-    expect(scene.leaders).toEqual(['b', 'a']);
+    expect(fixture.leaders).toEqual(['b', 'a']);
   });
 
   it.for(['signal', 'close'])(
     'succeeds in a callback that was stopped by %s #transfer-at-shutdown',
     async (cause) => {
       await using world = await World.open();
-      const scene = new Scene(world, await world.client());
+      const fixture = new Fixture(world, await world.client());
       const stop = new AbortController();
       let isTransferred = false;
       const work = async (leadership: Leadership): Promise<void> => {
-        while (!leadership.signal.aborted) await world.sleep(scene.client, 10);
-        await leadership.transferTo(await scene.keyOf('target'));
+        while (!leadership.signal.aborted) await world.sleep(fixture.client, 10);
+        await leadership.transferTo(await fixture.keyOf('target'));
         isTransferred = true;
       };
-      const leading = outcome(scene.election.lead(work, { signal: stop.signal }));
+      const leading = outcome(fixture.election.lead(work, { signal: stop.signal }));
       await world.settle();
-      await scene.join('first');
-      await scene.join('target');
+      await fixture.join('first');
+      await fixture.join('target');
 
-      if (cause === 'close') void scene.client.close();
+      if (cause === 'close') void fixture.client.close();
       else stop.abort();
       await world.run(leading);
       await world.advance(100);
 
       expect(isTransferred).toBe(true);
-      expect(scene.leaders).toEqual(['target', 'first']);
+      expect(fixture.leaders).toEqual(['target', 'first']);
     },
   );
 });
@@ -277,38 +277,38 @@ describe('a transfer', () => {
 describe('a value that is rejected', () => {
   it('as too large causes no request #value-too-large', async () => {
     await using world = await World.open();
-    const [scene, leadership] = await Scene.open(world);
-    const before = world.calls(scene.client).length;
+    const [fixture, leadership] = await Fixture.open(world);
+    const before = world.calls(fixture.client).length;
     const large = 'x'.repeat(2_000_000);
 
     await expect(leadership.proclaim(large)).rejects.toThrow(/election "e": the value is 2000002 bytes/);
-    await expect(scene.client.election('other').campaign(large)).rejects.toThrow(RangeError);
+    await expect(fixture.client.election('other').campaign(large)).rejects.toThrow(RangeError);
 
-    expect(world.calls(scene.client)).toHaveLength(before);
+    expect(world.calls(fixture.client)).toHaveLength(before);
   });
 
   it('by etcd is not written by a later transfer #rejected-value-is-forgotten', async () => {
     await using world = await World.open();
-    const [scene, leadership] = await Scene.open(world);
-    world.partition(await scene.join('stalled'));
-    await scene.join('target');
+    const [fixture, leadership] = await Fixture.open(world);
+    world.partition(await fixture.join('stalled'));
+    await fixture.join('target');
     world.engine.noSpace = true;
     await expect(world.run(leadership.proclaim('rejected'))).rejects.toMatchObject({
       code: 'RESOURCE_EXHAUSTED',
     });
     world.engine.noSpace = false;
 
-    await world.run(outcome(leadership.transferTo(await scene.keyOf('target'), { timeoutMs: 100 })));
+    await world.run(outcome(leadership.transferTo(await fixture.keyOf('target'), { timeoutMs: 100 })));
 
-    expect([leadership.value, (await scene.election.leader())?.value]).toEqual(['leader', 'leader']);
+    expect([leadership.value, (await fixture.election.leader())?.value]).toEqual(['leader', 'leader']);
   });
 });
 
 describe('many candidates in one process', () => {
   it('yield at most twice each if they join together in the worst order', async () => {
     await using world = await World.open();
-    const [scene, leadership] = await Scene.open(world);
-    const client = await scene.join('p0');
+    const [fixture, leadership] = await Fixture.open(world);
+    const client = await fixture.join('p0');
     const priorities = Array.from({ length: 30 }, (_, i) => i + 1);
     world.lagWatches(client, 100);
     const before = world.revision;
@@ -316,7 +316,7 @@ describe('many candidates in one process', () => {
       void outcome(client.election('e').campaign(`p${priority}`, { priority }));
     await world.advance(60_000);
 
-    expect(await lineUp(scene.election)).toEqual([
+    expect(await candidateValues(fixture.election)).toEqual([
       'leader',
       ...[0, ...priorities].reverse().map((p) => `p${p}`),
     ]);

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, type Leadership, put } from '../../src/index.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
-import { lineUp, outcome } from './fixture.js';
+import { candidateValues, outcome } from './fixture.js';
 
 /** Matches a transaction that requeues a candidate: it deletes the old ticket and creates a new one. */
 function isRequeue({ then }: RequestTo<'txn'>): boolean {
@@ -11,7 +11,7 @@ function isRequeue({ then }: RequestTo<'txn'>): boolean {
 const requeue = { method: 'txn', where: isRequeue } as const;
 
 /** Creates a leader, then one candidate for each priority, in the given order. */
-async function standing(
+async function startCandidates(
   world: World,
   ...priorities: readonly (number | undefined)[]
 ): Promise<{ clients: readonly Conclave[]; leadership: Leadership; waiting: readonly Promise<unknown>[] }> {
@@ -30,17 +30,17 @@ async function standing(
   return { clients: [leader, ...clients], leadership, waiting };
 }
 
-async function lineOf(world: World): Promise<readonly string[]> {
-  return lineUp((await world.client()).election('e'));
+async function candidatesOf(world: World): Promise<readonly string[]> {
+  return candidateValues((await world.client()).election('e'));
 }
 
 describe('priority', () => {
   // guarantees.md: no-preemption
   it('overtakes waiting candidates with a lower priority, but never the leader', async () => {
     await using world = await World.open();
-    const { leadership, waiting } = await standing(world, undefined, 0, -1, 5);
+    const { leadership, waiting } = await startCandidates(world, undefined, 0, -1, 5);
 
-    expect((await lineOf(world)).slice(0, 2)).toEqual(['leader', 'p5']);
+    expect((await candidatesOf(world)).slice(0, 2)).toEqual(['leader', 'p5']);
     expect(leadership.isHeld()).toBe(true);
     await leadership.resign();
     expect(await waiting[3]).toMatchObject({ value: 'p5' });
@@ -48,17 +48,17 @@ describe('priority', () => {
 
   it('orders candidates regardless of their order of arrival', async () => {
     await using world = await World.open();
-    const { leadership } = await standing(world, 3, 1, 4, 1.5, 9, 2, 6);
+    const { leadership } = await startCandidates(world, 3, 1, 4, 1.5, 9, 2, 6);
 
-    expect(await lineOf(world)).toEqual(['leader', 'p9', 'p6', 'p4', 'p3', 'p2', 'p1.5', 'p1']);
+    expect(await candidatesOf(world)).toEqual(['leader', 'p9', 'p6', 'p4', 'p3', 'p2', 'p1.5', 'p1']);
     await leadership.resign();
   });
 
   it('requeues no ticket if all priorities are equal #election-31', async () => {
     await using world = await World.open();
-    const { clients } = await standing(world, 5, 5, 5);
+    const { clients } = await startCandidates(world, 5, 5, 5);
 
-    expect(await lineOf(world)).toEqual(['leader', 'p5', 'p5', 'p5']);
+    expect(await candidatesOf(world)).toEqual(['leader', 'p5', 'p5', 'p5']);
     const candidates = await (await world.client()).election('e').candidates();
     const tokens = candidates.map(({ fencingToken }) => fencingToken);
     expect(tokens).toEqual([...tokens].sort((a, b) => (a < b ? -1 : 1)));
@@ -71,7 +71,7 @@ describe('priority', () => {
   // guarantees.md: no-preemption
   it('costs one write per candidate that yields, and causes no further writes', async () => {
     await using world = await World.open();
-    await standing(world, 0, 0, 0, 0, 0);
+    await startCandidates(world, 0, 0, 0, 0, 0);
     const before = world.revision;
     const high = await world.client({ sessionTtlMs: 60_000 });
     const waiting = outcome(high.election('e').campaign('high', { priority: 1 }));
@@ -82,7 +82,7 @@ describe('priority', () => {
     await world.advance(300_000);
 
     expect(world.revision).toBe(after + 1n); // the leader records heldSince
-    expect((await lineOf(world)).slice(0, 2)).toEqual(['leader', 'high']);
+    expect((await candidatesOf(world)).slice(0, 2)).toEqual(['leader', 'high']);
     await Promise.all([high.close(), waiting]);
   });
 
@@ -90,7 +90,7 @@ describe('priority', () => {
     await using world = await World.open();
     const priorities = Array.from({ length: 12 }, (_, i) => i);
     const before = world.revision;
-    await standing(world, ...priorities);
+    await startCandidates(world, ...priorities);
     // At most one write per pair of candidates, in addition to the sessions and the tickets.
     expect(Number(world.revision - before)).toBeLessThanOrEqual(2 * 13 + (12 * 11) / 2);
     const after = world.revision;
@@ -98,13 +98,13 @@ describe('priority', () => {
     await world.advance(300_000);
 
     expect(world.revision).toBe(after + 1n); // the leader records heldSince
-    expect(await lineOf(world)).toEqual(['leader', ...priorities.reverse().map((p) => `p${p}`)]);
+    expect(await candidatesOf(world)).toEqual(['leader', ...priorities.reverse().map((p) => `p${p}`)]);
   });
 
   // guarantees.md: no-preemption
   it('never makes a leader yield, even one that has not yet noticed its election', async () => {
     await using world = await World.open();
-    const { clients, leadership, waiting } = await standing(world, 0);
+    const { clients, leadership, waiting } = await startCandidates(world, 0);
     const [, low] = clients;
     world.lagWatches(low as Conclave, 2_000);
     await leadership.resign();
@@ -113,13 +113,13 @@ describe('priority', () => {
     await world.advance(5_000);
 
     expect(await waiting[0]).toMatchObject({ value: 'p0' });
-    expect(await lineOf(world)).toEqual(['p0', 'high']);
+    expect(await candidatesOf(world)).toEqual(['p0', 'high']);
     await Promise.all([high.close(), next]);
   });
 
   it('is preserved when a candidate yields', async () => {
     await using world = await World.open();
-    const { clients } = await standing(world, 1, 2);
+    const { clients } = await startCandidates(world, 1, 2);
     const candidates = await clients[0]?.election('e').candidates();
     expect(candidates?.map(({ value, priority }) => [value, priority])).toEqual([
       ['leader', undefined],
@@ -135,7 +135,7 @@ describe('priority', () => {
   ])('in a ticket %s does not make a candidate yield or fail', async (_, text) => {
     await using world = await World.open();
     world.allowKeys('conclave/election/e/zz');
-    const { leadership, waiting } = await standing(world, 0);
+    const { leadership, waiting } = await startCandidates(world, 0);
     world.engine.execute('put', put('conclave/election/e/zz', text));
     await world.advance(1_000);
     const before = world.revision;
@@ -156,7 +156,7 @@ describe('priority', () => {
     const third = three.election(place).campaign('{"v":1,"priority":9}');
     await world.settle();
 
-    expect(await lineUp(one.election(place))).toEqual(['a', 'b', '{"v":1,"priority":9}']);
+    expect(await candidateValues(one.election(place))).toEqual(['a', 'b', '{"v":1,"priority":9}']);
     await leadership.resign();
     await (await second).resign();
     await (await third).resign();
@@ -182,7 +182,7 @@ describe('priority', () => {
 describe('a candidate that yields', () => {
   it('has one ticket, behind the other candidate, if the response is lost', async () => {
     await using world = await World.open();
-    const { clients, leadership, waiting } = await standing(world, 0);
+    const { clients, leadership, waiting } = await startCandidates(world, 0);
     const low = clients[1] as Conclave;
     const fault = world.dropReply(low, requeue);
     const high = await world.client({ sessionTtlMs: 60_000 });
@@ -190,7 +190,7 @@ describe('a candidate that yields', () => {
     await world.advance(2_000);
 
     expect(fault.hasFired).toBe(true);
-    expect(await lineOf(world)).toEqual(['leader', 'high', 'p0']);
+    expect(await candidatesOf(world)).toEqual(['leader', 'high', 'p0']);
     await leadership.resign();
     await (await next).resign();
     expect(await waiting[0]).toMatchObject({ value: 'p0' });
@@ -198,7 +198,7 @@ describe('a candidate that yields', () => {
 
   it('has one ticket if a duplicate request arrives late', async () => {
     await using world = await World.open();
-    const { clients, leadership, waiting } = await standing(world, 0);
+    const { clients, leadership, waiting } = await startCandidates(world, 0);
     const low = clients[1] as Conclave;
     const fault = world.delayRequest(low, { ...requeue, ms: 20_000 });
     const high = await world.client({ sessionTtlMs: 60_000 });
@@ -206,13 +206,13 @@ describe('a candidate that yields', () => {
     await world.advance(2_000);
     await leadership.resign();
     await (await next).resign();
-    const crowned = (await waiting[0]) as Leadership;
-    await crowned.resign();
+    const elected = (await waiting[0]) as Leadership;
+    await elected.resign();
 
     await world.advance(30_000);
 
     expect(fault.hasFired).toBe(true);
-    expect(await lineOf(world)).toEqual([]);
+    expect(await candidatesOf(world)).toEqual([]);
   });
 
   it('leaves no ticket if it is aborted while the request is in flight', async () => {
@@ -231,7 +231,7 @@ describe('a candidate that yields', () => {
     expect(await waiting).toBe('enough');
     await world.advance(5_000);
 
-    expect(await lineOf(world)).toEqual([leadership.value, 'high']);
+    expect(await candidatesOf(world)).toEqual([leadership.value, 'high']);
     stopHigh.abort('enough');
     await next;
   });
@@ -239,7 +239,7 @@ describe('a candidate that yields', () => {
   // guarantees.md: election-quota
   it('rejects and leaves no ticket if etcd is over quota', async () => {
     await using world = await World.open();
-    const { clients, leadership, waiting } = await standing(world, 0);
+    const { clients, leadership, waiting } = await startCandidates(world, 0);
     world.lagWatches(clients[1] as Conclave, 100);
     const high = await world.client({ sessionTtlMs: 60_000 });
     const next = high.election('e').campaign('high', { priority: 1 });
@@ -250,14 +250,14 @@ describe('a candidate that yields', () => {
     expect(await waiting[0]).toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
     world.engine.noSpace = false;
     await world.advance(10_000);
-    expect(await lineOf(world)).toEqual(['leader', 'high']);
+    expect(await candidatesOf(world)).toEqual(['leader', 'high']);
     await leadership.resign();
     await (await next).resign();
   });
 
   it('rejects and is not elected if its session is lost #election-34', async () => {
     await using world = await World.open();
-    const { clients, leadership, waiting } = await standing(world, 0);
+    const { clients, leadership, waiting } = await startCandidates(world, 0);
     const low = clients[1] as Conclave;
     world.latency(low, { requestMs: 50 });
     const high = await world.client();
@@ -268,7 +268,7 @@ describe('a candidate that yields', () => {
     await world.advance(5_000);
 
     expect(await waiting[0]).toMatchObject({ code: 'SESSION_LOST' });
-    expect(await lineOf(world)).toEqual(['leader', 'high']);
+    expect(await candidatesOf(world)).toEqual(['leader', 'high']);
     await leadership.resign();
     await (await next).resign();
   });

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, HoldLostError, type Leadership } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
-import { isRewrite, noteOf, Observer, outcome, ticketsOf, warm } from './fixture.js';
+import { isRewrite, metadataOf, Observer, outcome, ticketsOf, warm } from './fixture.js';
 
 const rewrite = { method: 'txn', where: isRewrite } as const;
 
 async function valueOf(world: World): Promise<string | undefined> {
-  return (await noteOf(world, 'e')).value;
+  return (await metadataOf(world, 'e')).value;
 }
 
 async function leading(world: World): Promise<{ client: Conclave; leadership: Leadership }> {

@@ -14,7 +14,7 @@ import { Cluster } from '../support/rig/cluster.js';
 import { figure } from '../support/rig/figure.js';
 import { guardMs } from '../support/rig/patience.js';
 import { Proxy } from '../support/rig/proxy.js';
-import { Onlooker, untilLineUp } from './leader-observer.js';
+import { LeaderObserver, untilCandidates } from './leader-observer.js';
 
 const ttlMs = 3_000;
 /** Allows for an etcd leader change, which resets every lease to its full TTL. */
@@ -43,12 +43,12 @@ beforeEach(() => {
 });
 
 /** Starts a leader in a child process, and a candidate in this process that waits behind it. */
-async function contest(): Promise<{ leader: Client; led: Told; next: Promise<Leadership> }> {
+async function contest(): Promise<{ leader: Client; led: SerializedHold; next: Promise<Leadership> }> {
   const leader = await Client.connect({ endpoints: cluster.endpoints, sessionTtlMs: ttlMs });
-  const led = await leader.call<Told>('campaign', { name, value: 'old' });
+  const led = await leader.call<SerializedHold>('campaign', { name, value: 'old' });
   const next = election.campaign('new', { timeoutMs: 10 * takeoverMs });
   next.catch(() => {}); // a test may fail before it awaits this
-  await untilLineUp(election, 'old', 'new');
+  await untilCandidates(election, 'old', 'new');
   return { leader, led, next };
 }
 
@@ -57,21 +57,23 @@ async function contest(): Promise<{ leader: Client; led: Told; next: Promise<Lea
  * reason.
  */
 async function expectTakeover(
-  { key, fencingToken }: Told,
+  { key, fencingToken }: SerializedHold,
   next: Leadership,
-  why: 'its lease has ended' | 'it was deleted',
+  reason: 'its lease has ended' | 'it was deleted',
 ): Promise<void> {
   const { header, succeeded } = await conclave.store.txn({ if: next.guard() });
   expect(succeeded).toBe(true);
   expect(next.fencingToken).toBeGreaterThan(BigInt(fencingToken));
   await recorder.catchUp();
-  const lives = livesOf(recorder.changes);
-  const old = lives.find((life) => life.key === key)!;
+  const lifetimes = livesOf(recorder.changes);
+  const old = lifetimes.find((lifetime) => lifetime.key === key)!;
   expect(old.createRevision).toBe(Number(fencingToken));
   expect(old.deleteRevision).toBeLessThanOrEqual(Number(header.revision));
   // All keys of a lease, including the session key, are deleted at the same revision.
-  const session = lives.find((life) => life.key.startsWith('conclave/session/') && life.lease === old.lease)!;
-  if (why === 'its lease has ended') expect(session.deleteRevision).toBe(old.deleteRevision);
+  const session = lifetimes.find(
+    (lifetime) => lifetime.key.startsWith('conclave/session/') && lifetime.lease === old.lease,
+  )!;
+  if (reason === 'its lease has ended') expect(session.deleteRevision).toBe(old.deleteRevision);
   else expect(session.deleteRevision).toBeGreaterThan(old.deleteRevision);
 }
 
@@ -104,7 +106,7 @@ describe('a leader', { timeout: 10 * takeoverMs + 2 * guardMs }, () => {
   it('that is paused past its TTL and replaced detects the loss on its first check, and its writes are rejected', async () => {
     const { leader, led, next } = await contest();
     await using stopped = leader;
-    const report = stopped.call<Stillness>('standStill', { marks: `marks/${name}` });
+    const report = stopped.call<StallReport>('stall', { marks: `marks/${name}` });
     await stopped.stopped(guardMs);
     const stoppedAt = performance.now();
     await using leadership = await next;
@@ -130,13 +132,13 @@ describe('a leader', { timeout: 10 * takeoverMs + 2 * guardMs }, () => {
       const old = await cutOff.election(name).campaign('old');
       const guard = old.guard();
       const next = election.campaign('new', { timeoutMs: 10 * takeoverMs });
-      await untilLineUp(election, 'old', 'new');
+      await untilCandidates(election, 'old', 'new');
       const cutAt = performance.now();
       for (const proxy of proxies) await proxy.set('silent');
       let heldBy: readonly boolean[] = [];
-      await using leadership = await next.then((crowned) => {
-        heldBy = [old.isHeld(), crowned.isHeld()];
-        return crowned;
+      await using leadership = await next.then((elected) => {
+        heldBy = [old.isHeld(), elected.isHeld()];
+        return elected;
       });
       figure(`takeover after a partition, TTL ${ttlMs} ms`, performance.now() - cutAt);
       expect(heldBy).toEqual([false, true]);
@@ -160,7 +162,7 @@ describe('a leader', { timeout: 10 * takeoverMs + 2 * guardMs }, () => {
     await using session = await conclave.withSession({ ttlMs: 600_000 });
     const old = await session.election(name).campaign('old');
     const next = election.campaign('new', { timeoutMs: 10 * takeoverMs });
-    await untilLineUp(election, 'old', 'new');
+    await untilCandidates(election, 'old', 'new');
     const resignedAt = performance.now();
     await old.resign();
     await using leadership = await next;
@@ -174,12 +176,12 @@ it(
   { timeout: 3 * guardMs },
   async () => {
     const leadership = await election.campaign('old');
-    await using onlooker = new Onlooker(election);
+    await using observer = new LeaderObserver(election);
     await using waiting = await connect({ endpoints: cluster.endpoints });
     const sessions = await Promise.all(
       Array.from({ length: 100 }, () => waiting.withSession({ ttlMs: 60_000 })),
     );
-    const ends = sessions.map((session, i) => outcome(session.election(name).campaign(`dead ${i}`)));
+    const outcomes = sessions.map((session, i) => outcome(session.election(name).campaign(`dead ${i}`)));
     await expect.poll(async () => (await election.candidates()).length, { timeout: guardMs }).toBe(101);
     const survivor = election.campaign('new');
     await expect.poll(async () => (await election.candidates()).length, { timeout: guardMs }).toBe(102);
@@ -187,28 +189,28 @@ it(
     // The last lease is revoked just before the leader resigns.
     const [last, ...others] = sessions.map(({ leaseId }) => leaseId).reverse();
     for (const lease of others) await conclave.store.lease.revoke(lease);
-    const results = await Promise.all(ends.slice(0, -1));
+    const results = await Promise.all(outcomes.slice(0, -1));
     expect(results.map(({ error }) => error)).toEqual(
       others.map((): unknown => expect.objectContaining({ code: 'SESSION_LOST', reason: 'revoked' })),
     );
     expect(leadership.isHeld()).toBe(true);
     await conclave.store.lease.revoke(last!);
     await leadership.resign();
-    await using crowned = await survivor;
-    expect(await ends.at(-1)).toMatchObject({ error: { code: 'SESSION_LOST' } });
-    await onlooker.until('new');
-    expect(onlooker.values.filter((value) => value?.startsWith('dead'))).toEqual([]);
-    await expectTakeover(leadership.toJSON(), crowned, 'it was deleted');
+    await using elected = await survivor;
+    expect(await outcomes.at(-1)).toMatchObject({ error: { code: 'SESSION_LOST' } });
+    await observer.until('new');
+    expect(observer.values.filter((value) => value?.startsWith('dead'))).toEqual([]);
+    await expectTakeover(leadership.toJSON(), elected, 'it was deleted');
   },
 );
 
 /** A hold serialized as JSON. */
-interface Told {
+interface SerializedHold {
   readonly key: string;
   readonly fencingToken: string;
 }
 
-interface Stillness {
+interface StallReport {
   readonly before: readonly boolean[];
   readonly after: readonly { held: boolean; aborted: boolean }[];
   readonly accepted: readonly boolean[];

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, HoldLostError, type Leadership, put, WaitTimeoutError } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
-import { isRewrite, lineUp, noteOf, Observer, outcome, ticketsOf } from './fixture.js';
+import { isRewrite, candidateValues, metadataOf, Observer, outcome, ticketsOf } from './fixture.js';
 
 interface Candidate {
   readonly client: Conclave;
   /** Resolves to the leadership, or rejects with the campaign's error. */
-  readonly crowned: Promise<Leadership>;
+  readonly elected: Promise<Leadership>;
   readonly stop: AbortController;
 }
 
@@ -21,10 +21,10 @@ async function candidate(world: World, value: string, priority?: number): Promis
   const client = await world.client({ sessionTtlMs: 10_000 });
   const stop = new AbortController();
   const options = { signal: stop.signal, ...(priority !== undefined && { priority }) };
-  const crowned = client.election('e').campaign(value, options);
-  crowned.catch(() => {}); // some campaigns are expected to reject
+  const elected = client.election('e').campaign(value, options);
+  elected.catch(() => {}); // some campaigns are expected to reject
   await world.settle();
-  return { client, crowned, stop };
+  return { client, elected, stop };
 }
 
 /** Counts the writes to `key` from `revision` until it was deleted. */
@@ -41,12 +41,12 @@ async function keyOf(world: World, value: string): Promise<string> {
   return candidates.find((each) => each.value === value)?.key ?? '';
 }
 
-async function lineOf(world: World): Promise<readonly string[]> {
-  return lineUp((await world.client()).election('e'));
+async function candidatesOf(world: World): Promise<readonly string[]> {
+  return candidateValues((await world.client()).election('e'));
 }
 
-async function wishOf(world: World): Promise<string | undefined> {
-  return (await noteOf(world, 'e')).transferTo;
+async function transferTarget(world: World): Promise<string | undefined> {
+  return (await metadataOf(world, 'e')).transferTo;
 }
 
 describe('transferTo', () => {
@@ -65,12 +65,12 @@ describe('transferTo', () => {
 
     expect(world.revision).toBe(before + 5n); // the request, two yields, the confirmation and the resignation
     expect(leadership.isHeld()).toBe(false);
-    const next = await d.crowned;
+    const next = await d.elected;
     expect(next.fencingToken).toBeGreaterThan(leadership.fencingToken);
-    expect(await lineOf(world)).toEqual(['d', 'b', 'c']);
+    expect(await candidatesOf(world)).toEqual(['d', 'b', 'c']);
     expect(observer.values).toEqual(['leader', 'd']);
     await next.resign();
-    for (const { crowned } of [b, c]) await (await crowned).resign();
+    for (const { elected } of [b, c]) await (await elected).resign();
     await observer.stop();
   });
 
@@ -91,7 +91,7 @@ describe('transferTo', () => {
         .map(({ method }) => method),
     ).toEqual(['get', 'txn', 'txn', 'txn']);
     expect(world.revision).toBe(revision + 3n);
-    await (await b.crowned).resign();
+    await (await b.elected).resign();
   });
 
   // guarantees.md: atomic-transfer
@@ -106,11 +106,11 @@ describe('transferTo', () => {
 
     await transferring;
 
-    const next = await low.crowned;
+    const next = await low.elected;
     expect(next.key).toBe(key);
-    expect((await lineOf(world))[0]).toBe('low');
+    expect((await candidatesOf(world))[0]).toBe('low');
     await next.resign();
-    for (const { crowned } of [highest, high]) await (await crowned).resign();
+    for (const { elected } of [highest, high]) await (await elected).resign();
   });
 
   it('rejects an unknown target, keeps the leadership and withdraws the transfer request', async () => {
@@ -125,8 +125,8 @@ describe('transferTo', () => {
 
     expect(leadership.isHeld()).toBe(true);
     await world.settle();
-    expect(await wishOf(world)).toBeUndefined();
-    expect(await lineOf(world)).toEqual(['leader', 'b']);
+    expect(await transferTarget(world)).toBeUndefined();
+    expect(await candidatesOf(world)).toEqual(['leader', 'b']);
     b.stop.abort();
   });
 
@@ -139,14 +139,14 @@ describe('transferTo', () => {
     const key = await keyOf(world, 'c');
     const transferring = outcome(leadership.transferTo(key));
     await world.settle();
-    expect(await wishOf(world)).toBe(key);
+    expect(await transferTarget(world)).toBe(key);
 
     c.stop.abort('no more');
 
     await world.settle();
     expect(await transferring).toMatchObject({ code: 'NOT_FOUND' });
     expect(leadership.isHeld()).toBe(true);
-    expect(await wishOf(world)).toBeUndefined();
+    expect(await transferTarget(world)).toBeUndefined();
   });
 
   // guarantees.md: atomic-transfer
@@ -160,11 +160,11 @@ describe('transferTo', () => {
 
     const late = outcome(leadership.transferTo(key, { timeoutMs: 2_000 }));
     await world.advance(1_999);
-    expect(await wishOf(world)).toBe(key);
+    expect(await transferTarget(world)).toBe(key);
     await world.advance(1);
     expect(await late).toBeInstanceOf(WaitTimeoutError);
     await world.settle();
-    expect(await wishOf(world)).toBeUndefined();
+    expect(await transferTarget(world)).toBeUndefined();
 
     const stop = new AbortController();
     const stopped = outcome(leadership.transferTo(key, { signal: stop.signal }));
@@ -172,9 +172,9 @@ describe('transferTo', () => {
     stop.abort('enough');
     expect(await stopped).toBe('enough');
     await world.settle();
-    expect(await wishOf(world)).toBeUndefined();
+    expect(await transferTarget(world)).toBeUndefined();
     expect(leadership.isHeld()).toBe(true);
-    expect(await lineOf(world)).toEqual(['leader', 'b', 'c']);
+    expect(await candidatesOf(world)).toEqual(['leader', 'b', 'c']);
   });
 
   it('with a timeout of 0 succeeds if the target is next, and otherwise rejects immediately #election-47', async () => {
@@ -196,9 +196,9 @@ describe('transferTo', () => {
   it('rejects if the leader resigns during the transfer, without waiting for its watch #election-48', async () => {
     await using world = await World.open();
     const { client, leadership } = await leader(world);
-    const away = [await candidate(world, 'b'), await candidate(world, 'c')];
+    const partitioned = [await candidate(world, 'b'), await candidate(world, 'c')];
     await candidate(world, 'd');
-    for (const each of away) world.partition(each.client);
+    for (const each of partitioned) world.partition(each.client);
     const transferring = outcome(leadership.transferTo(await keyOf(world, 'd')));
     await world.settle();
     world.lagWatches(client, 60_000);
@@ -216,16 +216,16 @@ describe('transferTo', () => {
     const b = await candidate(world, 'b');
     const c = await candidate(world, 'c');
     world.crash(b.client);
-    let isOver = false;
-    const transferring = leadership.transferTo(await keyOf(world, 'c')).then(() => (isOver = true));
+    let isDone = false;
+    const transferring = leadership.transferTo(await keyOf(world, 'c')).then(() => (isDone = true));
     await world.advance(5_000);
-    expect(isOver).toBe(false);
+    expect(isDone).toBe(false);
     expect(leadership.isHeld()).toBe(true);
 
     await world.advance(10_000);
 
     await transferring;
-    await (await c.crowned).resign();
+    await (await c.elected).resign();
   });
 
   it('continues after an etcd outage', async () => {
@@ -242,7 +242,7 @@ describe('transferTo', () => {
     world.heal(client);
     await world.run(transferring);
 
-    await (await b.crowned).resign();
+    await (await b.elected).resign();
   });
 
   it('waits for a foreign ticket ahead of the target, which does not yield', async () => {
@@ -257,7 +257,7 @@ describe('transferTo', () => {
     await world.store.remove('conclave/election/e/0');
 
     await transferring;
-    await (await c.crowned).resign();
+    await (await c.elected).resign();
   });
 
   it('rejects with HoldLostError if the leadership is lost before or during the transfer', async () => {
@@ -288,7 +288,7 @@ describe('transferTo', () => {
 
     expect(await outcome(leadership.transferTo(key))).toBeInstanceOf(HoldLostError);
 
-    expect((await b.crowned).isHeld()).toBe(true);
+    expect((await b.elected).isHeld()).toBe(true);
   });
 
   it('rejects with HoldLostError if the leader resigns or its ticket is deleted during the transfer #election-50', async () => {
@@ -326,7 +326,7 @@ describe('transferTo', () => {
     await client.close();
 
     expect(await transferring).toMatchObject({ code: 'CLOSED' });
-    expect(await lineOf(world)).toEqual(['b', 'c']);
+    expect(await candidatesOf(world)).toEqual(['b', 'c']);
   });
 
   it('preserves values that are proclaimed during a transfer and after it fails', async () => {
@@ -343,13 +343,13 @@ describe('transferTo', () => {
     const transferring = outcome(leadership.transferTo(key, { timeoutMs: 1_000 }));
     const after = leadership.proclaim('2');
     await Promise.all([before, after]);
-    expect(await noteOf(world, 'e')).toMatchObject({ value: '2', transferTo: key });
+    expect(await metadataOf(world, 'e')).toMatchObject({ value: '2', transferTo: key });
     await world.advance(1_000);
     expect(await transferring).toBeInstanceOf(WaitTimeoutError);
     await leadership.proclaim('3');
 
-    expect(await noteOf(world, 'e')).toMatchObject({ value: '3' });
-    expect(await wishOf(world)).toBeUndefined();
+    expect(await metadataOf(world, 'e')).toMatchObject({ value: '3' });
+    expect(await transferTarget(world)).toBeUndefined();
     await world.settle();
     expect(observer.values).toEqual(['leader', '1', '2', '3']);
     await observer.stop();
@@ -371,7 +371,7 @@ describe('transferTo', () => {
     expect(leadership.isHeld()).toBe(false); // temporarily
     await world.advance(2_000);
     expect(leadership.isHeld()).toBe(true);
-    expect(await wishOf(world)).toBeUndefined();
+    expect(await transferTarget(world)).toBeUndefined();
   });
 
   // guarantees.md: election-quota
@@ -389,7 +389,7 @@ describe('transferTo', () => {
     world.engine.noSpace = false;
     await world.advance(2_000);
 
-    expect(await wishOf(world)).toBeUndefined();
+    expect(await transferTarget(world)).toBeUndefined();
   });
 
   it('starts the second of two transfers after the first has failed #election-52', async () => {
@@ -404,13 +404,13 @@ describe('transferTo', () => {
     const second = leadership.transferTo(key);
     await world.advance(1_000);
     expect(await first).toBeInstanceOf(WaitTimeoutError);
-    expect(await wishOf(world)).toBe(key);
+    expect(await transferTarget(world)).toBe(key);
 
     world.heal(b.client);
     await world.advance(2_000);
 
     await second;
-    await (await d.crowned).resign();
+    await (await d.elected).resign();
     c.stop.abort();
   });
 });
@@ -428,8 +428,8 @@ describe('a transfer request', () => {
     expect(fault.hasFired).toBe(true);
     expect(await writesUntilDeleted(world, leadership.key, header.revision + 1n)).toBe(1);
     expect(await client.election('e').leader()).toMatchObject({ value: 'c' });
-    await (await c.crowned).resign();
-    await (await b.crowned).resign();
+    await (await c.elected).resign();
+    await (await b.elected).resign();
   });
 
   // guarantees.md: atomic-transfer
@@ -448,9 +448,9 @@ describe('a transfer request', () => {
     await world.advance(30_000);
 
     expect(fault.hasFired).toBe(true);
-    expect(await wishOf(world)).toBeUndefined();
+    expect(await transferTarget(world)).toBeUndefined();
     expect(leadership.isHeld()).toBe(true);
-    expect((await lineOf(world))[0]).toBe('leader');
+    expect((await candidatesOf(world))[0]).toBe('leader');
     c.stop.abort();
   });
 
@@ -472,7 +472,7 @@ describe('a transfer request', () => {
 
     expect(fault.hasFired).toBe(true);
     expect(await transfer).not.toBeInstanceOf(Error);
-    expect(await lineOf(world)).toEqual(['c', 'b']);
+    expect(await candidatesOf(world)).toEqual(['c', 'b']);
   });
 
   it('does not restore the leader if it arrives after the resignation', async () => {
@@ -484,8 +484,8 @@ describe('a transfer request', () => {
 
     await world.advance(30_000);
 
-    expect(await lineOf(world)).toEqual(['b']);
-    await (await b.crowned).resign();
+    expect(await candidatesOf(world)).toEqual(['b']);
+    await (await b.elected).resign();
   });
 });
 
@@ -517,19 +517,19 @@ describe('transferTo from within lead', () => {
     expect(held?.signal.reason).toMatchObject({ message: expect.stringContaining(key) as unknown });
     expect(held?.isHeld()).toBe(true);
     await world.advance(60_000);
-    expect(await wishOf(world)).toBe(key); // the target stays next, regardless of new candidates
+    expect(await transferTarget(world)).toBe(key); // the target stays next, regardless of new candidates
     const high = await candidate(world, 'high', 9);
-    expect((await lineOf(world)).slice(1, 2)).toEqual(['c']);
+    expect((await candidatesOf(world)).slice(1, 2)).toEqual(['c']);
     finish();
     await world.settle();
 
-    const next = await c.crowned;
+    const next = await c.elected;
     await world.advance(5_000);
     expect(runs).toBe(1);
     expect(await ticketsOf(world, 'e')).toHaveLength(4); // the old leader campaigns again, behind the others
     await next.resign();
-    await (await high.crowned).resign();
-    await (await b.crowned).resign();
+    await (await high.elected).resign();
+    await (await b.elected).resign();
     await world.settle();
     expect(runs).toBe(2);
     stop.abort();
@@ -546,7 +546,7 @@ describe('transferTo from within lead', () => {
       async (leadership) => {
         const b = await candidate(world, 'b');
         await leadership.transferTo(await keyOf(world, 'b'));
-        void b.crowned.then(() => stop.abort());
+        void b.elected.then(() => stop.abort());
         leadership.signal.throwIfAborted();
       },
       { signal: stop.signal, onError: (error) => errors.push(error) },
@@ -555,7 +555,7 @@ describe('transferTo from within lead', () => {
     await world.run(leading);
 
     expect(errors).toEqual([]);
-    expect(await lineOf(world)).toEqual(['b']);
+    expect(await candidatesOf(world)).toEqual(['b']);
   });
 
   it('keeps the callback running and keeps the leadership if it fails', async () => {

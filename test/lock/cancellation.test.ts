@@ -4,9 +4,9 @@ import { World } from '../../src/testing/index.js';
 import { outcome, ticketsOf } from './observe.js';
 
 /** Records the order in which the lock is acquired. */
-function turns(): { readonly order: string[]; take: (client: Conclave, name: string) => Promise<void> } {
+function turns(): { readonly order: string[]; runLocked: (client: Conclave, name: string) => Promise<void> } {
   const order: string[] = [];
-  return { order, take: (client, name) => client.mutex('m').run(() => void order.push(name)) };
+  return { order, runLocked: (client, name) => client.mutex('m').run(() => void order.push(name)) };
 }
 
 // All tasks of a process share one position in the wait queue.
@@ -16,12 +16,12 @@ describe('a task that stops waiting', () => {
     await using world = await World.open();
     const [holder, client, other] = [await world.client(), await world.client(), await world.client()];
     const hold = await holder.mutex('m').acquire();
-    const { order, take } = turns();
+    const { order, runLocked } = turns();
     const first = outcome(client.mutex('m').acquire({ timeoutMs: 1_000 }));
-    const all = [take(client, 'second'), take(client, 'third')];
+    const all = [runLocked(client, 'second'), runLocked(client, 'third')];
     await world.settle();
     const before = await ticketsOf(world, 'm');
-    all.push(take(other, 'later'));
+    all.push(runLocked(other, 'later'));
 
     await world.advance(2_000);
     expect(await first).toMatchObject({ code: 'WAIT_TIMEOUT' });
@@ -38,12 +38,12 @@ describe('a task that stops waiting', () => {
     const [holder, client, other] = [await world.client(), await world.client(), await world.client()];
     const hold = await holder.mutex('m').acquire();
     await (await client.mutex('warm-up').acquire()).release();
-    const { order, take } = turns();
+    const { order, runLocked } = turns();
     world.delayReply(client, { method: 'txn', nth: 1, ms: 500 });
     const first = outcome(client.mutex('m').acquire({ timeoutMs: 100 }));
-    const all = [take(client, 'second')];
+    const all = [runLocked(client, 'second')];
     await world.settle();
-    all.push(take(other, 'later'));
+    all.push(runLocked(other, 'later'));
 
     await world.advance(1_000);
     expect(await first).toMatchObject({ code: 'WAIT_TIMEOUT' });
@@ -59,12 +59,12 @@ describe('a task that stops waiting', () => {
       await using world = await World.open();
       const [holder, client, other] = [await world.client(), await world.client(), await world.client()];
       const hold = await holder.mutex('m').acquire();
-      const { order, take } = turns();
+      const { order, runLocked } = turns();
       const caller = new AbortController();
       const first = outcome(client.mutex('m').acquire({ signal: caller.signal }));
-      const second = take(client, 'second');
+      const second = runLocked(client, 'second');
       await world.settle();
-      const later = take(other, 'later');
+      const later = runLocked(other, 'later');
       await world.settle();
 
       void hold.release();
@@ -90,9 +90,9 @@ describe('a task that stops waiting', () => {
     const first = outcome(client.mutex('m').acquire());
     const second = client.mutex('m').acquire();
     await world.settle();
-    const [, place] = await ticketsOf(world, 'm');
+    const [, ticket] = await ticketsOf(world, 'm');
 
-    await world.store.remove(place?.key ?? '');
+    await world.store.remove(ticket?.key ?? '');
     await world.advance(15_000); // there is no notification, so the periodic resync has to detect it
     expect(await first).toMatchObject({ code: 'CONFLICT' });
     await hold.release();

@@ -10,9 +10,9 @@ import { outcome } from './observe.js';
 const enoughGrants = 5;
 
 /** Starts an acquisition, and resolves when the test may call `close`. */
-type Beginning = (client: Conclave) => Promise<{ granted: Promise<unknown> }>;
+type StartOperation = (client: Conclave) => Promise<{ granted: Promise<unknown> }>;
 
-const beginnings: Readonly<Record<string, Beginning>> = {
+const operations: Readonly<Record<string, StartOperation>> = {
   'a first acquire': (client) => Promise.resolve({ granted: outcome(client.mutex('m').acquire()) }),
   tryAcquire: (client) => Promise.resolve({ granted: outcome(client.mutex('m').tryAcquire()) }),
   'a handover in the same process': async (client) => {
@@ -43,7 +43,7 @@ const beginnings: Readonly<Record<string, Beginning>> = {
   },
 };
 
-describe.each(Object.entries(beginnings))('close at any point during %s', (_, begin) => {
+describe.each(Object.entries(operations))('close at any point during %s', (_, start) => {
   it('aborts every granted hold and leaves no key #lock-5', async () => {
     for (let turns = 0, grants = 0; grants < enoughGrants; turns++) {
       expect(turns).toBeLessThan(200);
@@ -51,7 +51,7 @@ describe.each(Object.entries(beginnings))('close at any point during %s', (_, be
       const client = await world.client();
       await (await client.mutex('warm-up').acquire()).release();
 
-      const { granted } = await begin(client);
+      const { granted } = await start(client);
       for (let turn = 0; turn < turns; turn++) await Promise.resolve();
       await client.close();
 

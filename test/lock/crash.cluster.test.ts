@@ -58,7 +58,7 @@ describe('a holder', () => {
         const places = holders.flatMap((_, i) => names.map((name) => `${name}/${i}`));
         await Promise.all(places.map((place, i) => holders[Math.floor(i / 10)]!.acquire(place)));
         const reports = holders.map((holder, i) =>
-          holder.call<Stillness>('standStill', { marks: `${marks}/${i}` }),
+          holder.call<StallReport>('stall', { marks: `${marks}/${i}` }),
         );
         await Promise.all(holders.map((holder) => holder.stopped()));
         // Acquiring these locks proves that the leases have expired.
@@ -74,7 +74,7 @@ describe('a holder', () => {
           expect(report.commits).toEqual(
             names.map((): unknown => expect.objectContaining({ code: 'HOLD_LOST' })),
           );
-          figure('stopped for', report.stoodStillMs);
+          figure('stopped for', report.stalledMs);
         }
         expect((await conclave.store.get(prefix(marks))).count).toBe(0);
         expect(next.map((hold) => hold.isHeld())).toEqual(places.map(() => true));
@@ -99,7 +99,7 @@ describe('a waiter whose lease is revoked', () => {
       const sessions = await Promise.all(
         Array.from({ length: 100 }, () => waiting.withSession({ ttlMs: 60_000 })),
       );
-      const ends = sessions.map((session) => outcome(session.mutex(name).acquire()));
+      const outcomes = sessions.map((session) => outcome(session.mutex(name).acquire()));
       await untilWaiting(mutex, 100);
       const delays: number[] = [];
       for (const [i, session] of sessions.entries()) {
@@ -108,7 +108,7 @@ describe('a waiter whose lease is revoked', () => {
         if (i % 10 === 0) await cluster.etcdctl('lease', 'revoke', id.toString(16));
         else await conclave.store.lease.revoke(id);
         const revokedAt = performance.now();
-        const { error } = (await ends[i])!;
+        const { error } = (await outcomes[i])!;
         delays.push(performance.now() - revokedAt);
         expect(error).toMatchObject({ code: 'SESSION_LOST', reason: 'revoked' });
         expect(session.signal.aborted).toBe(true);
@@ -126,7 +126,7 @@ describe('a waiter whose lease is revoked', () => {
     'as the holder releases gets either the lock or SessionLostError, and never a deleted ticket',
     { timeout: 2 * guardMs },
     async () => {
-      const ends = { granted: 0, rejected: 0 };
+      const outcomes = { granted: 0, rejected: 0 };
       for (let round = 0; round < 20; round++) {
         const name = randomUUID();
         const mutex = conclave.mutex(name);
@@ -140,23 +140,23 @@ describe('a waiter whose lease is revoked', () => {
         if (result.value) {
           // The lock was granted at a revision where the ticket existed. By now, etcd rejects its guarded
           // writes.
-          ends.granted += 1;
+          outcomes.granted += 1;
           expect(await conclave.store.txn({ if: result.value.guard() })).toMatchObject({ succeeded: false });
           await aborted(result.value.signal);
           expect(result.value.isHeld()).toBe(false);
         } else {
-          ends.rejected += 1;
+          outcomes.rejected += 1;
           expect(result.error).toMatchObject({ code: 'SESSION_LOST' });
         }
       }
-      figure('release against revoke, 20 rounds', JSON.stringify(ends));
+      figure('release against revoke, 20 rounds', JSON.stringify(outcomes));
     },
   );
 });
 
-interface Stillness {
+interface StallReport {
   readonly before: readonly boolean[];
-  readonly stoodStillMs: number;
+  readonly stalledMs: number;
   readonly after: readonly { abortedBefore: boolean; held: boolean; aborted: boolean }[];
   readonly accepted: readonly boolean[];
   readonly commits: readonly unknown[];

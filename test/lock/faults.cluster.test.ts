@@ -136,15 +136,15 @@ describe('a waiter that missed the release', () => {
       await using third = await Proxy.start(cluster.endpoints[2]!);
       const proxies = [one, another, third];
       await using holder = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 60_000 });
-      const ways = proxies.map(({ endpoint }) => endpoint);
-      await using waiter = recorded(ways, { sessionTtlMs: 60_000 });
+      const endpoints = proxies.map(({ endpoint }) => endpoint);
+      await using waiter = recorded(endpoints, { sessionTtlMs: 60_000 });
       const name = randomUUID();
       const hold = await holder.mutex(name).acquire();
       const next = waiter.conclave.mutex(name).acquire();
       await untilWaiting(holder.mutex(name), 1);
       await untilWatching(waiter);
 
-      const carrier = ways.indexOf(waiter.transport.watchEndpoint!);
+      const carrier = endpoints.indexOf(waiter.transport.watchEndpoint!);
       const others = cluster.endpoints.filter((_, i) => i !== carrier);
       // That member sends nothing more, the other two continue, and the watch cannot move to them before the
       // compaction.
@@ -159,7 +159,7 @@ describe('a waiter that missed the release', () => {
 
       await using granted = await next;
       expect(granted.isHeld()).toBe(true);
-      expect(waiter.transport.watchEndpoint).not.toBe(ways[carrier]);
+      expect(waiter.transport.watchEndpoint).not.toBe(endpoints[carrier]);
       expect(waiter.transport.compactedWatches).toBeGreaterThan(0);
     },
   );
@@ -169,7 +169,7 @@ describe('while etcd is unavailable for longer than the TTL', () => {
   it.each(['stopped', 'killed'] as const)(
     '(%s) a holder loses its hold, a waiter rejects, and later calls work with a new session',
     { timeout: 2 * guardMs },
-    async (how) => {
+    async (mode) => {
       await using cluster = await Cluster.start();
       const options = { endpoints: cluster.endpoints, sessionTtlMs: 3_000, dialTimeoutMs: 2_000 };
       await using holder = await connect(options);
@@ -179,12 +179,12 @@ describe('while etcd is unavailable for longer than the TTL', () => {
       const waiting = outcome(waiter.mutex(name).acquire());
       await untilWaiting(holder.mutex(name), 1);
 
-      const awayAt = performance.now();
-      if (how === 'stopped') cluster.stop(0);
+      const outageStartedAt = performance.now();
+      if (mode === 'stopped') cluster.stop(0);
       else await cluster.kill(0);
 
       await aborted(hold.signal);
-      figure(`hold given up after etcd was ${how}, TTL 3000 ms`, performance.now() - awayAt);
+      figure(`hold given up after etcd was ${mode}, TTL 3000 ms`, performance.now() - outageStartedAt);
       expect(hold.isHeld()).toBe(false);
       expect(hold.signal.reason).toMatchObject({ code: 'HOLD_LOST', cause: { code: 'SESSION_LOST' } });
       expect((await waiting).error).toMatchObject({ code: 'SESSION_LOST' });
@@ -194,10 +194,10 @@ describe('while etcd is unavailable for longer than the TTL', () => {
       figure('tryAcquire refused with a dial timeout of 2000 ms', performance.now() - triedAt);
 
       // A call that waits outlasts the outage.
-      const patient = waiter.mutex(name).acquire({ timeoutMs: guardMs });
-      if (how === 'stopped') cluster.cont(0);
+      const longWait = waiter.mutex(name).acquire({ timeoutMs: guardMs });
+      if (mode === 'stopped') cluster.cont(0);
       else await cluster.restart(0);
-      const next = await patient;
+      const next = await longWait;
       expect(next.isHeld()).toBe(true);
       expect(next.fencingToken).toBeGreaterThan(hold.fencingToken);
       await next.release();

@@ -46,8 +46,8 @@ describe('a mutex shared with a Go program', { timeout: 2 * guardMs }, () => {
 
     const next = mutex.acquire();
     await untilWaiting(mutex, 1);
-    expect(await theirs.ask('write mark theirs')).toBe('written true');
-    expect(await theirs.ask('release')).toBe('released');
+    expect(await theirs.request('write mark theirs')).toBe('written true');
+    expect(await theirs.request('release')).toBe('released');
     await using hold = await next;
     expect(hold.fencingToken).toBeGreaterThan(held.fencingToken);
     expect((await one.store.get(held.key)).count).toBe(0);
@@ -69,7 +69,7 @@ describe('a mutex shared with a Go program', { timeout: 2 * guardMs }, () => {
     const hold = await one.mutex({ path }).acquire();
     await using theirs = lock();
     const { waiters } = await untilWaiting(one.mutex({ path }), 1);
-    expect(theirs.said).toEqual([]);
+    expect(theirs.output).toEqual([]);
     const releasedAt = performance.now();
     await hold.release();
     expect(await theirs.holds()).toEqual(waiters[0]);
@@ -82,7 +82,7 @@ describe('a mutex shared with a Go program', { timeout: 2 * guardMs }, () => {
     const hold = await session.mutex({ path }).acquire();
     await using theirs = lock();
     await untilWaiting(one.mutex({ path }), 1);
-    expect(theirs.said).toEqual([]);
+    expect(theirs.output).toEqual([]);
     await one.store.lease.revoke(session.leaseId);
     await theirs.holds();
     await expect(hold.commit([put('mark', 'ours')])).rejects.toMatchObject({
@@ -104,12 +104,12 @@ describe('a mutex shared with a Go program', { timeout: 2 * guardMs }, () => {
 
     const { fencingToken } = await second.holds();
     await untilWaiting(mutex, 3);
-    await second.ask('release');
+    await second.request('release');
     const hold = await third;
-    expect(fourth.said).toEqual([]);
+    expect(fourth.output).toEqual([]);
     await hold.release();
     const after = await fourth.holds();
-    await fourth.ask('release');
+    await fourth.request('release');
     const last = await fifth;
     await last.release();
     const tokens = [first.fencingToken, fencingToken, hold.fencingToken, after.fencingToken];
@@ -123,7 +123,7 @@ describe('a mutex shared with a Go program', { timeout: 2 * guardMs }, () => {
     const mark = `mark/${path}`;
     await one.store.remove(key); // simulates a force-release by an operator
     await using hold = await one.mutex({ path }).acquire();
-    expect(await theirs.ask(`write ${mark} theirs`)).toBe('written false');
+    expect(await theirs.request(`write ${mark} theirs`)).toBe('written false');
     await hold.commit([put(mark, 'ours')]);
     expect((await one.store.get(mark)).count).toBe(1);
   });

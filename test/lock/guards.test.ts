@@ -1,19 +1,26 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, type Hold, type Lock as LockOf, put, remove } from '../../src/index.js';
 import { World, type RequestTo } from '../../src/testing/index.js';
-import { isTake, isWriteTo, mutexLine, opened, rwLine, standing } from './wait-queues.js';
+import {
+  isTicketCreation,
+  isWriteTo,
+  mutexPrefix,
+  opened,
+  rwLockPrefix,
+  storedTickets,
+} from './wait-queues.js';
 import { outcome, ticketsOf } from './observe.js';
 
 type Lock = Pick<LockOf<Hold>, 'acquire'>;
 
 /** The two ways of waiting: a mutex watches its predecessor, and a writer watches the whole wait queue. */
 const waits = [
-  ['for a mutex', (client: Conclave): Lock => client.mutex('m'), mutexLine('m')],
-  ['for a write lock', (client: Conclave): Lock => client.rwLock('m').write, rwLine('m')],
+  ['for a mutex', (client: Conclave): Lock => client.mutex('m'), mutexPrefix('m')],
+  ['for a write lock', (client: Conclave): Lock => client.rwLock('m').write, rwLockPrefix('m')],
 ] as const;
 
 /** Covers safety checks that no other test exercises. The mutants in `test/evidence/mutants` remove them. */
-describe.each(waits)('a waiter %s', (_, lockOf, line) => {
+describe.each(waits)('a waiter %s', (_, lockOf, keyPrefix) => {
   it('waits behind an older ticket regardless of key order #lock-10', async () => {
     await using world = await World.open();
     const [low, high] = [
@@ -22,16 +29,16 @@ describe.each(waits)('a waiter %s', (_, lockOf, line) => {
     ];
     await using hold = await lockOf(high).acquire();
     const waiting = lockOf(low).acquire();
-    let isIn = false;
-    void waiting.then(() => (isIn = true));
+    let isGranted = false;
+    void waiting.then(() => (isGranted = true));
     await world.settle();
-    const keys = (await standing(world, line)).map(({ key }) => key);
+    const keys = (await storedTickets(world, keyPrefix)).map(({ key }) => key);
     expect(keys).not.toEqual([...keys].sort());
-    expect(isIn).toBe(false);
+    expect(isGranted).toBe(false);
 
     world.compactUnderWatches(low); // forces a re-read of the wait queue, which is returned in key order
     await world.advance(5_000);
-    expect(isIn).toBe(false);
+    expect(isGranted).toBe(false);
     await hold.release();
     await (await waiting).release();
   });
@@ -57,7 +64,7 @@ describe.each(waits)('a waiter %s', (_, lockOf, line) => {
     const giveUp = new AbortController();
     const second = outcome(lockOf(between).acquire({ signal: giveUp.signal }));
     await world.settle();
-    const [, ticket] = await standing(world, line);
+    const [, ticket] = await storedTickets(world, keyPrefix);
     world.onProbe('ticket.waiting', () => void world.engine.execute('remove', remove(ticket?.key ?? '')), {
       client: last,
     });
@@ -83,7 +90,7 @@ describe('ticket creation', () => {
     const execute = engine.execute.bind(engine);
     // Simulates a proxy that resends the request once and forwards the second response.
     engine.execute = ((method, request) => {
-      if (method !== 'txn' || !isTake(request as RequestTo<'txn'>)) return execute(method, request);
+      if (method !== 'txn' || !isTicketCreation(request as RequestTo<'txn'>)) return execute(method, request);
       engine.execute = execute;
       execute(method, request);
       return execute(method, request);
@@ -142,8 +149,8 @@ describe('a handover within a process', () => {
     await world.store.remove(hold.key);
 
     expect(await outcome(hold.release())).toMatchObject({ code: 'HOLD_LOST' });
-    await using following = await next;
-    expect(following.fencingToken).toBeGreaterThan(hold.fencingToken);
+    await using nextHold = await next;
+    expect(nextHold.fencingToken).toBeGreaterThan(hold.fencingToken);
   });
 
   it('falls back to a plain release while etcd is over quota', async () => {
@@ -159,8 +166,8 @@ describe('a handover within a process', () => {
     await world.run(hold.release(), { limitMs: 1_000 });
 
     world.engine.noSpace = false;
-    await using following = await elsewhere;
-    expect(following.isHeld()).toBe(true);
+    await using nextHold = await elsewhere;
+    expect(nextHold.isHeld()).toBe(true);
     expect(await next).toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
   });
 
@@ -174,8 +181,8 @@ describe('a handover within a process', () => {
     await world.store.remove(hold.key);
     await world.advance(11_000); // the periodic resync
 
-    await using following = await next;
-    expect([hold.isHeld(), following.isHeld()]).toEqual([false, true]);
+    await using nextHold = await next;
+    expect([hold.isHeld(), nextHold.isHeld()]).toEqual([false, true]);
   });
 });
 

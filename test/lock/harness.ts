@@ -11,17 +11,17 @@ import { eventually } from '../support/eventually.js';
 const sessionTtlMs = 60_000;
 
 /** A backend with simulated processes, each of which has its own connection and session. */
-export class Stage {
+export class Harness {
   readonly #start: () => Promise<Backend>;
   #backend: Backend | undefined;
   readonly #opened: Conclave[] = [];
 
   /** Creates a stage that opens before the tests of the current `describe` and closes after them. */
-  static on(start: () => Promise<Backend>): Stage {
-    const stage = new Stage(start);
-    beforeAll(() => stage.#open());
-    afterAll(() => stage.#close());
-    return stage;
+  static on(start: () => Promise<Backend>): Harness {
+    const harness = new Harness(start);
+    beforeAll(() => harness.#open());
+    afterAll(() => harness.#close());
+    return harness;
   }
 
   private constructor(start: () => Promise<Backend>) {
@@ -75,9 +75,9 @@ export async function until(count: () => Promise<number>, wanted: number): Promi
 export class Order {
   readonly seen: string[] = [];
 
-  note<T>(what: string, promise: Promise<T>): Promise<T> {
+  record<T>(description: string, promise: Promise<T>): Promise<T> {
     promise.then(
-      () => this.seen.push(what),
+      () => this.seen.push(description),
       () => {},
     );
     return promise;

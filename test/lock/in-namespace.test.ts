@@ -26,10 +26,10 @@ describe('another namespace over the same connection', () => {
     const hold = await holder.mutex('m').acquire();
     const client = (await world.client()).inNamespace('billing');
 
-    const asked = await client.requestRelease('mutex', 'm', { reason: 'deploy' });
+    const requested = await client.requestRelease('mutex', 'm', { reason: 'deploy' });
     await world.settle();
 
-    expect(asked).toHaveLength(1);
+    expect(requested).toHaveLength(1);
     expect(hold.releaseRequested.reason).toMatchObject({ by: { ns: 'billing' } });
     await hold.release();
   });

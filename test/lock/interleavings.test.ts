@@ -51,8 +51,8 @@ describe('a waiter', () => {
       const hold = await held(holder).acquire();
       const waiting = outcome(wanted(other).acquire());
       await world.settle();
-      const line = prefix(hold.key.slice(0, hold.key.lastIndexOf('/') + 1));
-      const [, mine] = (await world.store.get(line, { sort: ['create', 'ascend'] })).kvs;
+      const range = prefix(hold.key.slice(0, hold.key.lastIndexOf('/') + 1));
+      const [, mine] = (await world.store.get(range, { sort: ['create', 'ascend'] })).kvs;
       world.lagWatches(other, 1_000); // it sees both tickets disappear together
 
       await world.store.remove(mine?.key ?? '');
@@ -83,12 +83,12 @@ describe('a waiter', () => {
   it('rejects at its own session deadline if etcd is unreachable #lock-26', async () => {
     await using world = await World.open();
     const holder = await world.client({ sessionTtlMs: 60_000 });
-    const away = await world.client({ sessionTtlMs: 3_000 });
+    const partitioned = await world.client({ sessionTtlMs: 3_000 });
     await using hold = await holder.mutex('m').acquire();
-    const waiting = outcome(away.mutex('m').acquire());
+    const waiting = outcome(partitioned.mutex('m').acquire());
     await world.settle();
 
-    world.partition(away);
+    world.partition(partitioned);
     await world.advance(3_000);
 
     expect(await waiting).toMatchObject({ code: 'SESSION_LOST', reason: 'expired' });
@@ -291,17 +291,17 @@ describe('a release', () => {
     const next = client.mutex('m').acquire();
     await world.settle();
     world.delayReply(client, { method: 'txn', nth: 1, ms: 400 });
-    let isIn = false;
-    void next.then(() => (isIn = true));
+    let isGranted = false;
+    void next.then(() => (isGranted = true));
 
     const released = hold.release();
     await world.advance(300);
-    expect(isIn).toBe(false);
+    expect(isGranted).toBe(false);
     await world.advance(200);
 
     await released;
-    await using following = await next;
-    expect(following.fencingToken).toBeGreaterThan(hold.fencingToken);
+    await using nextHold = await next;
+    expect(nextHold.fencingToken).toBeGreaterThan(hold.fencingToken);
   });
 
   it('leaves no orphaned ticket if its handover is applied just before etcd goes over quota #lock-34', async () => {
@@ -316,9 +316,9 @@ describe('a release', () => {
     world.engine.noSpace = true;
 
     await world.run(released);
-    await using following = await world.run(next);
+    await using nextHold = await world.run(next);
 
-    expect((await ticketsOf(world, 'm')).map(({ key }) => key)).toEqual([following.key]);
+    expect((await ticketsOf(world, 'm')).map(({ key }) => key)).toEqual([nextHold.key]);
     world.engine.noSpace = false;
   });
 
@@ -494,12 +494,12 @@ describe('a holder', () => {
     await (await client.mutex('warm-up').acquire()).release();
     world.jumpWall(client, 60_000);
     world.latency(client, { replyMs: 200 });
-    let isIn = false;
+    let isGranted = false;
 
     const acquiring = client.mutex('m').acquire();
-    void acquiring.then(() => (isIn = true));
+    void acquiring.then(() => (isGranted = true));
     await world.advance(200);
-    expect(isIn).toBe(false);
+    expect(isGranted).toBe(false);
     await world.advance(1_000);
     world.latency(client, {});
     await world.advance(1_000); // lets in-flight responses arrive

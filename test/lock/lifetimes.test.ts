@@ -46,10 +46,10 @@ describe('a wait', () => {
     const waiting = outcome(client.mutex('m').acquire({ timeoutMs: 20_000 }));
 
     await world.advance(19_999);
-    let isOver = false;
-    void waiting.then(() => (isOver = true));
+    let isDone = false;
+    void waiting.then(() => (isDone = true));
     await world.settle();
-    expect(isOver).toBe(false);
+    expect(isDone).toBe(false);
     await world.advance(1);
 
     expect(await waiting).toMatchObject({
@@ -153,12 +153,12 @@ describe('a wait', () => {
     await using world = await World.open();
     const client = await world.client();
     await using hold = await client.mutex('free').acquire({ timeoutMs: 0 });
-    await using taken = await (await world.client()).mutex('m').acquire();
+    await using acquired = await (await world.client()).mutex('m').acquire();
 
     expect(await outcome(client.mutex('m').acquire({ timeoutMs: 0 }))).toBeInstanceOf(WaitTimeoutError);
 
     expect(hold.isHeld()).toBe(true);
-    expect((await ticketsOf(world, 'm')).map(({ key }) => key)).toEqual([taken.key]);
+    expect((await ticketsOf(world, 'm')).map(({ key }) => key)).toEqual([acquired.key]);
   });
 });
 
@@ -352,16 +352,16 @@ describe('a session from withSession', () => {
     const own = await client.withSession();
     const hold = await own.mutex('m').acquire();
     const seen: unknown[] = [];
-    const ends: Promise<unknown>[] = [];
+    const outcomes: Promise<unknown>[] = [];
     own.signal.addEventListener('abort', () => {
       seen.push(hold.isHeld(), hold.signal.aborted);
-      ends.push(outcome(hold.release()), outcome(hold.commit([])));
+      outcomes.push(outcome(hold.release()), outcome(hold.commit([])));
     });
 
     await world.expireSession(client);
 
     expect(seen).toEqual([false, true]);
-    for (const end of await Promise.all(ends))
+    for (const end of await Promise.all(outcomes))
       expect(end).toMatchObject({ code: 'HOLD_LOST', cause: { reason: 'revoked' } });
   });
 

@@ -4,14 +4,14 @@ import { Hold } from '../../src/core/hold/hold.js';
 import { World } from '../../src/testing/index.js';
 import {
   delayOf,
-  fates,
+  networkFaults,
   fullAfter,
   isMark,
   isRemoval,
-  isTake,
-  mutexLine,
+  isTicketCreation,
+  mutexPrefix,
   opened,
-  standing,
+  storedTickets,
   watched,
 } from './wait-queues.js';
 import { outcome } from './observe.js';
@@ -24,7 +24,7 @@ const marker = async (world: World, name = 'm'): Promise<string | undefined> => 
   return kv && Buffer.from(kv.value).toString();
 };
 const tickets = async (world: World): Promise<string[]> =>
-  (await standing(world, mutexLine('m'))).map(({ key }) => key);
+  (await storedTickets(world, mutexPrefix('m'))).map(({ key }) => key);
 
 /** Acquires the lock and then expires the holder's session, to simulate a crash. */
 const crashed = async (world: World, name = 'm'): Promise<Hold> => {
@@ -41,7 +41,7 @@ describe('a lock delay', () => {
     const [holder, client] = [await opened(world, 5_000), await opened(world)];
     const hold = await mutex(holder).acquire();
     const next = watched(world, mutex(client).acquire());
-    const impatient = watched(world, client.mutex('other').acquire());
+    const shortWait = watched(world, client.mutex('other').acquire());
     await world.settle();
     expect(await marker(world)).toBe(hold.key);
 
@@ -49,7 +49,7 @@ describe('a lock delay', () => {
     while ((await tickets(world)).includes(hold.key)) await world.advance(100);
     const goneAt = world.now();
     await world.advance(lockDelayMs - 100);
-    expect(next.isIn).toBe(false);
+    expect(next.isResolved).toBe(false);
     await world.advance(200);
 
     expect(next.at - goneAt).toBeGreaterThan(lockDelayMs - 200);
@@ -57,7 +57,7 @@ describe('a lock delay', () => {
     expect(await marker(world)).toBe(granted.key);
     await granted.release();
     expect(await marker(world)).toBeUndefined();
-    await (await impatient.promise).release();
+    await (await shortWait.promise).release();
   });
 
   it('delays a client that arrives after the crash, counting from its arrival #lock-60', async () => {
@@ -67,10 +67,10 @@ describe('a lock delay', () => {
 
     const next = watched(world, mutex(await opened(world)).acquire());
     await world.advance(lockDelayMs - 1);
-    expect(next.isIn).toBe(false);
+    expect(next.isResolved).toBe(false);
     await world.advance(1);
 
-    expect(next.isIn).toBe(true);
+    expect(next.isResolved).toBe(true);
     await (await next.promise).release();
   });
 
@@ -110,10 +110,10 @@ describe('a lock delay', () => {
     expect(await waiting).toMatchObject({ code: 'SESSION_LOST' });
     expect(await marker(world)).toBe(first.key);
     await world.advance(lockDelayMs - 1);
-    expect(next.isIn).toBe(false);
+    expect(next.isResolved).toBe(false);
     await world.advance(1);
 
-    expect(next.isIn).toBe(true);
+    expect(next.isResolved).toBe(true);
     await (await next.promise).release();
   });
 
@@ -162,7 +162,7 @@ describe('a lock delay', () => {
 
     const third = watched(world, mutex(await opened(world)).acquire());
     await world.advance(lockDelayMs - 1);
-    expect(third.isIn).toBe(false);
+    expect(third.isResolved).toBe(false);
     await world.advance(1);
 
     await (await third.promise).release();
@@ -240,19 +240,19 @@ describe('a lock delay', () => {
     world.jumpWall(client, 60_000);
 
     await world.advance(700); // the marker write is confirmed, but the renewal sent after the jump is not
-    expect(next.isIn).toBe(false);
+    expect(next.isResolved).toBe(false);
     await world.advance(3_000);
     world.latency(client, {});
     await world.advance(1_000);
 
-    expect(next.isIn).toBe(true);
+    expect(next.isResolved).toBe(true);
     await (await next.promise).release();
   });
 
   it('leaves no ticket or marker if etcd applies the request but responds with NOSPACE #lock-66', async () => {
     await using world = await World.open();
     const client = await opened(world);
-    fullAfter(world, isTake);
+    fullAfter(world, isTicketCreation);
 
     expect(await outcome(mutex(client).acquire())).toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
 
@@ -305,7 +305,7 @@ describe('a lock delay that no caller waits out', () => {
 
       expect(hold.isHeld()).toBe(true);
       await world.advance(3 * lockDelayMs); // the lease of the old marker expires
-      expect(await marker(world)).toContain(mutexLine('m'));
+      expect(await marker(world)).toContain(mutexPrefix('m'));
     },
   );
 
@@ -374,13 +374,13 @@ describe('a lock delay that no caller waits out', () => {
   });
 });
 
-describe.each(fates)('with a lock delay, a ticket creation %s', (_, strike) => {
+describe.each(networkFaults)('with a lock delay, a ticket creation %s', (_, inject) => {
   it.each(['acquire', 'tryAcquire'] as const)(
     'succeeds or times out in %s, and never leaves keys behind',
     async (method) => {
       await using world = await World.open();
       const client = await opened(world, 60_000);
-      const fault = strike(world, client, { method: 'txn', where: isTake });
+      const fault = inject(world, client, { method: 'txn', where: isTicketCreation });
 
       const hold = await world.run(outcome(mutex(client)[method]()));
 
@@ -404,7 +404,7 @@ describe.each(fates)('with a lock delay, a ticket creation %s', (_, strike) => {
     world.allowKeys(delayOf('m'));
     const { key } = await crashed(world);
     const client = await opened(world, 60_000);
-    strike(world, client, { method: 'txn', where: isTake });
+    inject(world, client, { method: 'txn', where: isTicketCreation });
 
     const tried = await world.run(outcome(mutex(client).tryAcquire()));
     if (tried !== undefined) expect(tried).toMatchObject({ code: 'UNAVAILABLE' });
@@ -415,14 +415,14 @@ describe.each(fates)('with a lock delay, a ticket creation %s', (_, strike) => {
   });
 });
 
-describe.each(fates)('a marker write %s', (_, strike) => {
+describe.each(networkFaults)('a marker write %s', (_, inject) => {
   it('grants the lock after a release, and the next release removes the marker', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
     const hold = await mutex(other).acquire();
     const waiting = mutex(client).acquire();
     await world.settle();
-    const fault = strike(world, client, { method: 'txn', where: isMark });
+    const fault = inject(world, client, { method: 'txn', where: isMark });
     await hold.release();
 
     const next = await world.run(waiting);
@@ -438,15 +438,15 @@ describe.each(fates)('a marker write %s', (_, strike) => {
     await using world = await World.open();
     await crashed(world);
     const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
-    const begun = world.now();
+    const startedAt = world.now();
     const waiting = watched(world, mutex(client).acquire());
     await world.advance(lockDelayMs - 1);
-    const fault = strike(world, client, { method: 'txn', where: isMark });
+    const fault = inject(world, client, { method: 'txn', where: isMark });
 
     const hold = await world.run(waiting.promise);
 
     expect(fault.hasFired).toBe(true);
-    expect(waiting.at - begun).toBeGreaterThanOrEqual(lockDelayMs);
+    expect(waiting.at - startedAt).toBeGreaterThanOrEqual(lockDelayMs);
     expect(await marker(world)).toBe(hold.key);
     await hold.release();
     await using next = await world.run(mutex(other).acquire());
@@ -461,7 +461,7 @@ describe.each(fates)('a marker write %s', (_, strike) => {
     const caller = new AbortController();
     const waiting = outcome(mutex(client).acquire({ signal: caller.signal }));
     await world.settle();
-    const fault = strike(world, client, { method: 'txn', where: isMark });
+    const fault = inject(world, client, { method: 'txn', where: isMark });
     world.latency(client, { replyMs: 10 });
     await hold.release();
     await world.advance(22); // the client has seen the release and read the wait queue, and the marker write is in flight
@@ -476,12 +476,12 @@ describe.each(fates)('a marker write %s', (_, strike) => {
   });
 });
 
-describe.each(fates)('a release %s', (_, strike) => {
+describe.each(networkFaults)('a release %s', (_, inject) => {
   it('removes its own marker once and does not remove a later one', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
     const hold = await mutex(client).acquire();
-    strike(world, client, { method: 'txn', where: isRemoval });
+    inject(world, client, { method: 'txn', where: isRemoval });
 
     await world.run(hold.release());
 
@@ -502,10 +502,10 @@ describe('a multi-lock with a lock delay', () => {
 
     const next = watched(world, client.multiLock(['c', 'd', 'b', 'a'], { lockDelayMs }).acquire());
     await world.advance(lockDelayMs - 1);
-    expect(next.isIn).toBe(false);
+    expect(next.isResolved).toBe(false);
     await world.advance(1);
 
-    expect(next.isIn).toBe(true);
+    expect(next.isResolved).toBe(true);
     const hold = await next.promise;
     expect(await Promise.all(['c', 'd', 'b', 'a'].map((name) => marker(world, name)))).toEqual(hold.keys);
     await hold.release();
@@ -521,7 +521,7 @@ describe('a multi-lock with a lock delay', () => {
 
     const next = watched(world, client.multiLock(['a', 'b'], { lockDelayMs }).acquire());
     await world.advance(lockDelayMs - 1);
-    expect(next.isIn).toBe(false);
+    expect(next.isResolved).toBe(false);
     expect(await client.multiLock(['a', 'x'], { lockDelayMs }).tryAcquire()).toBeUndefined();
     await world.advance(1);
 
@@ -535,26 +535,26 @@ describe('a multi-lock with a lock delay', () => {
     const client = await opened(world);
     const waiting = outcome(client.multiLock(['a', 'b'], { lockDelayMs }).acquire({ timeoutMs: 60_000 }));
     await world.advance(1_000);
-    const [mine] = await standing(world, mutexLine('b'));
+    const [mine] = await storedTickets(world, mutexPrefix('b'));
     await world.store.remove(mine?.key ?? '');
     await world.advance(lockDelayMs);
 
     expect(await waiting).toMatchObject({ code: 'CONFLICT' });
     expect(await marker(world, 'a')).toBeUndefined();
-    expect(await standing(world, mutexLine('a'))).toEqual([]);
+    expect(await storedTickets(world, mutexPrefix('a'))).toEqual([]);
   });
 
-  it.each(fates)('acquires all locks or none with a request %s', async (_, strike) => {
+  it.each(networkFaults)('acquires all locks or none with a request %s', async (_, inject) => {
     await using world = await World.open();
     const client = await opened(world, 60_000);
-    strike(world, client, { method: 'txn', where: isTake });
+    inject(world, client, { method: 'txn', where: isTicketCreation });
 
     const hold = await world.run(client.multiLock(['a', 'b'], { lockDelayMs }).acquire());
 
     expect(await Promise.all(['a', 'b'].map((name) => marker(world, name)))).toEqual(hold.keys);
     await hold.release();
     await world.advance(30_000);
-    expect(await standing(world, 'conclave/lock/')).toEqual([]);
+    expect(await storedTickets(world, 'conclave/lock/')).toEqual([]);
     expect(await Promise.all(['a', 'b'].map((name) => marker(world, name)))).toEqual([undefined, undefined]);
   });
 });
@@ -562,7 +562,7 @@ describe('a multi-lock with a lock delay', () => {
 it('a ticket creation with an unknown outcome is cleaned up once etcd is back under quota', async () => {
   await using world = await World.open();
   const client = await opened(world, 60_000);
-  world.repeatRequest(client, { method: 'txn', where: isTake, isSilent: true, ms: 20_000 });
+  world.repeatRequest(client, { method: 'txn', where: isTicketCreation, isSilent: true, ms: 20_000 });
   const waiting = outcome(mutex(client).acquire({ timeoutMs: 3_000 }));
   await world.settle(); // applied, but with no response
   const [mine] = await tickets(world);
@@ -587,25 +587,25 @@ describe('a task with a lock delay queued behind a local task without one', () =
       await using world = await World.open();
       const [client, next] = [await opened(world, 3_000), await opened(world, 60_000)];
       const plain = await client.mutex('m').acquire();
-      const careful = mutex(client).acquire();
+      const delayed = mutex(client).acquire();
       await world.settle();
       if (end === 'releases') await plain.release();
       else {
-        const impatient = outcome(client.mutex('m').acquire({ timeoutMs: 100 }));
+        const shortWait = outcome(client.mutex('m').acquire({ timeoutMs: 100 }));
         await world.advance(200);
-        await impatient;
+        await shortWait;
         await plain.release();
       }
-      const hold = await careful;
+      const hold = await delayed;
       expect(await marker(world)).toBe(hold.key);
-      const begun = world.now();
+      const startedAt = world.now();
       const waiting = watched(world, mutex(next).acquire());
       await world.settle();
       world.crash(client);
 
       await world.run(waiting.promise);
 
-      expect(waiting.at - begun).toBeGreaterThanOrEqual(lockDelayMs);
+      expect(waiting.at - startedAt).toBeGreaterThanOrEqual(lockDelayMs);
       await (await waiting.promise).release();
     },
   );
@@ -615,7 +615,7 @@ describe('a task with a lock delay queued behind a local task without one', () =
 describe('a multi-lock that loses one name', () => {
   it.each(['force-released', 'deleted'])(
     'keeps the delay of the others if it was %s #lost-keeps-markers',
-    async (how) => {
+    async (mode) => {
       await using world = await World.open();
       const [holder, client] = [await opened(world), await opened(world)];
       const hold = await holder.multiLock(['from', 'to'], { lockDelayMs }).acquire();
@@ -623,7 +623,7 @@ describe('a multi-lock that loses one name', () => {
       await world.settle();
       const lostAt = world.now();
 
-      if (how === 'deleted') await world.store.remove(hold.key).then(() => outcome(hold.commit([])));
+      if (mode === 'deleted') await world.store.remove(hold.key).then(() => outcome(hold.commit([])));
       else await client.forceRelease('mutex', 'from');
 
       expect(await world.run(Promise.all(starts))).toEqual([lostAt + lockDelayMs, lostAt + lockDelayMs]);

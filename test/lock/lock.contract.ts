@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { Conclave, Hold, Place, WaitOptions } from '../../src/index.js';
 import { put } from '../../src/index.js';
 import { outcome } from './observe.js';
-import { Order, places, type Stage, until } from './harness.js';
+import { Order, places, type Harness, until } from './harness.js';
 
 /** Any lock with one holder at a time: a mutex, a writer, a semaphore with one permit, or a multi-lock. */
 export interface Exclusive {
@@ -14,55 +14,55 @@ export interface Exclusive {
 export interface Subject {
   readonly of: (conclave: Conclave, place: Place) => Exclusive;
   /** Returns the number of tickets in its wait queue, including those of holders. */
-  readonly standing: (conclave: Conclave, place: Place) => Promise<number>;
+  readonly ticketCount: (conclave: Conclave, place: Place) => Promise<number>;
 }
 
 /** Defines the tests that every lock must pass on every backend. */
-export function lockContract(stage: Stage, { of, standing }: Subject): void {
+export function lockContract(harness: Harness, { of, ticketCount }: Subject): void {
   describe.each(places)('as a lock, %s,', (_, newPlace) => {
     const at = (
       place = newPlace(),
-    ): { one: Exclusive; other: Exclusive; untilStanding: (count: number) => Promise<void> } => ({
-      one: of(stage.one, place),
-      other: of(stage.other, place),
-      untilStanding: (count) => until(() => standing(stage.one, place), count),
+    ): { one: Exclusive; other: Exclusive; untilTickets: (count: number) => Promise<void> } => ({
+      one: of(harness.one, place),
+      other: of(harness.other, place),
+      untilTickets: (count) => until(() => ticketCount(harness.one, place), count),
     });
 
     it('is granted in order of arrival', async () => {
       const place = newPlace();
-      const { one, other, untilStanding } = at(place);
-      const third = of(stage.another(), place);
+      const { one, other, untilTickets } = at(place);
+      const third = of(harness.another(), place);
       const order = new Order();
       const first = await one.acquire();
-      const second = order.note('second', other.acquire());
-      await untilStanding(2);
-      const last = order.note('last', third.acquire());
-      await untilStanding(3);
+      const second = order.record('second', other.acquire());
+      await untilTickets(2);
+      const last = order.record('last', third.acquire());
+      await untilTickets(3);
 
       await first.release();
       const next = await second;
       expect(order.seen).toEqual(['second']);
       await next.release();
-      const afterThat = await last;
-      await afterThat.release();
+      const lastHold = await last;
+      await lastHold.release();
 
-      const tokens = [first, next, afterThat].map(({ fencingToken }) => fencingToken);
+      const tokens = [first, next, lastHold].map(({ fencingToken }) => fencingToken);
       expect(tokens).toEqual([...tokens].sort((a, b) => (a < b ? -1 : 1)));
       expect(new Set(tokens).size).toBe(3);
-      await untilStanding(0);
+      await untilTickets(0);
     });
 
     it('is held until it is released, according to both the hold and etcd', async () => {
       const { one, other } = at();
       const hold = await one.acquire();
       expect(hold.isHeld()).toBe(true);
-      expect(await stage.other.store.txn({ if: hold.guard() })).toMatchObject({ succeeded: true });
+      expect(await harness.other.store.txn({ if: hold.guard() })).toMatchObject({ succeeded: true });
 
       await hold.release();
 
       expect(hold.isHeld()).toBe(false);
       expect(hold.signal.aborted).toBe(false);
-      expect(await stage.other.store.txn({ if: hold.guard() })).toMatchObject({ succeeded: false });
+      expect(await harness.other.store.txn({ if: hold.guard() })).toMatchObject({ succeeded: false });
       expect(await outcome(hold.commit([]))).toMatchObject({ code: 'HOLD_LOST' });
       await hold.release();
       const next = await other.tryAcquire();
@@ -71,21 +71,21 @@ export function lockContract(stage: Stage, { of, standing }: Subject): void {
     });
 
     it('is not granted to tryAcquire while held, and the attempt leaves no ticket', async () => {
-      const { one, other, untilStanding } = at();
+      const { one, other, untilTickets } = at();
       await using hold = await one.acquire();
 
       expect(await other.tryAcquire()).toBeUndefined();
       expect(await one.tryAcquire()).toBeUndefined();
 
-      await untilStanding(1);
+      await untilTickets(1);
       expect(hold.isHeld()).toBe(true);
     });
 
     it('does not let tryAcquire overtake waiters', async () => {
-      const { one, other, untilStanding } = at();
+      const { one, other, untilTickets } = at();
       const hold = await one.acquire();
       const waiting = other.acquire();
-      await untilStanding(2);
+      await untilTickets(2);
 
       await hold.release();
 
@@ -94,33 +94,33 @@ export function lockContract(stage: Stage, { of, standing }: Subject): void {
     });
 
     it('times out a wait and leaves no ticket', async () => {
-      const { one, other, untilStanding } = at();
+      const { one, other, untilTickets } = at();
       await using hold = await one.acquire();
 
       expect(await outcome(other.acquire({ timeoutMs: 50 }))).toMatchObject({ code: 'WAIT_TIMEOUT' });
       expect(await outcome(other.acquire({ timeoutMs: 0 }))).toMatchObject({ code: 'WAIT_TIMEOUT' });
 
-      await untilStanding(1);
+      await untilTickets(1);
       expect(hold.isHeld()).toBe(true);
     });
 
     it('rejects an aborted wait with the abort reason, and later waiters continue', async () => {
       const place = newPlace();
-      const { one, other, untilStanding } = at(place);
-      const third = of(stage.another(), place);
+      const { one, other, untilTickets } = at(place);
+      const third = of(harness.another(), place);
       const caller = new AbortController();
       const hold = await one.acquire();
       const waiting = outcome(other.acquire({ signal: caller.signal }));
-      await untilStanding(2);
+      await untilTickets(2);
       const behind = third.acquire();
-      await untilStanding(3);
+      await untilTickets(3);
 
       caller.abort('enough');
       expect(await waiting).toBe('enough');
       await hold.release();
 
       await (await behind).release();
-      await untilStanding(0);
+      await untilTickets(0);
     });
 
     it('is granted with timeoutMs 0 if it is free', async () => {
@@ -130,62 +130,62 @@ export function lockContract(stage: Stage, { of, standing }: Subject): void {
     });
 
     it('runs a callback, returns its result and releases', async () => {
-      const { one, untilStanding } = at();
+      const { one, untilTickets } = at();
       const result = await one.run(async (hold) => {
         expect(hold.isHeld()).toBe(true);
         return 42;
       });
       expect(result).toBe(42);
-      await untilStanding(0);
+      await untilTickets(0);
     });
 
     it('rejects with the error of the callback and releases', async () => {
-      const { one, untilStanding } = at();
+      const { one, untilTickets } = at();
       const failing = one.run(() => {
         throw new Error('from the body');
       });
       expect(await outcome(failing)).toMatchObject({ message: 'from the body' });
-      await untilStanding(0);
+      await untilTickets(0);
     });
 
     it('rejects a guarded write after the ticket is deleted, and marks the hold as lost', async () => {
       const { one } = at();
       const hold = await one.acquire();
-      await stage.other.store.remove(hold.key);
+      await harness.other.store.remove(hold.key);
 
       expect(await outcome(hold.commit([put('stale', 'write')]))).toMatchObject({ code: 'FENCED_OUT' });
 
-      expect((await stage.one.store.get('stale')).kvs).toEqual([]);
+      expect((await harness.one.store.get('stale')).kvs).toEqual([]);
       expect(hold.isHeld()).toBe(false);
       expect(hold.signal.reason).toMatchObject({ code: 'HOLD_LOST' });
       expect(await outcome(hold.release())).toMatchObject({ code: 'HOLD_LOST' });
     });
 
     it('reports an earlier loss on release', async () => {
-      const { one, untilStanding } = at();
+      const { one, untilTickets } = at();
       const hold = await one.acquire();
-      await stage.other.store.remove(hold.key);
+      await harness.other.store.remove(hold.key);
 
       expect(await outcome(hold.release())).toMatchObject({ code: 'HOLD_LOST' });
-      await untilStanding(0);
+      await untilTickets(0);
     });
 
     it('is not granted to a waiter whose ticket was deleted', async () => {
       const place = newPlace();
-      const { one, other, untilStanding } = at(place);
+      const { one, other, untilTickets } = at(place);
       const hold = await one.acquire();
       const waiting = outcome(other.acquire());
-      await untilStanding(2);
-      const third = of(stage.another(), place);
+      await untilTickets(2);
+      const third = of(harness.another(), place);
       const behind = third.acquire();
-      await untilStanding(3);
-      const before = await stage.keysBelow(hold.key.slice(0, hold.key.lastIndexOf('/') + 1));
-      const kvs = await Promise.all(before.map((key) => stage.one.store.get(key)));
+      await untilTickets(3);
+      const before = await harness.keysBelow(hold.key.slice(0, hold.key.lastIndexOf('/') + 1));
+      const kvs = await Promise.all(before.map((key) => harness.one.store.get(key)));
       const [, second] = kvs
         .flatMap((result) => result.kvs)
         .sort((a, b) => (a.createRevision < b.createRevision ? -1 : 1));
 
-      await stage.one.store.remove(second!.key);
+      await harness.one.store.remove(second!.key);
       await hold.release();
 
       expect(await waiting).toMatchObject({ code: 'CONFLICT' });
@@ -194,12 +194,12 @@ export function lockContract(stage: Stage, { of, standing }: Subject): void {
 
     it('is released by close, which rejects local waiters and later calls', async () => {
       const place = newPlace();
-      const { one, untilStanding } = at(place);
-      const closing = stage.another();
+      const { one, untilTickets } = at(place);
+      const closing = harness.another();
       const theirs = of(closing, place);
       const hold = await one.acquire();
       const waiting = outcome(theirs.acquire());
-      await untilStanding(2);
+      await untilTickets(2);
       const elsewhere = newPlace();
       const held = await of(closing, elsewhere).acquire();
 
@@ -210,20 +210,20 @@ export function lockContract(stage: Stage, { of, standing }: Subject): void {
       expect(held.isHeld()).toBe(false);
       expect(await outcome(theirs.acquire())).toMatchObject({ code: 'CLOSED' });
       expect(await outcome(theirs.tryAcquire())).toMatchObject({ code: 'CLOSED' });
-      await untilStanding(1);
-      expect(await standing(stage.one, elsewhere)).toBe(0);
+      await untilTickets(1);
+      expect(await ticketCount(harness.one, elsewhere)).toBe(0);
       await hold.release();
     });
 
     it('is released when its session ends', async () => {
       const place = newPlace();
-      const { one, untilStanding } = at(place);
-      const own = await stage.other.withSession();
+      const { one, untilTickets } = at(place);
+      const own = await harness.other.withSession();
       const hold = await of(own, place).acquire();
       const next = one.acquire();
-      await untilStanding(2);
+      await untilTickets(2);
 
-      await stage.one.store.lease.revoke(own.leaseId);
+      await harness.one.store.lease.revoke(own.leaseId);
 
       await (await next).release();
       await until(async () => Number(hold.signal.aborted), 1);
@@ -233,7 +233,7 @@ export function lockContract(stage: Stage, { of, standing }: Subject): void {
   });
 
   it('rejects invalid options before any request', async () => {
-    const lock = of(stage.one, 'options');
+    const lock = of(harness.one, 'options');
     for (const timeoutMs of [NaN, -1])
       expect(await outcome(lock.acquire({ timeoutMs }))).toBeInstanceOf(RangeError);
     expect(await outcome(lock.acquire({ timeout: 5 } as WaitOptions))).toBeInstanceOf(TypeError);
@@ -241,7 +241,7 @@ export function lockContract(stage: Stage, { of, standing }: Subject): void {
     expect(await outcome(lock.run('work' as never))).toBeInstanceOf(TypeError);
     expect(await outcome(lock.acquire({ signal: AbortSignal.abort('enough') }))).toBe('enough');
     for (const bad of ['', '\ud800', { path: '' }, null, 5, {}])
-      expect(() => of(stage.one, bad as Place)).toThrow(TypeError);
-    expect(() => of(stage.one, 'x'.repeat(513))).toThrow(RangeError);
+      expect(() => of(harness.one, bad as Place)).toThrow(TypeError);
+    expect(() => of(harness.one, 'x'.repeat(513))).toThrow(RangeError);
   });
 }

@@ -2,36 +2,39 @@ import { expect, it, vi } from 'vitest';
 import { LocalQueues } from '../../src/core/context/local-queue.js';
 import type { Conclave, Hold } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
-import { opened, permitLine, rwLine, standing } from './wait-queues.js';
+import { opened, permitPrefix, rwLockPrefix, storedTickets } from './wait-queues.js';
 import { outcome } from './observe.js';
 
 const limit = 10;
 const several = [
-  ['a semaphore', (client: Conclave) => client.semaphore('s', { limit }), permitLine('s')],
-  ['a read lock', (client: Conclave) => client.rwLock('s').read, rwLine('s')],
-  ['a write lock', (client: Conclave) => client.rwLock('s').write, rwLine('s')],
+  ['a semaphore', (client: Conclave) => client.semaphore('s', { limit }), permitPrefix('s')],
+  ['a read lock', (client: Conclave) => client.rwLock('s').read, rwLockPrefix('s')],
+  ['a write lock', (client: Conclave) => client.rwLock('s').write, rwLockPrefix('s')],
 ] as const;
 
-it.each(several)('300 tasks of one process on %s use only a few tickets at a time', async (_, of, line) => {
-  await using world = await World.open();
-  const client = await opened(world, 60_000);
-  world.latency(client, { requestMs: 1, replyMs: 1 });
-  const before = world.calls(client).length;
-  let most = 0;
-  let done = 0;
-  const work = async (): Promise<void> => {
-    most = Math.max(most, (await standing(world, line)).length);
-    done++;
-  };
-  const lock = of(client);
-  const all = Promise.all(Array.from({ length: 300 }, () => lock.run(work)));
+it.each(several)(
+  '300 tasks of one process on %s use only a few tickets at a time',
+  async (_, of, waitQueue) => {
+    await using world = await World.open();
+    const client = await opened(world, 60_000);
+    world.latency(client, { requestMs: 1, replyMs: 1 });
+    const before = world.calls(client).length;
+    let most = 0;
+    let done = 0;
+    const work = async (): Promise<void> => {
+      most = Math.max(most, (await storedTickets(world, waitQueue)).length);
+      done++;
+    };
+    const lock = of(client);
+    const all = Promise.all(Array.from({ length: 300 }, () => lock.run(work)));
 
-  await world.run(all, { limitMs: 60_000 });
+    await world.run(all, { limitMs: 60_000 });
 
-  expect(done).toBe(300);
-  expect(most).toBeLessThanOrEqual(limit + 2 * 16);
-  expect(world.calls(client).length - before).toBeLessThan(630); // one request to acquire and one to release per task
-});
+    expect(done).toBe(300);
+    expect(most).toBeLessThanOrEqual(limit + 2 * 16);
+    expect(world.calls(client).length - before).toBeLessThan(630); // one request to acquire and one to release per task
+  },
+);
 
 it('200 concurrent readers all succeed with tryAcquire', async () => {
   await using world = await World.open();
@@ -39,11 +42,11 @@ it('200 concurrent readers all succeed with tryAcquire', async () => {
   world.latency(client, { requestMs: 5, replyMs: 5 });
   const before = world.calls(client).length;
   const { read } = client.rwLock('r');
-  const begun = world.now();
+  const startedAt = world.now();
 
   const holds = await world.run(Promise.all(Array.from({ length: 200 }, () => read.tryAcquire())));
 
-  expect(world.now() - begun).toBeLessThanOrEqual(50); // five round trips, regardless of the number of readers
+  expect(world.now() - startedAt).toBeLessThanOrEqual(50); // five round trips, regardless of the number of readers
   expect(holds.filter((hold) => hold?.isHeld())).toHaveLength(200);
   expect(world.calls(client).length - before).toBeLessThanOrEqual(400);
   await world.run(Promise.all(holds.map(async (hold) => hold?.release())));
@@ -52,22 +55,22 @@ it('200 concurrent readers all succeed with tryAcquire', async () => {
 it('the last semaphore task with a ticket passes its position to the next local task when it times out', async () => {
   await using world = await World.open();
   const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
-  const taken = await other.semaphore('s', { limit: 2 }).acquire({ permits: 2 });
+  const acquired = await other.semaphore('s', { limit: 2 }).acquire({ permits: 2 });
   const semaphore = client.semaphore('s');
   const served: string[] = [];
-  const note = (name: string, hold: Promise<Hold>): Promise<unknown> =>
+  const record = (name: string, hold: Promise<Hold>): Promise<unknown> =>
     outcome(hold.then(async (each) => (served.push(name), each.release())));
-  const impatient = Array.from({ length: 16 }, (_, i) =>
-    note(`impatient ${i}`, semaphore.acquire({ permits: 2, timeoutMs: 1_000 - i })),
+  const shortWait = Array.from({ length: 16 }, (_, i) =>
+    record(`impatient ${i}`, semaphore.acquire({ permits: 2, timeoutMs: 1_000 - i })),
   );
   await world.settle();
-  const patient = note('patient', semaphore.acquire({ permits: 2 }));
-  const later = note('later', other.semaphore('s').acquire({ permits: 2 }));
+  const longWait = record('patient', semaphore.acquire({ permits: 2 }));
+  const later = record('later', other.semaphore('s').acquire({ permits: 2 }));
   await world.settle();
 
   await world.advance(2_000);
-  await taken.release();
-  await world.run(Promise.all([...impatient, patient, later]));
+  await acquired.release();
+  await world.run(Promise.all([...shortWait, longWait, later]));
 
   expect(served).toEqual(['patient', 'later']);
 });
@@ -75,7 +78,7 @@ it('the last semaphore task with a ticket passes its position to the next local 
 it('tryAcquire returns undefined immediately if other local tasks are waiting', async () => {
   await using world = await World.open();
   const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
-  await using taken = await other.semaphore('s', { limit: 2 }).acquire({ permits: 2 });
+  await using acquired = await other.semaphore('s', { limit: 2 }).acquire({ permits: 2 });
   const stop = new AbortController();
   const waiting = Array.from({ length: 40 }, () =>
     outcome(client.semaphore('s').acquire({ signal: stop.signal })),
@@ -85,7 +88,7 @@ it('tryAcquire returns undefined immediately if other local tasks are waiting', 
 
   expect(await early).toBeUndefined();
   expect(await client.semaphore('s').tryAcquire()).toBeUndefined();
-  expect(taken.isHeld()).toBe(true);
+  expect(acquired.isHeld()).toBe(true);
   stop.abort('enough');
   await Promise.all(waiting);
 });

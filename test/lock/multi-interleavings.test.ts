@@ -1,10 +1,19 @@
 import { describe, expect, it } from 'vitest';
 import { World } from '../../src/testing/index.js';
-import { fates, fullAfter, isRemoval, isTake, mutexLine, opened, standing, watched } from './wait-queues.js';
+import {
+  networkFaults,
+  fullAfter,
+  isRemoval,
+  isTicketCreation,
+  mutexPrefix,
+  opened,
+  storedTickets,
+  watched,
+} from './wait-queues.js';
 import { outcome } from './observe.js';
 
 const all = async (world: World): Promise<string[]> =>
-  (await standing(world, 'conclave/lock/')).map(({ key }) => key);
+  (await storedTickets(world, 'conclave/lock/')).map(({ key }) => key);
 
 describe('multi-locks with the same names in a different order', () => {
   it.each([1, 2, 3, 4, 5])('never deadlock, within or between processes (seed %i)', async (seed) => {
@@ -44,26 +53,26 @@ describe('multi-locks with the same names in a different order', () => {
     const hold = await client.mutex('a').acquire();
     const both = watched(world, client.multiLock(['b', 'a']).acquire());
     await world.settle();
-    const follower = watched(world, client.mutex('a').acquire());
+    const waiter = watched(world, client.mutex('a').acquire());
     await world.settle();
 
     await hold.release();
     await world.settle();
 
     // The next task's ticket is created when the hold is released, so it is behind the multi-lock.
-    expect([both.isIn, follower.isIn]).toEqual([true, false]);
+    expect([both.isResolved, waiter.isResolved]).toEqual([true, false]);
     await (await both.promise).release();
-    await (await follower.promise).release();
+    await (await waiter.promise).release();
   });
 });
 
-describe.each(fates)('a multi-lock request %s', (_, strike) => {
+describe.each(networkFaults)('a multi-lock request %s', (_, inject) => {
   it.each(['acquire', 'tryAcquire'] as const)(
     'acquires all locks or none in %s, and never leaves a ticket',
     async (method) => {
       await using world = await World.open();
       const client = await opened(world, 12_000);
-      const fault = strike(world, client, { method: 'txn', where: isTake });
+      const fault = inject(world, client, { method: 'txn', where: isTicketCreation });
 
       const hold = await world.run(client.multiLock(['a', 'b', 'c'])[method]());
 
@@ -81,7 +90,7 @@ describe.each(fates)('a multi-lock request %s', (_, strike) => {
     const client = await opened(world, 60_000);
     const caller = new AbortController();
     world.latency(client, { requestMs: 5, replyMs: 5 });
-    strike(world, client, { method: 'txn', where: isTake });
+    inject(world, client, { method: 'txn', where: isTicketCreation });
     const waiting = outcome(client.multiLock(['a', 'b']).acquire({ signal: caller.signal }));
     await world.advance(7);
 
@@ -97,10 +106,10 @@ describe('a multi-lock request', () => {
   it('is not granted and leaves no ticket if one is deleted before the response arrives #lock-69', async () => {
     await using world = await World.open();
     const client = await opened(world, 60_000);
-    world.repeatRequest(client, { method: 'txn', where: isTake, isSilent: true, ms: 20_000 });
+    world.repeatRequest(client, { method: 'txn', where: isTicketCreation, isSilent: true, ms: 20_000 });
     const acquiring = outcome(client.multiLock(['a', 'b', 'c']).acquire());
     await world.settle();
-    const [first] = await standing(world, mutexLine('a'));
+    const [first] = await storedTickets(world, mutexPrefix('a'));
     await world.store.remove(first?.key ?? '');
 
     expect(await world.run(acquiring)).toMatchObject({ code: 'CONFLICT' });
@@ -112,7 +121,7 @@ describe('a multi-lock request', () => {
   it('leaves no ticket if etcd applies it but responds with NOSPACE', async () => {
     await using world = await World.open();
     const client = await opened(world);
-    fullAfter(world, isTake);
+    fullAfter(world, isTicketCreation);
 
     expect(await outcome(client.multiLock(['a', 'b']).acquire())).toMatchObject({
       code: 'RESOURCE_EXHAUSTED',
@@ -131,7 +140,7 @@ describe('a multi-lock waiter', () => {
     const waiting = outcome(client.multiLock(['a', 'b']).acquire());
     await world.settle();
     world.lagWatches(client, 2_000);
-    const [mine] = await standing(world, mutexLine('a'));
+    const [mine] = await storedTickets(world, mutexPrefix('a'));
 
     await world.store.remove(mine?.key ?? '');
     await hold.release();
@@ -156,11 +165,11 @@ describe('a multi-lock waiter', () => {
       const waiting = watched(world, client.multiLock(names).acquire());
       await world.settle();
       for (const name of order) {
-        expect(waiting.isIn).toBe(false);
+        expect(waiting.isResolved).toBe(false);
         await holds.get(name)?.release();
         await world.settle();
       }
-      expect(waiting.isIn).toBe(true);
+      expect(waiting.isResolved).toBe(true);
       await (await waiting.promise).release();
     }
   });
@@ -219,7 +228,7 @@ describe('a multi-lock hold', () => {
       await using world = await World.open();
       const client = await world.client({ sessionTtlMs: 3_000 });
       const hold = await client.multiLock(['a', 'b', 'c']).acquire();
-      const [mine] = await standing(world, mutexLine(name));
+      const [mine] = await storedTickets(world, mutexPrefix(name));
 
       await world.store.remove(mine?.key ?? '');
       await world.advance(10_500);
@@ -230,11 +239,11 @@ describe('a multi-lock hold', () => {
     }
   });
 
-  it.each(fates)('releases all its locks once with a request %s', async (_, strike) => {
+  it.each(networkFaults)('releases all its locks once with a request %s', async (_, inject) => {
     await using world = await World.open();
     const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
     const hold = await client.multiLock(['a', 'b']).acquire();
-    strike(world, client, { method: 'txn', where: isRemoval });
+    inject(world, client, { method: 'txn', where: isRemoval });
 
     await world.run(hold.release());
 

@@ -86,14 +86,14 @@ describe('ticket names', () => {
 describe('a ticket with a reused name', () => {
   it('keeps its release request if the release of another multi-lock is repeated #names-home', async () => {
     await using world = await World.open();
-    const [client, asker] = [await opened(world), await opened(world)];
+    const [client, requester] = [await opened(world), await opened(world)];
     await keyOf(client.multiLock(['a', 'busy']).acquire());
     const first = await client.multiLock(['b', 'busy']).acquire();
     const sent: RequestTo<'txn'>[] = [];
     world.delayReply(client, { method: 'txn', where: (request) => sent.push(request) > 0, ms: 1 });
     await world.run(first.release());
     await using next = await client.multiLock(['c', 'busy']).acquire();
-    await asker.requestRelease('mutex', 'c');
+    await requester.requestRelease('mutex', 'c');
 
     await world.store.commitAlone(sent[0]!);
 
@@ -104,10 +104,10 @@ describe('a ticket with a reused name', () => {
 
   it('ignores a late release request for the previous ticket #lock-76', async () => {
     await using world = await World.open();
-    const [client, asker] = [await opened(world), await opened(world)];
+    const [client, requester] = [await opened(world), await opened(world)];
     const first = await client.mutex('m').acquire();
     world.lagWatches(client, 500);
-    await asker.requestRelease('mutex', 'm', { reason: 'maintenance' });
+    await requester.requestRelease('mutex', 'm', { reason: 'maintenance' });
     await first.release();
 
     await using next = await client.mutex('m').acquire();
@@ -115,7 +115,7 @@ describe('a ticket with a reused name', () => {
     await world.advance(1_000);
     expect(next.releaseRequested.aborted).toBe(false);
 
-    await asker.requestRelease('mutex', 'm', { reason: 'really' });
+    await requester.requestRelease('mutex', 'm', { reason: 'really' });
     await world.advance(1_000);
     expect(next.releaseRequested.reason).toMatchObject({ reason: 'really' });
   });

@@ -3,7 +3,7 @@ import type { Hold } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 
 /** Records the order in which the lock is granted. */
-function noting(order: string[]): (name: string, acquiring: Promise<Hold>) => Promise<void> {
+function recorder(order: string[]): (name: string, acquiring: Promise<Hold>) => Promise<void> {
   return async (name, acquiring) => {
     const hold = await acquiring;
     order.push(name);
@@ -15,12 +15,12 @@ function noting(order: string[]): (name: string, acquiring: Promise<Hold>) => Pr
 it('processes acquire the lock in order of arrival', async () => {
   await using world = await World.open();
   const order: string[] = [];
-  const note = noting(order);
+  const record = recorder(order);
   const holder = await (await world.client()).mutex('m').acquire();
   const waiting: Promise<void>[] = [];
   for (const name of ['first', 'second', 'third', 'fourth']) {
     const client = await world.client();
-    waiting.push(note(name, client.mutex('m').acquire()));
+    waiting.push(record(name, client.mutex('m').acquire()));
     await world.settle();
   }
 
@@ -33,10 +33,10 @@ it('processes acquire the lock in order of arrival', async () => {
 it('tasks of one process acquire the lock in order of arrival', async () => {
   await using world = await World.open();
   const order: string[] = [];
-  const note = noting(order);
+  const record = recorder(order);
   const client = await world.client();
   const names = ['first', 'second', 'third', 'fourth'];
-  await world.run(Promise.all(names.map((name) => note(name, client.mutex('m').acquire()))));
+  await world.run(Promise.all(names.map((name) => record(name, client.mutex('m').acquire()))));
   expect(order).toEqual(names);
 });
 
@@ -44,11 +44,11 @@ it('tasks of one process acquire the lock in order of arrival', async () => {
 it('a process with more waiting tasks lets the next process go first', async () => {
   await using world = await World.open();
   const order: string[] = [];
-  const note = noting(order);
+  const record = recorder(order);
   const [busy, other] = [await world.client(), await world.client()];
   const hold = await busy.mutex('m').acquire();
-  const waiting = [note('second task of the busy one', busy.mutex('m').acquire())];
-  waiting.push(note('the other process', other.mutex('m').acquire()));
+  const waiting = [record('second task of the busy one', busy.mutex('m').acquire())];
+  waiting.push(record('the other process', other.mutex('m').acquire()));
   await world.settle();
 
   await hold.release();

@@ -46,8 +46,8 @@ async function pass(ms: number): Promise<void> {
 it('a ticket creation with a lost response is resolved once a revoked permission is restored', async () => {
   const mutex = conclave.mutex('m');
   await (await mutex.acquire()).release();
-  transport.onAnswer = () => {
-    transport.onAnswer = () => {};
+  transport.onResponse = () => {
+    transport.onResponse = () => {};
     withdraw(); // before the outcome can be determined
     throw new TransportError('unavailable', 'the connection broke');
   };

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { put, remove, txn } from '../../src/index.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
-import { mutexLine, opened, standing, watched } from './wait-queues.js';
+import { mutexPrefix, opened, storedTickets, watched } from './wait-queues.js';
 import { outcome } from './observe.js';
 
 /** A mutex waiter watches only the ticket immediately ahead of its own. */
@@ -21,7 +21,7 @@ describe('the removal of the preceding ticket', () => {
     await world.advance(1_000);
 
     expect(hold.isHeld()).toBe(true);
-    expect(third.isIn).toBe(false);
+    expect(third.isResolved).toBe(false);
     await hold.release();
     await (await third.promise).release();
   });
@@ -37,7 +37,7 @@ describe('the removal of the preceding ticket', () => {
 
     await world.advance(1_000);
 
-    expect(waiting.isIn).toBe(true);
+    expect(waiting.isResolved).toBe(true);
     await world.run((await waiting.promise).release());
     await outcome(hold.release());
   });
@@ -54,7 +54,7 @@ describe('the removal of the preceding ticket', () => {
 
     await world.advance(1_000);
 
-    expect(waiting.isIn).toBe(true);
+    expect(waiting.isResolved).toBe(true);
     await (await waiting.promise).release();
     await world.store.remove(hold.key);
     await outcome(hold.release());
@@ -71,7 +71,7 @@ describe('the removal of the preceding ticket', () => {
 
     await world.advance(15_000);
 
-    expect(waiting.isIn).toBe(true);
+    expect(waiting.isResolved).toBe(true);
     await (await waiting.promise).release();
   });
 });
@@ -88,14 +88,14 @@ it('a resync that started before the predecessor was watched does not hide its r
   world.lagWatches(waiter, 50);
   await world.advance(5);
   const waiting = watched(world, waiter.mutex('m').acquire());
-  const isLook = ({ if: compares, then }: RequestTo<'txn'>): boolean =>
+  const isRead = ({ if: compares, then }: RequestTo<'txn'>): boolean =>
     compares.length === 0 && then.every((op) => op.kind === 'get' && op.range.end === undefined);
-  world.delayRequest(waiter, { method: 'txn', isSilent: true, ms: 100, where: isLook });
+  world.delayRequest(waiter, { method: 'txn', isSilent: true, ms: 100, where: isRead });
   await world.advance(115);
   await hold.release();
   await world.advance(500);
 
-  expect(waiting.isIn).toBe(true);
+  expect(waiting.isResolved).toBe(true);
   expect(other.isHeld()).toBe(true);
   world.latency(waiter, {});
   await world.run((await waiting.promise).release());
@@ -124,7 +124,7 @@ describe('a multi-lock', () => {
     const hold = await holder.mutex('a').acquire();
     const waiting = outcome(client.multiLock(['a', 'b']).acquire());
     await world.settle();
-    const [mine] = await standing(world, mutexLine('b'));
+    const [mine] = await storedTickets(world, mutexPrefix('b'));
     await world.store.remove(mine?.key ?? '');
 
     await hold.release();
@@ -132,7 +132,7 @@ describe('a multi-lock', () => {
 
     expect(await waiting).toMatchObject({ code: 'CONFLICT' });
     await world.settle();
-    expect(await standing(world, mutexLine('a'))).toEqual([]);
+    expect(await storedTickets(world, mutexPrefix('a'))).toEqual([]);
   });
 
   it('detects a lost ticket while it waits for another lock', async () => {
@@ -141,7 +141,7 @@ describe('a multi-lock', () => {
     await using hold = await holder.mutex('a').acquire();
     const waiting = outcome(client.multiLock(['a', 'b']).acquire());
     await world.settle();
-    const [mine] = await standing(world, mutexLine('b'));
+    const [mine] = await storedTickets(world, mutexPrefix('b'));
     await world.store.remove(mine?.key ?? '');
 
     await world.advance(15_000);
@@ -209,7 +209,7 @@ it('a contended lock is released immediately, even if its process has other requ
   const released = waitedFor.release();
   await world.settle();
 
-  expect(last.isIn).toBe(true);
+  expect(last.isResolved).toBe(true);
   await world.advance(15);
   await released;
   await (await other).release();

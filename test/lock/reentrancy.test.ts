@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, type Hold, put, type WaitOptions } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
-import { isWriteTo, mutexLine, rwLine, standing, watched } from './wait-queues.js';
+import { isWriteTo, mutexPrefix, rwLockPrefix, storedTickets, watched } from './wait-queues.js';
 import { outcome } from './observe.js';
 
 interface Lock {
@@ -19,8 +19,12 @@ const kinds: readonly (readonly [string, (client: Conclave, reentrant?: boolean)
 
 const tickets = async (world: World): Promise<string[]> =>
   (
-    await Promise.all([mutexLine('m'), mutexLine('n'), rwLine('m')].map((line) => standing(world, line)))
-  ).flatMap((line) => line.map(({ key }) => key));
+    await Promise.all(
+      [mutexPrefix('m'), mutexPrefix('n'), rwLockPrefix('m')].map((waitQueue) =>
+        storedTickets(world, waitQueue),
+      ),
+    )
+  ).flatMap((waitQueue) => waitQueue.map(({ key }) => key));
 
 describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
   it('is rejected immediately if it acquires the lock again, and creates no second ticket #lock-80', async () => {
@@ -106,14 +110,14 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
   it('can start code that outlives it and then waits normally', async () => {
     await using world = await World.open();
     const client = await world.client();
-    let begin = (): void => {};
-    const begun = new Promise<void>((resolve) => (begin = resolve));
+    let start = (): void => {};
+    const started = new Promise<void>((resolve) => (start = resolve));
     let late: Promise<Hold> | undefined;
     await lockOf(client).run(() => {
-      late = begun.then(() => lockOf(client).acquire());
+      late = started.then(() => lockOf(client).acquire());
     });
 
-    begin();
+    start();
 
     await using hold = await late;
     expect(hold?.isHeld()).toBe(true);
@@ -285,13 +289,13 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
 
       go();
       await world.advance(100);
-      expect(again?.isIn).toBe(false);
+      expect(again?.isResolved).toBe(false);
       await world.advance(1_000);
       world.latency(client, {});
       await world.advance(1_000);
 
       await running;
-      expect(again?.isIn).toBe(true);
+      expect(again?.isResolved).toBe(true);
     });
 
     it('leaves no ticket if it aborts while its session is in doubt #lock-87', async () => {
@@ -346,7 +350,7 @@ describe('nested acquisition', () => {
       });
       await (await client.multiLock(['a', 'c']).acquire()).release();
     });
-    expect(await standing(world, mutexLine('a'))).toEqual([]);
+    expect(await storedTickets(world, mutexPrefix('a'))).toEqual([]);
   });
 
   it('rejects a multi-lock inside a partly overlapping multi-lock #lock-89', async () => {
@@ -452,7 +456,7 @@ describe('a hold that is upgraded or downgraded inside its callback', () => {
       expect(third.toJSON()).toEqual(second?.toJSON());
       expect(await outcome(lock.write.acquire())).toMatchObject({ code: 'ALREADY_HELD' });
     });
-    expect(await standing(world, rwLine('l'))).toEqual([]);
+    expect(await storedTickets(world, rwLockPrefix('l'))).toEqual([]);
   });
 
   it('does not change mode while inner holds depend on it #lock-92', async () => {
@@ -480,7 +484,7 @@ describe('a hold that is upgraded or downgraded inside its callback', () => {
       expect(await outcome(lock.read.acquire())).toMatchObject({ code: 'ALREADY_HELD' });
       expect((await upgrading)?.isHeld()).toBe(true);
     });
-    expect(await standing(world, rwLine('l'))).toEqual([]);
+    expect(await storedTickets(world, rwLockPrefix('l'))).toEqual([]);
   });
 });
 
@@ -488,20 +492,20 @@ it('close waits for nested callbacks and then releases their shared lock', async
   await using world = await World.open();
   const client = await world.client();
   const lock = client.mutex('m', { reentrant: true });
-  const story: string[] = [];
+  const history: string[] = [];
   const running = lock.run(async (outer) => {
     await lock.run(async (inner) => {
       await new Promise((resolve) => inner.signal.addEventListener('abort', resolve));
-      story.push(`inner ${outer.signal.aborted} ${inner.isHeld()}`);
+      history.push(`inner ${outer.signal.aborted} ${inner.isHeld()}`);
     });
     await world.store.get('elsewhere');
-    story.push(`outer ${(await tickets(world)).length}`);
+    history.push(`outer ${(await tickets(world)).length}`);
   });
   await world.settle();
 
   await client.close();
 
-  expect(story).toEqual(['inner true true', 'outer 1']);
+  expect(history).toEqual(['inner true true', 'outer 1']);
   await running;
 });
 

@@ -3,7 +3,16 @@ import { describe, expect, it } from 'vitest';
 import { prefix } from '../../src/index.js';
 import { type Method, TransportError } from '../../src/store/transport.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
-import { fullAfter, isBump, isExchange, isTake, mutexLine, opened, rwLine, standing } from './wait-queues.js';
+import {
+  fullAfter,
+  isBump,
+  isExchange,
+  isTicketCreation,
+  mutexPrefix,
+  opened,
+  rwLockPrefix,
+  storedTickets,
+} from './wait-queues.js';
 import { outcome, ticketsOf } from './observe.js';
 
 type Txn = RequestTo<'txn'>;
@@ -46,9 +55,9 @@ describe('a ticket creation without a response', () => {
   it('is resolved even if its fence is shared with a denied call #denied-read-in-fence', async () => {
     await using world = await World.open();
     const client = await opened(world);
-    deny(world, touching(mutexLine('secret')));
+    deny(world, touching(mutexPrefix('secret')));
     for (const name of ['a', 'secret', 'b']) {
-      const where = (request: Txn): boolean => !isBump(request) && touching(mutexLine(name))(request);
+      const where = (request: Txn): boolean => !isBump(request) && touching(mutexPrefix(name))(request);
       world.dropReply(client, { method: 'txn', where });
     }
 
@@ -65,8 +74,8 @@ describe('a ticket creation without a response', () => {
   it('leaves no ticket once etcd stops denying its wait queue #denied-find', async () => {
     await using world = await World.open();
     const client = await opened(world);
-    world.dropReply(client, { method: 'txn', where: isTake });
-    const restore = deny(world, after(isTake, touching(mutexLine('m'))));
+    world.dropReply(client, { method: 'txn', where: isTicketCreation });
+    const restore = deny(world, after(isTicketCreation, touching(mutexPrefix('m'))));
 
     expect(await world.run(outcome(client.mutex('m').acquire()))).toMatchObject({ code: 'AUTH' });
     await world.advance(60_000);
@@ -83,7 +92,7 @@ describe('a ticket creation without a response', () => {
   it('cannot take effect after the call has failed #abandon-after-fence', async () => {
     await using world = await World.open();
     const client = await opened(world);
-    world.delayRequest(client, { method: 'txn', where: isTake, ms: 20_000 });
+    world.delayRequest(client, { method: 'txn', where: isTicketCreation, ms: 20_000 });
     const restore = deny(world, (request) => isBump(request) && request.then.length > 1);
 
     expect(await world.run(outcome(client.mutex('m').acquire()))).toMatchObject({ code: 'AUTH' });
@@ -96,8 +105,8 @@ describe('a ticket creation without a response', () => {
   it('leaves no ticket if it exceeded the quota and its removal is denied at first', async () => {
     await using world = await World.open();
     const client = await opened(world);
-    const restore = deny(world, after(isTake, touching(mutexLine('m'))));
-    fullAfter(world, isTake);
+    const restore = deny(world, after(isTicketCreation, touching(mutexPrefix('m'))));
+    fullAfter(world, isTicketCreation);
 
     expect(await world.run(outcome(client.mutex('m').acquire()))).toMatchObject({
       code: 'RESOURCE_EXHAUSTED',
@@ -161,14 +170,14 @@ describe('an exchange of tickets without a response', () => {
     const client = await opened(world);
     const reader = await client.rwLock('l').read.acquire();
     world.dropReply(client, { method: 'txn', where: isExchange });
-    const restore = deny(world, after(isExchange, touching(rwLine('l'))));
+    const restore = deny(world, after(isExchange, touching(rwLockPrefix('l'))));
     const upgrading = outcome(reader.tryUpgrade());
     await world.advance(3_000);
 
     restore();
 
     expect(await world.run(upgrading)).toMatchObject({ fencingToken: expect.any(BigInt) as unknown });
-    expect(await standing(world, rwLine('l'))).toMatchObject([{ mode: 'write' }]);
+    expect(await storedTickets(world, rwLockPrefix('l'))).toMatchObject([{ mode: 'write' }]);
   });
 });
 
@@ -177,7 +186,7 @@ it('a holder detects its deleted ticket even if the key of another hold is denie
   await using world = await World.open();
   const client = await opened(world);
   const holds = await Promise.all(Array.from({ length: 120 }, (_, i) => client.mutex(`m${i}`).acquire()));
-  const restore = deny(world, touching(mutexLine('m1')));
+  const restore = deny(world, touching(mutexPrefix('m1')));
   const deleted = [holds[0]!, holds[99]!, holds[119]!];
   for (const { key } of deleted) await world.store.remove(key);
 
@@ -244,8 +253,8 @@ describe('the sweep for revived tickets leaves a ticket to its pending removal',
   it('after a creation, so that the delay marker is removed too #sweep-after-abandon', async () => {
     await using world = await World.open();
     const client = await opened(world);
-    world.dropReply(client, { method: 'txn', where: isTake });
-    const restore = deny(world, after(isTake, touching('conclave/delay/')));
+    world.dropReply(client, { method: 'txn', where: isTicketCreation });
+    const restore = deny(world, after(isTicketCreation, touching('conclave/delay/')));
     await world.run(outcome(client.mutex('m', { lockDelayMs: 1_000 }).acquire()));
     await client.mutex('later').run(() => {});
     await world.advance(20_000);

@@ -21,11 +21,11 @@ describe.each<[string, Locks]>([
     const next = lock(other).acquire();
     world.suspend(client); // only its wall clock keeps running
     await world.advance(60_000);
-    const following = await next;
+    const nextHold = await next;
     world.resume(client); // the lease expiry event races with the response to the release
 
     expect(await world.run(outcome(hold.release()))).toMatchObject({ code: 'HOLD_LOST' });
-    await following.release();
+    await nextHold.release();
   });
 
   it('reports a loss if the lease is revoked before the request arrives #lock-94', async () => {

@@ -39,7 +39,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
     acquire: () => Promise<Hold>,
     untilBehind: () => Promise<void>,
     hold: Hold,
-  ): Promise<{ asked: Method[]; watched: string[]; granted: Hold }> => {
+  ): Promise<{ sent: Method[]; watched: string[]; granted: Hold }> => {
     const before = one.transport.calls.length;
     const watches = one.transport.watchCommands.length;
     const createdBefore = created();
@@ -49,13 +49,13 @@ export function roundTrips(start: () => Promise<Backend>): void {
     await hold.release();
     const granted = await next;
     return {
-      asked: one.transport.calls.slice(before),
+      sent: one.transport.calls.slice(before),
       watched: one.transport.watchCommands.slice(watches),
       granted,
     };
   };
   const created = (): number => one.transport.watchCommands.filter((kind) => kind === 'create').length;
-  const untilLine = (mutex: Mutex, length: number): Promise<void> =>
+  const untilQueued = (mutex: Mutex, length: number): Promise<void> =>
     eventually(async () => {
       const { holder, waiters } = await mutex.inspect();
       expect((holder ? 1 : 0) + waiters.length).toBe(length);
@@ -84,11 +84,11 @@ export function roundTrips(start: () => Promise<Backend>): void {
   it('concurrent first calls on a Conclave open one session and share commits', async () => {
     const fresh = countedClient(backend);
     const names = Array.from({ length: 10 }, () => randomUUID());
-    const asked = await requests(fresh, () =>
+    const sent = await requests(fresh, () =>
       Promise.all(names.map((name) => fresh.conclave.mutex(name).acquire())),
     );
-    expect(asked.slice(0, 2)).toEqual(['leaseGrant', 'txn']);
-    expect(asked.length).toBeLessThan(2 + names.length / 2);
+    expect(sent.slice(0, 2)).toEqual(['leaseGrant', 'txn']);
+    expect(sent.length).toBeLessThan(2 + names.length / 2);
     await fresh.conclave.close();
   });
 
@@ -96,8 +96,8 @@ export function roundTrips(start: () => Promise<Backend>): void {
     const names = Array.from({ length: 64 }, () => randomUUID());
     const done: string[] = [];
     const cycles = names.map((name) => () => one.conclave.mutex(name).run(() => void done.push(name)));
-    const asked = await requests(one, () => Promise.all(cycles.map((cycle) => cycle())));
-    expect(asked.length).toBeLessThan(names.length / 4);
+    const sent = await requests(one, () => Promise.all(cycles.map((cycle) => cycle())));
+    expect(sent.length).toBeLessThan(names.length / 4);
     expect(done.sort()).toEqual(names.sort());
     for (const name of names.slice(0, 5))
       expect((await one.conclave.mutex(name).inspect()).holder).toBeUndefined();
@@ -151,12 +151,12 @@ export function roundTrips(start: () => Promise<Backend>): void {
   it('acquiring a held lock costs 1, a read and a watch of the predecessor, and 1 read after its release', async () => {
     const name = randomUUID();
     const hold = await other.conclave.mutex(name).acquire();
-    const { asked, watched, granted } = await handOver(
+    const { sent, watched, granted } = await handOver(
       () => one.conclave.mutex(name).acquire(),
-      () => untilLine(other.conclave.mutex(name), 2),
+      () => untilQueued(other.conclave.mutex(name), 2),
       hold,
     );
-    expect(asked).toEqual(['txn', 'txn', 'txn']);
+    expect(sent).toEqual(['txn', 'txn', 'txn']);
     expect(watched).toEqual(['create']); // the watch stays open for the next ticket
     await granted.release();
   });
@@ -167,11 +167,11 @@ export function roundTrips(start: () => Promise<Backend>): void {
     const next = mutex.acquire();
     await systemRuntime.untilLoopTurns?.(); // after a long event loop turn, the call joins the local queue only at this point
     const before = await revision();
-    const asked = await requests(one, async () => {
+    const sent = await requests(one, async () => {
       await hold.release();
       await next;
     });
-    expect(asked).toEqual(['txn']);
+    expect(sent).toEqual(['txn']);
     expect(await revision()).toBe(before + 1n);
     await (await next).release();
   });
@@ -183,7 +183,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
     expect(await requests(one, () => hold.commit([]))).toEqual(['txn']);
   });
 
-  const untilStanding = (
+  const untilTickets = (
     inspect: () => Promise<{ holders: readonly unknown[]; waiters: readonly unknown[] }>,
     count: number,
   ): Promise<void> =>
@@ -237,9 +237,9 @@ export function roundTrips(start: () => Promise<Backend>): void {
       let again: Awaited<ReturnType<NonNullable<typeof reader>['tryUpgrade']>>;
       await once(one, async () => (again = await reader?.tryUpgrade()));
       const second = await again!.downgrade();
-      await using beside = await other.conclave.rwLock(name).read.acquire();
+      await using siblingsOf = await other.conclave.rwLock(name).read.acquire();
       expect(await requests(one, () => second.tryUpgrade())).toEqual(['txn']);
-      expect(beside.isHeld()).toBe(true);
+      expect(siblingsOf.isHeld()).toBe(true);
       await second.release();
     });
 
@@ -248,12 +248,12 @@ export function roundTrips(start: () => Promise<Backend>): void {
       async (mode) => {
         const name = randomUUID();
         const hold = await other.conclave.rwLock(name).write.acquire();
-        const { asked, watched, granted } = await handOver(
+        const { sent, watched, granted } = await handOver(
           () => one.conclave.rwLock(name)[mode].acquire(),
-          () => untilStanding(() => other.conclave.rwLock(name).inspect(), 2),
+          () => untilTickets(() => other.conclave.rwLock(name).inspect(), 2),
           hold,
         );
-        expect(asked).toEqual(['txn']);
+        expect(sent).toEqual(['txn']);
         expect(watched).toEqual(['create', 'cancel']);
         await granted.release();
       },
@@ -291,17 +291,17 @@ export function roundTrips(start: () => Promise<Backend>): void {
     it('needs no request after the event for a handover or for a resize that admits a waiter', async () => {
       const name = randomUUID();
       const hold = await other.conclave.semaphore(name, { limit: 1 }).acquire();
-      const { asked, granted } = await handOver(
+      const { sent, granted } = await handOver(
         () => one.conclave.semaphore(name).acquire(),
-        () => untilStanding(() => other.conclave.semaphore(name).inspect(), 2),
+        () => untilTickets(() => other.conclave.semaphore(name).inspect(), 2),
         hold,
       );
-      expect(asked).toEqual(['txn']);
+      expect(sent).toEqual(['txn']);
 
       const before = one.transport.calls.length;
       const createdBefore = created();
       const second = one.conclave.semaphore(name).acquire();
-      await untilStanding(() => other.conclave.semaphore(name).inspect(), 2);
+      await untilTickets(() => other.conclave.semaphore(name).inspect(), 2);
       await untilWatching(createdBefore);
       expect(await requests(other, () => other.conclave.semaphore(name).resize(2))).toEqual(['get', 'txn']);
       await (await second).release();
@@ -340,12 +340,12 @@ export function roundTrips(start: () => Promise<Backend>): void {
     it('needs one watch per wait queue and 1 read after the last event for a handover', async () => {
       const names = [randomUUID(), randomUUID()];
       const hold = await other.conclave.multiLock(names).acquire();
-      const { asked, watched, granted } = await handOver(
+      const { sent, watched, granted } = await handOver(
         () => one.conclave.multiLock(names).acquire(),
-        () => untilLine(other.conclave.mutex(names[1]!), 2),
+        () => untilQueued(other.conclave.mutex(names[1]!), 2),
         hold,
       );
-      expect(asked).toEqual(['txn', 'txn', 'txn']);
+      expect(sent).toEqual(['txn', 'txn', 'txn']);
       expect(watched).toEqual(['create', 'create', 'cancel', 'cancel']);
       await granted.release();
     });
@@ -366,12 +366,12 @@ export function roundTrips(start: () => Promise<Backend>): void {
     it('a handover costs 1 more after the event', async () => {
       const name = randomUUID();
       const hold = await other.conclave.mutex(name, { lockDelayMs }).acquire();
-      const { asked, granted } = await handOver(
+      const { sent, granted } = await handOver(
         () => one.conclave.mutex(name, { lockDelayMs }).acquire(),
-        () => untilLine(other.conclave.mutex(name), 2),
+        () => untilQueued(other.conclave.mutex(name), 2),
         hold,
       );
-      expect(asked).toEqual(['txn', 'txn', 'txn', 'txn']);
+      expect(sent).toEqual(['txn', 'txn', 'txn', 'txn']);
       await granted.release();
     });
   });

@@ -10,26 +10,26 @@ import {
 } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import {
-  fates,
+  networkFaults,
   fullAfter,
   isBump,
   isExchange,
   isRemoval,
   isRewrite,
-  isTake,
+  isTicketCreation,
   isWriteTo,
   opened,
-  rwLine,
-  standing,
+  rwLockPrefix,
+  storedTickets,
   watched,
 } from './wait-queues.js';
 import { outcome } from './observe.js';
 
 /** Returns the modes of the tickets in the lock that all these tests use. */
 const modes = async (world: World): Promise<(string | undefined)[]> =>
-  (await standing(world, rwLine('l'))).map(({ mode }) => mode);
+  (await storedTickets(world, rwLockPrefix('l'))).map(({ mode }) => mode);
 
-describe.each(fates)('a downgrade %s', (_, strike) => {
+describe.each(networkFaults)('a downgrade %s', (_, inject) => {
   it('admits the readers directly behind it but no writer, and overwrites nothing later', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
@@ -38,17 +38,17 @@ describe.each(fates)('a downgrade %s', (_, strike) => {
     await world.settle();
     const writing = watched(world, other.rwLock('l').write.acquire());
     await world.settle();
-    const fault = strike(world, client, { method: 'txn', where: isRewrite });
+    const fault = inject(world, client, { method: 'txn', where: isRewrite });
 
     const reader = await world.run(writer.downgrade());
 
     expect(fault.hasFired).toBe(true);
     expect(reader.isHeld()).toBe(true);
     await world.settle();
-    expect([reading.isIn, writing.isIn]).toEqual([true, false]);
+    expect([reading.isResolved, writing.isResolved]).toEqual([true, false]);
     await (await reading.promise).release();
     await world.advance(100);
-    expect(writing.isIn).toBe(false);
+    expect(writing.isResolved).toBe(false);
     const upgrade = await reader.tryUpgrade();
     expect(upgrade).toBeUndefined();
     await reader.release();
@@ -65,7 +65,7 @@ describe.each(fates)('a downgrade %s', (_, strike) => {
     const guard = writer.guard();
     const isTrue = async (): Promise<boolean> => (await world.store.txn({ if: guard })).succeeded;
     expect(await isTrue()).toBe(true);
-    strike(world, client, { method: 'txn', where: isRewrite });
+    inject(world, client, { method: 'txn', where: isRewrite });
 
     await using reader = await world.run(writer.downgrade());
 
@@ -79,7 +79,7 @@ describe.each(fates)('a downgrade %s', (_, strike) => {
   it('does not change a later ticket if a duplicate arrives after it completed', async () => {
     await using world = await World.open();
     const client = await opened(world, 60_000);
-    strike(world, client, { method: 'txn', where: isRewrite });
+    inject(world, client, { method: 'txn', where: isRewrite });
     const reader = await world.run((await client.rwLock('l').write.acquire()).downgrade());
     await using writer = await reader.tryUpgrade();
 
@@ -102,7 +102,7 @@ describe('a downgrade', () => {
 
     expect(writer.isHeld()).toBe(false);
     await world.advance(200);
-    expect(downgrading.isIn).toBe(false);
+    expect(downgrading.isResolved).toBe(false);
     await world.advance(200);
     await (await downgrading.promise).release();
   });
@@ -166,7 +166,7 @@ describe('a downgrade', () => {
       world.jumpWall(client, 60_000);
       await world.advance(100); // its response has arrived, but the renewal's has not
 
-      expect(downgrading.isIn).toBe(false);
+      expect(downgrading.isResolved).toBe(false);
       if (isLost) world.partition(client);
       await world.advance(isLost ? 10_000 : 1_000);
 
@@ -186,8 +186,8 @@ describe('a downgrade', () => {
 
     expect(await outcome(writer.downgrade())).toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
 
-    await using following = await next;
-    expect(following.isHeld()).toBe(true);
+    await using nextHold = await next;
+    expect(nextHold.isHeld()).toBe(true);
     world.engine.noSpace = false;
   });
 
@@ -222,7 +222,7 @@ describe('a downgrade', () => {
     world.heal(broken);
     await world.advance(5_000);
 
-    expect(readers.map(({ isIn }) => isIn)).toEqual([true, true]);
+    expect(readers.map(({ isResolved }) => isResolved)).toEqual([true, true]);
     expect(reader.isHeld()).toBe(true);
     for (const { promise } of readers) await (await promise).release();
   });
@@ -252,12 +252,12 @@ describe('a ticket that was downgraded', () => {
   });
 });
 
-describe.each(fates)('an upgrade %s', (_, strike) => {
+describe.each(networkFaults)('an upgrade %s', (_, inject) => {
   it('succeeds with one ticket and leaves none after the release', async () => {
     await using world = await World.open();
     const client = await opened(world, 60_000);
     const reader = await client.rwLock('l').read.acquire();
-    const fault = strike(world, client, { method: 'txn', where: isExchange });
+    const fault = inject(world, client, { method: 'txn', where: isExchange });
 
     const writer = await world.run(reader.tryUpgrade());
 
@@ -278,13 +278,13 @@ describe.each(fates)('an upgrade %s', (_, strike) => {
     const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
     const reader = await client.rwLock('l').read.acquire();
     const second = await other.rwLock('l').read.acquire();
-    strike(world, client, { method: 'txn', where: isExchange });
+    inject(world, client, { method: 'txn', where: isExchange });
 
     expect(await world.run(reader.tryUpgrade())).toBeUndefined();
     await second.release();
     await world.advance(30_000);
 
-    expect((await standing(world, rwLine('l'))).map(({ key }) => key)).toEqual([reader.key]);
+    expect((await storedTickets(world, rwLockPrefix('l'))).map(({ key }) => key)).toEqual([reader.key]);
     expect(reader.isHeld()).toBe(true);
     await reader.release();
   });
@@ -301,7 +301,7 @@ describe('an upgrade', () => {
       world.jumpWall(client, 60_000);
       await world.advance(200); // its response has arrived, but the renewal's has not
 
-      expect(upgrading.isIn).toBe(false);
+      expect(upgrading.isResolved).toBe(false);
       if (isLost) world.partition(client);
       world.latency(client, {});
       await world.advance(isLost ? 10_000 : 1_000);
@@ -325,7 +325,7 @@ describe('an upgrade', () => {
     await second.release(); // the first reader is now the only one
     await world.advance(30_000);
 
-    expect((await standing(world, rwLine('l'))).map(({ mode }) => mode)).toEqual(['read']);
+    expect((await storedTickets(world, rwLockPrefix('l'))).map(({ mode }) => mode)).toEqual(['read']);
     expect((await world.store.txn({ if: reader.guard() })).succeeded).toBe(true);
     await reader.release();
   });
@@ -333,7 +333,7 @@ describe('an upgrade', () => {
   it('continues after a late duplicate request advances the epoch #lock-104', async () => {
     await using world = await World.open();
     const client = await opened(world, 60_000);
-    world.dropRequest(client, { method: 'txn', where: isTake });
+    world.dropRequest(client, { method: 'txn', where: isTicketCreation });
     world.repeatRequest(client, { method: 'txn', where: isBump, ms: 5_000 });
     const reader = await world.run(client.rwLock('l').read.acquire());
     await world.advance(6_000);
@@ -423,10 +423,10 @@ describe('an upgrade', () => {
     await world.expireSession(client);
 
     expect(await upgrading).toMatchObject({ code: 'HOLD_LOST', cause: { code: 'SESSION_LOST' } });
-    await using following = await next;
+    await using nextHold = await next;
     await world.advance(10_000);
     expect(await modes(world)).toEqual(['write']);
-    expect(following.isHeld()).toBe(true);
+    expect(nextHold.isHeld()).toBe(true);
   });
 
   it('rejects and keeps the read hold while etcd is unreachable', async () => {
@@ -535,12 +535,12 @@ const changes = {
   },
 } as const;
 
-describe.each(Object.entries(changes))('close at any point during %s', (name, begin) => {
+describe.each(Object.entries(changes))('close at any point during %s', (name, start) => {
   it('aborts every granted hold and leaves no key', async () => {
     for (let turns = 0; turns < 40; turns++) {
       await using world = await World.open();
       const client = await opened(world);
-      const change = await begin(client);
+      const change = await start(client);
 
       const changed = outcome(change());
       for (let turn = 0; turn < turns; turn++) await Promise.resolve();
@@ -620,7 +620,7 @@ describe('a waiter for a read/write lock', () => {
       await using world = await World.open();
       const [client, other] = [await opened(world), await opened(world)];
       const writer = await other.rwLock('l').write.acquire();
-      world.dropReply(client, { method: 'txn', where: isTake });
+      world.dropReply(client, { method: 'txn', where: isTicketCreation });
       const waiting = world.run<Hold>(client.rwLock('l')[mode].acquire());
       await writer.release();
       await using hold = await waiting;
@@ -670,7 +670,7 @@ describe('a waiter for a read/write lock', () => {
 
     const reading = watched(world, client.rwLock('l').read.acquire());
     await world.advance(200);
-    expect(reading.isIn).toBe(false);
+    expect(reading.isResolved).toBe(false);
     await world.advance(1_000);
     world.latency(client, {});
     await world.advance(1_000);
@@ -683,14 +683,14 @@ describe('a waiter for a read/write lock', () => {
     await using world = await World.open();
     const client = await opened(world);
     const lock = client.rwLock('l');
-    const story: string[] = [];
+    const history: string[] = [];
     let readers = 0;
     let writers = 0;
     const use = (mode: 'read' | 'write', number: number): Promise<void> =>
       lock[mode].run(async () => {
         if (mode === 'read') readers++;
         else writers++;
-        story.push(`${mode} ${number}`);
+        history.push(`${mode} ${number}`);
         expect(writers === 0 || (writers === 1 && readers === 0)).toBe(true);
         await world.store.get('elsewhere');
         if (mode === 'read') readers--;
@@ -700,8 +700,8 @@ describe('a waiter for a read/write lock', () => {
 
     await Promise.all(wanted.map(use));
 
-    expect(story).toHaveLength(60);
-    const order = story.map((line) => Number(line.split(' ')[1]));
+    expect(history).toHaveLength(60);
+    const order = history.map((line) => Number(line.split(' ')[1]));
     const writersInOrder = order.filter((i) => wanted[i] === 'write');
     expect(writersInOrder).toEqual([...writersInOrder].sort((a, b) => a - b));
     expect(await modes(world)).toEqual([]);
@@ -718,5 +718,5 @@ it('a late release does not delete a newer ticket of a read/write lock', async (
 
   await world.advance(30_000);
 
-  expect((await standing(world, rwLine('l'))).map(({ key }) => key)).toEqual([next.key]);
+  expect((await storedTickets(world, rwLockPrefix('l'))).map(({ key }) => key)).toEqual([next.key]);
 });

@@ -4,31 +4,31 @@ import type { Place, RwLock, RwLockState } from '../../src/index.js';
 import type { Backend } from '../store/contract.js';
 import { lockContract } from './lock.contract.js';
 import { outcome } from './observe.js';
-import { Order, places, Stage, until } from './harness.js';
+import { Order, places, Harness, until } from './harness.js';
 
 /** Defines the tests that a read/write lock must pass on every backend. */
 export function rwLockContract(start: () => Promise<Backend>): void {
-  const stage = Stage.on(start);
-  const standingIn = async (lock: RwLock): Promise<number> => {
+  const harness = Harness.on(start);
+  const countTickets = async (lock: RwLock): Promise<number> => {
     const { holders, waiters } = await lock.inspect();
     return holders.length + waiters.length;
   };
 
   describe('a writer', () =>
-    lockContract(stage, {
+    lockContract(harness, {
       of: (conclave, place) => conclave.rwLock(place).write,
-      standing: (conclave, place) => standingIn(conclave.rwLock(place)),
+      ticketCount: (conclave, place) => countTickets(conclave.rwLock(place)),
     }));
 
   describe.each(places)('a read/write lock %s', (_, newPlace) => {
     const at = (
       place: Place = newPlace(),
-    ): { one: RwLock; other: RwLock; untilStanding: (count: number) => Promise<void> } => {
-      const one = stage.one.rwLock(place);
+    ): { one: RwLock; other: RwLock; untilTickets: (count: number) => Promise<void> } => {
+      const one = harness.one.rwLock(place);
       return {
         one,
-        other: stage.other.rwLock(place),
-        untilStanding: (count) => until(() => standingIn(one), count),
+        other: harness.other.rwLock(place),
+        untilTickets: (count) => until(() => countTickets(one), count),
       };
     };
     const modes = ({ holders, waiters }: RwLockState): unknown => ({
@@ -37,19 +37,19 @@ export function rwLockContract(start: () => Promise<Backend>): void {
     });
 
     it('is shared by readers, and a writer waits for all of them #lock-113', async () => {
-      const { one, other, untilStanding } = at();
+      const { one, other, untilTickets } = at();
       const mine = await one.read.acquire();
       const alsoMine = await one.read.acquire();
       const theirs = await other.read.tryAcquire();
       expect(theirs?.isHeld()).toBe(true);
       expect(await other.write.tryAcquire()).toBeUndefined();
       const order = new Order();
-      const writing = order.note('writer', other.write.acquire());
-      await untilStanding(4);
+      const writing = order.record('writer', other.write.acquire());
+      await untilTickets(4);
 
       await mine.release();
       await theirs?.release();
-      await untilStanding(2);
+      await untilTickets(2);
       await letOthersRun(); // a view notifies its waiters at the end of the event loop turn
       expect(order.seen).toEqual([]);
       await alsoMine.release();
@@ -60,13 +60,13 @@ export function rwLockContract(start: () => Promise<Backend>): void {
     });
 
     it('does not let a reader overtake a waiting writer #lock-114', async () => {
-      const { one, other, untilStanding } = at();
+      const { one, other, untilTickets } = at();
       const reader = await one.read.acquire();
       const order = new Order();
-      const writing = order.note('writer', other.write.acquire());
-      await untilStanding(2);
-      const late = order.note('reader', one.read.acquire());
-      await untilStanding(3);
+      const writing = order.record('writer', other.write.acquire());
+      await untilTickets(2);
+      const late = order.record('reader', one.read.acquire());
+      await untilTickets(3);
 
       expect(await other.read.tryAcquire()).toBeUndefined();
       expect(modes(await one.inspect())).toEqual({ holders: ['read'], waiters: ['write', 'read'] });
@@ -80,12 +80,12 @@ export function rwLockContract(start: () => Promise<Backend>): void {
     });
 
     it('admits all readers that wait between two writers together', async () => {
-      const { one, other, untilStanding } = at();
+      const { one, other, untilTickets } = at();
       const first = await one.write.acquire();
       const readers = [one.read.acquire(), other.read.acquire(), one.read.acquire()];
-      await untilStanding(4);
+      await untilTickets(4);
       const last = other.write.acquire();
-      await untilStanding(5);
+      await untilTickets(5);
 
       await first.release();
 
@@ -107,15 +107,15 @@ export function rwLockContract(start: () => Promise<Backend>): void {
     });
 
     it('keeps the position on downgrade, and admits the readers directly behind but no writer', async () => {
-      const { one, other, untilStanding } = at();
+      const { one, other, untilTickets } = at();
       const order = new Order();
       const writer = await one.write.acquire();
-      const behind = order.note('reader', other.read.acquire());
-      await untilStanding(2);
-      const next = order.note('writer', other.write.acquire());
-      await untilStanding(3);
-      const last = order.note('last', one.read.acquire());
-      await untilStanding(4);
+      const behind = order.record('reader', other.read.acquire());
+      await untilTickets(2);
+      const next = order.record('writer', other.write.acquire());
+      await untilTickets(3);
+      const last = order.record('last', one.read.acquire());
+      await untilTickets(4);
 
       const reader = await writer.downgrade();
 
@@ -126,12 +126,12 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       expect(reader.isHeld()).toBe(true);
       expect(reader.toJSON()).toEqual(writer.toJSON());
       expect(modes(await one.inspect())).toEqual({ holders: ['read', 'read'], waiters: ['write', 'read'] });
-      expect(await stage.other.store.txn({ if: reader.guard() })).toMatchObject({ succeeded: true });
+      expect(await harness.other.store.txn({ if: reader.guard() })).toMatchObject({ succeeded: true });
 
       await writer.release(); // no-op, because the write hold has already ended
       expect(reader.isHeld()).toBe(true);
       await reader.release();
-      await untilStanding(3);
+      await untilTickets(3);
       expect(order.seen).toEqual(['reader']);
       await inside.release();
       await (await next).release();
@@ -140,7 +140,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
     });
 
     it('upgrades a sole reader to a writer with a larger token and a new key #lock-115', async () => {
-      const { one, other, untilStanding } = at();
+      const { one, other, untilTickets } = at();
       const reader = await one.read.acquire();
 
       const writer = await reader.tryUpgrade();
@@ -150,12 +150,12 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       expect(writer?.key).not.toBe(reader.key);
       expect(reader.isHeld()).toBe(false);
       expect(reader.signal.aborted).toBe(false);
-      expect(await stage.other.store.txn({ if: reader.guard() })).toMatchObject({ succeeded: false });
+      expect(await harness.other.store.txn({ if: reader.guard() })).toMatchObject({ succeeded: false });
       expect(modes(await one.inspect())).toEqual({ holders: ['write'], waiters: [] });
       expect(await other.read.tryAcquire()).toBeUndefined();
       await writer?.release();
       await reader.release();
-      await untilStanding(0);
+      await untilTickets(0);
     });
 
     it('does not upgrade a reader while another reader holds the lock', async () => {
@@ -171,15 +171,15 @@ export function rwLockContract(start: () => Promise<Backend>): void {
     });
 
     it('does not upgrade a reader while a writer waits behind it #lock-116', async () => {
-      const { one, other, untilStanding } = at();
+      const { one, other, untilTickets } = at();
       // The writer's key sorts first in one iteration and last in the other.
-      for (const [its, others] of [
+      for (const [own, others] of [
         [one, other],
         [other, one],
       ] as const) {
-        const reader = await its.read.acquire();
+        const reader = await own.read.acquire();
         const waiting = others.write.acquire();
-        await untilStanding(2);
+        await untilTickets(2);
 
         expect(await reader.tryUpgrade()).toBeUndefined();
 
@@ -202,14 +202,14 @@ export function rwLockContract(start: () => Promise<Backend>): void {
     });
 
     it('releases the upgraded or downgraded hold when run finishes #lock-117', async () => {
-      const { one, other, untilStanding } = at();
+      const { one, other, untilTickets } = at();
       await one.write.run(async (writer) => {
         const reader = await writer.downgrade();
         await using second = await other.read.tryAcquire();
         expect(second?.isHeld()).toBe(true);
         expect(reader.isHeld()).toBe(true);
       });
-      await untilStanding(0);
+      await untilTickets(0);
 
       const result = await one.read.run(async (reader) => {
         const writer = await reader.tryUpgrade();
@@ -219,17 +219,17 @@ export function rwLockContract(start: () => Promise<Backend>): void {
         return 'done';
       });
       expect(result).toBe('done');
-      await untilStanding(0);
+      await untilTickets(0);
     });
 
     it('releases the downgraded hold when run fails', async () => {
-      const { one, untilStanding } = at();
+      const { one, untilTickets } = at();
       const failing = one.write.run(async (writer) => {
         await writer.downgrade();
         throw new Error('from the body');
       });
       expect(await outcome(failing)).toMatchObject({ message: 'from the body' });
-      await untilStanding(0);
+      await untilTickets(0);
     });
 
     it.each(['downgrade', 'tryUpgrade'] as const)(
@@ -239,7 +239,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
         const first = change === 'downgrade' ? await one.write.acquire() : await one.read.acquire();
         const next = 'downgrade' in first ? await first.downgrade() : await first.tryUpgrade();
 
-        await stage.other.store.remove(next!.key);
+        await harness.other.store.remove(next!.key);
         expect(await outcome(next!.commit([]))).toMatchObject({ code: 'FENCED_OUT' });
 
         expect(next!.signal.reason).toMatchObject({ code: 'HOLD_LOST' });
@@ -251,7 +251,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       const { one } = at();
       const losing = one.write.run(async (writer) => {
         const reader = await writer.downgrade();
-        await stage.other.store.remove(reader.key);
+        await harness.other.store.remove(reader.key);
       });
       expect(await outcome(losing)).toMatchObject({ code: 'HOLD_LOST' });
     });
@@ -265,17 +265,17 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       await reader.release();
       expect(await outcome(reader.tryUpgrade())).toMatchObject({ code: 'HOLD_LOST' });
       const removed = await one.read.acquire();
-      await stage.other.store.remove(removed.key);
+      await harness.other.store.remove(removed.key);
       expect(await outcome(removed.tryUpgrade())).toMatchObject({ code: 'HOLD_LOST' });
       expect(removed.isHeld()).toBe(false);
       const gone = await one.write.acquire();
-      await stage.other.store.remove(gone.key);
+      await harness.other.store.remove(gone.key);
       expect(await outcome(gone.downgrade())).toMatchObject({ code: 'HOLD_LOST' });
     });
   });
 
   it('rejects unknown and invalid options', () => {
-    expect(() => stage.one.rwLock('options', { lockDelayMs: 5 } as object)).toThrow(TypeError);
-    expect(() => stage.one.rwLock('options', { reentrant: 1 } as never)).toThrow(TypeError);
+    expect(() => harness.one.rwLock('options', { lockDelayMs: 5 } as object)).toThrow(TypeError);
+    expect(() => harness.one.rwLock('options', { reentrant: 1 } as never)).toThrow(TypeError);
   });
 }

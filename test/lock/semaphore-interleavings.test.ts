@@ -1,25 +1,35 @@
 import { describe, expect, it } from 'vitest';
 import { World } from '../../src/testing/index.js';
-import { fates, fullAfter, isRemoval, isResize, opened, permitLine, standing, watched } from './wait-queues.js';
+import {
+  networkFaults,
+  fullAfter,
+  isRemoval,
+  isResize,
+  opened,
+  permitPrefix,
+  storedTickets,
+  watched,
+} from './wait-queues.js';
 import { outcome } from './observe.js';
 
 const weights = async (world: World): Promise<(number | undefined)[]> =>
-  (await standing(world, permitLine('s'))).map(({ weight }) => weight);
+  (await storedTickets(world, permitPrefix('s'))).map(({ weight }) => weight);
 const stored = async (world: World, key: string): Promise<string | undefined> => {
   const [kv] = (await world.store.get(`conclave/semaphore/s/${key}`)).kvs;
   return kv && Buffer.from(kv.value).toString();
 };
 /** Matches the nested transaction that creates a semaphore ticket. */
-const isTake = ({ then: [first] }: { then: readonly { kind: string }[] }): boolean => first?.kind === 'txn';
+const isTicketCreation = ({ then: [first] }: { then: readonly { kind: string }[] }): boolean =>
+  first?.kind === 'txn';
 
-describe.each(fates)('a request for permits %s', (_, strike) => {
+describe.each(networkFaults)('a request for permits %s', (_, inject) => {
   it.each(['acquire', 'tryAcquire'] as const)(
     'acquires them once in %s, and never leaves a ticket',
     async (method) => {
       await using world = await World.open();
       const client = await opened(world, 60_000);
       const semaphore = client.semaphore('s', { limit: 3 });
-      const fault = strike(world, client, { method: 'txn', where: isTake });
+      const fault = inject(world, client, { method: 'txn', where: isTicketCreation });
 
       const result = await world.run(outcome(semaphore[method]({ permits: 2 })));
 
@@ -43,7 +53,7 @@ describe.each(fates)('a request for permits %s', (_, strike) => {
     const client = await opened(world, 60_000);
     const caller = new AbortController();
     world.latency(client, { requestMs: 5, replyMs: 5 });
-    strike(world, client, { method: 'txn', where: isTake });
+    inject(world, client, { method: 'txn', where: isTicketCreation });
     const waiting = outcome(client.semaphore('s', { limit: 1 }).acquire({ signal: caller.signal }));
     await world.advance(7);
 
@@ -58,26 +68,26 @@ describe.each(fates)('a request for permits %s', (_, strike) => {
     await using world = await World.open();
     const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
     await using hold = await other.semaphore('s', { limit: 1 }).acquire();
-    strike(world, client, { method: 'txn', where: isTake });
+    inject(world, client, { method: 'txn', where: isTicketCreation });
 
     const refused = outcome(client.semaphore('s', { limit: 2 }).acquire());
     expect(await world.run(refused)).toMatchObject({ code: 'CONFLICT' });
     await other.semaphore('s').resize(2); // the limit would now match
     await world.advance(30_000);
 
-    expect((await standing(world, permitLine('s'))).map(({ key }) => key)).toEqual([hold.key]);
+    expect((await storedTickets(world, permitPrefix('s'))).map(({ key }) => key)).toEqual([hold.key]);
   });
 });
 
 /** Chosen so that a single request times out before the whole resize does. */
-const patientTtlMs = 12_000;
+const longTtlMs = 12_000;
 
-describe.each(fates)('a resize %s', (_, strike) => {
+describe.each(networkFaults)('a resize %s', (_, inject) => {
   it('is applied when it resolves, and is not applied again after a later resize #lock-119', async () => {
     await using world = await World.open();
-    const [client, other] = [await opened(world, patientTtlMs), await opened(world, patientTtlMs)];
+    const [client, other] = [await opened(world, longTtlMs), await opened(world, longTtlMs)];
     await client.semaphore('s').resize(4); // leaves a receipt in the slot that the next one uses
-    const fault = strike(world, client, { method: 'txn', where: isResize });
+    const fault = inject(world, client, { method: 'txn', where: isResize });
 
     await world.run(client.semaphore('s').resize(5));
 
@@ -92,9 +102,9 @@ describe.each(fates)('a resize %s', (_, strike) => {
 
   it('is applied once alongside a concurrent resize by another client', async () => {
     await using world = await World.open();
-    const [client, other] = [await opened(world, patientTtlMs), await opened(world, patientTtlMs)];
+    const [client, other] = [await opened(world, longTtlMs), await opened(world, longTtlMs)];
     await (await client.semaphore('s', { limit: 2 }).acquire()).release();
-    strike(world, client, { method: 'txn', where: isResize });
+    inject(world, client, { method: 'txn', where: isResize });
     const resized = client.semaphore('s').resize(5);
     await world.settle();
     const wasDone = (await stored(world, 'limit')) === '5';
@@ -109,11 +119,11 @@ describe.each(fates)('a resize %s', (_, strike) => {
 
   it('is seen by waiters', async () => {
     await using world = await World.open();
-    const [client, other] = [await opened(world, patientTtlMs), await opened(world, patientTtlMs)];
+    const [client, other] = [await opened(world, longTtlMs), await opened(world, longTtlMs)];
     await using hold = await other.semaphore('s', { limit: 1 }).acquire();
     const waiting = other.semaphore('s').acquire();
     await world.settle();
-    strike(world, client, { method: 'txn', where: isResize });
+    inject(world, client, { method: 'txn', where: isResize });
 
     await world.run(client.semaphore('s').resize(2));
 
@@ -123,8 +133,8 @@ describe.each(fates)('a resize %s', (_, strike) => {
 
   it('leaves no receipt after its session closes', async () => {
     await using world = await World.open();
-    const client = await opened(world, patientTtlMs);
-    strike(world, client, { method: 'txn', where: isResize });
+    const client = await opened(world, longTtlMs);
+    inject(world, client, { method: 'txn', where: isResize });
     await world.run(client.semaphore('s').resize(5));
     await client.close();
     await world.advance(30_000);
@@ -136,7 +146,7 @@ describe.each(fates)('a resize %s', (_, strike) => {
 describe('a resize', () => {
   it('succeeds and is not repeated if its session ends before the response arrives', async () => {
     await using world = await World.open();
-    const client = await opened(world, patientTtlMs);
+    const client = await opened(world, longTtlMs);
     const fault = world.dropReply(client, { method: 'txn', where: isResize, isSilent: true });
     const resized = client.semaphore('s').resize(5);
     await world.settle();
@@ -151,7 +161,7 @@ describe('a resize', () => {
   // guarantees.md: resize-once
   it('is applied once in the next session if its session ends before the request arrives', async () => {
     await using world = await World.open();
-    const [client, other] = [await opened(world, patientTtlMs), await opened(world, 60_000)];
+    const [client, other] = [await opened(world, longTtlMs), await opened(world, 60_000)];
     await client.semaphore('s').resize(2);
     world.delayRequest(client, { method: 'txn', where: isResize, ms: 20_000, isSilent: true });
     const resized = client.semaphore('s').resize(5);
@@ -284,10 +294,10 @@ describe('a resize', () => {
     await world.advance(4_000);
 
     expect(await heavy).toMatchObject({ code: 'CONFLICT' });
-    expect([light.isIn, last.isIn]).toEqual([false, false]);
+    expect([light.isResolved, last.isResolved]).toEqual([false, false]);
     await hold.release();
     await world.settle();
-    expect([light.isIn, last.isIn]).toEqual([true, false]);
+    expect([light.isResolved, last.isResolved]).toEqual([true, false]);
     await (await light.promise).release();
     await (await last.promise).release();
   });
@@ -345,13 +355,13 @@ describe('a waiter for permits', () => {
     await using world = await World.open();
     const client = await opened(world);
     await client.semaphore('s').resize(5);
-    await world.store.put(`${permitLine('s')}foreign`, 'mine');
+    await world.store.put(`${permitPrefix('s')}foreign`, 'mine');
     const waiting = watched(world, client.semaphore('s').acquire());
     expect(await client.semaphore('s').tryAcquire()).toBeUndefined();
     await world.settle();
-    expect(waiting.isIn).toBe(false);
+    expect(waiting.isResolved).toBe(false);
 
-    await world.store.remove(`${permitLine('s')}foreign`);
+    await world.store.remove(`${permitPrefix('s')}foreign`);
 
     await (await waiting.promise).release();
   });
@@ -360,21 +370,21 @@ describe('a waiter for permits', () => {
   it('never exceeds the limit together with many other tasks', async () => {
     await using world = await World.open();
     const clients = [await opened(world), await opened(world)];
-    let taken = 0;
+    let acquired = 0;
     let most = 0;
     const uses = Array.from({ length: 80 }, (_, i) =>
       clients[i % 2]!.semaphore('s', { limit: 5 }).run(
         async () => {
           const permits = (i % 3) + 1;
-          most = Math.max(most, (taken += permits));
+          most = Math.max(most, (acquired += permits));
           await world.store.get('elsewhere');
-          taken -= permits;
+          acquired -= permits;
         },
         { permits: (i % 3) + 1 },
       ),
     );
     await Promise.all(uses);
-    expect([most, taken]).toEqual([5, 0]);
+    expect([most, acquired]).toEqual([5, 0]);
     expect(await weights(world)).toEqual([]);
   });
 });
@@ -413,7 +423,7 @@ describe('permits while etcd is over quota', () => {
   it('are released if etcd applied the request despite NOSPACE', async () => {
     await using world = await World.open();
     const client = await opened(world);
-    fullAfter(world, isTake);
+    fullAfter(world, isTicketCreation);
 
     expect(await outcome(client.semaphore('s', { limit: 1 }).acquire())).toMatchObject({
       code: 'RESOURCE_EXHAUSTED',
@@ -484,17 +494,17 @@ describe('tryAcquire of permits', () => {
   });
 });
 
-it.each(fates)('a release of permits %s is applied once', async (_, strike) => {
+it.each(networkFaults)('a release of permits %s is applied once', async (_, inject) => {
   await using world = await World.open();
   const client = await opened(world, 60_000);
   const hold = await client.semaphore('s', { limit: 1 }).acquire();
-  strike(world, client, { method: 'txn', where: isRemoval });
+  inject(world, client, { method: 'txn', where: isRemoval });
 
   await world.run(hold.release());
 
   await using next = await client.semaphore('s').acquire();
   await world.advance(30_000);
-  expect((await standing(world, permitLine('s'))).map(({ key }) => key)).toEqual([next.key]);
+  expect((await storedTickets(world, permitPrefix('s'))).map(({ key }) => key)).toEqual([next.key]);
 });
 
 it.each(['05', '5.0', '0x5', 'many', ''])('the stored limit %j is rejected as invalid', async (text) => {

@@ -4,32 +4,32 @@ import { waitQueuePrefix } from '../../src/base/keys.js';
 import type { Backend } from '../store/contract.js';
 import { lockContract } from './lock.contract.js';
 import { outcome } from './observe.js';
-import { Order, places, Stage, until } from './harness.js';
+import { Order, places, Harness, until } from './harness.js';
 
 /** Defines the tests that a semaphore must pass on every backend. */
 export function semaphoreContract(start: () => Promise<Backend>): void {
-  const stage = Stage.on(start);
-  const standingIn = async (semaphore: Semaphore): Promise<number> => {
+  const harness = Harness.on(start);
+  const countTickets = async (semaphore: Semaphore): Promise<number> => {
     const { holders, waiters } = await semaphore.inspect();
     return holders.length + waiters.length;
   };
 
   describe('with a single permit', () =>
-    lockContract(stage, {
+    lockContract(harness, {
       of: (conclave, place) => conclave.semaphore(place, { limit: 1 }),
-      standing: (conclave, place) => standingIn(conclave.semaphore(place)),
+      ticketCount: (conclave, place) => countTickets(conclave.semaphore(place)),
     }));
 
   describe.each(places)('a semaphore %s', (_, newPlace) => {
     const at = (
       options: SemaphoreOptions = {},
       place: Place = newPlace(),
-    ): { one: Semaphore; other: Semaphore; untilStanding: (count: number) => Promise<void> } => {
-      const one = stage.one.semaphore(place, options);
+    ): { one: Semaphore; other: Semaphore; untilTickets: (count: number) => Promise<void> } => {
+      const one = harness.one.semaphore(place, options);
       return {
         one,
-        other: stage.other.semaphore(place, options),
-        untilStanding: (count) => until(() => standingIn(one), count),
+        other: harness.other.semaphore(place, options),
+        untilTickets: (count) => until(() => countTickets(one), count),
       };
     };
     const permits = ({ holders, waiters, limit, used, isOverLimit }: SemaphoreState): unknown => ({
@@ -41,12 +41,12 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
     });
 
     it('grants permits up to its limit #lock-125', async () => {
-      const { one, other, untilStanding } = at({ limit: 3 });
+      const { one, other, untilTickets } = at({ limit: 3 });
       const held = [await one.acquire(), await other.acquire(), await one.acquire()];
       expect(await one.tryAcquire()).toBeUndefined();
       const order = new Order();
-      const waiting = order.note('fourth', other.acquire());
-      await untilStanding(4);
+      const waiting = order.record('fourth', other.acquire());
+      await untilTickets(4);
       expect(permits(await one.inspect())).toEqual({
         limit: 3,
         used: 3,
@@ -60,7 +60,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
 
       held.push(await waiting);
       for (const hold of held) await hold.release();
-      await untilStanding(0);
+      await untilTickets(0);
     });
 
     it('grants several permits atomically #lock-126', async () => {
@@ -76,18 +76,18 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
     });
 
     it('does not let small requests starve a large request', async () => {
-      const { one, other, untilStanding } = at({ limit: 3 });
+      const { one, other, untilTickets } = at({ limit: 3 });
       const [first, second] = [await one.acquire(), await one.acquire()];
       const order = new Order();
-      const heavy = order.note('heavy', other.acquire({ permits: 3 }));
-      await untilStanding(3);
+      const heavy = order.record('heavy', other.acquire({ permits: 3 }));
+      await untilTickets(3);
       // One permit is free, but it must not be granted.
       expect(await one.tryAcquire()).toBeUndefined();
-      const light = order.note('light', one.acquire());
-      await untilStanding(4);
+      const light = order.record('light', one.acquire());
+      await untilTickets(4);
 
       await first.release();
-      await untilStanding(3);
+      await untilTickets(3);
       expect(order.seen).toEqual([]);
       await second.release();
       const all = await heavy;
@@ -98,10 +98,10 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
     });
 
     it('admits all waiters that fit together', async () => {
-      const { one, other, untilStanding } = at({ limit: 4 });
+      const { one, other, untilTickets } = at({ limit: 4 });
       const all = await one.acquire({ permits: 4 });
       const waiting = [other.acquire({ permits: 2 }), one.acquire(), other.acquire()];
-      await untilStanding(4);
+      await untilTickets(4);
 
       await all.release();
 
@@ -112,7 +112,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
 
     it('stores the limit for clients that omit it, even while no permit is held #lock-127', async () => {
       const place = newPlace();
-      await (await stage.one.semaphore(place, { limit: 2 }).acquire()).release();
+      await (await harness.one.semaphore(place, { limit: 2 }).acquire()).release();
       const { one, other } = at({}, place);
       await using both = await other.acquire({ permits: 2 });
       expect(both.isHeld()).toBe(true);
@@ -124,12 +124,12 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       'rejects %s with a mismatched limit and leaves no ticket #lock-128',
       async (method) => {
         const place = newPlace();
-        await using hold = await stage.one.semaphore(place, { limit: 2 }).acquire();
-        const disagreeing = stage.other.semaphore(place, { limit: 3 });
+        await using hold = await harness.one.semaphore(place, { limit: 2 }).acquire();
+        const disagreeing = harness.other.semaphore(place, { limit: 3 });
 
         expect(await outcome(disagreeing[method]())).toMatchObject({ code: 'CONFLICT' });
 
-        expect(permits(await stage.one.semaphore(place).inspect())).toMatchObject({
+        expect(permits(await harness.one.semaphore(place).inspect())).toMatchObject({
           limit: 2,
           holders: [1],
           waiters: [],
@@ -140,9 +140,9 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
 
     it('rejects tryAcquire with a mismatched limit even if no permit is free #lock-129', async () => {
       const place = newPlace();
-      await using hold = await stage.one.semaphore(place, { limit: 1 }).acquire();
+      await using hold = await harness.one.semaphore(place, { limit: 1 }).acquire();
 
-      const trying = stage.other.semaphore(place, { limit: 3 }).tryAcquire();
+      const trying = harness.other.semaphore(place, { limit: 3 }).tryAcquire();
 
       expect(await outcome(trying)).toMatchObject({ code: 'CONFLICT' });
       expect(hold.isHeld()).toBe(true);
@@ -153,10 +153,10 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       async (method) => {
         const place = newPlace();
 
-        expect(await outcome(stage.one.semaphore(place)[method]())).toMatchObject({ code: 'CONFLICT' });
+        expect(await outcome(harness.one.semaphore(place)[method]())).toMatchObject({ code: 'CONFLICT' });
 
-        expect(await stage.keysBelow(waitQueuePrefix('conclave', 'semaphore', place))).toEqual([]);
-        expect(await stage.one.semaphore(place).inspect()).toMatchObject({ limit: undefined, used: 0 });
+        expect(await harness.keysBelow(waitQueuePrefix('conclave', 'semaphore', place))).toEqual([]);
+        expect(await harness.one.semaphore(place).inspect()).toMatchObject({ limit: undefined, used: 0 });
       },
     );
 
@@ -169,10 +169,10 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
 
     it('admits waiters when the limit is raised', async () => {
       const place = newPlace();
-      await using first = await stage.one.semaphore(place, { limit: 1 }).acquire();
-      const { one, other, untilStanding } = at({}, place);
+      await using first = await harness.one.semaphore(place, { limit: 1 }).acquire();
+      const { one, other, untilTickets } = at({}, place);
       const waiting = other.acquire();
-      await untilStanding(2);
+      await untilTickets(2);
 
       await one.resize(2);
 
@@ -183,22 +183,22 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
 
     it('keeps existing holds when the limit is lowered, reports isOverLimit, and waits for enough releases #lock-130', async () => {
       const place = newPlace();
-      const owner = stage.one.semaphore(place, { limit: 3 });
+      const owner = harness.one.semaphore(place, { limit: 3 });
       const held = [await owner.acquire(), await owner.acquire(), await owner.acquire()];
-      const { one, other, untilStanding } = at({}, place);
+      const { one, other, untilTickets } = at({}, place);
 
       await one.resize(1);
 
       expect(held.every((hold) => hold.isHeld())).toBe(true);
       expect(permits(await one.inspect())).toMatchObject({ limit: 1, used: 3, isOverLimit: true });
       const order = new Order();
-      const waiting = order.note('next', other.acquire());
-      await untilStanding(4);
+      const waiting = order.record('next', other.acquire());
+      await untilTickets(4);
       for (const hold of held.slice(0, 2)) {
         await hold.release();
         expect(await one.tryAcquire()).toBeUndefined();
       }
-      await untilStanding(2);
+      await untilTickets(2);
       expect(order.seen).toEqual([]);
       expect(await one.inspect()).toMatchObject({ used: 1, isOverLimit: false });
       await held[2]?.release();
@@ -208,12 +208,12 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
 
     it('rejects a waiter that needs more than a lowered limit, and later waiters continue #lock-131', async () => {
       const place = newPlace();
-      const hold = await stage.one.semaphore(place, { limit: 3 }).acquire();
-      const { one, other, untilStanding } = at({}, place);
+      const hold = await harness.one.semaphore(place, { limit: 3 }).acquire();
+      const { one, other, untilTickets } = at({}, place);
       const heavy = outcome(other.acquire({ permits: 3 }));
-      await untilStanding(2);
+      await untilTickets(2);
       const light = other.acquire();
-      await untilStanding(3);
+      await untilTickets(3);
 
       await one.resize(2);
 
@@ -226,22 +226,22 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
     it.each(['acquire', 'tryAcquire'] as const)(
       'rejects %s for more permits than the stored limit and leaves no ticket',
       async (method) => {
-        const { one, untilStanding } = at();
+        const { one, untilTickets } = at();
         await one.resize(2);
         expect(await outcome(one[method]({ permits: 3 }))).toMatchObject({ code: 'CONFLICT' });
-        await untilStanding(0);
+        await untilTickets(0);
         await using hold = await one.acquire();
         expect(await outcome(one[method]({ permits: 3 }))).toMatchObject({ code: 'CONFLICT' });
-        await untilStanding(1);
+        await untilTickets(1);
         expect(hold.isHeld()).toBe(true);
       },
     );
 
     it('rejects the previous limit after a resize', async () => {
       const place = newPlace();
-      await (await stage.one.semaphore(place, { limit: 2 }).acquire()).release();
-      await stage.one.semaphore(place, { limit: 2 }).resize(3);
-      const late = stage.other.semaphore(place, { limit: 2 });
+      await (await harness.one.semaphore(place, { limit: 2 }).acquire()).release();
+      await harness.one.semaphore(place, { limit: 2 }).resize(3);
+      const late = harness.other.semaphore(place, { limit: 2 });
       expect(await outcome(late.acquire())).toMatchObject({ code: 'CONFLICT' });
     });
 
@@ -256,15 +256,15 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
 
     it('never exceeds its limit under contention', async () => {
       const place = newPlace();
-      const { one, other, untilStanding } = at({ limit: 4 }, place);
-      let taken = 0;
+      const { one, other, untilTickets } = at({ limit: 4 }, place);
+      let acquired = 0;
       let most = 0;
       const use = async (semaphore: Semaphore, count: number): Promise<void> =>
         semaphore.run(
           async () => {
-            most = Math.max(most, (taken += count));
-            await stage.one.store.get('elsewhere');
-            taken -= count;
+            most = Math.max(most, (acquired += count));
+            await harness.one.store.get('elsewhere');
+            acquired -= count;
           },
           { permits: count },
         );
@@ -273,24 +273,24 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       await Promise.all(uses);
 
       expect(most).toBe(4);
-      await untilStanding(0);
+      await untilTickets(0);
     });
   });
 
   it('rejects invalid numbers before any request', async () => {
-    const semaphore = stage.one.semaphore('numbers', { limit: 3 });
+    const semaphore = harness.one.semaphore('numbers', { limit: 3 });
     for (const permits of [0, -1, 1.5, NaN, Infinity, 4, 2 ** 53]) {
       expect(await outcome(semaphore.acquire({ permits }))).toBeInstanceOf(RangeError);
       expect(await outcome(semaphore.tryAcquire({ permits }))).toBeInstanceOf(RangeError);
     }
     for (const limit of [0, -1, 1.5, NaN, Infinity]) {
-      expect(() => stage.one.semaphore('numbers', { limit })).toThrow(RangeError);
+      expect(() => harness.one.semaphore('numbers', { limit })).toThrow(RangeError);
       expect(await outcome(semaphore.resize(limit))).toBeInstanceOf(RangeError);
     }
     expect(await outcome(semaphore.acquire({ permits: '2' as never }))).toBeInstanceOf(TypeError);
     expect(await outcome(semaphore.resize('2' as never))).toBeInstanceOf(TypeError);
-    expect(() => stage.one.semaphore('numbers', { limit: '2' as never })).toThrow(TypeError);
-    expect(() => stage.one.semaphore('numbers', { permits: 2 } as object)).toThrow(TypeError);
-    expect(await stage.keysBelow(waitQueuePrefix('conclave', 'semaphore', 'numbers'))).toEqual([]);
+    expect(() => harness.one.semaphore('numbers', { limit: '2' as never })).toThrow(TypeError);
+    expect(() => harness.one.semaphore('numbers', { permits: 2 } as object)).toThrow(TypeError);
+    expect(await harness.keysBelow(waitQueuePrefix('conclave', 'semaphore', 'numbers'))).toEqual([]);
   });
 }

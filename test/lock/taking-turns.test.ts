@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { type Conclave, type Hold, type LockOptions, put, toText } from '../../src/index.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
-import { isTake, mutexLine, opened, standing, watched } from './wait-queues.js';
+import { isTicketCreation, mutexPrefix, opened, storedTickets, watched } from './wait-queues.js';
 import { outcome } from './observe.js';
 
 const sorts = (request: RequestTo<'txn'>): boolean =>
@@ -12,7 +12,7 @@ const watchedKeys = (world: World, client: Conclave): string[] =>
   world
     .watches(client)
     .map(({ range }) => toText(range.key))
-    .filter((key) => key.startsWith(mutexLine('m')));
+    .filter((key) => key.startsWith(mutexPrefix('m')));
 
 describe('8 processes that take turns on a lock', () => {
   const rounds = 10;
@@ -55,7 +55,7 @@ describe('8 processes that take turns on a lock', () => {
 });
 
 describe('a waiter that reuses the watch on its predecessor', () => {
-  interface Scene {
+  interface Fixture {
     readonly holder: Conclave;
     readonly waiter: Conclave;
     /** The second hold of `holder`. It has the same key as the first, which `waiter` has waited for. */
@@ -64,7 +64,7 @@ describe('a waiter that reuses the watch on its predecessor', () => {
     readonly dropEventsOf: (key: string) => void;
   }
 
-  async function secondTurn(world: World, options: LockOptions = {}): Promise<Scene> {
+  async function secondTurn(world: World, options: LockOptions = {}): Promise<Fixture> {
     const [holder, waiter] = [await opened(world, 60_000), await opened(world, 60_000)];
     const dropped = new Set<string>();
     const listen = waiter.store.listen.bind(waiter.store);
@@ -99,25 +99,25 @@ describe('a waiter that reuses the watch on its predecessor', () => {
     await world.advance(100);
 
     expect(third.key).toBe(hold.key);
-    expect(waiting.isIn).toBe(false);
+    expect(waiting.isResolved).toBe(false);
     expect(world.calls(waiter).length - before).toBe(1);
     await third.release();
     await world.advance(50);
-    expect(waiting.isIn).toBe(true);
+    expect(waiting.isResolved).toBe(true);
     await (await waiting.promise).release();
   });
 
   it('notices a deletion that arrives before the response to its take', async () => {
     await using world = await World.open();
     const { waiter, hold } = await secondTurn(world);
-    world.delayReply(waiter, { method: 'txn', where: isTake, ms: 50 });
+    world.delayReply(waiter, { method: 'txn', where: isTicketCreation, ms: 50 });
     const waiting = watched(world, waiter.mutex('m').acquire());
     await world.settle();
 
     await hold.release();
     await world.advance(50);
 
-    expect(waiting.isIn).toBe(true);
+    expect(waiting.isResolved).toBe(true);
     await (await waiting.promise).release();
   });
 
@@ -126,7 +126,7 @@ describe('a waiter that reuses the watch on its predecessor', () => {
     const { waiter, hold, dropEventsOf } = await secondTurn(world);
     const waiting = outcome(waiter.mutex('m').acquire());
     await world.settle();
-    const [, mine] = await standing(world, mutexLine('m'));
+    const [, mine] = await storedTickets(world, mutexPrefix('m'));
     dropEventsOf(mine!.key);
 
     await world.store.remove(mine!.key);
@@ -145,7 +145,7 @@ describe('a waiter that reuses the watch on its predecessor', () => {
     await hold.release();
     await world.advance(15_000);
 
-    expect(waiting.isIn).toBe(true);
+    expect(waiting.isResolved).toBe(true);
     await (await waiting.promise).release();
   });
 
@@ -170,10 +170,10 @@ describe('a waiter that reuses the watch on its predecessor', () => {
 
     await waiter.forceRelease('mutex', 'm');
     await world.advance(4_900);
-    expect(waiting.isIn).toBe(false);
+    expect(waiting.isResolved).toBe(false);
     await world.advance(200);
 
-    expect(waiting.isIn).toBe(true);
+    expect(waiting.isResolved).toBe(true);
     await (await waiting.promise).release();
     await outcome(hold.release());
   });
@@ -181,15 +181,15 @@ describe('a waiter that reuses the watch on its predecessor', () => {
   it('immediately notices a forceRelease that overtakes the response to its take #turns-forced', async () => {
     await using world = await World.open();
     const { holder, waiter, hold } = await secondTurn(world);
-    world.delayReply(waiter, { method: 'txn', where: isTake, ms: 50 });
+    world.delayReply(waiter, { method: 'txn', where: isTicketCreation, ms: 50 });
     const waiting = watched(world, outcome(waiter.mutex('m').acquire()));
     await world.settle();
-    const [, mine] = await standing(world, mutexLine('m'));
+    const [, mine] = await storedTickets(world, mutexPrefix('m'));
 
     await holder.forceRelease('mutex', 'm', { ticket: mine!.key });
     await world.advance(50);
 
-    expect(waiting.isIn).toBe(true);
+    expect(waiting.isResolved).toBe(true);
     expect(await waiting.promise).toMatchObject({ code: 'CONFLICT' });
     await hold.release();
   });
@@ -219,7 +219,7 @@ async function sortsAfterWaitingAmong(tickets: number): Promise<boolean> {
   const hold = await holder.mutex('m').acquire();
   const waiting = waiter.mutex('m').acquire();
   await world.settle();
-  const others = Array.from({ length: tickets - 1 }, (_, i) => `${mutexLine('m')}other-${i}`);
+  const others = Array.from({ length: tickets - 1 }, (_, i) => `${mutexPrefix('m')}other-${i}`);
   await world.store.txn({ then: others.map((key) => put(key, '')) });
   await hold.release();
   await (await waiting).release();
@@ -227,6 +227,6 @@ async function sortsAfterWaitingAmong(tickets: number): Promise<boolean> {
   const sorting = world.delayReply(waiter, { method: 'txn', where: sorts, ms: 0 });
   await world.run(outcome(waiter.mutex('m').acquire({ timeoutMs: 100 })));
 
-  world.allowKeys(mutexLine('m'));
+  world.allowKeys(mutexPrefix('m'));
   return sorting.hasFired;
 }

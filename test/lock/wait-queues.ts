@@ -3,7 +3,7 @@ import { TransportError } from '../../src/store/transport.js';
 import type { Peer, RequestTo, World } from '../../src/testing/index.js';
 
 /** A ticket as stored in etcd. */
-export interface Standing {
+export interface StoredTicket {
   readonly key: string;
   readonly mode?: string;
   readonly weight?: number;
@@ -11,17 +11,17 @@ export interface Standing {
 }
 
 /** Returns the tickets under a key prefix, oldest first. */
-export async function standing(world: World, start: string): Promise<Standing[]> {
+export async function storedTickets(world: World, start: string): Promise<StoredTicket[]> {
   const { kvs } = await world.store.get(prefix(start), { sort: ['create', 'ascend'] });
-  return kvs.map((kv) => ({ ...wishOf(kv), key: textOf(kv.key), createRevision: kv.createRevision }));
+  return kvs.map((kv) => ({ ...demandOf(kv), key: textOf(kv.key), createRevision: kv.createRevision }));
 }
 
-export const rwLine = (name: string): string => `conclave/rw/${name}/`;
-export const permitLine = (name: string): string => `conclave/semaphore/${name}/t/`;
-export const mutexLine = (name: string): string => `conclave/lock/${name}/`;
+export const rwLockPrefix = (name: string): string => `conclave/rw/${name}/`;
+export const permitPrefix = (name: string): string => `conclave/semaphore/${name}/t/`;
+export const mutexPrefix = (name: string): string => `conclave/lock/${name}/`;
 export const delayOf = (name: string): string => `conclave/delay/conclave%2Flock%2F${name}%2F`;
 
-function wishOf({ value }: KeyValue): { mode?: string; weight?: number } {
+function demandOf({ value }: KeyValue): { mode?: string; weight?: number } {
   const { mode, weight } = JSON.parse(textOf(value)) as { mode?: string; weight?: number };
   return { ...(mode !== undefined && { mode }), ...(weight !== undefined && { weight }) };
 }
@@ -38,7 +38,8 @@ const removes = (ops: readonly Op[]): boolean => ops.some(({ kind }) => kind ===
 /** Matches a transaction that replaces one ticket with another. */
 export const isExchange = ({ then }: Txn): boolean => puts(then) && removes(then);
 /** Matches a transaction that creates a ticket at the back of the wait queue. */
-export const isTake = ({ then }: Txn): boolean => then.length > 1 && !removes(then) && !isBump({ then });
+export const isTicketCreation = ({ then }: Txn): boolean =>
+  then.length > 1 && !removes(then) && !isBump({ then });
 /** Matches a transaction that rewrites an existing ticket. */
 export const isRewrite = ({ then }: Txn): boolean => then.length === 1 && puts(then);
 /** Matches a transaction that advances the epoch. */
@@ -70,8 +71,8 @@ export function fullAfter(world: World, where: (request: Txn) => boolean): void 
   const { engine } = world;
   const execute = engine.execute.bind(engine);
   const once = ((method, request) => {
-    const answer = execute(method, request);
-    if (method !== 'txn' || !where(request as Txn)) return answer;
+    const response = execute(method, request);
+    if (method !== 'txn' || !where(request as Txn)) return response;
     engine.execute = execute;
     throw new TransportError('resource-exhausted', 'etcdserver: mvcc: database space exceeded');
   }) satisfies typeof engine.execute;
@@ -79,7 +80,7 @@ export function fullAfter(world: World, where: (request: Txn) => boolean): void 
 }
 
 /** The faults that can affect one request or its response. */
-export const fates: readonly (readonly [string, Fate])[] = [
+export const networkFaults: readonly (readonly [string, InjectFault])[] = [
   ['that is lost in transit', (world, client, filter) => world.dropRequest(client, filter)],
   ['whose response is lost', (world, client, filter) => world.dropReply(client, filter)],
   [
@@ -96,7 +97,7 @@ export const fates: readonly (readonly [string, Fate])[] = [
   ],
 ];
 
-type Fate = (
+type InjectFault = (
   world: World,
   client: Conclave | Peer,
   filter: { method: 'txn'; where: (request: Txn) => boolean },
@@ -112,15 +113,15 @@ export async function opened(world: World, sessionTtlMs = 15_000): Promise<Concl
 /** Tracks whether and when a promise resolved. */
 export interface Watched<T> {
   readonly promise: Promise<T>;
-  isIn: boolean;
+  isResolved: boolean;
   at: number;
 }
 
 export function watched<T>(world: World, promise: Promise<T>): Watched<T> {
-  const state: Watched<T> = { isIn: false, at: NaN, promise };
+  const state: Watched<T> = { isResolved: false, at: NaN, promise };
   promise.then(
     () => {
-      state.isIn = true;
+      state.isResolved = true;
       state.at = world.now();
     },
     () => {},

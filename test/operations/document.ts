@@ -17,9 +17,9 @@ export function documentedSnippet(comment: string): Snippet {
   return only(found, `snippet marked "${comment}"`);
 }
 
-function only<T>(found: readonly T[], what: string): T {
+function only<T>(found: readonly T[], description: string): T {
   const [first] = found;
   if (first === undefined || found.length > 1)
-    throw new Error(`expected exactly one ${what} in the manual, found ${found.length}`);
+    throw new Error(`expected exactly one ${description} in the manual, found ${found.length}`);
   return first;
 }

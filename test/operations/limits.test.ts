@@ -35,18 +35,18 @@ it('each limit in docs/reference/limits.md is exact: the limit is accepted, and 
   const rows = documentedTable('limit-table');
   expect(rows.map(idOf)).toEqual(Object.keys(uses));
   for (const row of rows) {
-    const what = idOf(row);
-    const [, limit = '', refusal = ''] = row;
-    const use = async (count: number): Promise<unknown> => uses[what]?.(client, count);
+    const id = idOf(row);
+    const [, limit = '', rejection = ''] = row;
+    const use = async (count: number): Promise<unknown> => uses[id]?.(client, count);
     const most = Number(limit.replaceAll(',', ''));
 
-    const taken = await world.run(outcome(use(most)));
+    const accepted = await world.run(outcome(use(most)));
     const refused = await world.run(outcome(use(most + 1)));
 
-    expect({ what, taken: taken instanceof Error && taken.message }).toEqual({ what, taken: false });
-    expect({ what, refused: (refused as Error).constructor.name }).toEqual({
-      what,
-      refused: refusal.replaceAll('`', ''),
+    expect({ id, accepted: accepted instanceof Error && accepted.message }).toEqual({ id, accepted: false });
+    expect({ id, refused: (refused as Error).constructor.name }).toEqual({
+      id,
+      refused: rejection.replaceAll('`', ''),
     });
   }
 });

@@ -15,7 +15,7 @@ const both = {
 };
 
 /** Writes `value` to `key`, runs `work`, and removes the key. Returns the result or error of `work`. */
-async function planted(
+async function withKey(
   key: string,
   work: (client: Conclave, world: World) => Promise<unknown>,
   value = later,
@@ -38,7 +38,7 @@ async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
 // upgrades.md: upgrades
 describe('a value written by a newer version', () => {
   it('keeps its position in the wait queue of a mutex, where only the order matters', async () => {
-    const waited = await planted(`conclave/lock/m/${ticket}`, (client) =>
+    const waited = await withKey(`conclave/lock/m/${ticket}`, (client) =>
       client.mutex('m').acquire({ timeoutMs: 1_000 }),
     );
     expect(waited).toMatchObject({ code: 'WAIT_TIMEOUT' });
@@ -46,39 +46,39 @@ describe('a value written by a newer version', () => {
 
   it('makes inspect reject for a mutex or a multi-lock', async () => {
     const key = `conclave/lock/m/${ticket}`;
-    expect(await planted(key, (client) => client.mutex('m').inspect())).toMatchObject(both);
-    expect(await planted(key, (client) => client.multiLock(['m', 'n']).inspect())).toMatchObject(both);
+    expect(await withKey(key, (client) => client.mutex('m').inspect())).toMatchObject(both);
+    expect(await withKey(key, (client) => client.multiLock(['m', 'n']).inspect())).toMatchObject(both);
   });
 
   it('makes list reject, because list would have to decode it', async () => {
-    const listed = await planted(`conclave/lock/m/${ticket}`, (client) => all(client.list()));
+    const listed = await withKey(`conclave/lock/m/${ticket}`, (client) => all(client.list()));
     expect(listed).toMatchObject(both);
   });
 
   it('makes a reader reject because its mode is unknown, while a writer waits behind it', async () => {
     const key = `conclave/rw/l/${ticket}`;
-    expect(await planted(key, (client) => client.rwLock('l').read.acquire())).toMatchObject(both);
-    expect(await planted(key, (client) => client.rwLock('l').inspect())).toMatchObject(both);
-    const writer = await planted(key, (client) => client.rwLock('l').write.acquire({ timeoutMs: 1_000 }));
+    expect(await withKey(key, (client) => client.rwLock('l').read.acquire())).toMatchObject(both);
+    expect(await withKey(key, (client) => client.rwLock('l').inspect())).toMatchObject(both);
+    const writer = await withKey(key, (client) => client.rwLock('l').write.acquire({ timeoutMs: 1_000 }));
     expect(writer).toMatchObject({ code: 'WAIT_TIMEOUT' });
   });
 
   it('makes a semaphore acquisition behind it reject, because its weight is unknown', async () => {
-    const acquired = await planted(`conclave/semaphore/s/t/${ticket}`, (client) =>
+    const acquired = await withKey(`conclave/semaphore/s/t/${ticket}`, (client) =>
       client.semaphore('s', { limit: 5 }).acquire(),
     );
     expect(acquired).toMatchObject(both);
   });
 
   it('leads an election if it is the first ticket, and other candidates wait for it', async () => {
-    const campaigned = await planted(`conclave/election/e/${ticket}`, (client) =>
+    const campaigned = await withKey(`conclave/election/e/${ticket}`, (client) =>
       client.election('e').campaign('x', { timeoutMs: 1_000 }),
     );
     expect(campaigned).toMatchObject({ code: 'WAIT_TIMEOUT' });
   });
 
   it('keeps a gate closed, and any client can open the gate', async () => {
-    const passed = await planted('conclave/gate/g', async (client, world) => {
+    const passed = await withKey('conclave/gate/g', async (client, world) => {
       const closed = await outcome(client.gate('g').wait({ timeoutMs: 0 }));
       await client.gate('g').open();
       await world.run(client.gate('g').wait());
@@ -89,7 +89,7 @@ describe('a value written by a newer version', () => {
 
   it('does not count as a barrier party, and makes later arrivals reject', async () => {
     for (const folder of ['cyclic-barrier', 'double-barrier']) {
-      const met = await planted(`conclave/${folder}/b/in/${ticket}`, (client, world) => {
+      const met = await withKey(`conclave/${folder}/b/in/${ticket}`, (client, world) => {
         world.allowKeys(`conclave/${folder}/b/left`); // removed together with the last ticket, which this client does not own
         return folder === 'cyclic-barrier'
           ? client.cyclicBarrier('b', { parties: 2 }).wait()
@@ -143,7 +143,7 @@ describe('a value written by a newer version', () => {
     await world.advance(3_700_000);
     expect(await queue.inspect()).toMatchObject({ ready: 1 });
     expect(await outcome(queue.schedules())).toMatchObject(both);
-    const dead = await planted('conclave/queue/q/dead/x', (client) =>
+    const dead = await withKey('conclave/queue/q/dead/x', (client) =>
       all(client.queue('q').deadLetters.list()),
     );
     const error = expect.stringMatching(formats) as string;
@@ -151,7 +151,7 @@ describe('a value written by a newer version', () => {
   });
 
   it('in a group is listed as unreadable, and does not affect other members', async () => {
-    const roll = await planted(`conclave/group/g/new/${ticket}`, async (client) => {
+    const roll = await withKey(`conclave/group/g/new/${ticket}`, async (client) => {
       await client.group('g').join('here', { id: 'old' });
       return client.group('g').members();
     });
@@ -159,7 +159,7 @@ describe('a value written by a newer version', () => {
   });
 
   it('in a shard plan makes run reject', async () => {
-    const ran = await planted('conclave/shards/g', (client) =>
+    const ran = await withKey('conclave/shards/g', (client) =>
       client
         .group('g')
         .shards(4)
@@ -171,6 +171,6 @@ describe('a value written by a newer version', () => {
 
 it('reads a value in the same format, and ignores its unknown fields', async () => {
   const value = JSON.stringify({ ...(JSON.parse(later) as object), v: 1, colour: 'red' });
-  const seen = await planted(`conclave/lock/m/${ticket}`, (client) => client.mutex('m').inspect(), value);
+  const seen = await withKey(`conclave/lock/m/${ticket}`, (client) => client.mutex('m').inspect(), value);
   expect(seen).toMatchObject({ holder: { holder: { name: 'later' } } });
 });

@@ -9,12 +9,12 @@ it('locks, elections and workers recover without a restart from an outage that e
   const clients = await Promise.all([1, 2, 3].map(() => world.client()));
   const stop = new AbortController();
   const { signal } = stop;
-  const reigns: bigint[] = [];
+  const terms: bigint[] = [];
   const done: unknown[] = [];
-  const lives = clients.flatMap((client) => [
+  const loops = clients.flatMap((client) => [
     client.election('e').lead(
       async (leadership) => {
-        reigns.push(leadership.fencingToken);
+        terms.push(leadership.fencingToken);
         await new Promise((end) => leadership.signal.addEventListener('abort', end));
       },
       { signal },
@@ -36,10 +36,10 @@ it('locks, elections and workers recover without a restart from an outage that e
   await world.run(clients[2]!.mutex('m').run(() => {}));
   await world.advance(5_000);
   expect(done).toEqual(['before', 'after']);
-  expect(reigns.length).toBeGreaterThan(1);
-  expect(await clients[0]!.election('e').leader()).toMatchObject({ fencingToken: reigns.at(-1) });
+  expect(terms.length).toBeGreaterThan(1);
+  expect(await clients[0]!.election('e').leader()).toMatchObject({ fencingToken: terms.at(-1) });
   stop.abort();
-  await world.run(Promise.allSettled(lives));
+  await world.run(Promise.allSettled(loops));
 });
 
 // guarantees.md: guarded-writes
@@ -57,9 +57,9 @@ it('a lock alone does not prevent a stale write, but its fencing token does', as
   await world.store.put('db/fence', '');
   const old = await late.mutex('m').acquire();
   world.pause(late);
-  const taking = next.mutex('m').acquire();
+  const acquiring = next.mutex('m').acquire();
   await world.advance(20_000);
-  const hold = await taking;
+  const hold = await acquiring;
   await plain('new');
   await fenced('new', hold.fencingToken);
 

@@ -4,7 +4,7 @@ import { World } from '../../src/testing/index.js';
 import { idOf } from '../project/tables.js';
 import { documentedTable } from './document.js';
 
-interface Scene {
+interface Fixture {
   readonly world: World;
   /** A client whose session is already open. */
   readonly one: Conclave;
@@ -12,7 +12,7 @@ interface Scene {
 }
 
 /** Performs the setup, and returns the operation to measure. */
-type Operation = (scene: Scene) => Promise<() => Promise<unknown>>;
+type Operation = (fixture: Fixture) => Promise<() => Promise<unknown>>;
 
 const operations: Readonly<Record<string, Operation>> = {
   'acquire-free': async ({ one }) => Promise.resolve(() => one.mutex('m').acquire()),
@@ -74,14 +74,14 @@ it('each operation costs the requests and revisions in docs/reference/limits.md'
   const rows = documentedTable('cost-table');
   expect(rows.map(idOf)).toEqual(['open-session', ...Object.keys(operations)]);
   for (const row of rows) {
-    const what = idOf(row);
+    const id = idOf(row);
     const [, requests, revisions] = row;
     await using world = await World.open();
     const options = { sessionTtlMs: 600_000 };
     const [one, other] = [await world.client(options), await world.client(options)];
     for (const client of [one, other]) await client.mutex('warm-up').run(() => {});
     const fresh = await world.client(options);
-    const operation = operations[what];
+    const operation = operations[id];
     const [client, work] = operation
       ? [one, await operation({ world, one, other })]
       : [fresh, () => fresh.withSession()];
@@ -91,10 +91,10 @@ it('each operation costs the requests and revisions in docs/reference/limits.md'
 
     const cost = {
       requests: world.calls(client).filter(isRequest).length - calls,
-      revisions: Number(world.revision - revision) - (byOthers[what] ?? 0),
+      revisions: Number(world.revision - revision) - (byOthers[id] ?? 0),
     };
-    expect({ what, ...cost }).toEqual({
-      what,
+    expect({ id, ...cost }).toEqual({
+      id,
       requests: Number(requests),
       revisions: Number(revisions),
     });

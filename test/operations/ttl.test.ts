@@ -30,7 +30,7 @@ async function justRenewed(world: World, client: Conclave): Promise<Hold> {
 }
 
 /** Partitions a holder, and returns the time from its last renewal until its signal aborts. */
-async function toldAfter(sessionTtlMs: number): Promise<number> {
+async function notifiedAfter(sessionTtlMs: number): Promise<number> {
   await using world = await World.open();
   const client = await world.client({ sessionTtlMs });
   const hold = await justRenewed(world, client);
@@ -97,14 +97,20 @@ it('loss detection, pause tolerance and takeover times match the table in docs/o
   const rows = documentedTable('ttl-table');
   expect(rows.length).toBeGreaterThan(3);
   for (const row of rows) {
-    const [ttl, margin, told, pause, replaced] = row.map(toMs) as [number, number, number, number, number];
+    const [ttl, margin, notified, pause, replaced] = row.map(toMs) as [
+      number,
+      number,
+      number,
+      number,
+      number,
+    ];
     expect(margin).toBe(Math.max(ttl / 5, 500));
-    expect(told).toBe(ttl - margin);
-    expect(Math.abs((await toldAfter(ttl)) - told)).toBeLessThan(10);
+    expect(notified).toBe(ttl - margin);
+    expect(Math.abs((await notifiedAfter(ttl)) - notified)).toBeLessThan(10);
     expect([await survives(ttl, pause - 20), await survives(ttl, pause + 100)]).toEqual([true, false]);
-    const took = await replacedAfter(ttl);
-    expect(took).toBeLessThanOrEqual(replaced);
-    expect(took).toBeGreaterThan(ttl - 500);
+    const elapsedMs = await replacedAfter(ttl);
+    expect(elapsedMs).toBeLessThanOrEqual(replaced);
+    expect(elapsedMs).toBeGreaterThan(ttl - 500);
   }
 });
 
@@ -161,9 +167,9 @@ it('a graceful shutdown hands over the lock immediately, regardless of the TTL',
 // ttl.md: ttl
 it('an etcd leader change delays the takeover from a crashed process by another TTL', async () => {
   const ttl = 10_000;
-  const took = await replacedAfter(ttl, (world) => world.leaderChange());
-  expect(took).toBeGreaterThan(ttl * 1.4);
-  expect(took).toBeLessThanOrEqual(ttl * 2.5);
+  const elapsedMs = await replacedAfter(ttl, (world) => world.leaderChange());
+  expect(elapsedMs).toBeGreaterThan(ttl * 1.4);
+  expect(elapsedMs).toBeLessThanOrEqual(ttl * 2.5);
 });
 
 // versions.md: versions

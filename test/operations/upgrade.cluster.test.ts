@@ -25,10 +25,10 @@ afterAll(async () => {
 // upgrades.md: upgrades
 it('a holder, a waiter and a queue keep working through a rolling upgrade of etcd from 3.4 to 3.5', async () => {
   const hold = await holder.mutex('m').acquire();
-  let isIn = false;
+  let isHeld = false;
   const waiting = other.mutex('m').acquire();
   waiting.then(
-    () => (isIn = true),
+    () => (isHeld = true),
     () => {}, // awaited at the end of the test
   );
   await vi.waitFor(async () => expect((await holder.mutex('m').inspect()).waiters).toHaveLength(1), patience);
@@ -47,7 +47,7 @@ it('a holder, a waiter and a queue keep working through a rolling upgrade of etc
       await vi.waitFor(() => holder.queue('q').enqueue(put.at(-1), { id: put.length.toString() }), patience);
       // The hold may be briefly in doubt after a leader change.
       await vi.waitFor(() => expect(hold.isHeld()).toBe(true), patience);
-      expect(isIn).toBe(false);
+      expect(isHeld).toBe(false);
     }
     // The next version refuses to start until the members agree on the cluster version.
     for (const member of cluster.endpoints)
@@ -64,8 +64,8 @@ it('a holder, a waiter and a queue keep working through a rolling upgrade of etc
 
 /** Returns the cluster version that this member reports. */
 async function agreedIn(member: string): Promise<string> {
-  const answer = await fetch(`${member}/version`);
-  const { etcdcluster } = (await answer.json()) as { readonly etcdcluster: string };
+  const response = await fetch(`${member}/version`);
+  const { etcdcluster } = (await response.json()) as { readonly etcdcluster: string };
   return etcdcluster;
 }
 

@@ -10,10 +10,10 @@ import { documentedTable } from './document.js';
 // versions.md: versions
 it('the versions documented as tested are the versions that the tests use', () => {
   const rows = documentedTable('version-table');
-  const testedWith = new Map(rows.map(([what, , tested]) => [what, tested]));
-  for (const [line, release] of Object.entries(releases))
-    expect(testedWith.get(`etcd ${line}`)).toBe(release);
-  const oldest = new Map(rows.map(([what, version]) => [what, version]));
+  const testedWith = new Map(rows.map(([subject, , tested]) => [subject, tested]));
+  for (const [series, release] of Object.entries(releases))
+    expect(testedWith.get(`etcd ${series}`)).toBe(release);
+  const oldest = new Map(rows.map(([subject, version]) => [subject, version]));
   const { engines } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
     readonly engines: { readonly node: string };
   };
@@ -24,26 +24,26 @@ it('the versions documented as tested are the versions that the tests use', () =
 it('the doctor reports the same bugs as docs/operations/versions.md, and none for the recommended versions', () => {
   const bugs = documentedTable('etcd-bug-table')
     .filter((row) => idOf(row) !== 'watch-progress') // does not affect the primitives
-    .map(([what = '', mended = '']) => ({
-      since: Number(/\b3\.4\.(\d+)/.exec(what)?.[1] ?? 0),
-      mended: new Map(mended.split(', ').map((version) => splitVersion(version))),
+    .map(([subject = '', fixedIn = '']) => ({
+      since: Number(/\b3\.4\.(\d+)/.exec(subject)?.[1] ?? 0),
+      fixedIn: new Map(fixedIn.split(', ').map((version) => splitVersion(version))),
     }));
   expect(bugs.length).toBeGreaterThan(5);
-  for (const line of ['3.4', ...Object.keys(releases)]) {
+  for (const series of ['3.4', ...Object.keys(releases)]) {
     for (let patch = 0; patch < 50; patch++) {
       const documented = bugs.filter(
-        ({ since, mended }) => patch < (mended.get(line) ?? 0) && (line !== '3.4' || patch >= since),
+        ({ since, fixedIn }) => patch < (fixedIn.get(series) ?? 0) && (series !== '3.4' || patch >= since),
       );
-      const found = evaluateVersion(`${line}.${patch}`, false).filter(({ verdict }) => verdict !== 'ok');
-      expect({ version: `${line}.${patch}`, bugs: found.length }).toEqual({
-        version: `${line}.${patch}`,
+      const found = evaluateVersion(`${series}.${patch}`, false).filter(({ verdict }) => verdict !== 'ok');
+      expect({ version: `${series}.${patch}`, bugs: found.length }).toEqual({
+        version: `${series}.${patch}`,
         bugs: documented.length,
       });
     }
   }
-  for (const [what, , , recommended = ''] of documentedTable('version-table').slice(1, -1)) {
+  for (const [subject, , , recommended = ''] of documentedTable('version-table').slice(1, -1)) {
     const verdicts = evaluateVersion(recommended, true).map(({ verdict }) => verdict);
-    expect([what, verdicts]).toEqual([what, ['ok']]);
+    expect([subject, verdicts]).toEqual([subject, ['ok']]);
   }
 });
 

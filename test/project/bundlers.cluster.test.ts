@@ -66,9 +66,9 @@ beforeAll(async () => {
   await consumer.installPacked('--legacy-peer-deps', ...others);
   cluster = await starting;
   for (const ours of ['typescript', '@types/node']) {
-    const place = join(consumer.folder, 'node_modules', ours);
-    rmSync(place, { recursive: true, force: true });
-    symlinkSync(join(root, 'node_modules', ours), place);
+    const location = join(consumer.folder, 'node_modules', ours);
+    rmSync(location, { recursive: true, force: true });
+    symlinkSync(join(root, 'node_modules', ours), location);
   }
   mkdirSync(join(consumer.folder, 'src'));
   consumer.write('src/orders.service.ts', service);
@@ -115,12 +115,12 @@ it.each(commands.filter((line) => line.includes('vitest')))('%s', async (line) =
 it.each(commands.filter((line) => /--(outfile|out|dir)\b/.test(line)))('%s', async (line) => {
   await command(line);
   const [, folder = ''] = /--(?:outfile|out|dir)[ =](\w+)/.exec(line) ?? [];
-  const isWhole = !line.includes('--external:etcd3');
-  const place = isWhole ? join(elsewhere.folder, folder) : join(consumer.folder, folder);
-  if (isWhole) await run('cp', ['-r', join(consumer.folder, folder), place], { cwd: root });
-  const main = (await run('ls', [place], { cwd: root }))
+  const isSelfContained = !line.includes('--external:etcd3');
+  const location = isSelfContained ? join(elsewhere.folder, folder) : join(consumer.folder, folder);
+  if (isSelfContained) await run('cp', ['-r', join(consumer.folder, folder), location], { cwd: root });
+  const main = (await run('ls', [location], { cwd: root }))
     .split('\n')
     .find((name) => /^(main|index)\./.test(name));
-  const printed = await command(`node ${join(place, main ?? '')}`);
-  expect(printed).toBe(`bigint\n${isWhole ? 'UNSUPPORTED' : 'status'}\n`);
+  const printed = await command(`node ${join(location, main ?? '')}`);
+  expect(printed).toBe(`bigint\n${isSelfContained ? 'UNSUPPORTED' : 'status'}\n`);
 });

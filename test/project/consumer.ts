@@ -24,8 +24,8 @@ export class Consumer {
   /** Packs the package into this folder, using the existing `dist` from `npm run build`. */
   async pack(): Promise<Tarball> {
     const pack = ['pack', '--json', '--ignore-scripts', '--pack-destination', this.folder];
-    const answer = await run('npm', pack, { cwd: root, timeoutMs: 120_000 });
-    const [packed] = JSON.parse(answer) as [Omit<Tarball, 'path'> & { readonly filename: string }];
+    const output = await run('npm', pack, { cwd: root, timeoutMs: 120_000 });
+    const [packed] = JSON.parse(output) as [Omit<Tarball, 'path'> & { readonly filename: string }];
     return { ...packed, path: join(this.folder, packed.filename) };
   }
 

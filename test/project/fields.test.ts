@@ -53,9 +53,9 @@ class Service {
 it('the result of every factory method has a type of the same name, such as `config: Config<Flags>`', async () => {
   await using conclave = await api.connect('memory:');
   const service = new Service(conclave);
-  const gives = Object.getOwnPropertyNames(Object.getPrototypeOf(api.Conclave.prototype));
+  const factories = Object.getOwnPropertyNames(Object.getPrototypeOf(api.Conclave.prototype));
   const others = ['constructor', 'queues', 'atomically'];
-  expect(Object.keys(service).sort()).toEqual(gives.filter((name) => !others.includes(name)).sort());
+  expect(Object.keys(service).sort()).toEqual(factories.filter((name) => !others.includes(name)).sort());
 
   const flags: api.Config<Flags> = conclave.config('flags');
   const checked: api.Config<typeof schema> = conclave.config('checked', { schema });

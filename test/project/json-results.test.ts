@@ -17,9 +17,9 @@ async function first<T>(items: AsyncIterable<T>): Promise<T> {
 }
 
 /** Calls `read` while the resource is held. */
-function holding(take: (conclave: api.Conclave) => Promise<unknown>, read: Case): Case {
+function holding(acquire: (conclave: api.Conclave) => Promise<unknown>, read: Case): Case {
   return async (conclave) => {
-    await take(conclave);
+    await acquire(conclave);
     return read(conclave);
   };
 }

@@ -233,8 +233,8 @@ async function stored(conclave: Conclave): Promise<Record<string, string>> {
   return Object.fromEntries(
     kvs.map((kv) => {
       const value = toText(kv.value);
-      const wish = value.startsWith('{') ? value.replace(/.*"since":\d+,?/, '{') : value;
-      return [named(toText(kv.key)), `${named(wish)}${kv.lease === 0n ? '' : ' (leased)'}`];
+      const demand = value.startsWith('{') ? value.replace(/.*"since":\d+,?/, '{') : value;
+      return [named(toText(kv.key)), `${named(demand)}${kv.lease === 0n ? '' : ' (leased)'}`];
     }),
   );
 }
@@ -395,8 +395,8 @@ it('a queue writes and leaves behind the keys in docs/reference/keys.md', async 
     key.replace(/LEASE-[0-9a-f]{4}\//, 'REVISION/'),
   );
   const start = 'conclave/queue/q/';
-  const places = new Set(keys.filter((key) => key.startsWith(start)).map((key) => key.slice(start.length)));
-  for (const place of [
+  const patterns = new Set(keys.filter((key) => key.startsWith(start)).map((key) => key.slice(start.length)));
+  for (const pattern of [
     'active/running',
     'cancel/running',
     'cancelled/cancelled',
@@ -411,7 +411,7 @@ it('a queue writes and leaves behind the keys in docs/reference/keys.md', async 
     'schedule/s',
     'workers/paused',
   ])
-    expect(places).toContain(place);
+    expect(patterns).toContain(pattern);
   expect(JSON.parse(toText((await conclave.store.get(`${start}schedule/s`)).kvs[0]!.value))).toEqual({
     v: 1,
     timing: { everyMs: 3_600_000 },

@@ -32,14 +32,14 @@ function anchorsOf(text: string): string[] {
 /** Returns the dead links, formatted as `FILE: LINK`. */
 export function deadLinks(documents: readonly Document[], exists: (path: string) => boolean): string[] {
   const anchors = new Map(documents.map(({ file, text }) => [file, anchorsOf(text)]));
-  const leadsSomewhere = (from: string, link: string): boolean => {
+  const resolves = (from: string, link: string): boolean => {
     const [path = '', anchor] = link.split('#');
     const target = path === '' ? from : posix.normalize(posix.join(posix.dirname(from), decodeURI(path)));
     return exists(target) && (anchor === undefined || (anchors.get(target)?.includes(anchor) ?? false));
   };
   return documents.flatMap((document) =>
     relativeLinks(document)
-      .filter((link) => !leadsSomewhere(document.file, link))
+      .filter((link) => !resolves(document.file, link))
       .map((link) => `${document.file}: ${link}`),
   );
 }

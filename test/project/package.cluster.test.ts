@@ -29,10 +29,10 @@ function readPacked(path: string): string {
 
 describe('the tarball', () => {
   it('contains only the library, the manual, examples, deployment files and top-level documents', () => {
-    const papers = ['LICENSE', 'README.md', 'CHANGELOG.md', 'CONTRIBUTING.md'];
-    expect(packed).toEqual(expect.arrayContaining([...papers, 'dist/index.js', 'docs/guide/locks.md']));
+    const documents = ['LICENSE', 'README.md', 'CHANGELOG.md', 'CONTRIBUTING.md'];
+    expect(packed).toEqual(expect.arrayContaining([...documents, 'dist/index.js', 'docs/guide/locks.md']));
     const folders = /^(dist|deploy|docs|examples)\//;
-    expect(packed.filter((path) => !folders.test(path))).toEqual([...papers, 'package.json'].sort());
+    expect(packed.filter((path) => !folders.test(path))).toEqual([...documents, 'package.json'].sort());
     expect(packed.filter((path) => /\.test\./.test(path))).toEqual([]);
   });
 
@@ -83,18 +83,18 @@ describe('the tarball', () => {
   it('has a manual that links only to files in the package', () => {
     const pages = manual(join(consumer.folder, 'node_modules/conclave'));
     expect(relativeLinks(pages[0]!).length).toBeGreaterThan(20);
-    const isThere = (path: string): boolean => packed.some((each) => `${each}/`.startsWith(`${path}/`));
-    expect(deadLinks(pages, isThere)).toEqual([]);
+    const isPacked = (path: string): boolean => packed.some((each) => `${each}/`.startsWith(`${path}/`));
+    expect(deadLinks(pages, isPacked)).toEqual([]);
   });
 
   // `--force` only keeps npm from checking whether this version is already published.
   it('passes npm publish --dry-run without corrections', { timeout: 60_000 }, async () => {
     const publish = 'npm publish --dry-run --ignore-scripts --force 2>&1';
-    const said = await run('sh', ['-c', publish], { cwd: root, timeoutMs: 60_000 });
-    const warnings = said.split('\n').filter((line) => line.startsWith('npm warn'));
+    const output = await run('sh', ['-c', publish], { cwd: root, timeoutMs: 60_000 });
+    const warnings = output.split('\n').filter((line) => line.startsWith('npm warn'));
     const expected = /using --force|requires you to be logged in/;
     expect(warnings.filter((line) => !expected.test(line))).toEqual([]);
-    expect(said).toContain('+ conclave@');
+    expect(output).toContain('+ conclave@');
   });
 
   it('passes publint', async () => {
@@ -174,10 +174,10 @@ describe('a TypeScript consumer that type-checks its libraries', () => {
 
   /** Links the types of the oldest supported Node version, replacing any that a dependency installed. */
   function useOurNodeTypes(): void {
-    const place = join(consumer.folder, 'node_modules/@types/node');
-    rmSync(place, { recursive: true, force: true });
-    mkdirSync(dirname(place), { recursive: true });
-    symlinkSync(join(root, 'node_modules/@types/node'), place);
+    const location = join(consumer.folder, 'node_modules/@types/node');
+    rmSync(location, { recursive: true, force: true });
+    mkdirSync(dirname(location), { recursive: true });
+    symlinkSync(join(root, 'node_modules/@types/node'), location);
   }
 });
 
@@ -207,7 +207,7 @@ describe('the installed package', () => {
   it('does not load etcd3, gRPC or a cron parser before it needs them', async () => {
     const loaded = await filesLoadedBy('conclave');
     expect(loaded.some((path) => path.includes('/conclave/dist/index.js'))).toBe(true);
-    expect(loaded.filter((path) => lateComers.test(path))).toEqual([]);
+    expect(loaded.filter((path) => lazyDependencies.test(path))).toEqual([]);
   });
 
   it('does not load its other entry points, or install their peer dependencies', async () => {
@@ -268,7 +268,7 @@ describe('the installed package', () => {
     expect((await filesLoadedWhile(schedule("{ cron: '* * * * *' }"))).some(isParser)).toBe(true);
   });
 
-  const lateComers = /\/node_modules\/(etcd3|@grpc|@?protobufjs|croner|cron-parser|cron)\//;
+  const lazyDependencies = /\/node_modules\/(etcd3|@grpc|@?protobufjs|croner|cron-parser|cron)\//;
 
   /**
    * Lists the files that an import loads: ES modules through a loader hook, and CommonJS modules from

@@ -48,10 +48,10 @@ export function publicApi(): string {
     return from && find({ ...from, isType: name.isType || from.isType });
   };
 
-  const told = new Set<string>();
+  const printed = new Set<string>();
   const mentioned: Name[] = [];
-  const tell = ({ path, name, isType }: Name): string => {
-    told.add(`${path} ${name}`);
+  const print = ({ path, name, isType }: Name): string => {
+    printed.add(`${path} ${name}`);
     const { declared, file } = moduleAt(path);
     const usable = (declared.get(name) ?? []).map((each) => withoutInside(each, isType));
     const names = usable.flatMap(namesIn).map(({ text }) => find({ path, name: text, isType: true }));
@@ -66,12 +66,12 @@ export function publicApi(): string {
   const exported = Object.entries(entries).flatMap(([entry, path]) => {
     const names = [...moduleAt(path).borrowed.keys()].sort();
     const found = names.map((name) => find({ path, name, isType: false }));
-    return [`== ${entry}`, ...found.map((name) => (name ? tell(name) : ''))];
+    return [`== ${entry}`, ...found.map((name) => (name ? print(name) : ''))];
   });
   const inner = new Map<string, string>();
   // The array grows during the loop, because each name may refer to others.
   for (const name of mentioned) {
-    if (!told.has(`${name.path} ${name.name}`)) inner.set(`${name.name} ${name.path}`, tell(name));
+    if (!printed.has(`${name.path} ${name.name}`)) inner.set(`${name.name} ${name.path}`, print(name));
   }
   const others = [...inner.keys()].sort().map((key) => inner.get(key));
   return `${[...exported, '== not exported, but part of the above', ...others].join('\n\n')}\n`;

@@ -133,8 +133,8 @@ describe('the etcd versions that are not installed', () => {
     run(process.execPath, [join(root, 'scripts/build-etcd.js')], { cwd: folder, env });
 
   it('are skipped without Go, with a message for each', async () => {
-    const said = await building({ PATH: folder, XDG_CACHE_HOME: folder });
-    expect(said).toMatch(/^(etcd 3\.\d+\.\d+: not built: needs Go\n){3}$/);
+    const output = await building({ PATH: folder, XDG_CACHE_HOME: folder });
+    expect(output).toMatch(/^(etcd 3\.\d+\.\d+: not built: needs Go\n){3}$/);
   });
 
   it('are built only once', async () => {
@@ -143,7 +143,7 @@ describe('the etcd versions that are not installed', () => {
       mkdirSync(built, { recursive: true });
       for (const program of programs) writeFileSync(join(built, program), '');
     }
-    const said = await building({ PATH: folder, XDG_CACHE_HOME: folder });
-    expect(said).toMatch(/^(etcd 3\.\d+\.\d+: found in .+\n){3}$/);
+    const output = await building({ PATH: folder, XDG_CACHE_HOME: folder });
+    expect(output).toMatch(/^(etcd 3\.\d+\.\d+: found in .+\n){3}$/);
   });
 });

@@ -13,8 +13,8 @@ function only(text: string): Snippet {
 
 describe('the documents', () => {
   it('mark every snippet as run, or give a reason why it is not', () => {
-    const unsaid = documented.filter((snippet) => intentOf(snippet) === 'unsaid');
-    expect(unsaid.map((snippet) => `${snippet.file}:${snippet.line}`)).toEqual([]);
+    const unmarked = documented.filter((snippet) => intentOf(snippet) === 'unsaid');
+    expect(unmarked.map((snippet) => `${snippet.file}:${snippet.line}`)).toEqual([]);
   });
 });
 
@@ -45,8 +45,18 @@ describe('a snippet', () => {
   });
 
   it('ignores a comment or an output block that a paragraph separates from it', () => {
-    const apart = ['<!-- run -->', 'Text.', `${fence}js`, 'f();', fence, 'More.', `${fence}text`, 'x', fence];
-    const snippet = only(apart.join('\n'));
+    const separated = [
+      '<!-- run -->',
+      'Text.',
+      `${fence}js`,
+      'f();',
+      fence,
+      'More.',
+      `${fence}text`,
+      'x',
+      fence,
+    ];
+    const snippet = only(separated.join('\n'));
     expect(snippet.output).toBeUndefined();
     expect(intentOf(snippet)).toBe('unsaid');
   });

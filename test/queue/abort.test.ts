@@ -10,14 +10,14 @@ import {
 } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { outcome } from '../lock/observe.js';
-import { take, takeAll } from './pair.js';
+import { completeNext, completeAll } from './pair.js';
 import { isClaim, isEnqueue } from './requests.js';
 
 const reason = new Error('the request was closed');
 
-function abortable(why: unknown = reason): { readonly signal: AbortSignal; readonly abort: () => void } {
+function abortable(message: unknown = reason): { readonly signal: AbortSignal; readonly abort: () => void } {
   const controller = new AbortController();
-  return { signal: controller.signal, abort: () => controller.abort(why) };
+  return { signal: controller.signal, abort: () => controller.abort(message) };
 }
 
 type Call = (queue: Queue, options: AbortOptions, client: Conclave) => Promise<unknown>;
@@ -143,7 +143,7 @@ describe('an aborted enqueue', () => {
 
     expect(await world.run(all)).toMatchObject([{ created: true }, reason, { created: true }]);
     world.latency(client, {});
-    expect(await world.run(takeAll(queue, 3))).toEqual([0, 1, 3]);
+    expect(await world.run(completeAll(queue, 3))).toEqual([0, 1, 3]);
   });
 
   it('has an unknown outcome while its transaction is in flight, which still serves the others #abort-in-flight', async () => {
@@ -160,7 +160,7 @@ describe('an aborted enqueue', () => {
 
     expect(await aborted).toMatchObject({ code: 'OUTCOME_UNKNOWN', cause: reason });
     expect(await world.run(other)).toMatchObject({ created: true });
-    expect(await takeAll(queue, 3)).toEqual([0, 1, 2]);
+    expect(await completeAll(queue, 3)).toEqual([0, 1, 2]);
   });
 
   it('has an unknown outcome after the first of its transactions, and sends no more #abort-between-batches', async () => {
@@ -206,7 +206,7 @@ describe('an aborted enqueue', () => {
       const results = await world.run(Promise.all(replacing));
       expect(results[at]).toBe(reason);
       expect(results[1 - at]).toEqual({ id: 'a', created: true });
-      expect(await takeAll(queue, 1)).toEqual(['kept']);
+      expect(await completeAll(queue, 1)).toEqual(['kept']);
     },
   );
 });
@@ -217,8 +217,8 @@ describe('an abort', () => {
     const client = await world.client();
     const queue = client.queue('q');
     await queue.enqueue(0, { id: 'a' });
-    const why = new UnavailableError('of another call');
-    const { signal, abort } = abortable(why);
+    const reason = new UnavailableError('of another call');
+    const { signal, abort } = abortable(reason);
     world.latency(client, { requestMs: 10 });
 
     const first = queue.change('a', { value: 1 });
@@ -227,7 +227,7 @@ describe('an abort', () => {
     await world.advance(1);
     abort();
 
-    expect(await aborted).toBe(why);
+    expect(await aborted).toBe(reason);
     expect(await world.run(Promise.all([first, last]))).toEqual([true, true]);
     world.latency(client, {});
     expect(await queue.get('a')).toMatchObject({ value: 1, priority: 1 });
@@ -247,6 +247,6 @@ describe('an abort', () => {
     abort();
 
     expect(await world.run(receiving)).toBe(reason);
-    expect(await world.run(take((await world.client()).queue('q')))).toMatchObject({ attempt: 1 });
+    expect(await world.run(completeNext((await world.client()).queue('q')))).toMatchObject({ attempt: 1 });
   });
 });

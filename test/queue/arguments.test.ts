@@ -2,7 +2,7 @@ import { describe, expect, expectTypeOf, it } from 'vitest';
 import type { EnqueueOptions, Queue } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { collectWarnings } from '../support/warnings.js';
-import { take } from './pair.js';
+import { completeNext } from './pair.js';
 
 const dayMs = 86_400_000;
 
@@ -63,7 +63,7 @@ describe('a schedule', () => {
     expect(await queue.scheduleAll('app', [{ name: 'b', when: '* * * * *' }])).toMatchObject([stored]);
 
     await world.advance(60_000);
-    expect((await world.run(take(queue))).value).toBe(null);
+    expect((await world.run(completeNext(queue))).value).toBe(null);
   });
 
   it('requires a value if the type of the queue does not allow null', () => {
@@ -82,7 +82,7 @@ describe('a duration of more than 24 days', () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { keepMs: 30 * dayMs });
     await queue.enqueue(null, { id: 'a' });
-    await take(queue);
+    await completeNext(queue);
 
     const { kvs } = await world.store.get('conclave/queue/q/result/a');
     const { ttlSeconds } = await world.store.lease.timeToLive(kvs[0]?.lease ?? 0n);

@@ -13,22 +13,22 @@ const iso = (times: readonly (number | undefined)[]): (string | undefined)[] =>
   times.map((time) => (time === undefined ? undefined : new Date(time).toISOString()));
 
 /** Returns the first `count` occurrences after the given time. */
-async function following(
+async function nextOccurrences(
   timing: CheckedTiming,
   after: string,
   count: number,
 ): Promise<(string | undefined)[]> {
   const calendar = await calendarOf(timing, at(after), 'test');
-  const instants: number[] = [];
+  const occurrences: number[] = [];
   let last: number | undefined = at(after);
-  while (instants.length < count && (last = calendar.next(last)) !== undefined) instants.push(last);
-  return iso(instants);
+  while (occurrences.length < count && (last = calendar.next(last)) !== undefined) occurrences.push(last);
+  return iso(occurrences);
 }
 
 describe('a cron expression', () => {
   it('for 02:30 in Berlin fires at 03:00 on the day that skips 02:30', async () => {
     const timing = { cron: '30 2 * * *', timeZone: 'Europe/Berlin' };
-    expect(await following(timing, '2026-03-27T12:00:00Z', 3)).toEqual([
+    expect(await nextOccurrences(timing, '2026-03-27T12:00:00Z', 3)).toEqual([
       '2026-03-28T01:30:00.000Z',
       '2026-03-29T01:00:00.000Z',
       '2026-03-30T00:30:00.000Z',
@@ -37,18 +37,18 @@ describe('a cron expression', () => {
 
   it('for 02:30 in Berlin fires once on the day that repeats 02:30, from any starting time', async () => {
     const timing = { cron: '30 2 * * *', timeZone: 'Europe/Berlin' };
-    expect(await following(timing, '2026-10-24T12:00:00Z', 2)).toEqual([
+    expect(await nextOccurrences(timing, '2026-10-24T12:00:00Z', 2)).toEqual([
       '2026-10-25T00:30:00.000Z',
       '2026-10-26T01:30:00.000Z',
     ]);
     for (const between of ['2026-10-25T00:45:00Z', '2026-10-25T01:15:00Z'])
-      expect(await following(timing, between, 1)).toEqual(['2026-10-26T01:30:00.000Z']);
+      expect(await nextOccurrences(timing, between, 1)).toEqual(['2026-10-26T01:30:00.000Z']);
   });
 
   it.each(['@hourly', '@Hourly', '0 ? * * *', '0 0 */1 * * *', '0 0-11,12-23 * * *'])(
     '%s fires in the hour that Berlin repeats',
     async (cron) => {
-      expect(await following({ cron, timeZone: 'Europe/Berlin' }, '2026-10-24T23:30:00Z', 3)).toEqual(
+      expect(await nextOccurrences({ cron, timeZone: 'Europe/Berlin' }, '2026-10-24T23:30:00Z', 3)).toEqual(
         [0, 1, 2].map((hour) => `2026-10-25T0${hour}:00:00.000Z`),
       );
     },
@@ -57,8 +57,8 @@ describe('a cron expression', () => {
   it('for every half hour in Berlin keeps firing every half hour across DST changes', async () => {
     const timing = { cron: '*/30 * * * *', timeZone: 'Europe/Berlin' };
     for (const day of ['2026-03-29', '2026-10-25']) {
-      const instants = await following(timing, `${day}T00:00:00Z`, 6);
-      expect(instants).toEqual(
+      const occurrences = await nextOccurrences(timing, `${day}T00:00:00Z`, 6);
+      expect(occurrences).toEqual(
         Array.from({ length: 6 }, (_, i) => new Date(at(`${day}T00:30:00Z`) + i * 1_800_000).toISOString()),
       );
     }

@@ -9,61 +9,61 @@ async function keysOf(world: World): Promise<readonly string[]> {
 }
 
 /** Starts the only client that runs maintenance for the queue. */
-async function keeperOf(world: World): Promise<Conclave> {
-  const keeper = await world.client({ name: 'keeper' });
-  await keeper.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x');
+async function startMaintainer(world: World): Promise<Conclave> {
+  const maintainer = await world.client({ name: 'keeper' });
+  await maintainer.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x');
   await world.advance(1_000);
-  return keeper;
+  return maintainer;
 }
 
-async function workOff(world: World, queue: Queue, count: number): Promise<void> {
+async function drain(world: World, queue: Queue, count: number): Promise<void> {
   for (let i = 0; i < count; i++) await (await world.run(queue.receive())).ack();
 }
 
 describe('a group without jobs', () => {
   it('leaves no keys and causes no requests', async () => {
     await using world = await World.open();
-    const keeper = await keeperOf(world);
+    const maintainer = await startMaintainer(world);
     const queue = (await world.client()).queue('q');
     await queue.enqueueAll(Array.from({ length: 30 }, (_, i) => ({ value: i, group: `tenant ${i}` })));
-    await workOff(world, queue, 30);
+    await drain(world, queue, 30);
     await world.advance(130_000);
 
     expect((await keysOf(world)).filter((key) => /group|slot/.test(key))).toEqual([]);
-    const before = world.calls(keeper).length;
+    const before = world.calls(maintainer).length;
     await world.advance(600_000);
-    const calls = world.calls(keeper).slice(before);
+    const calls = world.calls(maintainer).slice(before);
     expect(calls.filter((call) => JSON.stringify(call, textual).includes('/group/'))).toEqual([]);
   });
 
   it('that are ready is kept until its delayed job has run', async () => {
     await using world = await World.open();
-    await keeperOf(world);
+    await startMaintainer(world);
     const queue = (await world.client()).queue('q');
     await queue.enqueue('x', { group: 'g', delayMs: 300_000 });
     await queue.enqueue('x', { group: 'h' });
-    await workOff(world, queue, 1);
+    await drain(world, queue, 1);
     await world.advance(130_000);
 
     expect((await keysOf(world)).filter((key) => key.includes('group/'))).toEqual(['floor/group/g/0']);
     await world.advance(180_000);
-    await workOff(world, queue, 1);
+    await drain(world, queue, 1);
     await world.advance(130_000);
     expect((await keysOf(world)).filter((key) => key.includes('group/'))).toEqual([]);
   });
 
   it.each(['delayed', 'waiting'])(
     'is not removed if it gets a %s job just before the removal #queue-3',
-    async (how) => {
+    async (mode) => {
       await using world = await World.open();
-      const keeper = await keeperOf(world);
+      const maintainer = await startMaintainer(world);
       const queue = (await world.client()).queue('q');
       await queue.enqueue('x', { group: 'g' });
-      await workOff(world, queue, 1);
-      const fault = world.delayRequest(keeper, { method: 'txn', where: isForgetting, ms: 5_000 });
+      await drain(world, queue, 1);
+      const fault = world.delayRequest(maintainer, { method: 'txn', where: isForgetting, ms: 5_000 });
       while (!fault.hasFired) await world.advance(500);
 
-      await queue.enqueue('next', { group: 'g', ...(how === 'delayed' && { delayMs: 60_000 }) });
+      await queue.enqueue('next', { group: 'g', ...(mode === 'delayed' && { delayMs: 60_000 }) });
       await world.advance(10_000);
 
       expect(await keysOf(world)).toContain('floor/group/g/0');

@@ -1,14 +1,14 @@
 import { expect, it } from 'vitest';
 import { until } from '../lock/harness.js';
-import type { Stage } from '../lock/harness.js';
+import type { Harness } from '../lock/harness.js';
 import { outcome } from '../lock/observe.js';
 import {
   expectNothing,
   mark,
   pairOn,
-  take,
-  takeAll,
-  tellingUntil,
+  completeNext,
+  completeAll,
+  collectEventsUntil,
   untilAborted,
   untilState,
 } from './pair.js';
@@ -19,9 +19,9 @@ const hourMs = 3_600_000;
  * Tests how any process can control and observe a queue: pausing, canceling, limits, schedules, events and
  * inspection.
  */
-export function controlContract(stage: Stage): void {
+export function controlContract(harness: Harness): void {
   it('delivers no jobs from when any process pauses it until any process resumes it', async () => {
-    const { one, other } = pairOn(stage);
+    const { one, other } = pairOn(harness);
     await one.enqueue('x');
     const running = await one.receive();
     await one.pause();
@@ -42,7 +42,7 @@ export function controlContract(stage: Stage): void {
   });
 
   it('cancels a job that is ready, delayed or waiting for its group', async () => {
-    const { one, other } = pairOn(stage);
+    const { one, other } = pairOn(harness);
     await one.enqueue('x', { id: 'waiting' });
     await one.enqueue('x', { id: 'delayed', delayMs: hourMs });
     await one.enqueueAll([
@@ -59,36 +59,36 @@ export function controlContract(stage: Stage): void {
     }
 
     await untilState(one, { ready: 1, delayed: 0, grouped: 1 });
-    expect([(await take(one)).value, (await take(one)).value]).toEqual(['first', 'third']);
+    expect([(await completeNext(one)).value, (await completeNext(one)).value]).toEqual(['first', 'third']);
     await expectNothing(other);
     expect(await one.cancel('never put')).toBeUndefined();
   });
 
   it('passes the slot of a canceled job to the next job of its group', async () => {
-    const { one, other } = pairOn(stage);
+    const { one, other } = pairOn(harness);
     await one.enqueueAll([
       { value: 'x', id: 'first', group: 'g' },
       { value: 'y', group: 'g' },
     ]);
     await untilState(one, { ready: 1, grouped: 1 });
     expect(await other.cancel('first')).toBe('waiting');
-    expect((await take(one)).value).toBe('y');
+    expect((await completeNext(one)).value).toBe('y');
   });
 
   it('notifies the worker of a canceled job and does not retry the job when the handler throws', async () => {
-    const { one, other } = pairOn(stage, { backoff: { minMs: 0 } });
+    const { one, other } = pairOn(harness, { backoff: { minMs: 0 } });
     await one.enqueue('x', { id: 'job' });
     const stop = new AbortController();
-    const begun = mark();
+    const started = mark();
     const working = other.work(
       async ({ signal }) => {
-        begun.reach();
+        started.reach();
         await untilAborted(signal);
         throw signal.reason;
       },
       { signal: stop.signal },
     );
-    await begun.reached;
+    await started.reached;
     expect(await one.cancel('job')).toBe('running');
     expect(await one.waitFor('job')).toEqual({ state: 'cancelled' });
     stop.abort();
@@ -97,7 +97,7 @@ export function controlContract(stage: Stage): void {
   });
 
   it('completes a canceled job that is acknowledged anyway, and cancels one that is retried', async () => {
-    const { one, other } = pairOn(stage);
+    const { one, other } = pairOn(harness);
     await one.enqueue('x', { id: 'done' });
     await one.enqueue('x', { id: 'retried' });
     const deliveries = [await other.receive(), await other.receive()];
@@ -114,7 +114,7 @@ export function controlContract(stage: Stage): void {
   });
 
   it('runs at most maxRunning jobs concurrently across all processes', async () => {
-    const { one, other } = pairOn(stage, { maxRunning: 2 });
+    const { one, other } = pairOn(harness, { maxRunning: 2 });
     await one.enqueueAll([1, 2, 3, 4].map((value) => ({ value })));
     const first = await one.receive();
     const second = await other.receive();
@@ -126,19 +126,19 @@ export function controlContract(stage: Stage): void {
     await first.ack();
     expect((await third).value).toBe(3);
     await second.retry({ delayMs: hourMs });
-    expect((await take(one)).value).toBe(4);
+    expect((await completeNext(one)).value).toBe(4);
     await (await third).ack();
   });
 
   it('fires each occurrence of a schedule once, even if two processes run maintenance', async () => {
-    const { one, other } = pairOn(stage);
+    const { one, other } = pairOn(harness);
     const everyMs = 1_000;
     const [mine, theirs] = [
       await one.schedule('tick', { everyMs }, 'x', { catchUp: 'all' }),
       await other.schedule('tick', { everyMs }, 'x', { catchUp: 'all' }),
     ];
-    const begin = mine.next!.getTime();
-    expect((theirs.next!.getTime() - begin) % everyMs).toBe(0);
+    const firstAt = mine.next!.getTime();
+    expect((theirs.next!.getTime() - firstAt) % everyMs).toBe(0);
     const stop = new AbortController();
     const ids: string[] = [];
     const working = [one, other].map((queue) =>
@@ -152,16 +152,16 @@ export function controlContract(stage: Stage): void {
     stop.abort();
     await Promise.all(working);
     expect(ids.every((id) => id.startsWith('tick@'))).toBe(true);
-    const instants = ids.map((id) => Date.parse(id.slice('tick@'.length))).sort((a, b) => a - b);
-    const first = instants[0]!;
-    expect(instants).toEqual(instants.map((_, i) => first + i * everyMs));
-    expect(Math.abs(begin - first) % everyMs).toBe(0);
+    const occurrences = ids.map((id) => Date.parse(id.slice('tick@'.length))).sort((a, b) => a - b);
+    const first = occurrences[0]!;
+    expect(occurrences).toEqual(occurrences.map((_, i) => first + i * everyMs));
+    expect(Math.abs(firstAt - first) % everyMs).toBe(0);
     expect(await one.schedules()).toEqual([]);
   });
 
   it('emits the lifecycle events of a job in order, and events for pause and resume', async () => {
-    const { one, other } = pairOn(stage);
-    const told = await tellingUntil(one, 'resumed');
+    const { one, other } = pairOn(harness);
+    const collected = await collectEventsUntil(one, 'resumed');
     const { id } = await other.enqueue('x', { priority: 3, group: 'g' });
     const first = await other.receive();
     await first.progress('half');
@@ -172,7 +172,7 @@ export function controlContract(stage: Stage): void {
     await other.pause();
     await other.resume();
 
-    const events = await told();
+    const events = await collected();
     expect(events).toMatchObject([
       { kind: 'enqueued', id, priority: 3, group: 'g', until: undefined },
       { kind: 'started', id, attempt: 1, fencingToken: first.fencingToken },
@@ -190,26 +190,26 @@ export function controlContract(stage: Stage): void {
   });
 
   it('emits events for jobs that are dead-lettered, retried, dropped or canceled, or that lose their worker', async () => {
-    const { one, other } = pairOn(stage);
-    const told = await tellingUntil(one, 'cancelled');
+    const { one, other } = pairOn(harness);
+    const collected = await collectEventsUntil(one, 'cancelled');
     await other.enqueue('x', { id: 'job' });
     await (await other.receive()).fail('no');
     await other.deadLetters.retry('job');
     await (await other.receive()).fail('no');
     await other.deadLetters.drop('job');
     await other.enqueue('x', { id: 'job' });
-    await stage.one.store.remove((await other.receive()).key);
+    await harness.one.store.remove((await other.receive()).key);
     const last = await other.receive();
     await one.cancel('job');
     await last.retry({ delayMs: 0 });
-    expect((await told()).map((event) => event.kind)).toEqual([
+    expect((await collected()).map((event) => event.kind)).toEqual([
       ...['enqueued', 'started', 'dead', 'retried', 'started', 'dead', 'dropped'],
       ...['enqueued', 'started', 'crashed', 'started', 'cancelling', 'cancelled'],
     ]);
   });
 
   it('reports the number of jobs in each state and the worker of each running job', async () => {
-    const { one, other } = pairOn(stage);
+    const { one, other } = pairOn(harness);
     await one.enqueue('x', { id: 'dead' });
     await (await other.receive()).fail('no');
     await one.enqueueAll([
@@ -224,14 +224,14 @@ export function controlContract(stage: Stage): void {
     const state = await one.inspect();
     expect(state.running).toMatchObject([{ id: 'run', attempt: 1, isOrphan: false, holder: {} }]);
     await running.ack();
-    expect(await takeAllReady(one)).toBe(5);
+    expect(await completeAllReady(one)).toBe(5);
     const later = await one.inspect();
     expect(later).toMatchObject({ ready: 0, delayed: 1, grouped: 0, dead: 1, running: [] });
     expect(later.revision).toBeGreaterThan(state.revision);
   });
 
   /** Completes two ready jobs and three jobs of a group, each of which unblocks the next. */
-  async function takeAllReady(queue: Parameters<typeof takeAll>[0]): Promise<number> {
-    return (await takeAll(queue, 5)).length;
+  async function completeAllReady(queue: Parameters<typeof completeAll>[0]): Promise<number> {
+    return (await completeAll(queue, 5)).length;
   }
 }

@@ -34,7 +34,7 @@ async function ready(world: World): Promise<Conclave> {
 }
 
 /** Measures the virtual time that `processes` need to complete `jobs`, with 2 ms per round trip. */
-async function timeToDo(jobs: number, processes: number, concurrency: number): Promise<number> {
+async function timeToProcess(jobs: number, processes: number, concurrency: number): Promise<number> {
   await using world = await World.open();
   const clients = await Promise.all(Array.from({ length: processes }, () => world.client()));
   await clients[0]!.queue('q').enqueueAll(Array.from({ length: jobs }, (_, value) => ({ value })));
@@ -122,7 +122,7 @@ describe('the cost of queue operations', () => {
   });
 
   it('four processes finish a backlog in less than two thirds of the time that one needs', async () => {
-    const [one, four] = [await timeToDo(600, 1, 16), await timeToDo(600, 4, 16)];
+    const [one, four] = [await timeToProcess(600, 1, 16), await timeToProcess(600, 4, 16)];
     expect(four / one).toBeLessThan(2 / 3);
   });
 
@@ -130,7 +130,7 @@ describe('the cost of queue operations', () => {
     '%i processes with concurrency 50 need at most two round trips per 50 jobs',
     async (processes) => {
       const setupMs = 20;
-      expect(await timeToDo(1_000, processes, 50)).toBeLessThanOrEqual(setupMs + (1_000 / 50) * 2 * 2);
+      expect(await timeToProcess(1_000, processes, 50)).toBeLessThanOrEqual(setupMs + (1_000 / 50) * 2 * 2);
     },
   );
 
@@ -295,7 +295,7 @@ describe('the cost of queue operations', () => {
   });
 
   it('the number of keys that etcd scans does not grow with the backlog', async () => {
-    const walkedAt = async (backlog: number): Promise<{ enqueue: number; take: number }> => {
+    const walkedAt = async (backlog: number): Promise<{ enqueue: number; claim: number }> => {
       await using world = await World.open();
       const client = await ready(world);
       const queue = client.queue('q');
@@ -307,19 +307,19 @@ describe('the cost of queue operations', () => {
       const enqueues = await cost(world, client, async () => {
         for (let i = 0; i < rounds; i++) await queue.enqueue(i);
       });
-      const takes = await cost(world, client, async () => {
+      const claims = await cost(world, client, async () => {
         for (let i = 0; i < rounds; i++) {
           await (await queue.receive()).ack();
           if (i % 3 === 0) await queue.enqueue(i);
         }
       });
-      return { enqueue: enqueues.walked / rounds, take: takes.walked / rounds };
+      return { enqueue: enqueues.walked / rounds, claim: claims.walked / rounds };
     };
 
     const few = await walkedAt(400);
     const many = await walkedAt(5_000);
 
     expect(many.enqueue).toBeLessThanOrEqual(few.enqueue * 1.3);
-    expect(many.take).toBeLessThanOrEqual(few.take * 1.3);
+    expect(many.claim).toBeLessThanOrEqual(few.claim * 1.3);
   });
 });

@@ -13,7 +13,7 @@ async function listed(queue: Queue): Promise<DeadLetter[]> {
 }
 
 /** Enqueues a job and dead-letters it. */
-async function bury(
+async function deadLetter(
   queue: Queue,
   value: unknown,
   options: Parameters<Queue['enqueue']>[1] = {},
@@ -61,7 +61,7 @@ describe('dead-letter jobs', () => {
   it('are listed completely, in pages', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
-    for (let i = 0; i < 40; i++) await bury(queue, i, { id: `a${i}` });
+    for (let i = 0; i < 40; i++) await deadLetter(queue, i, { id: `a${i}` });
 
     const ids = (await listed(queue)).map(({ id }) => id);
 
@@ -89,7 +89,7 @@ describe('dead-letter jobs', () => {
   ])('that were written by %s are listed verbatim and can be dropped but not retried', async (_, stored) => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
-    const id = await bury(queue, 'x');
+    const id = await deadLetter(queue, 'x');
     await world.store.put(`${dead}alien`, stored);
 
     const letter = (await listed(queue)).find((each) => each.id === 'alien');
@@ -117,7 +117,7 @@ describe('a retried dead-letter job', () => {
   it('has its attempts reset, goes to the back of its lane and keeps its id', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { attempts: 2, backoff: { minMs: 0, maxMs: 0 } });
-    await bury(queue, 'x', { id: 'one' });
+    await deadLetter(queue, 'x', { id: 'one' });
     await queue.enqueue('y');
 
     expect(await queue.deadLetters.retry('one')).toBe(true);
@@ -135,7 +135,7 @@ describe('a retried dead-letter job', () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q');
-    await bury(queue, 'x', { id: 'one' });
+    await deadLetter(queue, 'x', { id: 'one' });
     world.dropReply(client, {
       method: 'txn',
       where: ({ then }) => then.some(({ kind }) => kind === 'remove'),
@@ -151,7 +151,7 @@ describe('a retried dead-letter job', () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 60_000 });
     const queue = client.queue('q');
-    await bury(queue, 'x', { id: 'one' });
+    await deadLetter(queue, 'x', { id: 'one' });
     world.repeatRequest(client, {
       method: 'txn',
       where: ({ then }) => then.some(({ kind }) => kind === 'remove'),
@@ -169,7 +169,7 @@ describe('a retried dead-letter job', () => {
   it('is retried by exactly one of several concurrent callers', async () => {
     await using world = await World.open();
     const queues = [(await world.client()).queue('q'), (await world.client()).queue('q')] as const;
-    await bury(queues[0], 'x', { id: 'one' });
+    await deadLetter(queues[0], 'x', { id: 'one' });
 
     const results = await world.run(Promise.all(queues.map(({ deadLetters }) => deadLetters.retry('one'))));
 
@@ -224,7 +224,7 @@ it('retryAll retries all dead-letter jobs in a few transactions', async () => {
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q');
-  for (let i = 0; i < 40; i++) await bury(queue, i);
+  for (let i = 0; i < 40; i++) await deadLetter(queue, i);
   const before = world.calls(client).length;
 
   expect(await queue.deadLetters.retryAll()).toBe(40);
@@ -238,7 +238,7 @@ it('each dead-letter job is retried or dropped once under concurrent retryAll an
   await using world = await World.open();
   const queues = [(await world.client()).queue('q'), (await world.client()).queue('q')] as const;
   const ids: string[] = [];
-  for (let i = 0; i < 20; i++) ids.push(await bury(queues[0], i));
+  for (let i = 0; i < 20; i++) ids.push(await deadLetter(queues[0], i));
   const [first = ''] = ids;
 
   const [a, b, isDropped] = await world.run(
@@ -259,7 +259,7 @@ it('dropping a dead-letter job deletes it permanently and frees its id, even whi
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q');
-  await bury(queue, 'x', { id: 'one' });
+  await deadLetter(queue, 'x', { id: 'one' });
   world.engine.noSpace = true;
 
   expect(await queue.deadLetters.drop('one')).toBe(true);
@@ -273,7 +273,7 @@ it('a dead-letter job is dropped once, even if the response is lost', async () =
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q');
-  await bury(queue, 'x', { id: 'one' });
+  await deadLetter(queue, 'x', { id: 'one' });
   world.dropReply(client, { method: 'txn', where: ({ then }) => then.some(({ kind }) => kind === 'remove') });
 
   expect(await world.run(queue.deadLetters.drop('one'))).toBe(true);
@@ -286,9 +286,9 @@ it('dropAll drops dead-letter jobs by age in batches, even while etcd is over qu
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q');
-  for (let i = 0; i < 20; i++) await bury(queue, i, { id: `old/${i}` });
+  for (let i = 0; i < 20; i++) await deadLetter(queue, i, { id: `old/${i}` });
   await world.advance(3_600_000);
-  for (let i = 0; i < 3; i++) await bury(queue, i, { id: `new/${i}` });
+  for (let i = 0; i < 3; i++) await deadLetter(queue, i, { id: `new/${i}` });
   world.engine.noSpace = true;
   const before = world.calls(client).length;
 

@@ -1,15 +1,15 @@
 import { expect, it } from 'vitest';
 import { HoldLostError } from '../../src/index.js';
 import { outcome } from '../lock/observe.js';
-import type { Stage } from '../lock/harness.js';
-import { expectNothing, pairOn, take, takeAll, untilAborted, untilState } from './pair.js';
+import type { Harness } from '../lock/harness.js';
+import { expectNothing, pairOn, completeNext, completeAll, untilAborted, untilState } from './pair.js';
 
 const hourMs = 3_600_000;
 
 /** Tests the guarantees of `receive` and the operations on a delivery. */
-export function deliveryContract(stage: Stage): void {
+export function deliveryContract(harness: Harness): void {
   it('with timeoutMs 0 is returned if a job is ready, and otherwise times out immediately', async () => {
-    const { one, other } = pairOn(stage);
+    const { one, other } = pairOn(harness);
     await expectNothing(other);
     await one.enqueue('x');
     const delivery = await other.receive({ timeoutMs: 0 });
@@ -19,7 +19,7 @@ export function deliveryContract(stage: Stage): void {
   });
 
   it('is awaited for at most timeoutMs', async () => {
-    const { one, name } = pairOn(stage);
+    const { one, name } = pairOn(harness);
     expect(await outcome(one.receive({ timeoutMs: 20 }))).toMatchObject({
       code: 'WAIT_TIMEOUT',
       message: expect.stringContaining(name) as unknown,
@@ -28,7 +28,7 @@ export function deliveryContract(stage: Stage): void {
   });
 
   it('is not awaited after the signal aborts, and the job goes to another worker', async () => {
-    const { one, other } = pairOn(stage);
+    const { one, other } = pairOn(harness);
     const caller = new AbortController();
     const waiting = outcome(one.receive({ signal: caller.signal }));
     await untilState(other, { workers: 1 });
@@ -45,7 +45,7 @@ export function deliveryContract(stage: Stage): void {
   });
 
   it('goes to exactly one of many waiting callers, within and across processes', async () => {
-    const { one, other } = pairOn(stage);
+    const { one, other } = pairOn(harness);
     const waiting = [one, other, one, one, other, other].map((queue) => queue.receive());
     await untilState(one, { workers: 2 });
     await one.enqueueAll([0, 1, 2, 3, 4, 5].map((value) => ({ value })));
@@ -58,29 +58,29 @@ export function deliveryContract(stage: Stage): void {
   });
 
   it('that is acknowledged removes the job and cannot be settled again', async () => {
-    const { one, other } = pairOn(stage);
+    const { one, other } = pairOn(harness);
     const { id } = await one.enqueue('x');
     const delivery = await other.receive();
     expect(delivery).toMatchObject({ id, attempt: 1, isCancelled: false });
-    expect(await stage.one.store.txn({ if: delivery.guard() })).toMatchObject({ succeeded: true });
+    expect(await harness.one.store.txn({ if: delivery.guard() })).toMatchObject({ succeeded: true });
 
     await delivery.ack({ sum: 3 });
 
     expect(await one.waitFor(id)).toEqual({ state: 'completed', result: { sum: 3 } });
     expect(delivery.isHeld()).toBe(false);
     expect(delivery.signal.aborted).toBe(false);
-    expect(await stage.one.store.txn({ if: delivery.guard() })).toMatchObject({ succeeded: false });
+    expect(await harness.one.store.txn({ if: delivery.guard() })).toMatchObject({ succeeded: false });
     expect(await outcome(delivery.retry())).toMatchObject({ code: 'CONFLICT' });
     expect(await outcome(delivery.fail('no'))).toMatchObject({ code: 'CONFLICT' });
     await expectNothing(one);
   });
 
   it('that is retried sends the job to the back of the queue and counts as an attempt', async () => {
-    const { one, other } = pairOn(stage);
+    const { one, other } = pairOn(harness);
     await one.enqueueAll([{ value: 'a' }, { value: 'b' }]);
     const first = await other.receive();
     await first.retry({ delayMs: 0, error: new Error('busy') });
-    expect((await take(one)).value).toBe('b');
+    expect((await completeNext(one)).value).toBe('b');
     const again = await one.receive();
     expect(again).toMatchObject({ id: first.id, value: 'a', attempt: 2 });
     expect(again.fencingToken).toBeGreaterThan(first.fencingToken);
@@ -88,17 +88,17 @@ export function deliveryContract(stage: Stage): void {
   });
 
   it('that is retried waits for the delay that the worker specifies', async () => {
-    const { one, other } = pairOn(stage);
+    const { one, other } = pairOn(harness);
     await one.enqueueAll([{ value: 'soon' }, { value: 'late' }]);
     const soon = await other.receive();
     await (await other.receive()).retry({ delayMs: hourMs });
     await soon.retry({ delayMs: 10 });
-    expect(await take(one)).toMatchObject({ value: 'soon', attempt: 2 });
+    expect(await completeNext(one)).toMatchObject({ value: 'soon', attempt: 2 });
     expect(await one.inspect()).toMatchObject({ delayed: 1, ready: 0 });
   });
 
   it('that fails dead-letters the job, however many attempts remain', async () => {
-    const { one, other } = pairOn(stage);
+    const { one, other } = pairOn(harness);
     await one.enqueue('x', { id: 'job', attempts: 9 });
     await (await other.receive()).fail(new TypeError('never'));
     expect(await one.deadLetters.get('job')).toMatchObject({
@@ -111,11 +111,11 @@ export function deliveryContract(stage: Stage): void {
 
   it.each(['released', 'disposed of'])(
     'that is %s returns the job to the front of the queue without counting the attempt',
-    async (how) => {
-      const { one, other } = pairOn(stage);
+    async (mode) => {
+      const { one, other } = pairOn(harness);
       await one.enqueueAll([{ value: 'a' }, { value: 'b' }]);
       const first = await other.receive();
-      if (how === 'released') await first.release();
+      if (mode === 'released') await first.release();
       else await first[Symbol.asyncDispose]();
       const next = await one.receive({ timeoutMs: 0 });
       const again = await one.receive({ timeoutMs: 0 });
@@ -127,10 +127,10 @@ export function deliveryContract(stage: Stage): void {
   );
 
   it('is acknowledged together with 40 grouped jobs for 40 new queues', async () => {
-    const { one, name } = pairOn(stage);
+    const { one, name } = pairOn(harness);
     await one.enqueue('x', { id: 'x', group: 'g' });
     const delivery = await one.receive();
-    const queues = Array.from({ length: 40 }, (_, n) => stage.one.queue(`${name}/${n}`));
+    const queues = Array.from({ length: 40 }, (_, n) => harness.one.queue(`${name}/${n}`));
     const next = queues.map((queue) => queue.nextJob('y', { id: 'y', group: 'g', reuseId: true }));
 
     await delivery.ack('done', { next });
@@ -140,7 +140,7 @@ export function deliveryContract(stage: Stage): void {
   });
 
   it('reports progress that other processes can see', async () => {
-    const { one, other } = pairOn(stage);
+    const { one, other } = pairOn(harness);
     const { id } = await one.enqueue('x');
     await using delivery = await other.receive();
     await delivery.progress({ done: 0.25 });
@@ -153,23 +153,23 @@ export function deliveryContract(stage: Stage): void {
   });
 
   it('aborts its signal if a progress report finds the claim deleted #queue-5', async () => {
-    const { one, other } = pairOn(stage);
+    const { one, other } = pairOn(harness);
     await one.enqueue('x');
     const lost = await other.receive();
-    await stage.one.store.remove(lost.key);
+    await harness.one.store.remove(lost.key);
 
     expect(await outcome(lost.progress('half'))).toBeInstanceOf(HoldLostError);
 
     expect(lost.signal.reason).toBeInstanceOf(HoldLostError);
     expect(lost.isHeld()).toBe(false);
-    expect(await take(one)).toMatchObject({ id: lost.id, attempt: 2 });
+    expect(await completeNext(one)).toMatchObject({ id: lost.id, attempt: 2 });
   });
 
   it('whose claim was deleted manually rejects its ack, and the job goes to another worker', async () => {
-    const { one, other } = pairOn(stage);
+    const { one, other } = pairOn(harness);
     await one.enqueue('x');
     const lost = await other.receive();
-    await stage.one.store.remove(lost.key);
+    await harness.one.store.remove(lost.key);
 
     expect(await outcome(lost.ack('late'))).toBeInstanceOf(HoldLostError);
     expect(lost.isHeld()).toBe(false);
@@ -183,30 +183,30 @@ export function deliveryContract(stage: Stage): void {
   it.each(['retry', 'fail', 'release'] as const)(
     'whose claim was deleted manually rejects %s with HoldLostError and changes nothing',
     async (method) => {
-      const { one, other } = pairOn(stage);
+      const { one, other } = pairOn(harness);
       await one.enqueue('x');
       const lost = await other.receive();
-      await stage.one.store.remove(lost.key);
-      const said = {
+      await harness.one.store.remove(lost.key);
+      const settle = {
         retry: () => lost.retry(),
         fail: () => lost.fail('no'),
         release: () => lost.release(),
       };
-      expect(await outcome(said[method]())).toBeInstanceOf(HoldLostError);
+      expect(await outcome(settle[method]())).toBeInstanceOf(HoldLostError);
       expect(lost.isHeld()).toBe(false);
-      expect(await take(one)).toMatchObject({ id: lost.id, attempt: 2 });
+      expect(await completeNext(one)).toMatchObject({ id: lost.id, attempt: 2 });
       await untilState(one, { dead: 0, ready: 0, delayed: 0 });
     },
   );
 
   it('is lost when its session is revoked, and the job is redelivered as the next attempt', async () => {
-    const { name, one } = pairOn(stage);
-    const own = await stage.other.withSession();
+    const { name, one } = pairOn(harness);
+    const own = await harness.other.withSession();
     await one.enqueue('x');
     const lost = await own.queue(name).receive();
     const next = one.receive();
 
-    await stage.one.store.lease.revoke(own.leaseId);
+    await harness.one.store.lease.revoke(own.leaseId);
 
     const delivery = await next;
     expect(delivery).toMatchObject({ id: lost.id, attempt: 2 });
@@ -217,8 +217,8 @@ export function deliveryContract(stage: Stage): void {
   });
 
   it('is returned immediately by close without counting the attempt, and pending receives are rejected', async () => {
-    const { name, one } = pairOn(stage);
-    const closing = stage.another();
+    const { name, one } = pairOn(harness);
+    const closing = harness.another();
     await one.enqueueAll([{ value: 'x' }, { value: 'y' }]);
     const theirs = closing.queue(name);
     const deliveries = [await theirs.receive(), await theirs.receive()];
@@ -234,6 +234,6 @@ export function deliveryContract(stage: Stage): void {
     expect(again.map(({ attempt }) => attempt)).toEqual([1, 1]);
     expect(again.map(({ id }) => id).sort()).toEqual(deliveries.map(({ id }) => id).sort());
     await Promise.all(again.map((delivery) => delivery.ack()));
-    expect(await takeAll(one, 0)).toEqual([]);
+    expect(await completeAll(one, 0)).toEqual([]);
   });
 }

@@ -4,7 +4,7 @@ import { Queue } from '../../src/queue/queue.js';
 import { Footprint } from '../../src/store/request/footprint.js';
 import { TransportError } from '../../src/store/transport.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
-import { takeAll } from './pair.js';
+import { completeAll } from './pair.js';
 import { isEnqueue } from './requests.js';
 
 function jobs(count: number, options: (n: number) => EnqueueOptions = () => ({})): NewJob<number>[] {
@@ -55,7 +55,7 @@ describe('the transactions of a producer', () => {
 
     expect(await requestsOf(world, client, () => Promise.all(values.map((n) => queue.enqueue(n))))).toBe(1);
 
-    expect(await takeAll(queue, 101)).toEqual([-1, ...values]);
+    expect(await completeAll(queue, 101)).toEqual([-1, ...values]);
   });
 
   it('fit with 100 jobs of ten priorities, whether or not their lanes have floors #enqueue-depth', async () => {
@@ -74,9 +74,11 @@ describe('the transactions of a producer', () => {
     await queue.enqueue('first', { id });
     vi.spyOn(Queue.contextOf(queue).client.runtime, 'id').mockReturnValueOnce(0xffn);
 
-    const [taken, ...others] = await world.run(queue.enqueueAll(jobs(100, (n) => ({ priority: n % 10 }))));
+    const [duplicate, ...others] = await world.run(
+      queue.enqueueAll(jobs(100, (n) => ({ priority: n % 10 }))),
+    );
 
-    expect(taken).toEqual({ id, created: false, reason: 'waiting' });
+    expect(duplicate).toEqual({ id, created: false, reason: 'waiting' });
     expect(others.filter(({ created }) => created)).toHaveLength(99);
     expect(await queue.get(id)).toMatchObject({ value: 'first' });
     expect(await queue.inspect()).toMatchObject({ ready: 100 });
@@ -112,7 +114,7 @@ describe('a producer that has conflicted with another', () => {
     expect(await requestsOf(world, client, () => queue.enqueue(4))).toBe(1);
 
     await delivery.ack();
-    expect(await takeAll(queue, 4)).toEqual([1, 2, 3, 4]);
+    expect(await completeAll(queue, 4)).toEqual([1, 2, 3, 4]);
   });
 
   it('enqueues in one request after its claim has competed with other workers', async () => {

@@ -17,7 +17,7 @@ class Reader implements AsyncDisposable {
   }
 
   /** The events as strings, such as `started one`. */
-  get told(): readonly string[] {
+  get summary(): readonly string[] {
     return this.events.map((event) => ('id' in event ? `${event.kind} ${event.id}` : event.kind));
   }
 
@@ -32,16 +32,16 @@ class Reader implements AsyncDisposable {
 }
 
 /** A world with a client that reads the events of a queue. */
-class Stage implements AsyncDisposable {
+class Harness implements AsyncDisposable {
   readonly world: World;
   readonly client: Conclave;
   readonly events: Reader;
 
-  static async open(): Promise<Stage> {
+  static async open(): Promise<Harness> {
     const world = await World.open();
     const events = new Reader(await world.client());
     await world.settle();
-    return new Stage(world, await world.client(), events);
+    return new Harness(world, await world.client(), events);
   }
 
   private constructor(world: World, client: Conclave, events: Reader) {
@@ -58,18 +58,18 @@ class Stage implements AsyncDisposable {
 
 describe('queue events', () => {
   it('report an enqueued job once, even if it is changed', async () => {
-    await using stage = await Stage.open();
-    const queue = stage.client.queue('q');
+    await using harness = await Harness.open();
+    const queue = harness.client.queue('q');
     await queue.enqueue('old', { id: 'a', delayMs: 60_000 });
     await queue.change('a', { value: 'new' });
     await queue.change('a', { delayMs: 0 });
-    await stage.world.settle();
-    expect(stage.events.told).toEqual(['watching', 'enqueued a']);
+    await harness.world.settle();
+    expect(harness.events.summary).toEqual(['watching', 'enqueued a']);
   });
 
   it('report a cancellation that shares its revision with a step', async () => {
-    await using stage = await Stage.open();
-    const { world, client, events } = stage;
+    await using harness = await Harness.open();
+    const { world, client, events } = harness;
     const queue = client.queue('q');
     await queue.enqueue('x', { id: 'a' });
     const delivery = await queue.receive();
@@ -89,15 +89,21 @@ describe('queue events', () => {
   });
 
   it('report a job from enqueue to completion', async () => {
-    await using stage = await Stage.open();
-    const { world, client, events } = stage;
+    await using harness = await Harness.open();
+    const { world, client, events } = harness;
     const queue = client.queue('q');
     await queue.enqueue('x', { id: 'one', priority: 3 });
     const delivery = await queue.receive();
     await delivery.progress({ done: 1 });
     await delivery.ack('ready');
     await world.settle();
-    expect(events.told).toEqual(['watching', 'enqueued one', 'started one', 'progress one', 'completed one']);
+    expect(events.summary).toEqual([
+      'watching',
+      'enqueued one',
+      'started one',
+      'progress one',
+      'completed one',
+    ]);
     expect(events.last('enqueued')).toMatchObject({ priority: 3 });
     expect(events.last('started')).toMatchObject({
       attempt: 1,
@@ -110,8 +116,8 @@ describe('queue events', () => {
   });
 
   it('report why a job is waiting again and that it was dead-lettered', async () => {
-    await using stage = await Stage.open();
-    const { world, client, events } = stage;
+    await using harness = await Harness.open();
+    const { world, client, events } = harness;
     const queue = client.queue('q', { attempts: 2 });
     await queue.enqueue('x', { id: 'one' });
     await (await queue.receive())[Symbol.asyncDispose]();
@@ -121,7 +127,7 @@ describe('queue events', () => {
     await world.advance(1_000);
     await (await next).retry({ error: 'no' });
     await world.settle();
-    expect(events.told.slice(1)).toEqual([
+    expect(events.summary.slice(1)).toEqual([
       'enqueued one',
       'started one',
       'returned one',
@@ -140,8 +146,8 @@ describe('queue events', () => {
   });
 
   it('report a lost worker', async () => {
-    await using stage = await Stage.open();
-    const { world, client, events } = stage;
+    await using harness = await Harness.open();
+    const { world, client, events } = harness;
     const lost = await world.client({ sessionTtlMs: 5_000 });
     await client.queue('q').enqueue('x', { id: 'one' });
     await lost.queue('q').receive();
@@ -150,7 +156,7 @@ describe('queue events', () => {
     await world.advance(10_000);
     await (await next).ack();
     await world.settle();
-    expect(events.told.slice(1)).toEqual([
+    expect(events.summary.slice(1)).toEqual([
       'enqueued one',
       'started one',
       'crashed one',
@@ -162,8 +168,8 @@ describe('queue events', () => {
   });
 
   it('report canceled jobs, whether or not their outcome is retained', async () => {
-    await using stage = await Stage.open();
-    const { world, client, events } = stage;
+    await using harness = await Harness.open();
+    const { world, client, events } = harness;
     for (const keepMs of [60_000, 0]) {
       const queue = client.queue('q', { keepMs });
       const [waits, runs] = [`waits ${keepMs}`, `runs ${keepMs}`];
@@ -175,7 +181,7 @@ describe('queue events', () => {
       await world.settle();
       await world.run(delivery.retry());
       await world.settle();
-      const mine = events.told.filter((each) => each.endsWith(` ${keepMs}`));
+      const mine = events.summary.filter((each) => each.endsWith(` ${keepMs}`));
       expect(mine).toEqual([
         `enqueued ${waits}`,
         `cancelled ${waits}`,
@@ -188,8 +194,8 @@ describe('queue events', () => {
   });
 
   it('report a delayed job and a grouped job once each, and report a pause', async () => {
-    await using stage = await Stage.open();
-    const { world, client, events } = stage;
+    await using harness = await Harness.open();
+    const { world, client, events } = harness;
     const queue = client.queue('q');
     await queue.enqueue('x', { id: 'first' });
     const { enqueuedAt } = await queue.receive();
@@ -204,7 +210,7 @@ describe('queue events', () => {
     await world.advance(1_000);
     await (await world.run(second)).ack();
     await world.settle();
-    expect(events.told.slice(3)).toEqual([
+    expect(events.summary.slice(3)).toEqual([
       'paused',
       'enqueued a',
       'enqueued b',
@@ -222,8 +228,8 @@ describe('queue events', () => {
 
   // guarantees.md: event-order
   it('report each change once, even if a response is lost and the request is retried', async () => {
-    await using stage = await Stage.open();
-    const { world, client, events } = stage;
+    await using harness = await Harness.open();
+    const { world, client, events } = harness;
     const queue = client.queue('q');
     await queue.enqueue('x', { id: 'one' });
     const delivery = await queue.receive();
@@ -232,12 +238,12 @@ describe('queue events', () => {
     await world.run(done);
     world.dropReply(client, { method: 'txn' });
     await world.run(queue.enqueue('x', { id: 'two' }));
-    expect(events.told.slice(1)).toEqual(['enqueued one', 'started one', 'completed one', 'enqueued two']);
+    expect(events.summary.slice(1)).toEqual(['enqueued one', 'started one', 'completed one', 'enqueued two']);
   });
 
   it('report dead-letter jobs that are retried or dropped', async () => {
-    await using stage = await Stage.open();
-    const { world, client, events } = stage;
+    await using harness = await Harness.open();
+    const { world, client, events } = harness;
     const queue = client.queue('q');
     for (const id of ['a', 'b']) {
       await queue.enqueue('x', { id });
@@ -246,55 +252,55 @@ describe('queue events', () => {
     await queue.deadLetters.retry('a');
     await queue.deadLetters.drop('b');
     await world.settle();
-    expect(events.told.slice(-2)).toEqual(['retried a', 'dropped b']);
+    expect(events.summary.slice(-2)).toEqual(['retried a', 'dropped b']);
   });
 
   // guarantees.md: event-order
   it('resume without gaps after a broken stream', async () => {
-    await using stage = await Stage.open();
-    const { world, client, events } = stage;
+    await using harness = await Harness.open();
+    const { world, client, events } = harness;
     const queue = client.queue('q');
     for (const id of ['a', 'b', 'c']) {
       world.breakStreams(client, 'watch');
       await queue.enqueue('x', { id });
     }
     await world.advance(1_000);
-    expect(events.told).toEqual(['watching', 'enqueued a', 'enqueued b', 'enqueued c']);
+    expect(events.summary).toEqual(['watching', 'enqueued a', 'enqueued b', 'enqueued c']);
   });
 
   // guarantees.md: event-order
   it('report missed events after a compaction, and continue', async () => {
     await using world = await World.open();
-    const [client, onlooker] = [await world.client(), await world.client()];
-    await using events = new Reader(onlooker);
+    const [client, observer] = [await world.client(), await world.client()];
+    await using events = new Reader(observer);
     const queue = client.queue('q');
     await world.settle();
     await queue.enqueue('x', { id: 'before' });
     await world.settle();
-    world.partition(onlooker);
+    world.partition(observer);
     await queue.enqueue('x', { id: 'lost' });
-    const revision = world.compactUnderWatches(onlooker);
+    const revision = world.compactUnderWatches(observer);
     await queue.enqueue('x', { id: 'after' });
-    world.heal(onlooker);
+    world.heal(observer);
     await world.advance(5_000);
-    expect(events.told).toEqual(['watching', 'enqueued before', 'missed', 'enqueued after']);
+    expect(events.summary).toEqual(['watching', 'enqueued before', 'missed', 'enqueued after']);
     expect(events.last('missed')).toEqual({ kind: 'missed', revision });
   });
 
   it('do not report a compaction that removed no events of the queue #queue-6', async () => {
     await using world = await World.open();
-    const [client, onlooker] = [await world.client(), await world.client()];
-    await using events = new Reader(onlooker);
+    const [client, observer] = [await world.client(), await world.client()];
+    await using events = new Reader(observer);
     await world.settle();
     await client.queue('q').enqueue('x', { id: 'one' });
     for (let i = 0; i < 3; i++) {
       for (let j = 0; j < 10; j++) await world.store.put('other', String(j));
       await world.advance(300_000);
       world.compact();
-      world.breakStreams(onlooker, 'watch');
+      world.breakStreams(observer, 'watch');
       await world.advance(5_000);
     }
-    expect(events.told).toEqual(['watching', 'enqueued one']);
+    expect(events.summary).toEqual(['watching', 'enqueued one']);
   });
 
   it('open no watch until they are read, and end when the signal aborts or the client closes', async () => {

@@ -202,12 +202,12 @@ describe('a receive', () => {
     });
 
     const receive = (): Promise<Delivery> => queue.receive({ timeoutMs: 10_000 });
-    const taken = await world.run(Promise.all(Array.from({ length: wanted }, receive)));
+    const received = await world.run(Promise.all(Array.from({ length: wanted }, receive)));
 
     expect(isDoubled).toBe(true);
-    expect(taken.map(({ value }) => value)).toEqual(Array.from({ length: wanted }, (_, i) => i));
+    expect(received.map(({ value }) => value)).toEqual(Array.from({ length: wanted }, (_, i) => i));
     expect(await queue.inspect()).toMatchObject({ ready: count - wanted });
-    for (const delivery of taken) await delivery.ack();
+    for (const delivery of received) await delivery.ack();
     for (let i = wanted; i < count; i++) await (await receive()).ack();
   });
 

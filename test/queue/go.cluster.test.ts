@@ -6,12 +6,12 @@ import { Cluster } from '../support/rig/cluster.js';
 import { GoBuild, type GoProgram } from '../support/rig/go-program.js';
 import { guardMs, patience } from '../support/rig/patience.js';
 import { RecordingTransport } from '../support/rig/recording-transport.js';
-import { Program, text } from './recipe-fixture.js';
+import { RecipeClient, text } from './recipe-fixture.js';
 
 let go: GoBuild;
 let cluster: Cluster;
 let transport: RecordingTransport;
-let ours: Program;
+let ours: RecipeClient;
 let path: string;
 
 beforeAll(async () => {
@@ -21,7 +21,7 @@ beforeAll(async () => {
   transport = new RecordingTransport(
     new EtcdTransport({ endpoints, runtime: systemRuntime, dialTimeoutMs: 5_000 }),
   );
-  ours = new Program(transport);
+  ours = new RecipeClient(transport);
 }, 5 * guardMs);
 
 afterAll(async () => {
@@ -50,7 +50,7 @@ async function untilWatching(before: number): Promise<void> {
 describe('a queue shared with a Go program', { timeout: 2 * guardMs }, () => {
   it('delivers items from Go to Conclave in order', async () => {
     await using theirs = await program();
-    for (const value of ['a', 'b', 'c']) expect(await theirs.ask(`enqueue ${value}`)).toBe('enqueued');
+    for (const value of ['a', 'b', 'c']) expect(await theirs.request(`enqueue ${value}`)).toBe('enqueued');
     const queue = ours.queue(path);
     expect([await text(queue.dequeue()), await text(queue.dequeue()), await text(queue.dequeue())]).toEqual([
       'a',
@@ -62,7 +62,7 @@ describe('a queue shared with a Go program', { timeout: 2 * guardMs }, () => {
   it('delivers items from Conclave to Go in order', async () => {
     await using theirs = await program();
     for (const value of ['a', 'b', 'c']) await ours.queue(path).enqueue(value);
-    for (const value of ['a', 'b', 'c']) expect(await theirs.ask('dequeue')).toBe(`dequeued ${value}`);
+    for (const value of ['a', 'b', 'c']) expect(await theirs.request('dequeue')).toBe(`dequeued ${value}`);
     expect(await ours.keysBelow(path)).toEqual([]);
   });
 
@@ -71,12 +71,12 @@ describe('a queue shared with a Go program', { timeout: 2 * guardMs }, () => {
     await using theirs = await program();
     for (let i = 0; i < 6; i += 2) {
       await ours.queue(path).enqueue(String(i));
-      await theirs.ask(`enqueue ${i + 1}`);
+      await theirs.request(`enqueue ${i + 1}`);
     }
-    const taken = [];
+    const dequeued = [];
     for (let i = 0; i < 3; i++)
-      taken.push(await theirs.ask('dequeue'), await text(ours.queue(path).dequeue()));
-    expect(taken).toEqual(['dequeued 0', '1', 'dequeued 2', '3', 'dequeued 4', '5']);
+      dequeued.push(await theirs.request('dequeue'), await text(ours.queue(path).dequeue()));
+    expect(dequeued).toEqual(['dequeued 0', '1', 'dequeued 2', '3', 'dequeued 4', '5']);
   });
 
   it('wakes Conclave when Go enqueues', async () => {
@@ -84,15 +84,15 @@ describe('a queue shared with a Go program', { timeout: 2 * guardMs }, () => {
     const before = transport.watchesCreated;
     const waiting = text(ours.queue(path).dequeue());
     await untilWatching(before);
-    await theirs.ask('enqueue late');
+    await theirs.request('enqueue late');
     expect(await waiting).toBe('late');
   });
 
   it('wakes Go when Conclave enqueues', async () => {
     await using theirs = await program();
-    const answer = theirs.ask('dequeue');
+    const response = theirs.request('dequeue');
     await ours.queue(path).enqueue('late');
-    expect(await answer).toBe('dequeued late');
+    expect(await response).toBe('dequeued late');
   });
 
   // guarantees.md: recipe-queue-once
@@ -100,17 +100,17 @@ describe('a queue shared with a Go program', { timeout: 2 * guardMs }, () => {
     await using theirs = await program();
     await using others = await program();
     const values = Array.from({ length: 60 }, (_, i) => String(i));
-    const taken: string[] = [];
-    const takeHere = async (): Promise<void> => {
-      for (let i = 0; i < 20; i++) taken.push(await text(ours.queue(path).dequeue()));
+    const dequeued: string[] = [];
+    const dequeueInNode = async (): Promise<void> => {
+      for (let i = 0; i < 20; i++) dequeued.push(await text(ours.queue(path).dequeue()));
     };
-    const takeThere = async (program: GoProgram): Promise<void> => {
-      for (let i = 0; i < 20; i++) taken.push((await program.ask('dequeue')).replace('dequeued ', ''));
+    const dequeueInGo = async (program: GoProgram): Promise<void> => {
+      for (let i = 0; i < 20; i++) dequeued.push((await program.request('dequeue')).replace('dequeued ', ''));
     };
-    const taking = Promise.all([takeHere(), takeThere(theirs), takeThere(others)]);
+    const dequeuing = Promise.all([dequeueInNode(), dequeueInGo(theirs), dequeueInGo(others)]);
     for (const value of values) await ours.queue(path).enqueue(value);
-    await taking;
-    expect(taken.sort((a, b) => Number(a) - Number(b))).toEqual(values);
+    await dequeuing;
+    expect(dequeued.sort((a, b) => Number(a) - Number(b))).toEqual(values);
     expect(await ours.keysBelow(path)).toEqual([]);
   });
 });
@@ -119,27 +119,27 @@ describe('a priority queue shared with a Go program', { timeout: 2 * guardMs }, 
   it('delivers items from both to Conclave, lowest priority number first', async () => {
     await using theirs = await program();
     const queue = ours.priorityQueue(path);
-    await theirs.ask('enqueue-priority 7 c');
+    await theirs.request('enqueue-priority 7 c');
     await queue.enqueue('d', 7);
-    await theirs.ask('enqueue-priority 7 e');
+    await theirs.request('enqueue-priority 7 e');
     await queue.enqueue('f', 65_535);
-    await theirs.ask('enqueue-priority 0 a');
+    await theirs.request('enqueue-priority 0 a');
     await queue.enqueue('b', 0);
-    const taken = [];
-    for (let i = 0; i < 6; i++) taken.push(await text(queue.dequeue()));
-    expect(taken.join('')).toBe('abcdef');
+    const dequeued = [];
+    for (let i = 0; i < 6; i++) dequeued.push(await text(queue.dequeue()));
+    expect(dequeued.join('')).toBe('abcdef');
   });
 
   it('delivers items from both to Go, lowest priority number first', async () => {
     await using theirs = await program();
     const queue = ours.priorityQueue(path);
     await queue.enqueue('c', 7);
-    await theirs.ask('enqueue-priority 7 d');
+    await theirs.request('enqueue-priority 7 d');
     await queue.enqueue('e', 7);
-    await theirs.ask('enqueue-priority 3 a');
+    await theirs.request('enqueue-priority 3 a');
     await queue.enqueue('b', 3);
     for (const value of ['a', 'b', 'c', 'd', 'e'])
-      expect(await theirs.ask('dequeue-priority')).toBe(`dequeued ${value}`);
+      expect(await theirs.request('dequeue-priority')).toBe(`dequeued ${value}`);
   });
 
   // guarantees.md: recipe-queue-once
@@ -147,17 +147,17 @@ describe('a priority queue shared with a Go program', { timeout: 2 * guardMs }, 
     await using theirs = await program();
     await using others = await program();
     const fill = async (program: GoProgram, name: string): Promise<void> => {
-      for (let i = 0; i < 15; i++) await program.ask(`enqueue-priority 5 ${name}${i}`);
+      for (let i = 0; i < 15; i++) await program.request(`enqueue-priority 5 ${name}${i}`);
     };
     const fillHere = async (): Promise<void> => {
       for (let i = 0; i < 15; i++) await ours.priorityQueue(path).enqueue(`ours${i}`, 5);
     };
     await Promise.all([fill(theirs, 'theirs'), fill(others, 'others'), fillHere()]);
-    const taken: string[] = [];
-    for (let i = 0; i < 45; i++) taken.push(await text(ours.priorityQueue(path).dequeue()));
+    const dequeued: string[] = [];
+    for (let i = 0; i < 45; i++) dequeued.push(await text(ours.priorityQueue(path).dequeue()));
     for (const name of ['ours', 'theirs', 'others']) {
       const inOrder = Array.from({ length: 15 }, (_, i) => `${name}${i}`);
-      expect(taken.filter((value) => value.startsWith(name))).toEqual(inOrder);
+      expect(dequeued.filter((value) => value.startsWith(name))).toEqual(inOrder);
     }
   });
 
@@ -166,22 +166,22 @@ describe('a priority queue shared with a Go program', { timeout: 2 * guardMs }, 
     const before = transport.watchesCreated;
     const waiting = text(ours.priorityQueue(path).dequeue());
     await untilWatching(before);
-    await theirs.ask('enqueue-priority 9 late');
+    await theirs.request('enqueue-priority 9 late');
     expect(await waiting).toBe('late');
-    const answer = theirs.ask('dequeue-priority');
+    const response = theirs.request('dequeue-priority');
     await ours.priorityQueue(path).enqueue('later', 9);
-    expect(await answer).toBe('dequeued later');
+    expect(await response).toBe('dequeued later');
   });
 });
 
 describe("Go's barrier", { timeout: 2 * guardMs }, () => {
   it('is a single key without a lease that exists only while the barrier is closed', async () => {
     await using theirs = await program();
-    expect(await theirs.ask('hold')).toBe('held');
-    expect(await theirs.ask('hold')).toBe('held already');
+    expect(await theirs.request('hold')).toBe('held');
+    expect(await theirs.request('hold')).toBe('held already');
     expect((await ours.store.get(path)).kvs).toMatchObject([{ value: new Uint8Array(), lease: 0n }]);
-    expect(await theirs.ask('release')).toBe('released');
+    expect(await theirs.request('release')).toBe('released');
     expect((await ours.store.get(path)).kvs).toEqual([]);
-    expect(await theirs.ask('wait')).toBe('passed');
+    expect(await theirs.request('wait')).toBe('passed');
   });
 });

@@ -11,11 +11,11 @@ const pairs = (queue: Queue, groups = 1): Promise<unknown> =>
     Array.from({ length: 2 * groups }, (_, i) => ({ id: i, value: i, group: `${i % groups}` })),
   );
 
-async function keeperOf(world: World): Promise<Conclave> {
-  const keeper = await world.client();
-  await keeper.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x');
+async function startMaintainer(world: World): Promise<Conclave> {
+  const maintainer = await world.client();
+  await maintainer.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x');
   await world.advance(1_000);
-  return keeper;
+  return maintainer;
 }
 
 describe('the process that frees a slot fills it', () => {
@@ -90,7 +90,7 @@ it('close does not wait for a fill while etcd is over quota #fill-over-quota', a
 describe('maintenance fills a slot within seconds', () => {
   it.each([1, 30])('if a worker crashes after it has freed %d #fill-after-crash', async (groups) => {
     await using world = await World.open({ trace: false });
-    const queue = (await keeperOf(world)).queue('q');
+    const queue = (await startMaintainer(world)).queue('q');
     const worker = await world.client();
     await pairs(queue, groups);
     const deliveries = await Promise.all(Array.from({ length: groups }, () => worker.queue('q').receive()));
@@ -106,7 +106,7 @@ describe('maintenance fills a slot within seconds', () => {
 
   it('if a producer crashes after its enqueue, up to the limit of the workers #fill-for-producer', async () => {
     await using world = await World.open();
-    const queue = (await keeperOf(world)).queue('q');
+    const queue = (await startMaintainer(world)).queue('q');
     const [worker, producer] = [await world.client(), await world.client()];
     await queue.enqueue(0, { group: 'g' });
     await worker.queue('q', { groupConcurrency: 2 }).receive();
@@ -122,10 +122,10 @@ describe('maintenance fills a slot within seconds', () => {
 
   it('in a group that appeared while the last one was being removed #fill-new-group', async () => {
     await using world = await World.open({ trace: false });
-    const [keeper, script] = [await keeperOf(world), await world.client()];
+    const [maintainer, script] = [await startMaintainer(world), await world.client()];
     const queue = script.queue('q');
     await queue.cancel((await queue.enqueue(0, { group: 'old' })).id);
-    const removal = world.delayReply(keeper, { method: 'txn', where: isForgetting, ms: 600 });
+    const removal = world.delayReply(maintainer, { method: 'txn', where: isForgetting, ms: 600 });
     while (!removal.hasFired) await world.advance(500);
     await pairs(queue);
     await world.advance(10_000);
@@ -135,20 +135,20 @@ describe('maintenance fills a slot within seconds', () => {
     world.crash(script);
     await world.advance(4_000);
 
-    expect(await keeper.queue('q').inspect()).toMatchObject({ ready: 1 });
+    expect(await maintainer.queue('q').inspect()).toMatchObject({ ready: 1 });
   });
 
   it('without watching a queue that is busy or has no groups', async () => {
     await using world = await World.open({ trace: false });
-    const keeper = await keeperOf(world);
+    const maintainer = await startMaintainer(world);
     const isWatchingAfter = async (ms: number): Promise<boolean> => {
       await world.advance(ms);
-      return world.watches(keeper).some(({ range }) => toText(range.key).endsWith('/slot/'));
+      return world.watches(maintainer).some(({ range }) => toText(range.key).endsWith('/slot/'));
     };
     expect(await isWatchingAfter(0)).toBe(false);
-    await pairs(keeper.queue('q'), 15);
+    await pairs(maintainer.queue('q'), 15);
     expect([await isWatchingAfter(1_000), await isWatchingAfter(10_000)]).toEqual([false, true]);
-    await keeper.queue('q').clear();
+    await maintainer.queue('q').clear();
     expect(await isWatchingAfter(130_000)).toBe(false);
   });
 });

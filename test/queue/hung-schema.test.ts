@@ -20,14 +20,14 @@ const consumers: Record<string, Consume> = {
   },
 };
 
-interface Scene {
+interface Fixture {
   readonly client: Conclave;
   readonly producer: Queue;
   readonly queue: Queue;
 }
 
 /** Enqueues the jobs `a` and `b`. The first validation never ends. */
-async function open(world: World, options: QueueOptions = {}): Promise<Scene> {
+async function open(world: World, options: QueueOptions = {}): Promise<Fixture> {
   const producer = (await world.client()).queue('q');
   await producer.enqueueAll(['a', 'b'].map((id) => ({ id, value: id, attempts: 1 })));
   let calls = 0;
@@ -39,8 +39,8 @@ async function open(world: World, options: QueueOptions = {}): Promise<Scene> {
 }
 
 describe.each(Object.entries(consumers))('a validation that hangs in %s', (_, consume) => {
-  type End = (scene: Scene & { world: World; stop: AbortController }) => unknown;
-  it.each<[string, End, object, string]>([
+  type Interrupt = (fixture: Fixture & { world: World; stop: AbortController }) => unknown;
+  it.each<[string, Interrupt, object, string]>([
     ['timeoutMs', ({ world }) => world.advance(5_000), { state: 'dead', reason: 'failed' }, 'b'],
     ['cancel', ({ producer }) => producer.cancel('a'), { state: 'cancelled' }, 'b'],
     ['forceRelease', ({ producer }) => producer.forceRelease('a'), { state: 'completed' }, 'ab'],
@@ -54,14 +54,14 @@ describe.each(Object.entries(consumers))('a validation that hangs in %s', (_, co
     ],
   ])('is ended by %s #hung-schema', async (_, end, job, handled) => {
     await using world = await World.open();
-    const scene = await open(world, { timeoutMs: 5_000 });
+    const fixture = await open(world, { timeoutMs: 5_000 });
     const stop = new AbortController();
     const ran: string[] = [];
-    void outcome(consume(scene.queue, (id) => ran.push(id), stop.signal));
+    void outcome(consume(fixture.queue, (id) => ran.push(id), stop.signal));
     await world.advance(100);
-    await end({ ...scene, world, stop });
+    await end({ ...fixture, world, stop });
     await world.advance(3_000);
-    expect(await scene.producer.get('a')).toMatchObject(job);
+    expect(await fixture.producer.get('a')).toMatchObject(job);
     expect(ran.sort().join('')).toBe(handled);
   });
 });

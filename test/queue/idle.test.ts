@@ -66,17 +66,19 @@ it('20 processes that wait on 1,000 idle queues with 10,000 tenants send fewer t
   for (const name of queues) await producer.queue(name).enqueueAll(jobs);
   await world.advance(120_000);
   expect(counts.reduce((sum, { done }) => sum + done, 0)).toBe(400);
-  const requestsASecond = async (): Promise<number> => {
+  const requestsPerSecond = async (): Promise<number> => {
     const before = clients.map((client) => requests(world, [client]));
     await world.advance(600_000);
-    const [ofFew, ofMany, ofOther] = clients.map((client, i) => requests(world, [client]) - before[i]!);
-    const ofQueue = (ofMany! - ofFew!) / 30;
-    return (1_000 * ofQueue + 20 * ofOther!) / 600;
+    const [fewQueuesCost, manyQueuesCost, otherCost] = clients.map(
+      (client, i) => requests(world, [client]) - before[i]!,
+    );
+    const costPerQueue = (manyQueuesCost! - fewQueuesCost!) / 30;
+    return (1_000 * costPerQueue + 20 * otherCost!) / 600;
   };
 
-  expect(await requestsASecond()).toBeLessThan(10);
+  expect(await requestsPerSecond()).toBeLessThan(10);
   await world.advance(1_200_000);
-  expect(await requestsASecond()).toBeLessThan(10);
+  expect(await requestsPerSecond()).toBeLessThan(10);
 
   stop.abort();
   await world.settle();
@@ -89,14 +91,14 @@ it('a waiting worker stops polling once other workers have claimed the first job
   const stop = new AbortController();
   work(first, queues, stop.signal);
   await world.advance(1_000);
-  const ofSecond = work(second, queues, stop.signal);
+  const secondWorkers = work(second, queues, stop.signal);
   await world.advance(1_000);
   for (const name of queues) await first.queue(name).enqueue('x');
   const before = requests(world, [second]);
 
   await world.advance(120_000);
 
-  expect(ofSecond.done).toBe(0);
+  expect(secondWorkers.done).toBe(0);
   expect(requests(world, [second]) - before).toBeLessThan(30);
   stop.abort();
   await world.settle();
@@ -155,9 +157,9 @@ it.each<[string, number, (queue: Queue) => Promise<unknown>]>([
   'an idle queue finds keys under %s within %d minutes if etcd drops the watch events',
   async (folder, minutes, use) => {
     await using world = await World.open({ trace: false });
-    const [keeper, other] = [await world.client(), await world.client()];
-    const listen = keeper.store.listen.bind(keeper.store);
-    vi.spyOn(keeper.store, 'listen').mockImplementation((target, options, listener) =>
+    const [maintainer, other] = [await world.client(), await world.client()];
+    const listen = maintainer.store.listen.bind(maintainer.store);
+    vi.spyOn(maintainer.store, 'listen').mockImplementation((target, options, listener) =>
       listen(target, options, {
         ...listener,
         events: (revision, events) => {
@@ -166,14 +168,14 @@ it.each<[string, number, (queue: Queue) => Promise<unknown>]>([
         },
       }),
     );
-    const queue = keeper.queue('q');
+    const queue = maintainer.queue('q');
     await (await queue.enqueue(0).then(() => queue.receive())).ack();
     await queue.enqueue('so that it goes on looking after the queue', { delayMs: 86_400_000 });
     await world.advance(120_000);
     await world.run(use(other.queue('q')));
     world.crash(other);
     const stop = new AbortController();
-    const count = work(keeper, ['q'], stop.signal);
+    const count = work(maintainer, ['q'], stop.signal);
     await world.advance(120_000);
     expect(count.done).toBe(0);
 

@@ -1,17 +1,17 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, type Delivery, isConclaveError, prefix } from '../../src/index.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
-import { fates } from '../lock/wait-queues.js';
+import { networkFaults } from '../lock/wait-queues.js';
 import * as requests from './requests.js';
 
 type Txn = RequestTo<'txn'>;
-type Where = (request: Txn) => boolean;
+type TxnMatcher = (request: Txn) => boolean;
 
-const kinds: readonly (readonly [string, Where])[] = [
-  ['a look', requests.isLook],
+const kinds: readonly (readonly [string, TxnMatcher])[] = [
+  ['a look', requests.isRead],
   ['an enqueue', requests.isEnqueue],
   ['a claim', requests.isClaim],
-  ['a worker that stands in line', requests.isStanding],
+  ['a worker that stands in line', requests.isWorkerTicketCreation],
   ['a settlement', requests.isSettlement],
   ['the promotion of a delayed job', requests.isPromotion],
   ['a group that is filled', requests.isFill],
@@ -22,7 +22,7 @@ const kinds: readonly (readonly [string, Where])[] = [
 const values = ['plain', 'fails', 'given back', 'later', 'g1', 'g2', 'urgent'];
 
 /** Takes jobs through every state transition once. Calls that fail or have an unknown outcome are retried. */
-class Life {
+class JobLifecycle {
   /** The values whose `ack` resolved. Values whose `ack` had an unknown outcome are in `unknown`. */
   readonly done: unknown[] = [];
   readonly unknown: unknown[] = [];
@@ -95,32 +95,32 @@ async function persist(work: () => Promise<unknown>): Promise<void> {
  * Asserts that each job was completed once or has an unknown outcome, that no job remains, and that no
  * delayed request brings one back.
  */
-async function expectAllDone(world: World, life: Life, observer: Conclave): Promise<void> {
+async function expectAllDone(world: World, lifecycle: JobLifecycle, observer: Conclave): Promise<void> {
   await world.advance(60_000);
   expect(await observer.queue('q').inspect()).toMatchObject({
     ...{ ready: 0, delayed: 0, grouped: 0, dead: 0, running: [], isPaused: false },
   });
-  expect(life.done.filter((value, i) => life.done.indexOf(value) < i)).toEqual([]);
-  expect([...new Set([...life.done, ...life.unknown])].sort()).toEqual([...values].sort());
+  expect(lifecycle.done.filter((value, i) => lifecycle.done.indexOf(value) < i)).toEqual([]);
+  expect([...new Set([...lifecycle.done, ...lifecycle.unknown])].sort()).toEqual([...values].sort());
   const { kvs } = await world.store.get(prefix('conclave/queue/q/slot/'));
   expect(kvs).toEqual([]);
 }
 
 describe.each(kinds)('%s', (_kind, where) => {
-  it.each(fates)('%s', async (_fate, strike) => {
+  it.each(networkFaults)('%s', async (_fault, inject) => {
     for (const nth of [1, 2]) {
       await using world = await World.open({ seed: nth, trace: false });
       const client = await world.client({ sessionTtlMs: 12_000 });
       const observer = await world.client();
-      const life = new Life(world);
+      const lifecycle = new JobLifecycle(world);
       let seen = 0;
-      strike(world, client, { method: 'txn', where: (request) => where(request) && ++seen === nth });
-      const working = life.work(client);
+      inject(world, client, { method: 'txn', where: (request) => where(request) && ++seen === nth });
+      const working = lifecycle.work(client);
 
-      await world.run(life.produce(client), { limitMs: 120_000 });
-      await expectAllDone(world, life, observer);
+      await world.run(lifecycle.produce(client), { limitMs: 120_000 });
+      await expectAllDone(world, lifecycle, observer);
 
-      life.stop();
+      lifecycle.stop();
       await world.run(working);
     }
   });
@@ -130,48 +130,48 @@ describe.each(kinds)('%s', (_kind, where) => {
       await using world = await World.open({ seed: nth, trace: false });
       const client = await world.client({ sessionTtlMs: 12_000 });
       const observer = await world.client();
-      const life = new Life(world);
+      const lifecycle = new JobLifecycle(world);
       let seen = 0;
-      const strike = (request: Txn): boolean => {
+      const inject = (request: Txn): boolean => {
         if (!where(request) || ++seen !== nth) return false;
         if (when === 'after it') queueMicrotask(() => void world.expireSession(client).catch(() => {}));
         else void world.expireSession(client).catch(() => {});
         return true;
       };
-      world.delayReply(client, { method: 'txn', where: strike, ms: 50 });
-      const working = life.work(client);
+      world.delayReply(client, { method: 'txn', where: inject, ms: 50 });
+      const working = lifecycle.work(client);
 
-      await world.run(life.produce(client), { limitMs: 120_000 });
-      await expectAllDone(world, life, observer);
+      await world.run(lifecycle.produce(client), { limitMs: 120_000 });
+      await expectAllDone(world, lifecycle, observer);
 
-      life.stop();
+      lifecycle.stop();
       await world.run(working);
     }
   });
 
   it('survives a temporary partition or process pause', async () => {
-    for (const how of ['partition', 'pause'] as const) {
+    for (const mode of ['partition', 'pause'] as const) {
       await using world = await World.open({ trace: false });
       const client = await world.client({ sessionTtlMs: 12_000 });
       const observer = await world.client();
-      const life = new Life(world);
-      const strike = (request: Txn): boolean => {
+      const lifecycle = new JobLifecycle(world);
+      const inject = (request: Txn): boolean => {
         if (!where(request)) return false;
-        world[how](client);
+        world[mode](client);
         return true;
       };
-      world.delayReply(client, { method: 'txn', where: strike, ms: 1 });
-      const working = life.work(client);
-      const producing = life.produce(client);
+      world.delayReply(client, { method: 'txn', where: inject, ms: 1 });
+      const working = lifecycle.work(client);
+      const producing = lifecycle.produce(client);
       await world.advance(10_000);
       await world.advance(10_000);
-      if (how === 'pause') world.resume(client);
+      if (mode === 'pause') world.resume(client);
       else world.heal(client);
 
       await world.run(producing, { limitMs: 120_000 });
-      await expectAllDone(world, life, observer);
+      await expectAllDone(world, lifecycle, observer);
 
-      life.stop();
+      lifecycle.stop();
       await world.run(working);
     }
   });

@@ -7,11 +7,11 @@ import { isForgetting, isRelease } from './requests.js';
 const base = 'conclave/queue/q/';
 
 /** Starts the client that runs the queue's maintenance, and returns the queue of another client. */
-async function start(world: World): Promise<{ keeper: Conclave; queue: Queue }> {
-  const keeper = await world.client();
-  await keeper.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x');
+async function start(world: World): Promise<{ maintainer: Conclave; queue: Queue }> {
+  const maintainer = await world.client();
+  await maintainer.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x');
   await world.advance(1_000);
-  return { keeper, queue: (await world.client()).queue('q') };
+  return { maintainer, queue: (await world.client()).queue('q') };
 }
 
 /** Counts the requests that a client sends during `work`. */
@@ -138,12 +138,12 @@ it.each([0, 1_001])(
   'a group keeps its floor if a delayed job joins it during its removal, with %d other delayed jobs #queue-floor-regrouped',
   async (others) => {
     await using world = await World.open({ trace: false });
-    const { keeper, queue } = await start(world);
+    const { maintainer, queue } = await start(world);
     await queue.enqueueAll(reminders(others));
     await queue.enqueue(0, { id: 'a', delayMs: 86_400_000 });
     await queue.enqueue(0, { group: 'g' });
     await (await queue.receive()).ack();
-    const fault = world.delayRequest(keeper, {
+    const fault = world.delayRequest(maintainer, {
       method: 'txn',
       where: isForgetting,
       ms: 1_000,
@@ -175,14 +175,14 @@ it('large dependents are dead-lettered in requests that etcd accepts', async () 
 
 it('a delayed job is promoted to its priority without a read of its body, unless an older release delayed it', async () => {
   await using world = await World.open({ trace: false });
-  const { keeper, queue } = await start(world);
+  const { maintainer, queue } = await start(world);
   await queue.enqueueFlow([
     { id: 'first', value: 0 },
     { id: 'new', value: 0, priority: 3, delayMs: 5_000, after: ['first'] },
   ]);
   await (await queue.receive()).ack();
   await world.advance(100);
-  const txn = vi.spyOn(keeper.store, 'txn');
+  const txn = vi.spyOn(maintainer.store, 'txn');
   await world.advance(6_000);
   const reads = txn.mock.calls.flatMap(([{ then = [] }]) =>
     then.flatMap((op) => (op.kind === 'get' ? [op] : [])),
@@ -198,7 +198,7 @@ it('a delayed job is promoted to its priority without a read of its body, unless
 
 it('a dependent is released promptly while the dependencies of another job keep finishing', async () => {
   await using world = await World.open({ trace: false });
-  const { keeper, queue } = await start(world);
+  const { maintainer, queue } = await start(world);
   const parts = ids(200);
   await queue.enqueueFlow([...parts.map((id) => ({ id, value: 0 })), { id: 'sum', value: 0, after: parts }]);
   await queue.enqueueFlow([
@@ -206,7 +206,7 @@ it('a dependent is released promptly while the dependencies of another job keep 
     { id: 'ship', value: 0, priority: 9, after: ['charge'] },
   ]);
   await world.advance(1_000);
-  world.latency(keeper, { requestMs: 10, replyMs: 10 });
+  world.latency(maintainer, { requestMs: 10, replyMs: 10 });
   const order: string[] = [];
   const deliveries = await Promise.all(Array.from({ length: 201 }, () => queue.receive()));
   deliveries.splice(10, 0, deliveries.pop()!);
@@ -256,9 +256,14 @@ describe('a dependency that is enqueued again', () => {
 
   it('just before the release blocks its dependent #queue-rerun-race', async () => {
     await using world = await World.open({ trace: false });
-    const { keeper, queue } = await start(world);
+    const { maintainer, queue } = await start(world);
     await queue.enqueueFlow(flow);
-    const fault = world.delayRequest(keeper, { method: 'txn', where: isRelease, ms: 1_000, isSilent: true });
+    const fault = world.delayRequest(maintainer, {
+      method: 'txn',
+      where: isRelease,
+      ms: 1_000,
+      isSilent: true,
+    });
     for (let i = 0; i < 2; i++) await (await queue.receive()).ack();
     await world.advance(100);
     expect(fault.hasFired).toBe(true);
@@ -309,9 +314,9 @@ it('a retried dependent waits for the dead letter that failed it, and fails on a
 
 it('a dependent is released within a minute if etcd drops the event that its dependency finished', async () => {
   await using world = await World.open({ trace: false });
-  const { keeper, queue } = await start(world);
-  const listen = keeper.store.listen.bind(keeper.store);
-  vi.spyOn(keeper.store, 'listen').mockImplementation((target, options, listener) =>
+  const { maintainer, queue } = await start(world);
+  const listen = maintainer.store.listen.bind(maintainer.store);
+  vi.spyOn(maintainer.store, 'listen').mockImplementation((target, options, listener) =>
     listen(target, options, options.exclude?.includes('put') ? { ...listener, events: () => {} } : listener),
   );
   await queue.enqueueFlow(pairs(400).map((job) => ({ ...job, priority: job.id === 'job 399' ? 9 : 0 })));
@@ -367,13 +372,13 @@ describe('with more than 1,000 delayed jobs, a group that gets a delayed job dur
     ['late', false],
   ])('keeps its floor if the request is %s #queue-floor-restored', async (_, isSilent) => {
     await using world = await World.open({ trace: false });
-    const { keeper, queue } = await start(world);
+    const { maintainer, queue } = await start(world);
     await queue.enqueueAll([...reminders(1_001), { value: 0, group: 'early', delayMs: 86_400_000 }]);
     for (const group of ['done', 'late']) {
       await queue.enqueue(0, { group });
       await (await queue.receive()).ack();
     }
-    const fault = world.delayRequest(keeper, { method: 'txn', where: isForgetting, ms: 1_000, isSilent });
+    const fault = world.delayRequest(maintainer, { method: 'txn', where: isForgetting, ms: 1_000, isSilent });
     for (let i = 0; i < 200 && !fault.hasFired; i++) await world.advance(500);
 
     await queue.enqueue(0, { group: 'late', delayMs: 86_400_000 });
@@ -397,10 +402,10 @@ it.each<[string, (queue: Queue, size: number) => Promise<unknown>]>([
 ])('the requests of an idle minute do not grow with the number of %s', async (_, fill) => {
   const idleCost = async (size: number): Promise<number> => {
     await using world = await World.open({ trace: false });
-    const { keeper, queue } = await start(world);
+    const { maintainer, queue } = await start(world);
     await fill(queue, size);
     await world.advance(150_000);
-    return await requests(world, keeper, () => world.advance(60_000));
+    return await requests(world, maintainer, () => world.advance(60_000));
   };
 
   expect(await idleCost(500)).toBeLessThan(2 * (await idleCost(50)));
@@ -430,9 +435,9 @@ it.each<[string, (queue: Queue, size: number) => Promise<unknown>]>([
 ])('requests and visited keys grow linearly with the number of %s', async (_, work) => {
   const cost = async (size: number): Promise<{ sent: number; walked: number }> => {
     await using world = await World.open({ trace: false });
-    const { keeper, queue } = await start(world);
+    const { maintainer, queue } = await start(world);
     const before = world.engine.keysWalked;
-    const sent = await requests(world, keeper, () => work(queue, size).then(() => world.advance(10_000)));
+    const sent = await requests(world, maintainer, () => work(queue, size).then(() => world.advance(10_000)));
     expect([await count(world, 'held/'), await count(world, 'delayed/')]).toEqual([0, 0]);
     return { sent, walked: world.engine.keysWalked - before };
   };

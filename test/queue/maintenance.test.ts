@@ -55,15 +55,15 @@ describe('a job of a lost worker', () => {
 
   it('is redelivered even if the process that is recovering it also crashes', async () => {
     await using world = await World.open();
-    const [keeper, other, producer] = await clients(world, 3);
+    const [maintainer, other, producer] = await clients(world, 3);
     const worker = await world.client({ sessionTtlMs: 3_000 });
     await producer!.queue('q').enqueue('x');
     await worker.queue('q').receive();
-    void outcome(keeper!.queue('q').receive());
+    void outcome(maintainer!.queue('q').receive());
     await world.advance(1_000);
     const next = other!.queue('q').receive();
     await world.advance(1_000);
-    world.onProbe('queue.orphans', () => world.crash(keeper!), { client: keeper! });
+    world.onProbe('queue.orphans', () => world.crash(maintainer!), { client: maintainer! });
     world.crash(worker);
 
     const delivery = await world.run(next);
@@ -305,9 +305,9 @@ describe('enqueue', () => {
     world.dropRequest(client!, {
       method: 'txn',
       where: ({ if: conditions, then: [first] }) => {
-        const isQuestion = conditions.length === 0 && first?.kind === 'get' && first.revision > 0n;
-        if (isQuestion) world.partition(client!);
-        return isQuestion;
+        const isHistoricalRead = conditions.length === 0 && first?.kind === 'get' && first.revision > 0n;
+        if (isHistoricalRead) world.partition(client!);
+        return isHistoricalRead;
       },
     });
 
@@ -361,10 +361,10 @@ it.each([0, 1, 2, 3, 4, 5, 6])(
     };
     Object.assign(client.store, {
       txn: async (...call: Parameters<typeof txn>) => {
-        const answer = await txn(...call);
-        const looksForAny = call[0].then?.every((op) => op.kind === 'get' && op.limit === 1);
-        if (looksForAny) received ??= receive();
-        return answer;
+        const response = await txn(...call);
+        const isExistenceCheck = call[0].then?.every((op) => op.kind === 'get' && op.limit === 1);
+        if (isExistenceCheck) received ??= receive();
+        return response;
       },
     });
     await world.advance(61_000);

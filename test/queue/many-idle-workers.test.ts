@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { type Conclave, ConflictError, type OpResult, prefix, toText } from '../../src/index.js';
 import { Random, World } from '../../src/testing/index.js';
 import { outcome } from '../lock/observe.js';
-import { isStanding } from './requests.js';
+import { isWorkerTicketCreation } from './requests.js';
 
 /** Counts the watch events and the keys that clients receive. */
 class Traffic {
@@ -50,7 +50,7 @@ function clients(world: World, count: number): Promise<Conclave[]> {
   return Promise.all(Array.from({ length: count }, () => world.client({ sessionTtlMs: 600_000 })));
 }
 
-interface Crew {
+interface Workers {
   readonly workers: readonly Conclave[];
   /** The value of each job that started, and the index of its worker, in the order of their claims. */
   readonly started: readonly { readonly value: unknown; readonly worker: number }[];
@@ -60,10 +60,10 @@ interface Crew {
 }
 
 /** Queues `count` workers in order. Each receives one job and never returns to the wait queue. */
-async function crew(world: World, count: number): Promise<Crew> {
+async function startWorkers(world: World, count: number): Promise<Workers> {
   const workers = await clients(world, count);
   const producer = (await world.client()).queue('q');
-  const started: Crew['started'][number][] = [];
+  const started: Workers['started'][number][] = [];
   const errors = new Map<number, unknown>();
   for (const [worker, client] of workers.entries()) {
     client
@@ -119,15 +119,15 @@ it(
   async () => {
     const [few, many] = [await costsOf(40), await costsOf(160)];
 
-    for (const what of ['start', 'idle', 'job', 'stop'] as const)
-      expect(many[what], what).toBeLessThan(1.5 * few[what]);
+    for (const phase of ['start', 'idle', 'job', 'stop'] as const)
+      expect(many[phase], phase).toBeLessThan(1.5 * few[phase]);
   },
 );
 
 describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
   it('each job goes to the longest-waiting worker without delay #idle-turns', async () => {
     await using world = await World.open({ trace: false });
-    const { started, enqueue } = await crew(world, 40);
+    const { started, enqueue } = await startWorkers(world, 40);
 
     for (let i = 0; i < 40; i++) await enqueue(1).then(() => world.settle());
 
@@ -136,7 +136,7 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
 
   it('a burst reaches every worker within a few round trips each, in order', async () => {
     await using world = await World.open({ trace: false });
-    const { workers, started, enqueue } = await crew(world, 60);
+    const { workers, started, enqueue } = await startWorkers(world, 60);
     for (const worker of workers) world.latency(worker, { requestMs: 1, replyMs: 1 });
 
     await enqueue(70);
@@ -147,7 +147,7 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
 
   it('jobs wait while the queue is paused, and reach every worker when it resumes', async () => {
     await using world = await World.open({ trace: false });
-    const { workers, started, enqueue } = await crew(world, 30);
+    const { workers, started, enqueue } = await startWorkers(world, 30);
     const queue = (await world.client()).queue('q');
     await queue.pause();
     await enqueue(30);
@@ -165,7 +165,7 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
     'a %s of the front and of every other worker delays jobs for about a second #idle-stall',
     async (fault) => {
       await using world = await World.open({ trace: false });
-      const { workers, started, enqueue } = await crew(world, 60);
+      const { workers, started, enqueue } = await startWorkers(world, 60);
       const stalled = workers.filter((_, i) => i < 20 || i % 2 === 1 || (i > 40 && i < 58));
       for (const worker of stalled) world[fault](worker);
 
@@ -182,7 +182,7 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
 
   it('only the first worker and the backups watch the jobs, also after a stall #idle-watchers', async () => {
     await using world = await World.open({ trace: false });
-    const { workers, enqueue } = await crew(world, 40);
+    const { workers, enqueue } = await startWorkers(world, 40);
     const watchers = (): number =>
       workers.filter((each) => world.watches(each).some(({ range }) => toText(range.key).endsWith('/ready/')))
         .length;
@@ -211,7 +211,7 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
         ...anywhere,
       ]) {
         await using world = await World.open({ trace: false });
-        const { workers, started, enqueue } = await crew(world, 12);
+        const { workers, started, enqueue } = await startWorkers(world, 12);
         for (const worker of workers) world.latency(worker, { requestMs: [0, 5], replyMs: [0, 5] });
         await world.advance(1_000 * random.next());
         for (const i of new Set(stalled)) world.pause(workers[i]!);
@@ -227,10 +227,10 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
 
   it('a worker notices that its predecessor left before the watch started #idle-gap', async () => {
     await using world = await World.open({ trace: false });
-    const { enqueue } = await crew(world, 1);
+    const { enqueue } = await startWorkers(world, 1);
     const late = await world.client();
     await late.mutex('warm-up').run(() => {});
-    world.delayReply(late, { method: 'txn', where: isStanding, ms: 20 });
+    world.delayReply(late, { method: 'txn', where: isWorkerTicketCreation, ms: 20 });
     const receiving = late.queue('q').receive();
     await world.advance(10);
 
@@ -241,7 +241,7 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
 
   it('the job of a woken worker that leaves goes to the next worker at once #idle-woken-leaves', async () => {
     await using world = await World.open({ trace: false });
-    const { workers, started, enqueue } = await crew(world, 10);
+    const { workers, started, enqueue } = await startWorkers(world, 10);
     world.lagWatches(workers[1]!, 10_000);
     await enqueue(3);
     await world.advance(10);
@@ -255,7 +255,7 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
 
   it('the workers that become last watch for a stalled front #idle-back', async () => {
     await using world = await World.open({ trace: false });
-    const { workers, started, enqueue } = await crew(world, 40);
+    const { workers, started, enqueue } = await startWorkers(world, 40);
     await world.advance(1_000);
     for (const worker of workers.slice(25)) await worker.close();
     for (const worker of workers.slice(0, 12)) world.pause(worker);
@@ -271,7 +271,7 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
     'the backup at position %i is replaced when it leaves #idle-replace-backup',
     async (leaving) => {
       await using world = await World.open({ trace: false });
-      const { workers, started, enqueue } = await crew(world, 12);
+      const { workers, started, enqueue } = await startWorkers(world, 12);
       await world.advance(1_000);
       await workers[leaving]!.close();
       for (const i of [0, 7, 8, 9, 10, 11]) if (i !== leaving) world.crash(workers[i]!);
@@ -285,7 +285,7 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
 
   it('dead workers delay the jobs of a burst only once #idle-stall-once', async () => {
     await using world = await World.open({ trace: false });
-    const { workers, enqueue } = await crew(world, 20);
+    const { workers, enqueue } = await startWorkers(world, 20);
     const healthy = await world.client();
     let done = 0;
     for (let i = 0; i < 2; i++) void outcome(healthy.queue('q').work(() => ++done, { concurrency: 2 }));
@@ -302,7 +302,7 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
 
   it('a backup sends no request for a job that is claimed promptly #idle-no-check', async () => {
     await using world = await World.open({ trace: false });
-    const { workers, enqueue } = await crew(world, 4);
+    const { workers, enqueue } = await startWorkers(world, 4);
     await world.advance(1_000);
     const before = world.calls(workers[3]!).length;
 
@@ -314,7 +314,7 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
 
   it('the only responsive worker finds a job at its next resync #idle-resync', async () => {
     await using world = await World.open({ trace: false });
-    const { workers, started, enqueue } = await crew(world, 30);
+    const { workers, started, enqueue } = await startWorkers(world, 30);
     const stalled = workers.filter((_, i) => i !== 15);
     await enqueue(1); // a lane that the workers in the middle do not know
     await world.advance(1_000);
@@ -329,7 +329,7 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
 
   it('a worker whose watch events are lost moves to the front at its next resync #idle-lost-events', async () => {
     await using world = await World.open({ trace: false });
-    const { workers, enqueue } = await crew(world, 30);
+    const { workers, enqueue } = await startWorkers(world, 30);
     await enqueue(1);
     await world.advance(16_000); // the resync finds the new lane
     world.lagWatches(workers[10]!, 3_600_000);
@@ -343,7 +343,7 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
 
   it.each([0, 15, 29])('the worker at position %i rejects if its ticket is removed', async (position) => {
     await using world = await World.open({ trace: false });
-    const { errors } = await crew(world, 30);
+    const { errors } = await startWorkers(world, 30);
     const { kvs } = await world.store.get(prefix('conclave/queue/q/workers/t/'), {
       sort: ['create', 'ascend'],
     });
@@ -357,7 +357,7 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
   // guarantees.md: worker-outage
   it('no job is missed across a compaction', async () => {
     await using world = await World.open({ trace: false });
-    const { workers, started, enqueue } = await crew(world, 30);
+    const { workers, started, enqueue } = await startWorkers(world, 30);
     for (const worker of workers) world.partition(worker, { refuses: true });
     await enqueue(30);
     for (const worker of workers) world.compactUnderWatches(worker);

@@ -50,7 +50,7 @@ describe('a next job', () => {
 
   it('is validated before any request, and the delivery remains held if it is invalid', async () => {
     await using world = await World.open();
-    const [client, stranger] = [await world.client(), await world.client()];
+    const [client, outsider] = [await world.client(), await world.client()];
     const queue = client.queue('q');
     await queue.enqueue('x');
     const delivery = await queue.receive();
@@ -59,7 +59,7 @@ describe('a next job', () => {
       queue.nextJob(1n),
       queue.nextJob('x', { priority: 10 }),
       queue.nextJob('x', { id: 'a', replace: true }),
-      stranger.queue('q').nextJob('x'),
+      outsider.queue('q').nextJob('x'),
       [queue.nextJob('x', { id: 'a' }), queue.nextJob('y', { id: 'a' })],
       [queue.nextJob(big), queue.nextJob(big)],
       Array.from({ length: 41 }, () => queue.nextJob('x')),

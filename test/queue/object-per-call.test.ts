@@ -17,7 +17,7 @@ function schemaOf(validate: (value: unknown) => unknown): StandardSchema {
   };
 }
 
-async function stage(world: World): Promise<Conclave> {
+async function harness(world: World): Promise<Conclave> {
   world.allowKeys('conclave/queue/');
   const client = await world.client();
   await client.queue<number>('q').enqueue(0, { id: 'job' }); // opens the session
@@ -31,7 +31,7 @@ describe('concurrent calls on separate Queue objects', () => {
     queueOf: (client: Conclave, kept: Queue<number>) => Queue<number>,
   ): Promise<number> {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     const kept = client.queue<number>('q');
     await kept.enqueueAll(Array.from({ length: calls }, (_, value) => ({ value })));
     const before = world.calls(client).length;
@@ -54,7 +54,7 @@ describe('concurrent calls on separate Queue objects', () => {
 
   it('each apply their own schema #shared-receive-schema', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     await client.queue<number>('q').enqueue(1);
     const receiving = ['a', 'b'].map((name) => client.queue('q', { schema: schemaOf(() => name) }).receive());
     expect((await world.run(Promise.all(receiving))).map(({ value }) => value)).toEqual(['a', 'b']);
@@ -62,7 +62,7 @@ describe('concurrent calls on separate Queue objects', () => {
 
   it('each apply their own options #shared-receive-options', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     await client.queue<number>('q').enqueueAll([{ value: 1 }, { value: 2 }]);
     const receiving = [{}, { maxRunning: 1 }, { maxRunning: 1 }].map((options) =>
       client.queue('q', options).receive({ timeoutMs: 1_000 }),
@@ -75,7 +75,7 @@ describe('concurrent calls on separate Queue objects', () => {
 describe('calls that are not awaited', () => {
   it('pause and resume a queue in call order #pause-order', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     const queue = (): Queue<number> => client.queue<number>('q');
     await world.run(Promise.all([queue().pause(), queue().resume()]));
     expect(await queue().inspect()).toMatchObject({ isPaused: false });
@@ -85,7 +85,7 @@ describe('calls that are not awaited', () => {
 
   it('change a job in call order, even if validation ends in another order #change-order', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     let endValidation = (): void => {};
     const slow = schemaOf(() => new Promise<void>((resolve) => (endValidation = resolve)));
     const first = client.queue('q', { schema: slow }).change('job', { value: 1 });
@@ -99,7 +99,7 @@ describe('calls that are not awaited', () => {
 
   it('enqueue Go-compatible items in call order, and only an invalid item fails #recipe-order', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     const queue = (): RecipeQueue => client.queue({ path: 'items' });
     world.delayRequest(client, { method: 'txn', ms: 100 });
     const values = ['a', 'x'.repeat(2_000_000), 'b'];
@@ -116,7 +116,7 @@ describe('calls that are not awaited', () => {
     ['scheduleAll', (client) => client.queue('q').scheduleAll('app', [])],
   ])('fail together if etcd is unavailable: %s', async (_, call) => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     world.partition(client, { refuses: true });
     const errors: unknown[] = [];
     for (let i = 0; i < 3; i++) call(client).catch((error: unknown) => errors.push(error));
@@ -127,7 +127,7 @@ describe('calls that are not awaited', () => {
 
   it('reject at close, even if a validation never settles #change-at-close', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     const stuck = client.queue('q', { schema: schemaOf(() => new Promise(() => {})) });
     const errors: unknown[] = [];
     for (const queue of [stuck, client.queue('q')])
@@ -138,7 +138,7 @@ describe('calls that are not awaited', () => {
 
   it('create and delete a schedule in call order #schedule-order', async () => {
     await using world = await World.open();
-    const queue = (await stage(world)).queue<number>('q');
+    const queue = (await harness(world)).queue<number>('q');
     const [, isDeleted] = await world.run(
       Promise.all([queue.schedule('s', { everyMs: 60_000 }, 1), queue.unschedule('s')]),
     );
@@ -147,7 +147,7 @@ describe('calls that are not awaited', () => {
 
   it('replace a set of schedules in call order #schedule-set-order', async () => {
     await using world = await World.open();
-    const queue = (await stage(world)).queue<number>('q');
+    const queue = (await harness(world)).queue<number>('q');
     const schedule = { name: 's', when: { everyMs: 60_000 }, value: 1 };
     await world.run(Promise.all([queue.scheduleAll('app', [schedule]), queue.scheduleAll('app', [])]));
     expect(await queue.schedules()).toEqual([]);

@@ -3,7 +3,7 @@ import type { Conclave } from '../../src/index.js';
 import { QueueLayout } from '../../src/queue/model/keys.js';
 import { Search } from '../../src/queue/model/search.js';
 import { World } from '../../src/testing/index.js';
-import { takeAll } from './pair.js';
+import { completeAll } from './pair.js';
 
 describe('the order of a lane', () => {
   it('matches the order of non-overlapping calls, with many producers, many workers and moving floors', async () => {
@@ -11,14 +11,14 @@ describe('the order of a lane', () => {
     const clients = await Promise.all(Array.from({ length: 4 }, () => world.client()));
     const [observer] = clients;
     /** The logical time at which each enqueue started and finished. */
-    const put = new Map<number, { begun: number; ended: number }>();
-    const taken: { value: number; token: number }[] = [];
+    const put = new Map<number, { started: number; ended: number }>();
+    const received: { value: number; token: number }[] = [];
     let clock = 0;
     for (const client of clients) world.latency(client, { requestMs: [0, 5], replyMs: [0, 5] });
     const total = 600;
     const produce = async (client: Conclave, from: number): Promise<void> => {
       for (let value = from; value < total; value += clients.length) {
-        const times = { begun: ++clock, ended: 0 };
+        const times = { started: ++clock, ended: 0 };
         put.set(value, times);
         await client.queue('q').enqueue(value);
         times.ended = ++clock;
@@ -26,10 +26,10 @@ describe('the order of a lane', () => {
     };
     const consume = async (client: Conclave): Promise<void> => {
       const queue = client.queue('q');
-      while (taken.length < total) {
+      while (received.length < total) {
         const delivery = await queue.receive({ timeoutMs: 2_000 }).catch(() => undefined);
         if (!delivery) continue;
-        taken.push({ value: delivery.value as number, token: Number(delivery.fencingToken) });
+        received.push({ value: delivery.value as number, token: Number(delivery.fencingToken) });
         await delivery.ack();
       }
     };
@@ -43,12 +43,12 @@ describe('the order of a lane', () => {
     // enqueue started.
     const violations: number[] = [];
     let earliestEnd = Infinity;
-    for (const { value } of taken.sort((a, b) => b.token - a.token)) {
-      const { begun, ended } = put.get(value)!;
-      if (earliestEnd < begun) violations.push(value);
+    for (const { value } of received.sort((a, b) => b.token - a.token)) {
+      const { started, ended } = put.get(value)!;
+      if (earliestEnd < started) violations.push(value);
       earliestEnd = Math.min(earliestEnd, ended);
     }
-    expect(taken).toHaveLength(total);
+    expect(received).toHaveLength(total);
     expect(violations).toEqual([]);
     const [floor] = (await world.store.get('conclave/queue/q/floor/ready/0')).kvs;
     expect(floor!.version).toBeGreaterThan(1n);
@@ -67,7 +67,7 @@ it('the order holds for a producer whose last known revision is stale, at the co
   await one.queue('q').enqueue(3);
 
   expect(world.calls(one).length - before).toBe(2);
-  expect(await takeAll(other.queue('q'), 4)).toEqual([0, 1, 2, 3]);
+  expect(await completeAll(other.queue('q'), 4)).toEqual([0, 1, 2, 3]);
 });
 
 describe('a job that is returned to the queue', () => {
@@ -82,13 +82,13 @@ describe('a job that is returned to the queue', () => {
 
     await worker.close(); // as in a deploy
 
-    const taken = [];
+    const received = [];
     for (let i = 0; i < 3; i++) {
       const delivery = await queue.receive();
-      taken.push([delivery.value, delivery.attempt]);
+      received.push([delivery.value, delivery.attempt]);
       await delivery.ack();
     }
-    expect(taken).toEqual([
+    expect(received).toEqual([
       ['a', 1],
       ['b', 1],
       [0, 1],

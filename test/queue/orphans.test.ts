@@ -6,9 +6,9 @@ import { releasesSince } from '../project/released/released.js';
 
 const active = 'conclave/queue/q/active/';
 
-interface Scene {
+interface Fixture {
   /** The client that runs the queue's maintenance, and no jobs. */
-  readonly keeper: Conclave;
+  readonly maintainer: Conclave;
   /** The queue of another client. */
   readonly queue: Queue;
   /** The number of events that the keeper's watches received. It drops them while `isDropping` is set. */
@@ -17,11 +17,11 @@ interface Scene {
   readonly scans: () => number;
 }
 
-async function start(world: World): Promise<Scene> {
-  const keeper = await world.client();
+async function start(world: World): Promise<Fixture> {
+  const maintainer = await world.client();
   const watches = { events: 0, isDropping: false };
-  const listen = keeper.store.listen.bind(keeper.store);
-  vi.spyOn(keeper.store, 'listen').mockImplementation((target, options, listener) =>
+  const listen = maintainer.store.listen.bind(maintainer.store);
+  vi.spyOn(maintainer.store, 'listen').mockImplementation((target, options, listener) =>
     listen(target, options, {
       ...listener,
       events: (revision, events) => {
@@ -30,14 +30,14 @@ async function start(world: World): Promise<Scene> {
       },
     }),
   );
-  const get = vi.spyOn(keeper.store, 'get');
+  const get = vi.spyOn(maintainer.store, 'get');
   const scans = (): number =>
     get.mock.calls.filter(
       ([keys]) => typeof keys === 'object' && 'key' in keys && toText(keys.key) === active,
     ).length;
-  await keeper.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x');
+  await maintainer.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x');
   await world.advance(1_000);
-  return { keeper, queue: (await world.client()).queue('q'), watches, scans };
+  return { maintainer, queue: (await world.client()).queue('q'), watches, scans };
 }
 
 /** Runs jobs, ten at a time. By default, they are enough to make the queue busy. */
@@ -106,11 +106,11 @@ describe.each([
 
   it('the end of an unrelated session causes no read', async () => {
     await using world = await World.open({ trace: false });
-    const { keeper, queue } = await start(world);
+    const { maintainer, queue } = await start(world);
     await runJobs(queue, jobs);
     await claim(world, queue);
     await world.advance(100);
-    const before = world.calls(keeper).length;
+    const before = world.calls(maintainer).length;
 
     for (let i = 0; i < 5; i++) {
       const other = await world.client();
@@ -120,7 +120,7 @@ describe.each([
     }
     await world.advance(100);
 
-    const calls = world.calls(keeper).slice(before);
+    const calls = world.calls(maintainer).slice(before);
     expect(calls.filter(({ method }) => method === 'get' || method === 'txn')).toEqual([]);
   });
 });
@@ -139,16 +139,16 @@ describe('on a busy queue', () => {
 
   it('a job is recovered if its worker is lost between other jobs #orphans-replay', async () => {
     await using world = await World.open({ trace: false });
-    const { keeper, queue, scans } = await start(world);
+    const { maintainer, queue, scans } = await start(world);
     const claims = [await claim(world, queue), await claim(world, queue), await claim(world, queue)];
     await runJobs(queue);
-    world.partition(keeper, { blocks: 'requests' });
+    world.partition(maintainer, { blocks: 'requests' });
 
     for (const { worker } of claims) {
       await runJobs(queue, 20);
       await world.expireSession(worker);
     }
-    world.heal(keeper);
+    world.heal(maintainer);
 
     await expectReady(world, queue, 3, 9_000);
     expect(scans()).toBe(1);
@@ -156,9 +156,9 @@ describe('on a busy queue', () => {
 
   it('a job is recovered if its worker is lost while maintenance changes its watch #orphans-switch', async () => {
     await using world = await World.open({ trace: false });
-    const { keeper, queue } = await start(world);
+    const { maintainer, queue } = await start(world);
     const { worker } = await claim(world, queue);
-    world.lagWatches(keeper, 500);
+    world.lagWatches(maintainer, 500);
     await runJobs(queue);
 
     await world.expireSession(worker);
@@ -168,11 +168,11 @@ describe('on a busy queue', () => {
 
   it('sessions that end together are covered by one replay #orphans-together', async () => {
     await using world = await World.open({ trace: false });
-    const { keeper, queue } = await start(world);
+    const { maintainer, queue } = await start(world);
     const claims = [];
     for (let i = 0; i < 10; i++) claims.push(await claim(world, queue));
     await runJobs(queue);
-    world.lagWatches(keeper, 500);
+    world.lagWatches(maintainer, 500);
 
     for (const { worker } of claims) await world.expireSession(worker);
 
@@ -181,11 +181,11 @@ describe('on a busy queue', () => {
 
   it('a job is recovered if the revision of its loss is compacted before maintenance sees it', async () => {
     await using world = await World.open({ trace: false });
-    const { keeper, queue } = await start(world);
+    const { maintainer, queue } = await start(world);
     const { worker } = await claim(world, queue);
     await runJobs(queue);
     await world.advance(100);
-    world.lagWatches(keeper, 500);
+    world.lagWatches(maintainer, 500);
 
     await world.expireSession(worker);
     await world.store.put('elsewhere', '');

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { World } from '../../src/testing/index.js';
 import { fullAfter } from '../lock/wait-queues.js';
 import { isCancelled } from './requests.js';
-import { take } from './pair.js';
+import { completeNext } from './pair.js';
 
 // guarantees.md: queue-quota
 it('operations that only delete work while etcd is over quota, and workers resume afterward #queue-9', async () => {
@@ -25,11 +25,11 @@ it('operations that only delete work while etcd is over quota, and workers resum
 
   expect(await end).toEqual({ state: 'cancelled' });
   expect(await queue.inspect()).toMatchObject({ isPaused: false, ready: 2, delayed: 0 });
-  const taken = take(worker.queue('q'));
+  const received = completeNext(worker.queue('q'));
   await world.advance(5_000);
   world.engine.noSpace = false;
-  expect((await world.run(taken)).value).toBe('b');
-  await take(worker.queue('q'));
+  expect((await world.run(received)).value).toBe('b');
+  await completeNext(worker.queue('q'));
 });
 
 it('a process that starts while etcd is over quota can also cancel and unschedule, without a session', async () => {

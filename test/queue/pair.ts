@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { expect } from 'vitest';
 import type { Delivery, Queue, QueueEvent, QueueOptions, QueueState } from '../../src/index.js';
-import type { Stage } from '../lock/harness.js';
+import type { Harness } from '../lock/harness.js';
 import { until } from '../lock/harness.js';
 import { outcome } from '../lock/observe.js';
 import { eventually } from '../support/eventually.js';
@@ -13,9 +13,9 @@ export interface Pair {
   readonly other: Queue;
 }
 
-export function pairOn(stage: Stage, options: Omit<QueueOptions, 'schema'> = {}): Pair {
+export function pairOn(harness: Harness, options: Omit<QueueOptions, 'schema'> = {}): Pair {
   const name = `a/${randomUUID()}`;
-  return { name, one: stage.one.queue(name, options), other: stage.other.queue(name, options) };
+  return { name, one: harness.one.queue(name, options), other: harness.other.queue(name, options) };
 }
 
 /**
@@ -23,16 +23,16 @@ export function pairOn(stage: Stage, options: Omit<QueueOptions, 'schema'> = {})
  *
  * @returns the delivery
  */
-export async function take(queue: Queue): Promise<Delivery> {
+export async function completeNext(queue: Queue): Promise<Delivery> {
   const delivery = await queue.receive();
   await delivery.ack();
   return delivery;
 }
 
 /** Completes `count` jobs, asserts that no more are ready, and returns their values in delivery order. */
-export async function takeAll(queue: Queue, count: number): Promise<unknown[]> {
+export async function completeAll(queue: Queue, count: number): Promise<unknown[]> {
   const values: unknown[] = [];
-  for (let i = 0; i < count; i++) values.push((await take(queue)).value);
+  for (let i = 0; i < count; i++) values.push((await completeNext(queue)).value);
   await expectNothing(queue);
   return values;
 }
@@ -59,19 +59,19 @@ export async function untilAborted(signal: AbortSignal): Promise<void> {
  *
  * @returns a function that collects the events up to and including the first of kind `last`
  */
-export async function tellingUntil(
+export async function collectEventsUntil(
   queue: Queue,
   last: QueueEvent['kind'],
 ): Promise<() => Promise<readonly QueueEvent[]>> {
   const events = queue.events();
   expect(await events.next()).toMatchObject({ value: { kind: 'watching' } });
   return async () => {
-    const told: QueueEvent[] = [];
+    const collected: QueueEvent[] = [];
     for await (const event of events) {
-      told.push(event);
+      collected.push(event);
       if (event.kind === last) break;
     }
-    return told;
+    return collected;
   };
 }
 

@@ -27,9 +27,9 @@ async function scriptIn(world: World, requestMs = 5): Promise<Conclave> {
 
 /** Starts a process that runs the queue's maintenance, but too slowly to be of any use. */
 async function slowKeeperIn(world: World): Promise<void> {
-  const keeper = await world.client();
-  await keeper.queue('q').enqueueFlow([{ id: 'later', value: 0, delayMs: 86_400_000 }]);
-  world.latency(keeper, { replyMs: 2_000 });
+  const maintainer = await world.client();
+  await maintainer.queue('q').enqueueFlow([{ id: 'later', value: 0, delayMs: 86_400_000 }]);
+  world.latency(maintainer, { replyMs: 2_000 });
   await world.advance(10);
 }
 
@@ -129,8 +129,8 @@ it('a poll does not start a job whose due time maintenance has yet to correct #p
 
 it('a poll does not fail a dependent for lack of an outcome that maintenance knows #poll-outcome', async () => {
   await using world = await World.open();
-  const keeper = await world.client();
-  const queue = keeper.queue('q');
+  const maintainer = await world.client();
+  const queue = maintainer.queue('q');
   await queue.enqueueFlow([
     { id: 'a', value: 1 },
     { id: 'b', value: 2, after: ['a'] },
@@ -139,7 +139,7 @@ it('a poll does not fail a dependent for lack of an outcome that maintenance kno
   const script = (await world.client()).queue('q', { keepMs: 0 });
   const delivery = await script.receive();
   world.compact();
-  world.lagWatches(keeper, 500);
+  world.lagWatches(maintainer, 500);
   await delivery.ack();
 
   await world.run(drain(script));
@@ -168,8 +168,8 @@ it('a repeated empty poll costs one request, whatever is waiting', async () => {
 
 it('a settlement makes a poll read many held jobs and groups only until the first empty result #poll-after-settlement', async () => {
   await using world = await World.open();
-  const [keeper, client] = [await world.client(), await world.client()];
-  const [producer, queue] = [keeper.queue('q'), client.queue('q')];
+  const [maintainer, client] = [await world.client(), await world.client()];
+  const [producer, queue] = [maintainer.queue('q'), client.queue('q')];
   const many = Array.from({ length: 101 }, (_, i) => i);
   await producer.enqueueAll([0, 0].map((value) => ({ value, group: 'full' })));
   await producer.receive();
@@ -182,7 +182,7 @@ it('a settlement makes a poll read many held jobs and groups only until the firs
     { id: 'c', value: 3, after: ['b'] },
   ]);
   await world.advance(100);
-  world.lagWatches(keeper, 2_000);
+  world.lagWatches(maintainer, 2_000);
   expect(await world.run(drain(queue))).toEqual([1, 2, 3]);
   await producer.enqueue(4);
   await (await queue.receive()).ack();

@@ -183,12 +183,12 @@ describe('prefetched jobs return to the queue', () => {
     await worker.stop();
   });
 
-  it.each(['stop', 'close'])('on %s, without using up an attempt', async (how) => {
+  it.each(['stop', 'close'])('on %s, without using up an attempt', async (mode) => {
     await using world = await World.open();
     const queue = await fill(world, 40);
     const worker = await busyWorker(world, queue, 60_000);
 
-    await (how === 'stop' ? worker.stop() : world.run(worker.client.close()));
+    await (mode === 'stop' ? worker.stop() : world.run(worker.client.close()));
 
     expect((await queue.inspect()).running).toEqual([]);
     expect(await readyValues(queue)).toEqual(range(slowJob, 40));

@@ -84,11 +84,11 @@ function start({
   });
   onTestFinished(() => void parent.kill('SIGKILL'));
   const queue = conclave.queue(name);
-  const endOf = async (id: string, attempts = 1): Promise<unknown> => {
+  const outcomeOf = async (id: string, attempts = 1): Promise<unknown> => {
     await queue.enqueue(id, { id, attempts });
     return queue.waitFor(id);
   };
-  return { parent, queue, endOf };
+  return { parent, queue, outcomeOf };
 }
 
 it('the example in the manual prints the documented output', async () => {
@@ -101,7 +101,7 @@ it('the example in the manual prints the documented output', async () => {
 });
 
 it('a handler that computes for longer than the TTL keeps its job', async () => {
-  expect(await start({ ttlMs: 5_000 }).endOf('compute')).toMatchObject({ result: { attempt: 1 } });
+  expect(await start({ ttlMs: 5_000 }).outcomeOf('compute')).toMatchObject({ result: { attempt: 1 } });
 });
 
 // guarantees.md: handler-process-exits
@@ -118,8 +118,8 @@ it.each(['SIGKILL', 'SIGSTOP'] as const)(
 );
 
 it('an idle handler process exits when its parent is killed', async () => {
-  const { parent, queue, endOf } = start();
-  const end = endOf('drain');
+  const { parent, queue, outcomeOf } = start();
+  const end = outcomeOf('drain');
   const child = await progressOf<number>(queue);
   await queue.cancel('drain');
   await end;
@@ -129,8 +129,8 @@ it('an idle handler process exits when its parent is killed', async () => {
 });
 
 it('Ctrl-C to the process group drains the worker, even if the child is also signaled directly', async () => {
-  const { parent, queue, endOf } = start();
-  const end = endOf('drain');
+  const { parent, queue, outcomeOf } = start();
+  const end = outcomeOf('drain');
   const child = await progressOf<number>(queue);
   for (const signal of ['SIGHUP', 'SIGINT', 'SIGTERM', 'SIGUSR2']) process.kill(child, signal);
   process.kill(-parent.pid!, 'SIGINT');
@@ -150,8 +150,8 @@ it.each(['SIGINT', 'SIGTERM'])(
     conclave.shutdownOnSignals({ drainTimeoutMs: 60_000 });
     await conclave.queue(process.env.QUEUE).work(new URL('./handler.mjs', import.meta.url));`,
     );
-    const { parent, queue, endOf } = start({ args: ['service.mjs'] });
-    const end = endOf('finish');
+    const { parent, queue, outcomeOf } = start({ args: ['service.mjs'] });
+    const end = outcomeOf('finish');
     for (const group of [await progressOf<number>(queue), parent.pid!]) process.kill(-group, signal);
     expect(await once(parent, 'exit')).toEqual([0, null]);
     expect(await end).toMatchObject({ result: { attempt: 1 } });
@@ -159,26 +159,26 @@ it.each(['SIGINT', 'SIGTERM'])(
 );
 
 it('a process that exits, crashes or runs out of memory fails only its own job', async () => {
-  const { queue, endOf } = start({ options: { concurrency: 2, execArgv: ['--max-old-space-size=48'] } });
-  const beside = endOf('drain');
+  const { queue, outcomeOf } = start({ options: { concurrency: 2, execArgv: ['--max-old-space-size=48'] } });
+  const concurrent = outcomeOf('drain');
   await progressOf(queue);
-  const ends = await Promise.all(['exit', 'reject', 'grow', 'fine'].map((id) => endOf(id)));
-  expect(ends.map((end) => JSON.stringify(end))).toEqual(
+  const outcomes = await Promise.all(['exit', 'reject', 'grow', 'fine'].map((id) => outcomeOf(id)));
+  expect(outcomes.map((end) => JSON.stringify(end))).toEqual(
     [/"error":"[^"]*\b3\b/, /Error: nobody catches/, /memory/, /"completed"/].map((pattern): unknown =>
       expect.stringMatching(pattern),
     ),
   );
   await queue.cancel('drain');
-  expect(await beside).toMatchObject({ result: { attempt: 1 } });
+  expect(await concurrent).toMatchObject({ result: { attempt: 1 } });
 });
 
 it('a child inherits --import, but neither --inspect nor -e', async () => {
   consumer.write('preload.mjs', 'globalThis.preloaded = true;');
   const execArgv = ['--import', './preload.mjs'];
-  const { endOf } = start({
+  const { outcomeOf } = start({
     args: ['--inspect=127.0.0.1:0', ...execArgv, '--input-type=module', '-e', worker],
   });
-  expect(await endOf('fine')).toMatchObject({ result: { execArgv, preloaded: true } });
+  expect(await outcomeOf('fine')).toMatchObject({ result: { execArgv, preloaded: true } });
 });
 
 it.each([
@@ -194,10 +194,10 @@ it.each([
     ...{ bundle: true, minify: true, platform: 'node', format },
   });
   expect(warnings).toEqual([]);
-  const { endOf } = start({
+  const { outcomeOf } = start({
     args: [`worker${extension}`],
     cwd: elsewhere.folder,
     module: `handler${extension}`,
   });
-  expect(await endOf('fail', 3)).toMatchObject({ error: 'FailJob: attempt 1' });
+  expect(await outcomeOf('fail', 3)).toMatchObject({ error: 'FailJob: attempt 1' });
 });

@@ -19,7 +19,7 @@ import { Pool } from '../../src/queue/worker/processes/pool.js';
 import { VirtualClock } from '../../src/testing/index.js';
 import { programFolder } from '../project/program.js';
 import { errorMatching } from '../support/error-matching.js';
-import { isRunning, patiently, progressOf, untilGone } from './processes.js';
+import { isRunning, pollOptions, progressOf, untilGone } from './processes.js';
 
 const folder = programFolder();
 let modules = 0;
@@ -64,11 +64,11 @@ async function start(
     return end.state === 'completed' ? end.result : end;
   };
   /** Enqueues the job `long` and resolves with its first progress report. */
-  const begin = async (code: string): Promise<number> => {
+  const startJob = async (code: string): Promise<number> => {
     await queue.enqueue(code, { id: 'long' });
     return progressOf<number>(queue);
   };
-  return { conclave, address, queue, stop, errors, working, module, run, begin };
+  return { conclave, address, queue, stop, errors, working, module, run, startJob };
 }
 
 describe('a handler in a child process', () => {
@@ -81,11 +81,11 @@ describe('a handler in a child process', () => {
   });
 
   it("counts in the worker's profile, where a crash is a failed attempt", async () => {
-    const { conclave, run, begin } = await start({ concurrency: 2 });
+    const { conclave, run, startJob } = await start({ concurrency: 2 });
     await run('return 1');
     await run('process.exit(1)');
 
-    await begin('await delivery.progress(1); await new Promise(() => setInterval(() => {}, 1000))');
+    await startJob('await delivery.progress(1); await new Promise(() => setInterval(() => {}, 1000))');
 
     const { kvs } = await conclave.store.get(prefix('conclave/queue/q/active/long/'));
     expect(contentOf(kvs[0]!)).toMatchObject({
@@ -177,15 +177,15 @@ describe('a handler in a child process', () => {
       export default function resize() { throw new FailJob(Object.assign(new TypeError('no image'), { code: 7 })); }`);
     const { run, errors } = await start({}, module);
     expect(await run('', 5)).toMatchObject({ state: 'dead', error: 'FailJob: TypeError: no image' });
-    await expect.poll(() => errors, patiently).toEqual([expect.any(FailJob)]);
+    await expect.poll(() => errors, pollOptions).toEqual([expect.any(FailJob)]);
     expect((errors[0] as Error).stack).toContain(`resize (${module.href}:2:`);
     expect(errors[0]).toMatchObject({ cause: { name: 'TypeError', code: 7 } });
   });
 
   it('can report progress faster than etcd accepts it, and the latest value wins', async () => {
-    const { queue, begin, conclave } = await start();
-    await begin('for (let n = 1; n <= 5_000; n++) delivery.progress(n); await new Promise(() => {})');
-    await expect.poll(() => progressOf(queue), patiently).toBe(5_000);
+    const { queue, startJob, conclave } = await start();
+    await startJob('for (let n = 1; n <= 5_000; n++) delivery.progress(n); await new Promise(() => {})');
+    await expect.poll(() => progressOf(queue), pollOptions).toBe(5_000);
     expect((await conclave.store.get('any')).header.revision).toBeLessThan(1_000);
   });
 
@@ -265,8 +265,8 @@ describe('a handler process', () => {
 
   // guarantees.md: handler-process-exits
   it('is killed when its job is lost, even after it was asked to stop', async () => {
-    const { queue, begin, stop, working } = await start({ drainTimeoutMs: Infinity });
-    const child = await begin(spin);
+    const { queue, startJob, stop, working } = await start({ drainTimeoutMs: Infinity });
+    const child = await startJob(spin);
     stop.abort();
     await queue.forceRelease('long');
     await working;
@@ -274,7 +274,7 @@ describe('a handler process', () => {
   });
 
   it('kills itself at its deadline, even if it learns of the deadline late', async () => {
-    const child = await (await start({}, undefined, { sessionTtlMs: 6_000 })).begin(spin);
+    const child = await (await start({}, undefined, { sessionTtlMs: 6_000 })).startJob(spin);
     // Simulate a one-minute pause of this process after every clock read.
     const clock = vi.spyOn(process.hrtime, 'bigint');
     clock.mockReturnValue(process.hrtime.bigint() - 60_000_000_000n);
@@ -299,8 +299,8 @@ describe('a handler process', () => {
   });
 
   it('is killed together with its subprocesses if it keeps running after its job is canceled', async () => {
-    const { queue, begin, run } = await start({ drainTimeoutMs: 10 });
-    const sleeper = await begin(
+    const { queue, startJob, run } = await start({ drainTimeoutMs: 10 });
+    const sleeper = await startJob(
       `delivery.progress((await import('node:child_process')).spawn('sleep', ['100']).pid); while (true);`,
     );
     await queue.cancel('long');
@@ -310,8 +310,8 @@ describe('a handler process', () => {
   });
 
   it('is kept if it responds to the signal', async () => {
-    const { queue, begin, run } = await start({ drainTimeoutMs: Infinity });
-    const child = await begin(`delivery.progress(process.pid);
+    const { queue, startJob, run } = await start({ drainTimeoutMs: Infinity });
+    const child = await startJob(`delivery.progress(process.pid);
       await new Promise((resolve) => (delivery.signal.onabort = resolve));
       return [delivery.isCancelled, delivery.signal.reason.name, delivery.stopping.aborted]`);
     await queue.cancel('long');
@@ -320,8 +320,8 @@ describe('a handler process', () => {
   });
 
   it('is killed at the drain timeout, and its job is returned without using an attempt', async () => {
-    const { queue, begin, stop, working } = await start({ drainTimeoutMs: 10 });
-    const child = await begin(spin);
+    const { queue, startJob, stop, working } = await start({ drainTimeoutMs: 10 });
+    const child = await startJob(spin);
     stop.abort();
     await working;
     expect(isRunning(child)).toBe(false);
@@ -329,17 +329,17 @@ describe('a handler process', () => {
   });
 
   it('is killed when the client has closed', async () => {
-    const { conclave, begin, working } = await start({ drainTimeoutMs: Infinity });
-    const child = await begin(spin);
+    const { conclave, startJob, working } = await start({ drainTimeoutMs: Infinity });
+    const child = await startJob(spin);
     await conclave.close({ drainTimeoutMs: 0 });
     await expect(working).rejects.toMatchObject({ code: 'CLOSED' });
     expect(isRunning(child)).toBe(false);
   });
 
   it("is killed earlier if work's drain timeout is shorter than the client's, and its job is returned without using an attempt", async () => {
-    const { conclave, address, begin } = await start({ drainTimeoutMs: 10 });
+    const { conclave, address, startJob } = await start({ drainTimeoutMs: 10 });
     await using other = await connect(address);
-    await begin(spin);
+    await startJob(spin);
     await conclave.close({ drainTimeoutMs: 50_000 });
     expect((await other.queue('q').receive({ timeoutMs: 0 })).attempt).toBe(1);
   });
@@ -348,7 +348,7 @@ describe('a handler process', () => {
     const { run } = await start();
     const first = (await run(pid)) as number;
     process.kill(first, 'SIGKILL');
-    await vi.waitFor(() => expect(() => process.kill(first, 0)).toThrow(), patiently);
+    await vi.waitFor(() => expect(() => process.kill(first, 0)).toThrow(), pollOptions);
     expect(await run('return delivery.attempt')).toBe(1);
   });
 });
@@ -361,9 +361,9 @@ describe('during a drain, a handler in a child process', () => {
   const forever = { drainTimeoutMs: Infinity };
 
   it('sees stopping abort before signal, and finishes its job', async () => {
-    const { conclave, address, begin, working } = await start();
+    const { conclave, address, startJob, working } = await start();
     await using other = await connect(address);
-    await begin(
+    await startJob(
       `${until('stopping')} ${pause(20)} return [delivery.signal.aborted, delivery.stopping.reason.code]`,
     );
     await Promise.all([conclave.shutdown(forever), working]);
@@ -371,9 +371,9 @@ describe('during a drain, a handler in a child process', () => {
   });
 
   it("may finish after the worker's own drain timeout while the shutdown waits #process-outlasts-worker", async () => {
-    const { conclave, address, begin, working } = await start({ drainTimeoutMs: 1 });
+    const { conclave, address, startJob, working } = await start({ drainTimeoutMs: 1 });
     await using other = await connect(address);
-    const child = await begin(`${until('signal')} ${pause(200)} return 'finished'`);
+    const child = await startJob(`${until('signal')} ${pause(200)} return 'finished'`);
     await Promise.all([conclave.shutdown(forever), working]);
     expect(await other.queue('q').waitFor('long', { timeoutMs: 5_000 })).toMatchObject({
       result: 'finished',
@@ -387,9 +387,9 @@ describe('during a drain, a handler in a child process', () => {
   ])('is killed if %s, and its job is returned without using an attempt', async (_, options, shutdown) => {
     const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
     onTestFinished(() => warn.mockRestore());
-    const { conclave, address, begin, working } = await start({ drainTimeoutMs: 10, ...options });
+    const { conclave, address, startJob, working } = await start({ drainTimeoutMs: 10, ...options });
     await using other = await connect(address);
-    const child = await begin(spin);
+    const child = await startJob(spin);
     await Promise.all([conclave.shutdown(shutdown), working]);
     expect(isRunning(child)).toBe(false);
     expect((await other.queue('q').receive({ timeoutMs: 0 })).attempt).toBe(1);
@@ -399,8 +399,8 @@ describe('during a drain, a handler in a child process', () => {
     `${until('stopping')} throw delivery.stopping.reason`,
     `delivery.progress(1); ${pause(1e6, '{ signal: delivery.stopping }')}`,
   ])('returns its job without using an attempt if it throws because of stopping: %s', async (code) => {
-    const { queue, begin, stop, working, errors } = await start({ drain: true, ...forever });
-    await begin(code);
+    const { queue, startJob, stop, working, errors } = await start({ drain: true, ...forever });
+    await startJob(code);
     stop.abort();
     await working;
     expect(errors).toEqual([]);
@@ -438,19 +438,19 @@ describe('a handler process is replaced', () => {
 
   it.each(['crashed in a job', 'died while idle'])(
     'when the module loads again, if it %s, and no job is held or uses an attempt until then #process-reload',
-    async (how) => {
+    async (mode) => {
       const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
       onTestFinished(() => warn.mockRestore());
       const { queue, run, module, errors } = await start();
       const first = (await run(pid)) as number;
       writeFileSync(module, 'throw Object.assign(new TypeError("no GPU"), { pid: process.pid })');
-      if (how === 'crashed in a job') await run('process.exit(1)');
+      if (mode === 'crashed in a job') await run('process.exit(1)');
       else process.kill(first, 'SIGKILL');
-      await vi.waitFor(() => expect(() => process.kill(first, 0)).toThrow(), patiently);
+      await vi.waitFor(() => expect(() => process.kill(first, 0)).toThrow(), pollOptions);
       const next = run('return delivery.attempt');
 
       const loadErrors = (): unknown[] => errors.filter((error) => String(error).includes('no GPU'));
-      await vi.waitUntil(() => loadErrors().length >= 3, patiently);
+      await vi.waitUntil(() => loadErrors().length >= 3, pollOptions);
       expect(await queue.inspect()).toMatchObject({ ready: 1, running: [] });
       writeFileSync(module, interpreter);
 
@@ -472,7 +472,7 @@ describe('a handler process is replaced', () => {
       deaths++;
       const child = Number(readFileSync(pidFile, 'utf8'));
       process.kill(child, 'SIGKILL');
-      await vi.waitFor(() => expect(() => process.kill(child, 0)).toThrow(), patiently);
+      await vi.waitFor(() => expect(() => process.kill(child, 0)).toThrow(), pollOptions);
       return { value };
     };
     const schema: StandardSchema = { '~standard': { version: 1, vendor: 'test', validate } };
@@ -488,7 +488,7 @@ describe('a handler process is replaced', () => {
     onTestFinished(() => warn.mockRestore());
     const { run, module, errors, stop, working } = await start({ maxJobsPerProcess: 1 });
     await run(`(await import('node:fs')).rmSync(new URL(${JSON.stringify(module.href)}))`);
-    await vi.waitUntil(() => errors.length > 0, patiently);
+    await vi.waitUntil(() => errors.length > 0, pollOptions);
     stop.abort();
     await expect(working).resolves.toBeUndefined();
   });

@@ -29,13 +29,13 @@ it.each([
 
 it('after a drain, a handler is killed in time for its job to be returned #process-killed-before-close', async () => {
   await using world = await World.open();
-  const connection = Primitives.contextOf(await world.client());
+  const context = Primitives.contextOf(await world.client());
   const kill = vi.fn();
-  new Grace(connection, {}).enforce(connection.stopping, kill);
+  new Grace(context, {}).enforce(context.stopping, kill);
 
-  connection.startDrain();
+  context.startDrain();
   await world.advance(60_000);
-  await world.run(connection.close());
+  await world.run(context.close());
   await world.advance(1_000);
   expect(kill).not.toHaveBeenCalled();
   await world.advance(abortTimeoutMs - 2_000);

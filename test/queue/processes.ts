@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { vi } from 'vitest';
 import type { Queue } from '../../src/index.js';
 
-export const patiently = { timeout: 40_000, interval: 10 };
+export const pollOptions = { timeout: 40_000, interval: 10 };
 
 /** Treats a zombie as not running, because a container may have no process that reaps it. */
 export function isRunning(pid: number): boolean {
@@ -15,10 +15,10 @@ export function isRunning(pid: number): boolean {
 }
 
 export async function untilGone(pid: number): Promise<void> {
-  await vi.waitUntil(() => !isRunning(pid), patiently);
+  await vi.waitUntil(() => !isRunning(pid), pollOptions);
 }
 
 /** Waits until the running job has reported progress, and returns it. */
 export async function progressOf<T>(queue: Queue): Promise<T> {
-  return (await vi.waitUntil(async () => (await queue.inspect()).running[0]?.progress, patiently)) as T;
+  return (await vi.waitUntil(async () => (await queue.inspect()).running[0]?.progress, pollOptions)) as T;
 }

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Queue } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
-import { takeAll } from './pair.js';
+import { completeAll } from './pair.js';
 import { isCorrection, isPromotion } from './requests.js';
 
 it('a delayed job is ready on time, even after a watch fell behind a compaction', async () => {
@@ -30,8 +30,8 @@ describe.each([
 ])('a worker whose clock is minutes %s', (_, byMs) => {
   it('gets the delay that it specifies', async () => {
     await using world = await World.open();
-    const [keeper, worker] = [await world.client(), await world.client()];
-    await keeper.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x'); // runs the queue's maintenance
+    const [maintainer, worker] = [await world.client(), await world.client()];
+    await maintainer.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x'); // runs the queue's maintenance
     await world.advance(1_000);
     world.jumpWall(worker, byMs);
     const queue = worker.queue('q');
@@ -52,10 +52,10 @@ describe.each([
 // guarantees.md: clock-skew
 it('jobs from a process whose clock is behind keep their delay, even if they arrive in quick succession #queue-17', async () => {
   await using world = await World.open();
-  const [keeper, producer] = [await world.client(), await world.client()];
-  await keeper.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x'); // runs the queue's maintenance
+  const [maintainer, producer] = [await world.client(), await world.client()];
+  await maintainer.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x'); // runs the queue's maintenance
   await world.advance(1_000);
-  world.latency(keeper, { replyMs: 20 });
+  world.latency(maintainer, { replyMs: 20 });
   world.jumpWall(producer, -3_600_000);
   const queue = producer.queue('q');
   for (let i = 0; i < 10; i++) {
@@ -100,11 +100,11 @@ it('the cost per job does not grow with the number of jobs that are due at the s
 
 it('a delay is correct despite clock skew, even if the request that corrects it is lost', async () => {
   await using world = await World.open();
-  const [keeper, ahead] = [await world.client(), await world.client()];
-  const receiving = keeper.queue('q').receive();
+  const [maintainer, ahead] = [await world.client(), await world.client()];
+  const receiving = maintainer.queue('q').receive();
   await world.advance(2_000);
   world.jumpWall(ahead, 300_000);
-  const lost = world.dropRequest(keeper, { method: 'txn', where: isCorrection });
+  const lost = world.dropRequest(maintainer, { method: 'txn', where: isCorrection });
   const putAt = world.now();
 
   await world.run(ahead.queue('q').enqueue('x', { delayMs: 10_000 }));
@@ -128,7 +128,7 @@ describe('jobs with one due time keep their enqueue order', () => {
     await one.enqueueAll([4, 5, 6].map((value) => ({ value, ...options(value) })));
     for (const value of [0, 6]) await one.change(9 - value, { value });
 
-    expect(await world.run(takeAll(one, 7))).toEqual(upTo(7));
+    expect(await world.run(completeAll(one, 7))).toEqual(upTo(7));
   });
 
   it.each([
@@ -159,11 +159,11 @@ describe.each([300_000, -300_000])('just before a skew of %i ms is corrected', (
     ['a new delay applies', (queue) => queue.change('a', { delayMs: 40_000 }), 40_000],
   ])('%s', async (_, change, delayMs) => {
     await using world = await World.open();
-    const [keeper, producer] = [await world.client(), await world.client()];
-    const receiving = keeper.queue('q').receive();
+    const [maintainer, producer] = [await world.client(), await world.client()];
+    const receiving = maintainer.queue('q').receive();
     await world.advance(2_000);
     world.jumpWall(producer, byMs);
-    world.latency(keeper, { requestMs: 50 });
+    world.latency(maintainer, { requestMs: 50 });
     const startedAt = world.now();
     await producer.queue('q').enqueue(0, { id: 'a', delayMs: 20_000 });
     await world.advance(10);
@@ -184,14 +184,14 @@ describe('a stall of the process that runs maintenance', () => {
     [90_000, 60_000],
   ])('of %d ms does not restart a delay of %d ms #stall-keeps-delay', async (stallMs, delayMs) => {
     await using world = await World.open({ trace: false });
-    const keeper = await world.client({ keepAlive: 'thread' });
-    const receiving = keeper.queue('q').receive();
+    const maintainer = await world.client({ keepAlive: 'thread' });
+    const receiving = maintainer.queue('q').receive();
     await world.advance(2_000);
-    world.stall(keeper);
+    world.stall(maintainer);
     const startedAt = world.now();
     await (await world.client()).queue('q').enqueue(0, { delayMs });
     await world.advance(stallMs);
-    world.resume(keeper);
+    world.resume(maintainer);
 
     await world.run(receiving);
 
@@ -200,12 +200,12 @@ describe('a stall of the process that runs maintenance', () => {
 
   it('does not hide the skew of a later job #stall-forgotten', async () => {
     await using world = await World.open({ trace: false });
-    const [keeper, behind] = [await world.client({ keepAlive: 'thread' }), await world.client()];
-    const receiving = keeper.queue('q').receive();
+    const [maintainer, behind] = [await world.client({ keepAlive: 'thread' }), await world.client()];
+    const receiving = maintainer.queue('q').receive();
     await world.advance(2_000);
-    world.stall(keeper);
+    world.stall(maintainer);
     await world.advance(30_000);
-    world.resume(keeper);
+    world.resume(maintainer);
     await world.advance(3_000);
     world.jumpWall(behind, -20_000);
     const startedAt = world.now();

@@ -9,13 +9,13 @@ describe('a queue', () => {
     const client = await world.client();
     const queue = client.queue('q');
     for (const value of ['a', 'b', 'c']) await queue.enqueue(value);
-    const taken: unknown[] = [];
+    const received: unknown[] = [];
     for (let i = 0; i < 3; i++) {
       const delivery = await queue.receive();
-      taken.push(delivery.value);
+      received.push(delivery.value);
       await delivery.ack();
     }
-    expect(taken).toEqual(['a', 'b', 'c']);
+    expect(received).toEqual(['a', 'b', 'c']);
     expect(await queue.inspect()).toMatchObject({ ready: 0, running: [], dead: 0 });
   });
 
@@ -104,8 +104,8 @@ describe('work', () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q', { attempts: 1 });
-    const told: unknown[] = [];
-    const listen = (message: unknown): void => void told.push(message);
+    const reported: unknown[] = [];
+    const listen = (message: unknown): void => void reported.push(message);
     subscribe('conclave:job-failed', listen);
     const stop = new AbortController();
     const error = new Error('no');
@@ -121,7 +121,7 @@ describe('work', () => {
     await working;
     unsubscribe('conclave:job-failed', listen);
     // The worker was stopping, so the job was returned to the queue and did not fail.
-    expect(told).toEqual([]);
+    expect(reported).toEqual([]);
 
     subscribe('conclave:job-failed', listen);
     const again = new AbortController();
@@ -134,7 +134,7 @@ describe('work', () => {
     await world.advance(1_000);
     await workingAgain;
     unsubscribe('conclave:job-failed', listen);
-    expect(told).toEqual([{ queue: 'queue "q"', id: 'one', attempt: 1, error }]);
+    expect(reported).toEqual([{ queue: 'queue "q"', id: 'one', attempt: 1, error }]);
   });
 });
 
@@ -181,11 +181,11 @@ describe('receive with timeoutMs 0', () => {
     const whenEmpty = await queue.receive({ timeoutMs: 0 }).catch((error: unknown) => String(error));
     await queue.enqueue('x');
     world.partition(client);
-    const told = queue.receive({ timeoutMs: 0 }).catch((error: unknown) => String(error));
+    const reported = queue.receive({ timeoutMs: 0 }).catch((error: unknown) => String(error));
     await world.advance(20_000);
-    expect(await told).toMatch(/^WaitTimeoutError: /);
+    expect(await reported).toMatch(/^WaitTimeoutError: /);
     const withoutNumbers = (text: unknown): string => String(text).replaceAll(/\d+/g, '');
-    expect(withoutNumbers(await told)).not.toBe(withoutNumbers(whenEmpty));
+    expect(withoutNumbers(await reported)).not.toBe(withoutNumbers(whenEmpty));
     world.heal(client);
   });
 });

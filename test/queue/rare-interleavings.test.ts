@@ -76,11 +76,11 @@ describe('with maxRunning', () => {
 
   it('a job whose claim is in flight counts as running, even if the caller has given up #queue-permit-claiming', async () => {
     await using world = await World.open();
-    const [impatient, other] = [await world.client(), await world.client()];
+    const [timingOut, other] = [await world.client(), await world.client()];
     await other.queue('q').enqueueAll([{ value: 1 }, { value: 2 }]);
-    world.dropReply(impatient, { method: 'txn', where: isClaim, isSilent: true });
+    world.dropReply(timingOut, { method: 'txn', where: isClaim, isSilent: true });
     const giveUp = new AbortController();
-    const waiting = impatient.queue('q', { maxRunning: 1 }).receive({ signal: giveUp.signal });
+    const waiting = timingOut.queue('q', { maxRunning: 1 }).receive({ signal: giveUp.signal });
     await world.advance(500);
     giveUp.abort(new Error('enough'));
     await expect(waiting).rejects.toThrow('enough');

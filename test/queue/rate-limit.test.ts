@@ -8,22 +8,24 @@ it('workers across processes start no more jobs than the rate allows, and leave 
   await using world = await World.open();
   const clients = await Promise.all(Array.from({ length: 3 }, () => world.client()));
   const stop = new AbortController();
-  const begun: number[] = [];
+  const started: number[] = [];
   await clients[0]!.queue('q').enqueueAll(Array.from({ length: 40 }, (_, value) => ({ value })));
 
   const rate = { max: 5, perMs: 1_000 };
   const working = clients.map((client) =>
-    client.queue('q').work(() => void begun.push(world.now()), { rate, concurrency: 4, signal: stop.signal }),
+    client
+      .queue('q')
+      .work(() => void started.push(world.now()), { rate, concurrency: 4, signal: stop.signal }),
   );
   await world.advance(4_500);
   stop.abort();
   await world.run(Promise.all(working));
 
-  expect(begun.length).toBeGreaterThanOrEqual(20);
-  const apart = begun.slice(5).map((at, i) => at - begun[i]!);
-  expect(Math.min(...apart)).toBeGreaterThanOrEqual(1_000);
+  expect(started.length).toBeGreaterThanOrEqual(20);
+  const gapsMs = started.slice(5).map((at, i) => at - started[i]!);
+  expect(Math.min(...gapsMs)).toBeGreaterThanOrEqual(1_000);
   const { ready, running, dead } = await clients[0]!.queue('q').inspect();
-  expect([ready, running, dead]).toEqual([40 - begun.length, [], 0]);
+  expect([ready, running, dead]).toEqual([40 - started.length, [], 0]);
 });
 
 it('a throttled job can be canceled, and its timeout has not started yet', async () => {

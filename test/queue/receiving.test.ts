@@ -12,7 +12,7 @@ import {
 } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { outcome } from '../lock/observe.js';
-import { isClaim, isLook } from './requests.js';
+import { isClaim, isRead } from './requests.js';
 
 /** Creates clients that each simulate a separate process. */
 async function clients(world: World, count: number): Promise<Conclave[]> {
@@ -47,9 +47,9 @@ describe('a receive', () => {
     const waiting = queue.receive();
     await world.settle();
 
-    const impatient = world.run(queue.receive({ timeoutMs: 0 }), { limitMs: 1_000 });
+    const shortWait = world.run(queue.receive({ timeoutMs: 0 }), { limitMs: 1_000 });
 
-    await expect(impatient).rejects.toThrow(WaitTimeoutError);
+    await expect(shortWait).rejects.toThrow(WaitTimeoutError);
     await queue.enqueue('x');
     const delivery = await world.run(waiting);
     expect(delivery.value).toBe('x');
@@ -62,16 +62,16 @@ describe('a receive', () => {
     const [one, other] = await clients(world, 2);
     const queue = one!.queue('q');
     await one!.mutex('warm-up').run(() => {});
-    world.delayReply(one!, { method: 'txn', where: isLook, ms: 200 });
+    world.delayReply(one!, { method: 'txn', where: isRead, ms: 200 });
     const givesUp = new AbortController();
     const waiting = outcome(queue.receive({ signal: givesUp.signal }));
     await world.advance(100); // the read has been executed, but its response has not arrived
     await other!.queue('q').enqueue('x');
     await other!.queue('q').enqueue('y');
 
-    const impatient = queue.receive({ timeoutMs: 0 });
+    const shortWait = queue.receive({ timeoutMs: 0 });
     givesUp.abort();
-    const delivery = await world.run(impatient, { limitMs: 1_000 });
+    const delivery = await world.run(shortWait, { limitMs: 1_000 });
 
     expect(delivery.value).toBe('x');
     await delivery.ack();
@@ -300,7 +300,7 @@ it('a process leaves the wait queue once its last call has inherited the job of 
 
 describe('jobs that are enqueued in a burst', () => {
   /** Starts `count` worker processes with a concurrency of 20 and counts the jobs that each one gets. */
-  async function crew(
+  async function startWorkers(
     world: World,
     count: number,
     options: QueueOptions = {},
@@ -326,7 +326,7 @@ describe('jobs that are enqueued in a burst', () => {
     [', also if only so many may run', { maxRunning: 20 }],
   ])('are spread across idle processes%s #queue-20', async (_, options) => {
     await using world = await World.open();
-    const { got } = await crew(world, 5, options);
+    const { got } = await startWorkers(world, 5, options);
     const producer = await world.client();
 
     await producer.queue('q').enqueueAll(Array.from({ length: 20 }, (_, value) => ({ value })));
@@ -375,7 +375,7 @@ describe('jobs that are enqueued in a burst', () => {
 
   it('are not shared with a worker that has already left a job unclaimed #queue-23', async () => {
     await using world = await World.open();
-    const [stuck] = (await crew(world, 1)).clients;
+    const [stuck] = (await startWorkers(world, 1)).clients;
     world.pause(stuck!);
     const worker = await world.client();
     let done = 0;
@@ -400,7 +400,7 @@ describe('jobs that are enqueued in a burst', () => {
     const {
       clients: [stuck],
       got,
-    } = await crew(world, 2);
+    } = await startWorkers(world, 2);
     const producer = await world.client();
     world.pause(stuck!);
 

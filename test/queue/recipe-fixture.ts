@@ -9,27 +9,27 @@ import type { Transport } from '../../src/store/transport.js';
 import type { Peer, RequestTo, World } from '../../src/testing/index.js';
 
 /** A process that uses the Go-compatible queues. */
-export class Program {
+export class RecipeClient {
   readonly store: Store;
-  readonly connection: ClientContext;
+  readonly context: ClientContext;
 
   constructor(transport: Transport, runtime: Runtime = systemRuntime, ttlMs = 60_000) {
     this.store = new Store(transport, { runtime });
     const holder = { name: 'test', host: 'here', pid: 1, ns: 'conclave' };
-    this.connection = new ClientContext(this.store, { runtime, namespace: 'conclave', ttlMs, holder });
+    this.context = new ClientContext(this.store, { runtime, namespace: 'conclave', ttlMs, holder });
   }
 
   queue(path: string): RecipeQueue {
-    return new RecipeQueue(this.connection, path);
+    return new RecipeQueue(this.context, path);
   }
 
   priorityQueue(path: string): RecipePriorityQueue {
-    return new RecipePriorityQueue(this.connection, path);
+    return new RecipePriorityQueue(this.context, path);
   }
 
   /** Opens the session in advance, so that the next request is the one under test. */
   async warm(): Promise<this> {
-    await this.connection.session();
+    await this.context.session();
     return this;
   }
 
@@ -38,20 +38,20 @@ export class Program {
   }
 
   async close(): Promise<void> {
-    await this.connection.close();
+    await this.context.close();
     await this.store.close();
   }
 }
 
-/** A `Program` in a world, with the peer to inject faults into. It stops when the world is disposed of. */
-export interface Player extends Program, AsyncDisposable {
+/** A `RecipeClient` in a world, with the peer to inject faults into. It stops when the world is disposed of. */
+export interface SimulatedClient extends RecipeClient, AsyncDisposable {
   readonly peer: Peer;
 }
 
-export async function player(world: World, ttlMs = 15_000): Promise<Player> {
+export async function simulatedClient(world: World, ttlMs = 15_000): Promise<SimulatedClient> {
   const peer = world.peer();
-  const program = await new Program(peer.transport, peer.runtime, ttlMs).warm();
-  return Object.assign(program, { peer, [Symbol.asyncDispose]: () => world.run(program.close()) });
+  const client = await new RecipeClient(peer.transport, peer.runtime, ttlMs).warm();
+  return Object.assign(client, { peer, [Symbol.asyncDispose]: () => world.run(client.close()) });
 }
 
 /** Awaits a value and decodes it as a string. */

@@ -4,13 +4,17 @@ import { prefix } from '../../src/index.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
 import { fullAfter, watched } from '../lock/wait-queues.js';
 import { outcome } from '../lock/observe.js';
-import { isClaim, isPut, isRemoval, player, type Player, text } from './recipe-fixture.js';
+import { isClaim, isPut, isRemoval, simulatedClient, type SimulatedClient, text } from './recipe-fixture.js';
 
 type Txn = RequestTo<'txn'>;
-type Strike = (world: World, at: Player, where: (request: Txn) => boolean) => { readonly hasFired: boolean };
+type InjectFault = (
+  world: World,
+  at: SimulatedClient,
+  where: (request: Txn) => boolean,
+) => { readonly hasFired: boolean };
 
 /** The faults that can affect a request or its response. */
-const fates: readonly (readonly [string, Strike])[] = [
+const networkFaults: readonly (readonly [string, InjectFault])[] = [
   ['whose request got lost', (world, { peer }, where) => world.dropRequest(peer, { method: 'txn', where })],
   ['whose answer got lost', (world, { peer }, where) => world.dropReply(peer, { method: 'txn', where })],
   [
@@ -27,14 +31,14 @@ const fates: readonly (readonly [string, Strike])[] = [
 const kinds = [
   [
     'a queue',
-    (at: Player) => ({
+    (at: SimulatedClient) => ({
       enqueue: (value: string) => at.queue('q').enqueue(value),
       dequeue: (options?: { timeoutMs?: number; signal?: AbortSignal }) => at.queue('q').dequeue(options),
     }),
   ],
   [
     'a priority queue',
-    (at: Player) => ({
+    (at: SimulatedClient) => ({
       enqueue: (value: string) => at.priorityQueue('q').enqueue(value, 5),
       dequeue: (options?: { timeoutMs?: number; signal?: AbortSignal }) =>
         at.priorityQueue('q').dequeue(options),
@@ -42,19 +46,19 @@ const kinds = [
   ],
 ] as const;
 
-const claims = (world: World, at: Player): number =>
+const claims = (world: World, at: SimulatedClient): number =>
   world.calls(at.peer).filter(({ method, request }) => method === 'txn' && isRemoval(request)).length;
 
-const reads = (world: World, at: Player): number =>
+const reads = (world: World, at: SimulatedClient): number =>
   world.calls(at.peer).filter(({ method }) => method === 'get').length;
 
 describe.each(kinds)('%s', (_, of) => {
-  describe.each(fates)('with a call %s', (_, strike) => {
+  describe.each(networkFaults)('with a call %s', (_, inject) => {
     it('enqueues each item exactly once', async () => {
       await using world = await World.open();
-      await using one = await player(world, 60_000);
-      await using other = await player(world, 60_000);
-      const fault = strike(world, one, isPut);
+      await using one = await simulatedClient(world, 60_000);
+      await using other = await simulatedClient(world, 60_000);
+      const fault = inject(world, one, isPut);
 
       await world.run(of(one).enqueue('a'));
       await world.run(of(one).enqueue('b'));
@@ -68,11 +72,11 @@ describe.each(kinds)('%s', (_, of) => {
 
     it('dequeues each item exactly once and loses none #queue-24', async () => {
       await using world = await World.open();
-      await using one = await player(world, 60_000);
-      await using other = await player(world, 60_000);
+      await using one = await simulatedClient(world, 60_000);
+      await using other = await simulatedClient(world, 60_000);
       await of(other).enqueue('a');
       await of(other).enqueue('b');
-      const fault = strike(world, one, isClaim);
+      const fault = inject(world, one, isClaim);
 
       expect(toText(await world.run(of(one).dequeue()))).toBe('a');
 
@@ -86,31 +90,31 @@ describe.each(kinds)('%s', (_, of) => {
   // guarantees.md: recipe-queue-once
   it('does not lose an item whose removal is in doubt when the session expires', async () => {
     await using world = await World.open();
-    await using one = await player(world, 3_000);
+    await using one = await simulatedClient(world, 3_000);
     await of(one).enqueue('a');
     world.dropReply(one.peer, { method: 'txn', where: isClaim, isSilent: true });
-    const taken = text(of(one).dequeue());
+    const dequeued = text(of(one).dequeue());
     await world.settle();
     expect(await one.keysBelow('q/')).toEqual([]);
 
     await world.expireSession(one.peer);
 
-    expect(await world.run(taken)).toBe('a');
+    expect(await world.run(dequeued)).toBe('a');
   });
 
   // guarantees.md: recipe-queue-once
   it('reports an unknown outcome if it cannot determine whether an item was dequeued', async () => {
     await using world = await World.open();
-    await using one = await player(world, 3_000);
+    await using one = await simulatedClient(world, 3_000);
     await of(one).enqueue('a');
     world.dropReply(one.peer, { method: 'txn', where: isClaim, isSilent: true });
-    const taken = outcome(of(one).dequeue());
+    const dequeued = outcome(of(one).dequeue());
     await world.settle();
 
     await world.expireSession(one.peer);
     world.compactUnderWatches(one.peer);
 
-    expect(await world.run(taken)).toMatchObject({
+    expect(await world.run(dequeued)).toMatchObject({
       code: 'OUTCOME_UNKNOWN',
       message: expect.stringMatching(/"q\/.+"/) as unknown,
     });
@@ -119,24 +123,24 @@ describe.each(kinds)('%s', (_, of) => {
   // guarantees.md: recipe-queue-once
   it('removes nothing with a request that arrives after its session has expired', async () => {
     await using world = await World.open();
-    await using one = await player(world, 3_000);
-    await using other = await player(world, 60_000);
+    await using one = await simulatedClient(world, 3_000);
+    await using other = await simulatedClient(world, 60_000);
     await of(other).enqueue('a');
     await of(other).enqueue('b');
     world.delayRequest(one.peer, { method: 'txn', where: isClaim, ms: 20_000, isSilent: true });
-    const taken = text(of(one).dequeue());
+    const dequeued = text(of(one).dequeue());
     await world.settle();
 
     await world.expireSession(one.peer);
 
-    expect(await world.run(taken)).toBe('a');
+    expect(await world.run(dequeued)).toBe('a');
     await world.advance(30_000);
     expect(await text(of(other).dequeue())).toBe('b');
   });
 
   it('enqueues and dequeues successfully after an undetected session loss', async () => {
     await using world = await World.open();
-    await using one = await player(world);
+    await using one = await simulatedClient(world);
     world.lagWatches(one.peer, 60_000);
     await world.expireSession(one.peer);
     await world.run(of(one).enqueue('a'));
@@ -147,12 +151,12 @@ describe.each(kinds)('%s', (_, of) => {
 
   it('keeps a consumer waiting across a session loss', async () => {
     await using world = await World.open();
-    await using one = await player(world, 3_000);
-    await using other = await player(world, 60_000);
+    await using one = await simulatedClient(world, 3_000);
+    await using other = await simulatedClient(world, 60_000);
     const waiting = watched(world, text(of(one).dequeue()));
     await world.settle();
     await world.expireSession(one.peer);
-    expect(waiting.isIn).toBe(false);
+    expect(waiting.isResolved).toBe(false);
 
     await of(other).enqueue('a');
 
@@ -162,8 +166,8 @@ describe.each(kinds)('%s', (_, of) => {
   // guarantees.md: recipe-queue-once
   it('keeps a consumer waiting after its watch falls behind a compaction #queue-25', async () => {
     await using world = await World.open();
-    await using one = await player(world, 60_000);
-    await using other = await player(world, 60_000);
+    await using one = await simulatedClient(world, 60_000);
+    await using other = await simulatedClient(world, 60_000);
     const waiting = text(of(one).dequeue());
     await world.settle();
     world.partition(one.peer, { refuses: true });
@@ -179,8 +183,8 @@ describe.each(kinds)('%s', (_, of) => {
 
   it('keeps a consumer waiting across broken streams and outages', async () => {
     await using world = await World.open();
-    await using one = await player(world, 60_000);
-    await using other = await player(world, 60_000);
+    await using one = await simulatedClient(world, 60_000);
+    await using other = await simulatedClient(world, 60_000);
     const waiting = text(of(one).dequeue());
     await world.settle();
     world.breakStreams(one.peer, 'watch');
@@ -194,12 +198,12 @@ describe.each(kinds)('%s', (_, of) => {
 
   it('makes a dequeue that starts during an outage wait for etcd', async () => {
     await using world = await World.open();
-    await using one = await player(world, 60_000);
+    await using one = await simulatedClient(world, 60_000);
     await of(one).enqueue('a');
     world.partition(one.peer, { refuses: true });
     const waiting = watched(world, text(of(one).dequeue()));
     await world.advance(20_000);
-    expect(waiting.isIn).toBe(false);
+    expect(waiting.isResolved).toBe(false);
     world.heal(one.peer);
 
     expect(await world.run(waiting.promise)).toBe('a');
@@ -207,7 +211,7 @@ describe.each(kinds)('%s', (_, of) => {
 
   it('rejects a dequeue with timeoutMs 0 as UNAVAILABLE during an outage', async () => {
     await using world = await World.open();
-    await using one = await player(world, 60_000);
+    await using one = await simulatedClient(world, 60_000);
     world.partition(one.peer, { refuses: true });
 
     const attempt = outcome(of(one).dequeue({ timeoutMs: 0 }));
@@ -217,18 +221,18 @@ describe.each(kinds)('%s', (_, of) => {
 
   it('does not make a dequeue with timeoutMs 0 wait behind other consumers', async () => {
     await using world = await World.open();
-    await using one = await player(world);
+    await using one = await simulatedClient(world);
     const waiting = outcome(of(one).dequeue());
     await world.settle();
     expect(await outcome(of(one).dequeue({ timeoutMs: 0 }))).toMatchObject({ code: 'WAIT_TIMEOUT' });
-    await world.run(one.connection.close());
+    await world.run(one.context.close());
     expect(await waiting).toMatchObject({ code: 'CLOSED' });
   });
 
   it('finds an item that the watch did not report #queue-26', async () => {
     await using world = await World.open();
-    await using one = await player(world, 60_000);
-    await using other = await player(world, 60_000);
+    await using one = await simulatedClient(world, 60_000);
+    await using other = await simulatedClient(world, 60_000);
     const waiting = text(of(one).dequeue());
     await world.settle();
     world.lagWatches(one.peer, 600_000);
@@ -241,8 +245,8 @@ describe.each(kinds)('%s', (_, of) => {
 
   it('finds an item that is enqueued between a read and the start of the watch #queue-27', async () => {
     await using world = await World.open();
-    await using one = await player(world, 60_000);
-    await using other = await player(world, 60_000);
+    await using one = await simulatedClient(world, 60_000);
+    await using other = await simulatedClient(world, 60_000);
     world.latency(one.peer, { requestMs: 20, replyMs: 20 });
     const waiting = watched(world, text(of(one).dequeue()));
     await world.advance(45); // the read has finished, and the watch request is in flight
@@ -250,37 +254,37 @@ describe.each(kinds)('%s', (_, of) => {
 
     await world.advance(500);
 
-    expect(waiting.isIn).toBe(true);
+    expect(waiting.isResolved).toBe(true);
   });
 
   // guarantees.md: recipe-queue-once
   it('returns the item if the wait is aborted while the item is being removed', async () => {
     await using world = await World.open();
-    await using one = await player(world, 60_000);
+    await using one = await simulatedClient(world, 60_000);
     await of(one).enqueue('a');
     const caller = new AbortController();
     world.dropReply(one.peer, { method: 'txn', where: isClaim, isSilent: true });
-    const taken = text(of(one).dequeue({ signal: caller.signal }));
+    const dequeued = text(of(one).dequeue({ signal: caller.signal }));
     await world.settle();
 
     caller.abort(new Error('enough'));
 
-    expect(await world.run(taken)).toBe('a');
+    expect(await world.run(dequeued)).toBe('a');
   });
 
   it('dequeues nothing if the wait is aborted and the removal never reaches etcd', async () => {
     await using world = await World.open();
-    await using one = await player(world, 60_000);
+    await using one = await simulatedClient(world, 60_000);
     await of(one).enqueue('a');
     const caller = new AbortController();
     const reason = new Error('enough');
     world.dropRequest(one.peer, { method: 'txn', where: isClaim, isSilent: true });
-    const taken = outcome(of(one).dequeue({ signal: caller.signal }));
+    const dequeued = outcome(of(one).dequeue({ signal: caller.signal }));
     await world.settle();
 
     caller.abort(reason);
 
-    expect(await world.run(taken)).toBe(reason);
+    expect(await world.run(dequeued)).toBe(reason);
     await world.advance(30_000);
     expect(await one.keysBelow('q/')).toHaveLength(1);
   });
@@ -288,23 +292,23 @@ describe.each(kinds)('%s', (_, of) => {
   // guarantees.md: recipe-queue-once
   it('delays close until it is known whether an item was dequeued', async () => {
     await using world = await World.open();
-    await using one = await player(world, 60_000);
+    await using one = await simulatedClient(world, 60_000);
     await of(one).enqueue('a');
     world.dropReply(one.peer, { method: 'txn', where: isClaim, isSilent: true });
-    const taken = text(of(one).dequeue());
+    const dequeued = text(of(one).dequeue());
     await world.settle();
 
     await world.run(one.close());
 
-    expect(await taken).toBe('a');
+    expect(await dequeued).toBe('a');
   });
 
   it('rejects pending and later calls after close #queue-28', async () => {
     await using world = await World.open();
-    await using one = await player(world);
+    await using one = await simulatedClient(world);
     const waiting = [outcome(of(one).dequeue()), outcome(of(one).dequeue())];
     await world.settle();
-    await world.run(one.connection.close());
+    await world.run(one.context.close());
     for (const each of waiting) expect(await each).toMatchObject({ code: 'CLOSED' });
     expect(await outcome(of(one).dequeue())).toMatchObject({ code: 'CLOSED' });
     expect(await outcome(of(one).enqueue('a'))).toMatchObject({ code: 'CLOSED' });
@@ -313,9 +317,9 @@ describe.each(kinds)('%s', (_, of) => {
   // guarantees.md: recipe-queue-once
   it('reads and attempts a claim once per item and process, however many consumers wait #queue-29', async () => {
     await using world = await World.open();
-    await using one = await player(world, 60_000);
-    await using other = await player(world, 60_000);
-    await using third = await player(world, 60_000);
+    await using one = await simulatedClient(world, 60_000);
+    await using other = await simulatedClient(world, 60_000);
+    await using third = await simulatedClient(world, 60_000);
     const waiting = [one, other].flatMap((at) =>
       Array.from({ length: 5 }, () => watched(world, of(at).dequeue())),
     );
@@ -325,7 +329,7 @@ describe.each(kinds)('%s', (_, of) => {
     await of(third).enqueue('a');
     await world.settle();
 
-    expect(waiting.filter(({ isIn }) => isIn)).toHaveLength(1);
+    expect(waiting.filter(({ isResolved }) => isResolved)).toHaveLength(1);
     expect(claims(world, one) + claims(world, other)).toBeLessThanOrEqual(2);
     // Each process reads when the item arrives, and once more: the winner for its next consumer, and the
     // loser because the item was gone.
@@ -337,29 +341,29 @@ describe.each(kinds)('%s', (_, of) => {
 
   it('dequeues the next item if another consumer wins the first', async () => {
     await using world = await World.open();
-    await using one = await player(world, 60_000);
-    await using other = await player(world, 60_000);
+    await using one = await simulatedClient(world, 60_000);
+    await using other = await simulatedClient(world, 60_000);
     await of(other).enqueue('a');
     await of(other).enqueue('b');
     world.latency(one.peer, { requestMs: 20, replyMs: 20 });
-    const taken = text(of(one).dequeue());
+    const dequeued = text(of(one).dequeue());
     await world.advance(45); // the read has finished
     expect(await text(of(other).dequeue())).toBe('a');
 
-    expect(await world.run(taken)).toBe('b');
+    expect(await world.run(dequeued)).toBe('b');
   });
 
   it('returns the new value of an item that was rewritten concurrently #queue-30', async () => {
     await using world = await World.open();
-    await using one = await player(world, 60_000);
+    await using one = await simulatedClient(world, 60_000);
     await of(one).enqueue('a');
     const [key = ''] = await one.keysBelow('q/');
     world.latency(one.peer, { requestMs: 20, replyMs: 20 });
-    const taken = text(of(one).dequeue());
+    const dequeued = text(of(one).dequeue());
     await world.advance(45); // the read has finished
     await world.store.put(key, 'b');
 
-    expect(await world.run(taken)).toBe('b');
+    expect(await world.run(dequeued)).toBe('b');
     await world.advance(1_000);
     expect((await world.store.get(key)).kvs).toEqual([]);
   });
@@ -367,7 +371,7 @@ describe.each(kinds)('%s', (_, of) => {
   describe('while etcd is over quota', () => {
     it('can be emptied #queue-31', async () => {
       await using world = await World.open();
-      await using one = await player(world, 60_000);
+      await using one = await simulatedClient(world, 60_000);
       await of(one).enqueue('a');
       await of(one).enqueue('b');
       world.engine.noSpace = true;
@@ -381,7 +385,7 @@ describe.each(kinds)('%s', (_, of) => {
 
     it('returns an item whose removal took etcd over quota', async () => {
       await using world = await World.open();
-      await using one = await player(world, 60_000);
+      await using one = await simulatedClient(world, 60_000);
       await of(one).enqueue('a');
       fullAfter(world, isClaim);
       expect(toText(await of(one).dequeue())).toBe('a');
@@ -389,20 +393,20 @@ describe.each(kinds)('%s', (_, of) => {
 
     it('reports an unknown outcome for an item that disappears while it is being dequeued #queue-32', async () => {
       await using world = await World.open();
-      await using one = await player(world, 60_000);
+      await using one = await simulatedClient(world, 60_000);
       await of(one).enqueue('a');
       world.engine.noSpace = true;
       world.latency(one.peer, { requestMs: 20, replyMs: 20 });
-      const taking = outcome(of(one).dequeue());
+      const dequeuing = outcome(of(one).dequeue());
       await world.advance(130); // the item was found, and the claim failed with NOSPACE and was resent without a receipt
       await world.store.remove(prefix('q/'));
-      expect(await world.run(taking)).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+      expect(await world.run(dequeuing)).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
       world.engine.noSpace = false;
     });
 
     it('reports an unknown outcome for an item whose removal got no response', async () => {
       await using world = await World.open();
-      await using one = await player(world, 60_000);
+      await using one = await simulatedClient(world, 60_000);
       await of(one).enqueue('a');
       world.engine.noSpace = true;
       const isPlain = (request: Txn): boolean => isRemoval(request) && !isClaim(request);
@@ -419,7 +423,7 @@ describe.each(kinds)('%s', (_, of) => {
 describe('two items whose generated keys collide', () => {
   it('are both stored #queue-33', async () => {
     await using world = await World.open();
-    await using one = await player(world);
+    await using one = await simulatedClient(world);
     let calls = 0;
     one.peer.runtime.random = () => (calls++ < 2 ? 0.5 : calls / 1_000);
 
@@ -434,8 +438,8 @@ describe('a priority queue', () => {
   // guarantees.md: recipe-queue-once
   it('never assigns a sequence number twice while items are being dequeued #queue-34', async () => {
     await using world = await World.open();
-    await using one = await player(world, 60_000);
-    await using other = await player(world, 60_000);
+    await using one = await simulatedClient(world, 60_000);
+    await using other = await simulatedClient(world, 60_000);
     const queue = one.priorityQueue('q');
     await queue.enqueue('a', 5); // 0
     world.latency(one.peer, { requestMs: 20, replyMs: 20 });
@@ -448,14 +452,14 @@ describe('a priority queue', () => {
     await world.run(late);
 
     world.latency(one.peer, {});
-    const taken = [];
-    for (let i = 0; i < 3; i++) taken.push(await text(queue.dequeue()));
-    expect(taken).toEqual(['a', 'c', 'late']);
+    const dequeued = [];
+    for (let i = 0; i < 3; i++) dequeued.push(await text(queue.dequeue()));
+    expect(dequeued).toEqual(['a', 'c', 'late']);
   });
 
   it('does not overwrite an item that was written without the guard key #queue-35', async () => {
     await using world = await World.open();
-    await using one = await player(world, 60_000);
+    await using one = await simulatedClient(world, 60_000);
     world.latency(one.peer, { requestMs: 20, replyMs: 20 });
     const late = one.priorityQueue('q').enqueue('late', 5);
     await world.advance(45); // it has read that the next number is 0
@@ -471,28 +475,48 @@ describe('a priority queue', () => {
 describe('before any request', () => {
   it.each(['', undefined, null, 5, '\ud800'])('%j is rejected as a path', async (path) => {
     await using world = await World.open();
-    await using one = await player(world);
+    await using one = await simulatedClient(world);
     expect(() => one.queue(path as string)).toThrow(TypeError);
     expect(() => one.priorityQueue(path as string)).toThrow(TypeError);
   });
 
   it.each([
-    ['a value that is none', (at: Player) => at.queue('q').enqueue(5 as unknown as string), TypeError],
-    ['a lone surrogate', (at: Player) => at.priorityQueue('q').enqueue('\ud800', 5), TypeError],
     [
-      'no priority',
-      (at: Player) => at.priorityQueue('q').enqueue('a', undefined as unknown as number),
+      'a value that is none',
+      (at: SimulatedClient) => at.queue('q').enqueue(5 as unknown as string),
       TypeError,
     ],
-    ['a priority that is none', (at: Player) => at.priorityQueue('q').enqueue('a', 1.5), RangeError],
-    ['a negative priority', (at: Player) => at.priorityQueue('q').enqueue('a', -1), RangeError],
-    ['a priority too great for Go', (at: Player) => at.priorityQueue('q').enqueue('a', 65_536), RangeError],
-    ['options that are none', (at: Player) => at.queue('q').dequeue(null as unknown as object), TypeError],
-    ['an unknown option', (at: Player) => at.queue('q').dequeue({ timeout: 5 } as object), TypeError],
-    ['a timeout that is none', (at: Player) => at.priorityQueue('q').dequeue({ timeoutMs: NaN }), RangeError],
+    ['a lone surrogate', (at: SimulatedClient) => at.priorityQueue('q').enqueue('\ud800', 5), TypeError],
+    [
+      'no priority',
+      (at: SimulatedClient) => at.priorityQueue('q').enqueue('a', undefined as unknown as number),
+      TypeError,
+    ],
+    ['a priority that is none', (at: SimulatedClient) => at.priorityQueue('q').enqueue('a', 1.5), RangeError],
+    ['a negative priority', (at: SimulatedClient) => at.priorityQueue('q').enqueue('a', -1), RangeError],
+    [
+      'a priority too great for Go',
+      (at: SimulatedClient) => at.priorityQueue('q').enqueue('a', 65_536),
+      RangeError,
+    ],
+    [
+      'options that are none',
+      (at: SimulatedClient) => at.queue('q').dequeue(null as unknown as object),
+      TypeError,
+    ],
+    [
+      'an unknown option',
+      (at: SimulatedClient) => at.queue('q').dequeue({ timeout: 5 } as object),
+      TypeError,
+    ],
+    [
+      'a timeout that is none',
+      (at: SimulatedClient) => at.priorityQueue('q').dequeue({ timeoutMs: NaN }),
+      RangeError,
+    ],
   ])('%s is rejected', async (_, attempt, kind) => {
     await using world = await World.open();
-    await using one = await player(world);
+    await using one = await simulatedClient(world);
     const before = world.calls(one.peer).length;
     expect(await outcome(attempt(one))).toBeInstanceOf(kind);
     expect(world.calls(one.peer)).toHaveLength(before);
@@ -501,10 +525,10 @@ describe('before any request', () => {
 
 it('losing a dedicated session rejects the calls that wait in it #queue-36', async () => {
   await using world = await World.open();
-  await using one = await player(world);
-  const { client: connection, session } = await one.connection.withSession(3_000);
+  await using one = await simulatedClient(world);
+  const { client: context, session } = await one.context.withSession(3_000);
   const { RecipeQueue } = await import('../../src/queue/go/recipe-queue.js');
-  const waiting = outcome(new RecipeQueue(connection, 'q').dequeue());
+  const waiting = outcome(new RecipeQueue(context, 'q').dequeue());
   await world.settle();
   world.engine.expireLease(session.leaseId);
   await world.settle();

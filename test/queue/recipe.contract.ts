@@ -5,21 +5,21 @@ import { put } from '../../src/store/model/operations.js';
 import { eventually } from '../support/eventually.js';
 import { RecordingTransport } from '../support/rig/recording-transport.js';
 import type { Backend } from '../store/contract.js';
-import { Program, text } from './recipe-fixture.js';
+import { RecipeClient, text } from './recipe-fixture.js';
 
 /** Tests the Go-compatible queues over any transport. */
 export function recipes(start: () => Promise<Backend>): void {
   let backend: Backend;
   let recording: RecordingTransport;
-  let one: Program;
-  let other: Program;
+  let one: RecipeClient;
+  let other: RecipeClient;
   let path: string;
 
   beforeAll(async () => {
     backend = await start();
     recording = new RecordingTransport(backend.transport());
-    one = await new Program(recording).warm();
-    other = await new Program(backend.transport()).warm();
+    one = await new RecipeClient(recording).warm();
+    other = await new RecipeClient(backend.transport()).warm();
   });
   afterAll(async () => {
     await Promise.all([one.close(), other.close()]);
@@ -36,11 +36,11 @@ export function recipes(start: () => Promise<Backend>): void {
 
   describe('a queue', () => {
     it('is first in, first out across producers', async () => {
-      for (const [i, program] of [one, other, one, other].entries())
-        await program.queue(path).enqueue(String(i));
-      const taken = [];
-      for (const program of [other, other, one, one]) taken.push(await text(program.queue(path).dequeue()));
-      expect(taken).toEqual(['0', '1', '2', '3']);
+      for (const [i, client] of [one, other, one, other].entries())
+        await client.queue(path).enqueue(String(i));
+      const dequeued = [];
+      for (const client of [other, other, one, one]) dequeued.push(await text(client.queue(path).dequeue()));
+      expect(dequeued).toEqual(['0', '1', '2', '3']);
       expect(await one.keysBelow(path)).toEqual([]);
     });
 
@@ -94,9 +94,9 @@ export function recipes(start: () => Promise<Backend>): void {
     it('delivers each item once with many producers and consumers', async () => {
       const values = Array.from({ length: 40 }, (_, i) => String(i));
       const queues = [one.queue(path), other.queue(path)];
-      const taken = values.map((_, i) => text(queues[i % 2]!.dequeue()));
+      const dequeued = values.map((_, i) => text(queues[i % 2]!.dequeue()));
       await Promise.all(values.map((value, i) => queues[(i + 1) % 2]!.enqueue(value)));
-      expect((await Promise.all(taken)).sort((a, b) => Number(a) - Number(b))).toEqual(values);
+      expect((await Promise.all(dequeued)).sort((a, b) => Number(a) - Number(b))).toEqual(values);
       expect(await one.keysBelow(path)).toEqual([]);
     });
 
@@ -104,18 +104,18 @@ export function recipes(start: () => Promise<Backend>): void {
       const put60 = Array.from({ length: 60 }, (_, i) => put(`${path}/${99 - i}`, String(i)));
       for (const each of put60) await one.store.do(each);
       const [queue, others] = [one.queue(path), other.queue(path)];
-      const taken: string[] = [];
-      for (let i = 0; i < 4; i++) taken.push(await text(queue.dequeue()), await text(others.dequeue()));
+      const dequeued: string[] = [];
+      for (let i = 0; i < 4; i++) dequeued.push(await text(queue.dequeue()), await text(others.dequeue()));
       await other.store.remove(`${path}/91`); // the next item
       await other.store.do(put(`${path}/90`, 'written again')); // the item after it, which becomes the newest
-      taken.push(await text(queue.dequeue()));
+      dequeued.push(await text(queue.dequeue()));
       const from = recording.calls.length;
-      for (let i = 0; i < 8; i++) taken.push(await text(queue.dequeue()));
+      for (let i = 0; i < 8; i++) dequeued.push(await text(queue.dequeue()));
       expect(recording.calls.slice(from)).toEqual(Array.from({ length: 8 }, () => ['get', 'txn']).flat());
       await other.queue(path).enqueue('last');
-      while ((await one.keysBelow(path)).length > 0) taken.push(await text(queue.dequeue()));
+      while ((await one.keysBelow(path)).length > 0) dequeued.push(await text(queue.dequeue()));
       const inOrder = [...put60.keys()].filter((i) => i !== 8 && i !== 9).map(String);
-      expect(taken).toEqual([...inOrder, 'written again', 'last']);
+      expect(dequeued).toEqual([...inOrder, 'written again', 'last']);
     });
 
     it('needs one request to enqueue and two to dequeue', async () => {
@@ -137,9 +137,9 @@ export function recipes(start: () => Promise<Backend>): void {
         ['b', 3],
       ] as const)
         await queue.enqueue(value, priority);
-      const taken = [];
-      for (let i = 0; i < 5; i++) taken.push(await text(other.priorityQueue(path).dequeue()));
-      expect(taken.join('')).toBe('abcde');
+      const dequeued = [];
+      for (let i = 0; i < 5; i++) dequeued.push(await text(other.priorityQueue(path).dequeue()));
+      expect(dequeued.join('')).toBe('abcde');
     });
 
     it('stores its items and its guard key where Go does', async () => {
@@ -171,8 +171,8 @@ export function recipes(start: () => Promise<Backend>): void {
     });
 
     it('stores each item once and in order with concurrent producers', async () => {
-      const put = async (program: Program, name: string): Promise<void> => {
-        for (let i = 0; i < 6; i++) await program.priorityQueue(path).enqueue(`${name}${i}`, 5);
+      const put = async (client: RecipeClient, name: string): Promise<void> => {
+        for (let i = 0; i < 6; i++) await client.priorityQueue(path).enqueue(`${name}${i}`, 5);
       };
       await Promise.all([put(one, 'a'), put(other, 'b'), put(one, 'c')]);
       const { kvs } = await one.store.get({ key: Buffer.from(`${path}/`), end: Buffer.from(`${path}0`) });

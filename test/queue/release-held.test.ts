@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, type FlowJob, prefix } from '../../src/index.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
-import { fates } from '../lock/wait-queues.js';
-import { isLook, isNote, isRelease } from './requests.js';
+import { networkFaults } from '../lock/wait-queues.js';
+import { isRead, isDependencyUpdate, isRelease } from './requests.js';
 
 type Txn = RequestTo<'txn'>;
 
@@ -17,15 +17,15 @@ const jobs: readonly FlowJob<string>[] = [
 ];
 
 /**
- * Starts two processes. `keeper` runs the queue's maintenance. `worker` runs the jobs and is next to take
+ * Starts two processes. `maintainer` runs the queue's maintenance. `worker` runs the jobs and is next to take
  * over maintenance.
  */
-async function opened(world: World): Promise<{ keeper: Conclave; worker: Conclave }> {
-  const keeper = await world.client({ sessionTtlMs: 12_000 });
+async function opened(world: World): Promise<{ maintainer: Conclave; worker: Conclave }> {
+  const maintainer = await world.client({ sessionTtlMs: 12_000 });
   const worker = await world.client();
-  await keeper.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x');
+  await maintainer.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x');
   await world.advance(1_000);
-  return { keeper, worker };
+  return { maintainer, worker };
 }
 
 /**
@@ -33,7 +33,7 @@ async function opened(world: World): Promise<{ keeper: Conclave; worker: Conclav
  *
  * @returns the ids of the completed jobs, in order
  */
-async function play(world: World, worker: Conclave, ms: number): Promise<readonly string[]> {
+async function runJobs(world: World, worker: Conclave, ms: number): Promise<readonly string[]> {
   const queue = worker.queue('q');
   const done: string[] = [];
   const stop = new AbortController();
@@ -68,17 +68,18 @@ it('dependent jobs start regardless of when the maintenance process crashes #que
   let steps = 0;
   for (let nth = 1; nth <= steps + 1; nth++) {
     await using world = await World.open({ seed: nth, trace: false });
-    const { keeper, worker } = await opened(world);
+    const { maintainer, worker } = await opened(world);
     let seen = 0;
     const isNth = (request: Txn): boolean => {
-      if (!(isNote(request) || isRelease(request) || isLook(request)) || ++seen !== nth) return false;
+      if (!(isDependencyUpdate(request) || isRelease(request) || isRead(request)) || ++seen !== nth)
+        return false;
       // Crash before the request is executed in half of the runs, and after it in the other half.
-      if (nth % 2 === 0) world.crash(keeper);
-      else queueMicrotask(() => world.crash(keeper));
+      if (nth % 2 === 0) world.crash(maintainer);
+      else queueMicrotask(() => world.crash(maintainer));
       return true;
     };
-    world.delayReply(keeper, { method: 'txn', where: isNth, ms: 1 });
-    const done = await play(world, worker, 60_000);
+    world.delayReply(maintainer, { method: 'txn', where: isNth, ms: 1 });
+    const done = await runJobs(world, worker, 60_000);
     if (seen >= nth) steps = nth;
     await expectDone(world, worker, done);
   }
@@ -86,20 +87,20 @@ it('dependent jobs start regardless of when the maintenance process crashes #que
 });
 
 describe.each([
-  ['the note that a job has ended', isNote],
+  ['the note that a job has ended', isDependencyUpdate],
   ['the release of jobs', isRelease],
 ])('%s', (_, where) => {
-  it.each(fates)('%s #queue-40', async (_fate, strike) => {
+  it.each(networkFaults)('%s #queue-40', async (_fault, inject) => {
     for (const nth of [1, 2, 3]) {
       await using world = await World.open({ seed: nth, trace: false });
-      const { keeper, worker } = await opened(world);
+      const { maintainer, worker } = await opened(world);
       let seen = 0;
-      const struck = strike(world, keeper, {
+      const injected = inject(world, maintainer, {
         method: 'txn',
         where: (request) => where(request) && ++seen === nth,
       });
-      const done = await play(world, worker, 90_000);
-      if (nth === 1) expect(struck.hasFired).toBe(true);
+      const done = await runJobs(world, worker, 90_000);
+      if (nth === 1) expect(injected.hasFired).toBe(true);
       await expectDone(world, worker, done);
     }
   });
@@ -114,11 +115,11 @@ describe('when job outcomes are not retained', () => {
   it("maintenance reads the outcome from etcd's history, even if it starts later", async () => {
     for (const isLate of [false, true]) {
       await using world = await World.open();
-      const { keeper, worker } = await opened(world);
+      const { maintainer, worker } = await opened(world);
       const queue = worker.queue('q', { keepMs: 0 });
       await worker.queue('q').enqueueFlow(pair);
       const delivery = await queue.receive();
-      if (isLate) world.crash(keeper);
+      if (isLate) world.crash(maintainer);
       await delivery.ack();
       expect(await queue.get('charge')).toBeUndefined();
 
@@ -128,12 +129,12 @@ describe('when job outcomes are not retained', () => {
 
   it('a dead-letter job that was retried and then acknowledged counts as completed', async () => {
     await using world = await World.open();
-    const { keeper, worker } = await opened(world);
+    const { maintainer, worker } = await opened(world);
     const queue = worker.queue('q', { keepMs: 0 });
     await worker.queue('q').enqueueFlow(pair);
     await (await queue.receive()).fail('no card');
     await world.settle();
-    world.lagWatches(keeper, 2_000);
+    world.lagWatches(maintainer, 2_000);
     await queue.deadLetters.retry('charge');
     const again = await queue.receive();
     await world.advance(1_000); // the keeper sees the retry after the job has completed, but before it sees the ack
@@ -144,11 +145,11 @@ describe('when job outcomes are not retained', () => {
 
   it('a job whose dependency has an unknown outcome is dead-lettered with an explanation instead of running', async () => {
     await using world = await World.open();
-    const { keeper, worker } = await opened(world);
+    const { maintainer, worker } = await opened(world);
     const queue = worker.queue('q', { keepMs: 0 });
     await worker.queue('q').enqueueFlow(pair);
     const delivery = await queue.receive();
-    world.crash(keeper);
+    world.crash(maintainer);
     await delivery.ack();
     await world.store.put('other', 'x');
     await world.store.compact(world.revision);
@@ -226,7 +227,7 @@ it('a held job that another client or a newer version overwrote does not block o
 
 it('a completed dependency stays satisfied if its outcome expires before the other dependencies finish #queue-41', async () => {
   await using world = await World.open();
-  const { keeper, worker } = await opened(world);
+  const { maintainer, worker } = await opened(world);
   const queue = worker.queue('q', { keepMs: 10_000 });
   await queue.enqueueFlow([
     { id: 'a', value: 'a' },
@@ -237,7 +238,7 @@ it('a completed dependency stays satisfied if its outcome expires before the oth
   await world.advance(300_000);
   expect(await queue.get('a')).toBeUndefined();
   await world.store.compact(world.revision);
-  world.crash(keeper);
+  world.crash(maintainer);
 
   const limit = { limitMs: 700_000 };
   await (await world.run(queue.receive(), limit)).ack();
@@ -246,7 +247,7 @@ it('a completed dependency stays satisfied if its outcome expires before the oth
 
 it('the dependency notes of a canceled job do not apply to a later job with the same id #queue-42', async () => {
   await using world = await World.open();
-  const { keeper, worker } = await opened(world);
+  const { maintainer, worker } = await opened(world);
   const queue = worker.queue('q');
   const flow = [
     { id: 'a', value: 'a', reuseId: true },
@@ -257,12 +258,12 @@ it('the dependency notes of a canceled job do not apply to a later job with the 
   await (await queue.receive()).ack();
   await world.settle();
   expect((await world.store.get(prefix('conclave/queue/q/ended/'))).count).toBe(1);
-  world.lagWatches(keeper, 5_000); // so that the keeper cannot delete the notes in between
+  world.lagWatches(maintainer, 5_000); // so that the keeper cannot delete the notes in between
   await queue.cancel('c');
   await world.store.put('conclave/queue/q/ended/c/a', ''); // as the cancel of an older release leaves it
   await queue.enqueueFlow(flow);
   expect((await world.store.get(prefix('conclave/queue/q/ended/'))).count).toBe(0);
-  world.crash(keeper);
+  world.crash(maintainer);
   await world.advance(20_000);
 
   await (await queue.receive()).ack(); // b
@@ -275,10 +276,10 @@ it('the dependency notes of a canceled job do not apply to a later job with the 
 
 it('two hundred jobs that depend on one job are released in a few requests', async () => {
   await using world = await World.open();
-  const { keeper, worker } = await opened(world);
+  const { maintainer, worker } = await opened(world);
   const queue = worker.queue('q');
   const requests = (): number =>
-    world.calls(keeper).filter(({ method }) => method !== 'watch' && method !== 'keepAlive').length;
+    world.calls(maintainer).filter(({ method }) => method !== 'watch' && method !== 'keepAlive').length;
   const ids = Array.from({ length: 200 }, (_, i) => `${i}`);
   await queue.enqueueFlow([
     { id: 'first', value: 'first' },

@@ -25,7 +25,7 @@ const isWrite = ({ then }: Txn): boolean => flat(then).some(({ kind }) => kind !
 /**
  * Matches a read-only transaction, such as the read of the current revision and the floors before a write.
  */
-export const isLook = (request: Txn): boolean => !isWrite(request);
+export const isRead = (request: Txn): boolean => !isWrite(request);
 export const isEnqueue = (request: Txn): boolean => puts(request, '/job/');
 export const isClaim = (request: Txn): boolean => puts(request, '/active/');
 /** Matches the settlement of a delivery, whatever its outcome. */
@@ -42,12 +42,12 @@ export const isCancelled = (request: Txn): boolean =>
   removes(request, '/ready/') && removes(request, '/job/') && !isClaim(request);
 export const isPause = (request: Txn): boolean => puts(request, '/workers/paused');
 /** Matches the request with which a worker joins the wait queue for jobs. */
-export const isStanding = (request: Txn): boolean => puts(request, '/workers/t/');
+export const isWorkerTicketCreation = (request: Txn): boolean => puts(request, '/workers/t/');
 export const isWakeUp = ({ then }: Txn): boolean =>
   flat(then).some((op) => op.kind === 'put' && op.ignoreValue);
 export const isFloorMove = (request: Txn): boolean => puts(request, '/floor/') && !isEnqueue(request);
 /** Matches the request that records that a dependency of a job has finished. */
-export const isNote = (request: Txn): boolean => puts(request, '/ended/');
+export const isDependencyUpdate = (request: Txn): boolean => puts(request, '/ended/');
 /** Matches the request that releases held jobs. */
 export const isRelease = (request: Txn): boolean =>
   removes(request, '/held/') && !puts(request, '/cancelled/');

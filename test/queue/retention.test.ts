@@ -9,8 +9,8 @@ it('retained keys are spread over many leases, because etcd stalls while it dele
   const { transport, runtime, name } = world.peer();
   const store = new Store(transport, { runtime });
   const holder = { name, host: name, pid: 1, ns: 'conclave' };
-  const connection = new ClientContext(store, { runtime, namespace: 'conclave', ttlMs: 12_000, holder });
-  const retention = new Retention(connection, 3_600_000);
+  const context = new ClientContext(store, { runtime, namespace: 'conclave', ttlMs: 12_000, holder });
+  const retention = new Retention(context, 3_600_000);
 
   const leases = await Promise.all(Array.from({ length: 2_500 }, () => retention.lease()));
 
@@ -18,6 +18,6 @@ it('retained keys are spread over many leases, because etcd stalls while it dele
   for (const lease of leases) keys.set(lease, (keys.get(lease) ?? 0) + 1);
   expect([...keys.values()]).toEqual([1_000, 1_000, 500]);
   await Promise.all([...keys.keys()].map((lease) => store.lease.revoke(lease)));
-  await connection.close();
+  await context.close();
   await store.close();
 });

@@ -34,8 +34,8 @@ function workedOn(...queues: readonly Queue[]): {
   };
 }
 
-function firesOf(name: string, ...instants: readonly number[]): Record<string, number> {
-  return Object.fromEntries(instants.map((instant) => [`${name}@${iso(instant)}`, 1]));
+function firesOf(name: string, ...occurrences: readonly number[]): Record<string, number> {
+  return Object.fromEntries(occurrences.map((instant) => [`${name}@${iso(instant)}`, 1]));
 }
 
 /** Matches the transaction that fires a schedule, which starts by rewriting the schedule's record. */
@@ -397,7 +397,7 @@ describe('each occurrence fires once', () => {
   let worker: ReturnType<typeof workedOn>;
   /** With `keepMs: 0` there is no deduplication by id, so a second job for an occurrence would run. */
   const queueOf = (client: Conclave): Queue => client.queue('q', { keepMs: 0 });
-  const instants = (count: number): number[] =>
+  const occurrences = (count: number): number[] =>
     Array.from({ length: count }, (_, i) => start + (i + 1) * 10_000);
 
   beforeEach(async () => {
@@ -418,7 +418,7 @@ describe('each occurrence fires once', () => {
 
   it('with two processes', async () => {
     await world.advance(40_000);
-    expect(worker.runs).toEqual(firesOf('s', ...instants(5)));
+    expect(worker.runs).toEqual(firesOf('s', ...occurrences(5)));
   });
 
   it.each(['queue.fire', 'queue.fired'] as const)(
@@ -427,7 +427,7 @@ describe('each occurrence fires once', () => {
       const fault = world.onProbe(probe, (peer: Peer) => world.crash(peer), { client: first });
       await world.advance(40_000);
       fault.cancel();
-      expect(worker.runs).toEqual(firesOf('s', ...instants(5)));
+      expect(worker.runs).toEqual(firesOf('s', ...occurrences(5)));
     },
   );
 
@@ -438,7 +438,7 @@ describe('each occurrence fires once', () => {
     fault.cancel();
     world.resume(first);
     await world.advance(10_000);
-    expect(worker.runs).toEqual(firesOf('s', ...instants(5)));
+    expect(worker.runs).toEqual(firesOf('s', ...occurrences(5)));
   });
 
   // guarantees.md: schedule-once
@@ -446,7 +446,7 @@ describe('each occurrence fires once', () => {
     const fault = world.dropReply(first, { method: 'txn', where: isFiring });
     await world.advance(40_000);
     expect(fault.hasFired).toBe(true);
-    expect(worker.runs).toEqual(firesOf('s', ...instants(5)));
+    expect(worker.runs).toEqual(firesOf('s', ...occurrences(5)));
   });
 
   // guarantees.md: schedule-once
@@ -454,7 +454,7 @@ describe('each occurrence fires once', () => {
     const fault = world.repeatRequest(first, { method: 'txn', where: isFiring, ms: 15_000 });
     await world.advance(40_000);
     expect(fault.hasFired).toBe(true);
-    expect(worker.runs).toEqual(firesOf('s', ...instants(5)));
+    expect(worker.runs).toEqual(firesOf('s', ...occurrences(5)));
   });
 
   // guarantees.md: schedule-once
@@ -466,7 +466,7 @@ describe('each occurrence fires once', () => {
     await queueOf(second).schedule('s', { everyMs: 60 * minute }, 'other');
     await world.advance(20_000);
     expect(fault.hasFired).toBe(true);
-    expect(worker.runs).toEqual(firesOf('s', ...instants(1)));
+    expect(worker.runs).toEqual(firesOf('s', ...occurrences(1)));
   });
 
   // guarantees.md: schedule-clock-jump
@@ -476,35 +476,35 @@ describe('each occurrence fires once', () => {
     world.jumpWall(first, -15_000);
     await world.advance(30_001);
     // After 51 s, its clock shows 36 s.
-    expect(worker.runs).toEqual(firesOf('s', ...instants(3)));
+    expect(worker.runs).toEqual(firesOf('s', ...occurrences(3)));
   });
 
   // guarantees.md: queue-quota
   it('even if etcd is temporarily over quota', async () => {
     world.engine.noSpace = true;
     await world.advance(14_000);
-    expect(worker.runs).toEqual(firesOf('s', ...instants(1)));
+    expect(worker.runs).toEqual(firesOf('s', ...occurrences(1)));
     world.engine.noSpace = false;
     await world.advance(30_000);
-    expect(worker.runs).toMatchObject(firesOf('s', ...instants(4)));
+    expect(worker.runs).toMatchObject(firesOf('s', ...occurrences(4)));
   });
 });
 
 describe('occurrences that were missed while no process was running', () => {
   /**
-   * Creates a 10-minute schedule, closes the only client, and starts another client after `awayMs`.
+   * Creates a 10-minute schedule, closes the only client, and starts another client after `downtimeMs`.
    *
    * @returns the ids of the jobs that are then enqueued
    */
   async function anHourLater(
     catchUp: 'none' | 'last' | 'all',
-    awayMs = 60 * minute + 300_000,
+    downtimeMs = 60 * minute + 300_000,
   ): Promise<string[]> {
     await using world = await World.open();
     const first = await world.client();
     await first.queue('q').schedule('s', { everyMs: 10 * minute }, 'x', { catchUp });
     await first.close();
-    await world.advance(awayMs);
+    await world.advance(downtimeMs);
     const second = await world.client();
     const queue = second.queue('q', { maxRunning: 1 });
     await queue.pause();

@@ -11,14 +11,14 @@ import { World } from '../../src/testing/index.js';
 import { outcome } from '../lock/observe.js';
 import { isReclaim, isSettlement } from './requests.js';
 
-interface Stage {
+interface Harness {
   readonly worker: Conclave;
   readonly other: Conclave;
   readonly delivery: Delivery;
 }
 
 /** Sets up a worker that holds the only job of a queue, and a second client. */
-async function stage(world: World, options: { id?: string } = {}): Promise<Stage> {
+async function harness(world: World, options: { id?: string } = {}): Promise<Harness> {
   const worker = await world.client({ sessionTtlMs: 12_000 });
   const other = await world.client({ sessionTtlMs: 12_000 });
   await other.queue('q').enqueue('x', options);
@@ -29,7 +29,7 @@ async function stage(world: World, options: { id?: string } = {}): Promise<Stage
 describe('an ack', () => {
   it('that is lost together with the session has an unknown outcome, because a missing claim does not prove success #queue-43', async () => {
     await using world = await World.open();
-    const { worker, other, delivery } = await stage(world);
+    const { worker, other, delivery } = await harness(world);
     world.lagWatches(worker, 5_000); // so that the worker does not notice that its session has expired
     world.dropRequest(worker, { method: 'txn', where: isSettlement });
     const next = other.queue('q').receive();
@@ -47,7 +47,7 @@ describe('an ack', () => {
     'that is lost is not confirmed by the removal of its claim, %s another worker claims the job',
     async (when) => {
       await using world = await World.open();
-      const { worker, other, delivery } = await stage(world);
+      const { worker, other, delivery } = await harness(world);
       const next = when === 'after' ? other.queue('q').receive() : undefined;
       world.lagWatches(worker, 5_000);
       world.dropRequest(worker, { method: 'txn', where: isSettlement });
@@ -63,7 +63,7 @@ describe('an ack', () => {
 
   it('succeeds even if its response is lost', async () => {
     await using world = await World.open();
-    const { worker, other, delivery } = await stage(world);
+    const { worker, other, delivery } = await harness(world);
     world.dropReply(worker, { method: 'txn', where: isSettlement });
 
     await world.run(delivery.ack());
@@ -73,7 +73,7 @@ describe('an ack', () => {
 
   it('that is in flight when the session passes its deadline has an unknown outcome', async () => {
     await using world = await World.open();
-    const { worker, other, delivery } = await stage(world);
+    const { worker, other, delivery } = await harness(world);
     world.partition(worker, { blocks: 'replies' });
 
     const acked = outcome(delivery.ack());
@@ -86,7 +86,7 @@ describe('an ack', () => {
   // guarantees.md: worker-crash
   it('rejects if the worker was paused past its deadline, and another worker completes the job once', async () => {
     await using world = await World.open();
-    const { worker, other, delivery } = await stage(world);
+    const { worker, other, delivery } = await harness(world);
     const next = other.queue('q').receive();
     world.pause(worker);
     await world.advance(20_000);
@@ -101,10 +101,10 @@ describe('an ack', () => {
 
   it.each(['disposed of', 'released'])(
     'rejects after the delivery was %s, because the job was returned',
-    async (how) => {
+    async (mode) => {
       await using world = await World.open();
-      const { other, delivery } = await stage(world);
-      if (how === 'released') await delivery.release();
+      const { other, delivery } = await harness(world);
+      if (mode === 'released') await delivery.release();
       else await delivery[Symbol.asyncDispose]();
 
       await expect(delivery.ack()).rejects.toThrow(ConflictError);
@@ -118,7 +118,7 @@ describe('an ack', () => {
 
   it('rejects a result that is too large or not serializable as JSON, and the delivery remains held', async () => {
     await using world = await World.open();
-    const { other, delivery } = await stage(world, { id: 'one' });
+    const { other, delivery } = await harness(world, { id: 'one' });
 
     await expect(delivery.ack('x'.repeat(1_000_000))).rejects.toThrow(RangeError);
     await expect(delivery.ack(() => {})).rejects.toThrow(TypeError);
@@ -133,7 +133,7 @@ describe('an ack', () => {
 describe('while etcd is over quota', () => {
   it('an ack succeeds with or without a result', async () => {
     await using world = await World.open();
-    const { worker, other, delivery } = await stage(world);
+    const { worker, other, delivery } = await harness(world);
     await other.queue('q').enqueue('y');
     const second = await worker.queue('q').receive();
     world.engine.noSpace = true;
@@ -147,7 +147,7 @@ describe('while etcd is over quota', () => {
 
   it('enqueue rejects', async () => {
     await using world = await World.open();
-    const { other, delivery } = await stage(world);
+    const { other, delivery } = await harness(world);
     world.engine.noSpace = true;
 
     const enqueued = await world.run(outcome(other.queue('q').enqueue('y')));
@@ -159,7 +159,7 @@ describe('while etcd is over quota', () => {
 
   it('a retry rejects, and is applied once there is space', async () => {
     await using world = await World.open();
-    const { other, delivery } = await stage(world);
+    const { other, delivery } = await harness(world);
     world.engine.noSpace = true;
 
     const retried = await world.run(outcome(delivery.retry({ delayMs: 0 })));
@@ -173,7 +173,7 @@ describe('while etcd is over quota', () => {
 
   it('a canceled job finishes as soon as there is space', async () => {
     await using world = await World.open();
-    const { other, delivery } = await stage(world, { id: 'one' });
+    const { other, delivery } = await harness(world, { id: 'one' });
     await other.queue('q').cancel('one');
     await world.settle();
     expect(delivery.isCancelled).toBe(true);
@@ -191,7 +191,7 @@ describe('while etcd is over quota', () => {
 describe('a cancel', () => {
   it('finishes the job if it arrives between the read and the write that recover the job of a lost worker', async () => {
     await using world = await World.open();
-    const { worker, other } = await stage(world, { id: 'one' });
+    const { worker, other } = await harness(world, { id: 'one' });
     const third = await world.client();
     const next = outcome(other.queue('q').receive({ timeoutMs: 20_000 }));
     await world.advance(1_000);

@@ -47,9 +47,9 @@ describe('a claim', () => {
     await world.advance(50);
     const theirs = await other.queue('q').receive();
 
-    const taken = (await world.run(mine)).map(({ id }) => id);
+    const received = (await world.run(mine)).map(({ id }) => id);
 
-    expect([theirs.id, ...taken]).toEqual(ids(51));
+    expect([theirs.id, ...received]).toEqual(ids(51));
   });
 
   it('does not take a job that another worker took while it expected contention #claim-job-by-job', async () => {
@@ -66,9 +66,9 @@ describe('a claim', () => {
     await world.advance(100);
     const second = await other.queue('q').receive();
 
-    const taken = await world.run(mine);
+    const received = await world.run(mine);
 
-    expect([first, second, ...taken].map(({ id }) => id)).toEqual(ids(6));
+    expect([first, second, ...received].map(({ id }) => id)).toEqual(ids(6));
   });
 
   it.each(['dropReply', 'dropRequest'] as const)('of 50 jobs is resolved after %s', async (fault) => {

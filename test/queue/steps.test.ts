@@ -97,10 +97,10 @@ describe('a step of a job', () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q');
-    const told: string[] = [];
+    const kinds: string[] = [];
     const reading = (async () => {
       for await (const { kind } of queue.events()) {
-        told.push(kind);
+        kinds.push(kind);
         if (kind === 'completed') return;
       }
     })();
@@ -110,6 +110,6 @@ describe('a step of a job', () => {
     await delivery.step('charge', () => 'paid');
     await delivery.ack();
     await world.run(reading);
-    expect(told).toEqual(['watching', 'enqueued', 'started', 'completed']);
+    expect(kinds).toEqual(['watching', 'enqueued', 'started', 'completed']);
   });
 });

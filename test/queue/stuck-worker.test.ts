@@ -10,15 +10,15 @@ it('while the first waiting worker is stalled, other workers do not claim a lowe
   const left = stuck.queue('q').receive();
   left.catch(() => {});
   await world.settle();
-  const taken: unknown[] = [];
+  const received: unknown[] = [];
   const stop = new AbortController();
-  const working = other.queue('q').work(({ value }) => void taken.push(value), { signal: stop.signal });
+  const working = other.queue('q').work(({ value }) => void received.push(value), { signal: stop.signal });
   await world.settle();
 
   world.pause(stuck);
   await queue.enqueueAll([{ value: 'urgent', priority: 9 }, { value: 'normal' }]);
   await world.advance(500);
-  expect(taken).toEqual(['urgent', 'normal']);
+  expect(received).toEqual(['urgent', 'normal']);
 
   stop.abort();
   await world.run(working);

@@ -12,13 +12,13 @@ describe('a job with a timeout', () => {
     ['of its own, which counts more', { timeoutMs: 3_600_000 }, { timeoutMs: 5_000 }],
   ])(
     '%s fails when the timeout elapses, whatever its handler does, and its group continues',
-    async (_, ours, its) => {
+    async (_, queueOptions, jobOptions) => {
       await using world = await World.open();
       const [producer, worker] = [await world.client(), await world.client()];
       const stop = new AbortController();
-      const told: string[] = [];
+      const errors: string[] = [];
       const seen: unknown[] = [];
-      const queue = worker.queue('q', { ...ours, attempts: 1 });
+      const queue = worker.queue('q', { ...queueOptions, attempts: 1 });
       const working = queue.work(
         ({ value, signal }) => {
           signal.addEventListener('abort', () => seen.push(signal.reason));
@@ -27,12 +27,12 @@ describe('a job with a timeout', () => {
         {
           concurrency: 2,
           signal: stop.signal,
-          onError: (error, job) => told.push(`${job?.id}: ${String(error)}`),
+          onError: (error, job) => errors.push(`${job?.id}: ${String(error)}`),
         },
       );
       const jobs = producer.queue('q', { attempts: 1 });
-      await jobs.enqueue('hangs', { id: 'first', group: 'ann', ...its });
-      await jobs.enqueue('ends', { id: 'second', group: 'ann', ...its });
+      await jobs.enqueue('hangs', { id: 'first', group: 'ann', ...jobOptions });
+      await jobs.enqueue('ends', { id: 'second', group: 'ann', ...jobOptions });
 
       await world.advance(4_900);
       expect(await jobs.inspect()).toMatchObject({ running: [{ id: 'first' }], grouped: 1 });
@@ -43,7 +43,7 @@ describe('a job with a timeout', () => {
       expect(await world.run(jobs.waitFor('second'))).toEqual({ state: 'completed', result: 'ends' });
       expect(seen).toMatchObject([{ code: 'WAIT_TIMEOUT' }]);
       await world.advance(11_000);
-      expect(told).toEqual([expect.stringMatching(/^first: WaitTimeoutError: /)]);
+      expect(errors).toEqual([expect.stringMatching(/^first: WaitTimeoutError: /)]);
       stop.abort();
       await working;
     },
@@ -122,10 +122,10 @@ describe('a force-released job', () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     const stop = new AbortController();
-    const told: string[] = [];
+    const errors: string[] = [];
     const working = queue.work(({ attempt }) => (attempt === 1 ? hang() : 'done'), {
       signal: stop.signal,
-      onError: (error) => told.push(String(error)),
+      onError: (error) => errors.push(String(error)),
     });
     await queue.enqueue('x', { id: 'job' });
     await world.advance(100);
@@ -133,7 +133,7 @@ describe('a force-released job', () => {
     await world.advance(11_000);
     expect(await queue.waitFor('job', { timeoutMs: 0 })).toEqual({ state: 'completed', result: 'done' });
     expect(await queue.forceRelease('job')).toBe(false);
-    expect(told).toEqual([expect.stringContaining('stuck')]);
+    expect(errors).toEqual([expect.stringContaining('stuck')]);
     stop.abort();
     await working;
   });

@@ -23,7 +23,7 @@ interface Mail {
   readonly parts?: readonly Mail[];
 }
 
-declare enum Colour {
+declare enum Color {
   red = 'red',
 }
 
@@ -106,7 +106,7 @@ it('job values can have any type', () => {
   expectTypeOf<OutputOf<StandardSchema>>().toBeUnknown();
   expectTypeOf<InputOf<Any>>().toBeAny();
   expectTypeOf<OutputOf<Any>>().toBeAny();
-  expectTypeOf<OutputOf<Colour>>().toEqualTypeOf<Colour>();
+  expectTypeOf<OutputOf<Color>>().toEqualTypeOf<Color>();
   expectTypeOf<OutputOf<Tree>>().toEqualTypeOf<Tree>();
   expectTypeOf<OutputOf<readonly Mail[] | boolean>>().toEqualTypeOf<readonly Mail[] | boolean>();
 });

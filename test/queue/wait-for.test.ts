@@ -88,7 +88,7 @@ describe('waitFor', () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { keepMs: 0 });
     for (const id of ['waits', 'runs', 'done']) await queue.enqueue(id, { id });
-    const ends = Promise.all(['waits', 'runs', 'done'].map((id) => queue.waitFor(id)));
+    const outcomes = Promise.all(['waits', 'runs', 'done'].map((id) => queue.waitFor(id)));
     await world.settle();
     await queue.cancel('waits');
     const [runs, done] = [await queue.receive(), await queue.receive()];
@@ -96,7 +96,7 @@ describe('waitFor', () => {
     await world.settle();
     await world.run(runs.retry());
     await done.ack();
-    expect((await world.run(ends)).map(({ state }) => state)).toEqual([
+    expect((await world.run(outcomes)).map(({ state }) => state)).toEqual([
       'cancelled',
       'cancelled',
       'completed',
@@ -178,7 +178,7 @@ describe('waitFor', () => {
     const [producer, worker] = [await world.client(), await world.client()];
     await producer.queue('q').enqueue('x', job);
     const { id } = await producer.queue('q').enqueue('y');
-    const ends = Promise.all(
+    const outcomes = Promise.all(
       ['one', id].map((each) =>
         producer
           .queue('q')
@@ -192,7 +192,7 @@ describe('waitFor', () => {
     await (await worker.queue('q').receive()).ack();
     world.compactUnderWatches(producer);
     world.heal(producer);
-    const [kept, lost] = await world.run(ends);
+    const [kept, lost] = await world.run(outcomes);
     expect(kept).toEqual({ state: 'completed', result: 'done' });
     expect(lost).toMatchObject({ code: 'NOT_FOUND' });
   });
@@ -202,7 +202,7 @@ describe('waitFor', () => {
     ['a dead letter that was dropped', {}, 'fail'],
     ['a result that was kept for a moment', { keepMs: 1_000 }, 'ack'],
     ['a cancel that was kept for a moment', { keepMs: 1_000 }, 'cancel'],
-  ])('does not guess after a compaction: %s', async (_, options, how) => {
+  ])('does not guess after a compaction: %s', async (_, options, mode) => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];
     const queue = worker.queue('q', options);
@@ -213,8 +213,8 @@ describe('waitFor', () => {
       .catch((error: unknown) => error);
     await world.settle();
     world.partition(producer);
-    if (how === 'cancel') await queue.cancel('one');
-    else if (how === 'ack') await (await queue.receive()).ack(42);
+    if (mode === 'cancel') await queue.cancel('one');
+    else if (mode === 'ack') await (await queue.receive()).ack(42);
     else await (await queue.receive()).fail('no');
     await queue.deadLetters.drop('one');
     await world.advance(30_000);
@@ -241,12 +241,12 @@ describe('waitFor', () => {
     await producer.queue('q').enqueue('x', job);
     const waiting = producer.queue('q').waitFor('one');
     await world.settle();
-    const isOfThePast = (op: { kind: string; revision?: bigint }): boolean =>
+    const isHistoricalRead = (op: { kind: string; revision?: bigint }): boolean =>
       op.kind === 'get' && (op.revision ?? 0n) > 0n;
-    let isAway = true;
+    let isUnavailable = true;
     for (let i = 0; i < 1_000; i++) {
       const where = ({ then }: { then: readonly { kind: string; revision?: bigint }[] }): boolean =>
-        isAway && then.some(isOfThePast);
+        isUnavailable && then.some(isHistoricalRead);
       world.dropRequest(producer, { method: 'txn', where });
     }
 
@@ -254,7 +254,7 @@ describe('waitFor', () => {
     await world.advance(500);
     await worker.queue('q').deadLetters.drop('one');
     await world.advance(10_000);
-    isAway = false;
+    isUnavailable = false;
 
     expect(await world.run(waiting)).toEqual({ state: 'dead', reason: 'failed', error: 'no' });
   });

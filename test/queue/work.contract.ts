@@ -1,13 +1,13 @@
 import { expect, it } from 'vitest';
 import { FailJob } from '../../src/index.js';
 import { outcome } from '../lock/observe.js';
-import type { Stage } from '../lock/harness.js';
+import type { Harness } from '../lock/harness.js';
 import { expectNothing, mark, pairOn, untilAborted, untilState } from './pair.js';
 
 /** Tests the guarantees of `work`. */
-export function workContract(stage: Stage): void {
+export function workContract(harness: Harness): void {
   it('runs jobs sequentially and stores the result of the handler', async () => {
-    const { one, other } = pairOn(stage);
+    const { one, other } = pairOn(harness);
     const jobs = await one.enqueueAll([1, 2, 3].map((value) => ({ value })));
     const stop = new AbortController();
     const done: unknown[] = [];
@@ -16,23 +16,23 @@ export function workContract(stage: Stage): void {
     const working = other.work(
       async ({ value }) => {
         most = Math.max(most, ++running);
-        await stage.other.store.get('any');
+        await harness.other.store.get('any');
         running--;
         done.push(value);
         return Number(value) * 10;
       },
       { signal: stop.signal },
     );
-    const ends = await Promise.all(jobs.map(({ id }) => one.waitFor(id)));
+    const outcomes = await Promise.all(jobs.map(({ id }) => one.waitFor(id)));
     stop.abort();
     await working;
-    expect(ends).toEqual([10, 20, 30].map((result) => ({ state: 'completed', result })));
+    expect(outcomes).toEqual([10, 20, 30].map((result) => ({ state: 'completed', result })));
     expect(done).toEqual([1, 2, 3]);
     expect(most).toBe(1);
   });
 
   it('prefetches jobs, and returns them in order when the queue is paused', async () => {
-    const { one, other } = pairOn(stage);
+    const { one, other } = pairOn(harness);
     const values = Array.from({ length: 40 }, (_, value) => value);
     const jobs = await one.enqueueAll(values.map((value) => ({ value, id: String(99 - value) })));
     const stop = new AbortController();
@@ -60,7 +60,7 @@ export function workContract(stage: Stage): void {
   });
 
   it('passes a batch in queue order, and acknowledges the jobs that its handler did not settle', async () => {
-    const { one, other } = pairOn(stage);
+    const { one, other } = pairOn(harness);
     const ids = [
       'ack',
       'retry',
@@ -93,23 +93,23 @@ export function workContract(stage: Stage): void {
   });
 
   it('runs up to `concurrency` jobs concurrently', async () => {
-    const { one, other } = pairOn(stage);
+    const { one, other } = pairOn(harness);
     await one.enqueueAll([1, 2, 3, 4].map((value) => ({ value })));
     const stop = new AbortController();
-    const threeAtOnce = mark();
+    const threeRunning = mark();
     let running = 0;
     let most = 0;
     const working = other.work(
       async () => {
         most = Math.max(most, ++running);
-        if (running === 3) threeAtOnce.reach();
-        await threeAtOnce.reached;
-        await stage.other.store.get('any');
+        if (running === 3) threeRunning.reach();
+        await threeRunning.reached;
+        await harness.other.store.get('any');
         running--;
       },
       { concurrency: 3, signal: stop.signal },
     );
-    await threeAtOnce.reached;
+    await threeRunning.reached;
     await untilState(one, { ready: 0, running: [] });
     stop.abort();
     await working;
@@ -117,17 +117,17 @@ export function workContract(stage: Stage): void {
   });
 
   it('retries a job whose handler throws, reports each error and eventually dead-letters the job', async () => {
-    const { one, other } = pairOn(stage, { attempts: 3, backoff: { minMs: 5, maxMs: 10 } });
+    const { one, other } = pairOn(harness, { attempts: 3, backoff: { minMs: 5, maxMs: 10 } });
     await one.enqueue('x', { id: 'job' });
     const stop = new AbortController();
-    const told: unknown[] = [];
+    const errors: unknown[] = [];
     const working = other.work(
       ({ attempt }) => {
         throw new Error(`no ${attempt}`);
       },
       {
         signal: stop.signal,
-        onError: (error, delivery) => told.push([(error as Error).message, delivery?.id]),
+        onError: (error, delivery) => errors.push([(error as Error).message, delivery?.id]),
       },
     );
     const end = await one.waitFor('job');
@@ -135,7 +135,7 @@ export function workContract(stage: Stage): void {
     stop.abort();
     await working;
     expect(end).toEqual({ state: 'dead', reason: 'failed', error: 'Error: no 3' });
-    expect(told).toEqual([
+    expect(errors).toEqual([
       ['no 1', 'job'],
       ['no 2', 'job'],
       ['no 3', 'job'],
@@ -144,7 +144,7 @@ export function workContract(stage: Stage): void {
   });
 
   it('does not retry a job whose handler throws FailJob', async () => {
-    const { one, other } = pairOn(stage, { attempts: 3, backoff: { minMs: 0 } });
+    const { one, other } = pairOn(harness, { attempts: 3, backoff: { minMs: 0 } });
     await one.enqueue('x', { id: 'job' });
     const stop = new AbortController();
     const attempts: number[] = [];
@@ -163,7 +163,7 @@ export function workContract(stage: Stage): void {
   });
 
   it('waits for running jobs and claims no more after its signal aborts', async () => {
-    const { one, other } = pairOn(stage);
+    const { one, other } = pairOn(harness);
     const [first] = await one.enqueueAll([{ value: 'a' }, { value: 'b' }]);
     const stop = new AbortController();
     let isHeld: boolean | undefined;
@@ -171,7 +171,7 @@ export function workContract(stage: Stage): void {
       async (delivery) => {
         stop.abort();
         await untilAborted(delivery.signal);
-        isHeld = (await stage.one.store.txn({ if: delivery.guard() })).succeeded;
+        isHeld = (await harness.one.store.txn({ if: delivery.guard() })).succeeded;
         return 'done all the same';
       },
       { signal: stop.signal },
@@ -186,27 +186,27 @@ export function workContract(stage: Stage): void {
   });
 
   it('returns a job whose handler throws during the stop, without counting the attempt or calling onError', async () => {
-    const { one, other } = pairOn(stage);
+    const { one, other } = pairOn(harness);
     await one.enqueue('x');
     const stop = new AbortController();
-    const told: unknown[] = [];
+    const errors: unknown[] = [];
     const working = other.work(
       async ({ signal }) => {
         stop.abort('deploy');
         await untilAborted(signal);
         throw signal.reason;
       },
-      { signal: stop.signal, onError: (error) => told.push(error) },
+      { signal: stop.signal, onError: (error) => errors.push(error) },
     );
     await working;
     const again = await one.receive({ timeoutMs: 0 });
     expect(again.attempt).toBe(1);
-    expect(told).toEqual([]);
+    expect(errors).toEqual([]);
     await again.ack();
   });
 
   it('waits at most drainTimeoutMs for a handler, which still settles its job when it returns', async () => {
-    const { one, other } = pairOn(stage);
+    const { one, other } = pairOn(harness);
     const { id } = await one.enqueue('x');
     const stop = new AbortController();
     const mayEnd = mark();
@@ -224,18 +224,18 @@ export function workContract(stage: Stage): void {
   });
 
   it('stops when the client closes, aborts running handlers and returns their jobs without counting the attempt', async () => {
-    const { name, one } = pairOn(stage);
-    const closing = stage.another();
+    const { name, one } = pairOn(harness);
+    const closing = harness.another();
     await one.enqueue('x');
-    const begun = mark<AbortSignal>();
+    const started = mark<AbortSignal>();
     const working = outcome(
       closing.queue(name).work(async ({ signal }) => {
-        begun.reach(signal);
+        started.reach(signal);
         await untilAborted(signal);
         throw signal.reason;
       }),
     );
-    const signal = await begun.reached;
+    const signal = await started.reached;
 
     await closing.close();
 
@@ -247,7 +247,7 @@ export function workContract(stage: Stage): void {
   });
 
   it('runs every job once across two processes', async () => {
-    const { one, other } = pairOn(stage);
+    const { one, other } = pairOn(harness);
     const stop = new AbortController();
     const done: unknown[] = [];
     const working = [one, other].map((queue) =>

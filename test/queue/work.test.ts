@@ -11,12 +11,13 @@ async function workOn(
   world: World,
   handler: (delivery: Delivery) => unknown,
   options: Omit<QueueOptions, 'schema'> = {},
-): Promise<{ readonly calls: number; readonly told: readonly string[]; readonly end: unknown }> {
+): Promise<{ readonly calls: number; readonly errors: readonly string[]; readonly end: unknown }> {
   const queue = (await world.client()).queue('q', options);
   const stop = new AbortController();
-  const told: string[] = [];
+  const errors: string[] = [];
   let calls = 0;
-  const onError: WorkOptions['onError'] = (error, delivery) => told.push(`${delivery?.id}: ${String(error)}`);
+  const onError: WorkOptions['onError'] = (error, delivery) =>
+    errors.push(`${delivery?.id}: ${String(error)}`);
   const working = queue.work(
     (delivery) => {
       calls++;
@@ -28,7 +29,7 @@ async function workOn(
   const end = await world.run(queue.waitFor('job'), { limitMs: 600_000 });
   stop.abort();
   await working;
-  return { calls, told, end };
+  return { calls, errors, end };
 }
 
 const circular: { self?: unknown } = {};
@@ -51,10 +52,10 @@ describe('a handler that returns', () => {
     ],
   ])('%s completes its job once, without a result, and onError is called', async (_, result) => {
     await using world = await World.open();
-    const { calls, told, end } = await workOn(world, () => result);
+    const { calls, errors, end } = await workOn(world, () => result);
     expect(end).toEqual({ state: 'completed', result: undefined });
     expect(calls).toBe(1);
-    expect(told).toEqual([expect.stringMatching(/^job: TypeError: .*"job"/)]);
+    expect(errors).toEqual([expect.stringMatching(/^job: TypeError: .*"job"/)]);
   });
 
   it('an object and later mutates it stores the result as it was returned #queue-52', async () => {
@@ -69,12 +70,12 @@ describe('a handler that returns', () => {
 
   it('after acknowledging its job itself has its return value ignored', async () => {
     await using world = await World.open();
-    const { told, end } = await workOn(world, async (delivery) => {
+    const { errors, end } = await workOn(world, async (delivery) => {
       await delivery.ack('mine');
       return 42n;
     });
     expect(end).toEqual({ state: 'completed', result: 'mine' });
-    expect(told).toEqual([]);
+    expect(errors).toEqual([]);
   });
 });
 
@@ -107,13 +108,13 @@ it('a lost job is reported to onError', async () => {
   await using world = await World.open();
   const other = (await world.client()).queue('q');
   let isLost = false;
-  const { calls, told } = await workOn(world, async ({ id }) => {
+  const { calls, errors } = await workOn(world, async ({ id }) => {
     if (isLost) return;
     isLost = true;
     await other.forceRelease(id);
   });
   expect(calls).toBe(2);
-  expect(told).toEqual([expect.stringMatching(/^job: HoldLostError: /)]);
+  expect(errors).toEqual([expect.stringMatching(/^job: HoldLostError: /)]);
 });
 
 describe("a value that the worker's schema rejects", () => {
@@ -124,9 +125,9 @@ describe("a value that the worker's schema rejects", () => {
     await using world = await World.open();
     const [old, next] = [await world.client(), await world.client()];
     const stop = new AbortController();
-    const told: unknown[] = [];
+    const errors: unknown[] = [];
     const done: string[] = [];
-    const onError = (error: unknown): void => void told.push(error);
+    const onError = (error: unknown): void => void errors.push(error);
     const { signal } = stop;
     const working = [
       old
@@ -138,8 +139,8 @@ describe("a value that the worker's schema rejects", () => {
     await queue.enqueue({ kind: 'mail' }, { id: 'old' });
     await world.advance(20_000);
     expect(done).toEqual(['old mail']);
-    expect(told.length).toBeGreaterThan(2);
-    expect(told[0]).toMatchObject({
+    expect(errors.length).toBeGreaterThan(2);
+    expect(errors[0]).toMatchObject({
       code: 'INVALID_VALUE',
       message: expect.stringContaining('"new"') as unknown,
     });

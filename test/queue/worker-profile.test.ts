@@ -75,8 +75,8 @@ describe('the capacity in a profile', () => {
     void client.queue('q').work(sleeper(world, client), { prefetch: 20 });
     await world.advance(100);
 
-    const ofClient = (await profiles(world, idle)).filter((each) => each?.concurrency !== 100);
-    expect(ofClient).toEqual(repeat(3, { concurrency: 33, rate }));
+    const clientProfiles = (await profiles(world, idle)).filter((each) => each?.concurrency !== 100);
+    expect(clientProfiles).toEqual(repeat(3, { concurrency: 33, rate }));
 
     stop.abort();
     await world.advance(100);

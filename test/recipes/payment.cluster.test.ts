@@ -41,17 +41,17 @@ afterAll(async () => {
 
 /**
  * A fake payment provider that charges once per idempotency key. It withholds the first response for a key
- * until `answer` is called.
+ * until `respond` is called.
  */
 class Provider {
   readonly charged = new Map<string, string>();
   readonly #waiting = new Map<string, () => void>();
   readonly #server = createServer((request, response) => {
     const key = String(request.headers['idempotency-key']);
-    const answer = (): unknown => response.end(JSON.stringify({ charge: this.charged.get(key) }));
-    if (this.charged.has(key)) return void answer();
+    const respond = (): unknown => response.end(JSON.stringify({ charge: this.charged.get(key) }));
+    if (this.charged.has(key)) return void respond();
     this.charged.set(key, `charge of ${key}`);
-    this.#waiting.set(key, answer);
+    this.#waiting.set(key, respond);
   }).listen(0, '127.0.0.1');
 
   async url(): Promise<string> {
@@ -59,7 +59,7 @@ class Provider {
     return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
   }
 
-  answer(key: string): void {
+  respond(key: string): void {
     this.#waiting.get(key)?.();
   }
 
@@ -83,7 +83,7 @@ it('an order is charged once, and its first holder writes nothing more after it 
   const others = [pay('1'), pay('2')];
   for (const [index, { ended }] of others.entries())
     expect(await ended).toEqual({ status: 0, stdout: `charge of order-${index + 1}\n`, stderr: '' });
-  provider.answer('order-1');
+  provider.respond('order-1');
   paused.child.kill('SIGCONT');
 
   expect((await paused.ended).stderr).toContain('Error: order 1');
@@ -104,7 +104,7 @@ it('a payment that is running on SIGTERM is recorded before the process exits', 
 
   paying.child.kill('SIGTERM');
   await paying.printed('stopping');
-  provider.answer('order-3');
+  provider.respond('order-3');
 
   expect(await paying.ended).toEqual({ status: 0, stdout: 'stopping\ncharge of order-3\n', stderr: '' });
   provider.close();

@@ -7,7 +7,7 @@ import { asJavaScript } from '../project/snippet-runner.js';
 import { type Snippet, snippetsOf } from '../project/snippets.js';
 import { guardMs } from '../support/rig/patience.js';
 
-interface Surroundings {
+interface Environment {
   readonly endpoint: string;
 
   /** A folder with the additional packages that the programs need. */
@@ -48,7 +48,7 @@ export function untilRefused(url: string): Promise<void> {
 }
 
 /** A preload script that prints the port on which the program's server listens. */
-const tellPort = `import { Server } from 'node:net';
+const reportPort = `import { Server } from 'node:net';
   const { listen } = Server.prototype;
   Server.prototype.listen = function (...args) {
     this.once('listening', () => console.log('listens on port ' + this.address().port));
@@ -63,13 +63,13 @@ interface Service {
 /** Runs the applications in the manual's recipes against the test's etcd. */
 export class RecipePrograms implements AsyncDisposable {
   readonly #folder = programFolder();
-  readonly #surroundings: Surroundings;
+  readonly #environment: Environment;
   readonly #running: ConclaveProgram[] = [];
 
-  constructor(surroundings: Surroundings) {
-    this.#surroundings = surroundings;
-    if (surroundings.packages === undefined) return;
-    symlinkSync(join(surroundings.packages, 'node_modules'), join(this.#folder, 'node_modules'));
+  constructor(environment: Environment) {
+    this.#environment = environment;
+    if (environment.packages === undefined) return;
+    symlinkSync(join(environment.packages, 'node_modules'), join(this.#folder, 'node_modules'));
     // Copy the package, so that it resolves its peer dependencies from these packages, as an installed copy
     // would.
     for (const part of ['package.json', 'dist'])
@@ -101,7 +101,7 @@ export class RecipePrograms implements AsyncDisposable {
    * advance may be taken by then.
    */
   async serve(name: string, changes: Readonly<Record<string, string>> = {}): Promise<Service> {
-    const NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(tellPort)}`;
+    const NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(reportPort)}`;
     const program = this.start(name, { PORT: '0', NODE_OPTIONS }, changes);
     const port = (): string | undefined => /listens on port (\d+)\n/.exec(program.stdout)?.[1];
     await until(() => port() !== undefined || program.child.exitCode !== null, `${name} listens`, guardMs);
@@ -110,7 +110,7 @@ export class RecipePrograms implements AsyncDisposable {
   }
 
   #code(program: string, changes: Readonly<Record<string, string>>): string {
-    const { endpoint } = this.#surroundings;
+    const { endpoint } = this.#environment;
     const here = `$1({ endpoints: ['${endpoint}'], ${longTtl} })`;
     const code = asJavaScript(snippet(program))
       .replace(/(connect|forRoot)\('http:\/\/127.0.0.1:2379'\)/, here)
@@ -134,8 +134,8 @@ export function commandsOf(page: string): Snippet {
   return nth(page, 1, ({ language }) => language === 'bash');
 }
 
-function nth(page: string, number: number, isMeant: (snippet: Snippet) => boolean): Snippet {
-  const found = snippetsOf(page, recipe(page)).filter(isMeant)[number - 1];
+function nth(page: string, number: number, matches: (snippet: Snippet) => boolean): Snippet {
+  const found = snippetsOf(page, recipe(page)).filter(matches)[number - 1];
   if (found === undefined) throw new Error(`${fileOf(page)} has no block ${number}`);
   return found;
 }

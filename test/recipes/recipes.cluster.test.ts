@@ -43,11 +43,11 @@ describe('while processes start, pause and crash', () => {
     async () => {
       const each = { "'0 3 * * *'": "'* * * * * *'" }; // every second
       const replicas = [1, 2, 3].map(() => programs.start('cron', {}, each));
-      const instants = (): string[] =>
+      const occurrences = (): string[] =>
         replicas.flatMap(({ stdout }) => [...stdout.matchAll(/^invoices@(\S+Z)/gm)].map(([, at]) => at!));
       const chores = conclave.queue('chores');
       await until(async () => (await chores.inspect()).workers === 3, 'all three have started');
-      await until(() => instants().length >= 2, 'two instants are worked on');
+      await until(() => occurrences().length >= 2, 'two instants are worked on');
 
       // Kill it between jobs, because a job that was printed but not yet acknowledged would correctly run
       // again.
@@ -57,11 +57,11 @@ describe('while processes start, pause and crash', () => {
       first!.child.kill('SIGKILL');
       await first!.ended;
       await revokeSessions(conclave, first!);
-      const before = instants().length;
+      const before = occurrences().length;
       await chores.resume();
-      await until(() => instants().length >= before + 2, 'the others go on');
+      await until(() => occurrences().length >= before + 2, 'the others go on');
 
-      expect(instants()).toEqual([...new Set(instants())]);
+      expect(occurrences()).toEqual([...new Set(occurrences())]);
       for (const { child } of others) child.kill('SIGTERM');
       for (const { ended } of others) expect(await ended).toMatchObject({ status: 0, stderr: '' });
     },
@@ -70,12 +70,12 @@ describe('while processes start, pause and crash', () => {
   it.concurrent(
     'polling leader: a new leader continues where the paused one left off, and the old one stops when it resumes',
     async () => {
-      const news: { readonly id: number; readonly title: string }[] = [{ id: 1, title: 'one' }];
-      const askedAfter = new Set<number>();
+      const articles: { readonly id: number; readonly title: string }[] = [{ id: 1, title: 'one' }];
+      const cursors = new Set<number>();
       const feed = await serve(({ url }, response) => {
         const after = Number(url?.split('after=')[1]);
-        askedAfter.add(after);
-        response.end(JSON.stringify(news.filter(({ id }) => id > after)));
+        cursors.add(after);
+        response.end(JSON.stringify(articles.filter(({ id }) => id > after)));
       });
       const paused = programs.start('polling-leader', { FEED_URL: feed.url }, withTtl(10_000));
       await paused.printed('1: one\n');
@@ -84,24 +84,24 @@ describe('while processes start, pause and crash', () => {
         async () => expect(await conclave.election('feed').candidates()).toHaveLength(2),
         patience,
       );
-      await until(() => askedAfter.has(1), 'it has committed what it has printed');
+      await until(() => cursors.has(1), 'it has committed what it has printed');
 
       // Add items only after the leader has been replaced, because it may have a request in flight.
       await once(feed.server, 'request'); // a pause just before a request would leave the leader with a closed socket
       paused.child.kill('SIGSTOP');
       await until(async () => (await conclave.election('feed').candidates()).length === 1, 'it is out');
-      news.push({ id: 2, title: 'two' });
+      articles.push({ id: 2, title: 'two' });
       await other.printed('2: two\n');
       paused.child.kill('SIGCONT');
       await vi.waitFor(
         async () => expect(await conclave.election('feed').candidates()).toHaveLength(2),
         patience,
       );
-      news.push({ id: 3, title: 'three' });
+      articles.push({ id: 3, title: 'three' });
       await other.printed('3: three\n');
       other.child.kill('SIGTERM');
       await other.ended;
-      news.push({ id: 4, title: 'four' });
+      articles.push({ id: 4, title: 'four' });
       await paused.printed('4: four\n');
       paused.child.kill('SIGTERM');
 
@@ -116,12 +116,12 @@ describe('while processes start, pause and crash', () => {
     async () => {
       const tries = new Map<string, number>();
       const sent = new Set<string>();
-      let isMended = false;
+      let isFixed = false;
       const service = await serve((request, response) => {
         const to = String(request.headers['idempotency-key']).replace('welcome/', '');
         const attempt = (tries.get(to) ?? 0) + 1;
         tries.set(to, attempt);
-        if (to === 'bob' && !isMended) return void response.writeHead(422).end('no such address');
+        if (to === 'bob' && !isFixed) return void response.writeHead(422).end('no such address');
         if (to === 'busy' && attempt === 1) return void response.writeHead(503).end();
         if (attempt === 1 && (to === 'slow' || to === 'dying')) return; // never responds
         sent.add(to);
@@ -145,7 +145,7 @@ describe('while processes start, pause and crash', () => {
       killed.child.kill('SIGKILL');
       await killed.ended;
       await revokeSessions(conclave, killed);
-      isMended = true;
+      isFixed = true;
       await runSnippet(commandsOf('jobs'), new URL(endpoint).host);
 
       await until(() => sent.size === 4, 'all mails are sent', 30_000);
@@ -161,19 +161,19 @@ describe('while processes start, pause and crash', () => {
     'services: instances discover each other, stop calling one that shut down, and skip one that was killed',
     async () => {
       // A killed instance refuses connections immediately, so the timeout could only affect a live instance.
-      const patient = { 'timeout(1_000)': 'timeout(30_000)' };
-      const served = await Promise.all([1, 2, 3].map(() => programs.serve('services', patient)));
+      const longTimeout = { 'timeout(1_000)': 'timeout(30_000)' };
+      const served = await Promise.all([1, 2, 3].map(() => programs.serve('services', longTimeout)));
       const instances = served.map(({ program }) => program);
-      const ask = async (): Promise<string> => (await fetch(served[0]!.url)).text();
+      const request = async (): Promise<string> => (await fetch(served[0]!.url)).text();
       const pids = instances.map(({ child }) => child.pid);
-      const answering = new Set<string>();
+      const responders = new Set<string>();
       await until(async () => {
-        answering.add(await ask().catch(() => ''));
-        return pids.every((pid) => answering.has(`250 cents, from ${pid}`));
+        responders.add(await request().catch(() => ''));
+        return pids.every((pid) => responders.has(`250 cents, from ${pid}`));
       }, 'all three answer');
 
       instances[2]!.child.kill('SIGKILL');
-      for (let turn = 0; turn < 10; turn++) expect(await ask()).toMatch(/^250 cents, from \d+$/);
+      for (let turn = 0; turn < 10; turn++) expect(await request()).toMatch(/^250 cents, from \d+$/);
       await revokeSessions(conclave, instances[2]!);
       instances[1]!.child.kill('SIGTERM');
       expect(await instances[1]!.ended).toMatchObject({ status: 0, stderr: '' });
@@ -181,7 +181,7 @@ describe('while processes start, pause and crash', () => {
         async () => expect((await conclave.group('prices').members()).members).toHaveLength(1),
         patience,
       );
-      expect(await ask()).toBe(`250 cents, from ${pids[0]}`);
+      expect(await request()).toBe(`250 cents, from ${pids[0]}`);
       instances[0]!.child.kill('SIGTERM');
       expect(await instances[0]!.ended).toMatchObject({ status: 0, stderr: '' });
     },
@@ -194,12 +194,12 @@ describe('a deploy lets a running request finish', () => {
     'sessionTtlMs: 60000': "sessionTtlMs: 60000, namespace: 'deploy'",
     [shutdown]: `stopping.addEventListener('abort', () => console.log('stopping')); conclave.${drain}`,
   });
-  const patient = 'shutdownOnSignals({ drainTimeoutMs: 60_000';
+  const longTimeout = 'shutdownOnSignals({ drainTimeoutMs: 60_000';
 
   it.concurrent('jobs: the mail is sent once', async () => {
     using service = await OutsideService.start();
     const delay = service.delayNext();
-    const changes = inDeploy('shutdownOnSignals({ drainTimeoutMs: 35_000', patient);
+    const changes = inDeploy('shutdownOnSignals({ drainTimeoutMs: 35_000', longTimeout);
     const worker = programs.start('jobs', { MAIL_URL: service.urlFor('worker') }, changes);
     await using deploy = conclave.inNamespace('deploy');
     await deploy.queue('mails').enqueue({ to: 'ann' }, { id: 'welcome/ann' });
@@ -217,7 +217,7 @@ describe('a deploy lets a running request finish', () => {
   it.concurrent('polling leader: the items of the last poll are processed and committed', async () => {
     using feed = await OutsideService.start(() => [{ id: 7, title: 'seven' }]);
     const delay = feed.delayNext();
-    const changes = inDeploy('shutdownOnSignals(', `${patient} }`);
+    const changes = inDeploy('shutdownOnSignals(', `${longTimeout} }`);
     const leader = programs.start('polling-leader', { FEED_URL: feed.urlFor('leader') }, changes);
     await until(() => delay.call !== undefined, 'the request is in flight');
 
@@ -236,7 +236,7 @@ describe('a deploy lets a running request finish', () => {
     await using deploy = conclave.inNamespace('deploy');
     await deploy.group('prices').join(other.urlFor('instance'));
     const { program, url } = await programs.serve('services', {
-      ...inDeploy('shutdownOnSignals({', `${patient},`),
+      ...inDeploy('shutdownOnSignals({', `${longTimeout},`),
       'timeout(1_000)': 'timeout(60_000)',
       'present = members;':
         "{ present = members.filter(({ value }) => value.endsWith('/instance')); console.log('watching'); }",

@@ -40,22 +40,22 @@ it.concurrent.each([
     const url = `${served.url}/orders/${name}`;
     const order = conclave.mutex(`orders/${name}`);
     const hold = await order.acquire();
-    const asked = fetch(url, { method: 'POST' });
-    const busy = keepAsking(`${url}-2`);
+    const response = fetch(url, { method: 'POST' });
+    const busy = keepRequesting(`${url}-2`);
     await vi.waitFor(async () => expect((await order.inspect()).waiters).toHaveLength(1), patience);
 
     service.child.kill('SIGTERM');
     await busy; // the server has stopped accepting requests
     await hold.release();
 
-    expect(await (await asked).text()).toBe('done');
+    expect(await (await response).text()).toBe('done');
     expect(await service.ended).toMatchObject({ status, stderr: '' });
     expect(await order.inspect()).toMatchObject({ holder: undefined, waiters: [] });
   },
 );
 
 /** Sends requests over one connection until the server closes it and refuses a new one. */
-async function keepAsking(url: string): Promise<void> {
+async function keepRequesting(url: string): Promise<void> {
   const agent = new Agent({ keepAlive: true, maxSockets: 1 });
   for (;;) {
     try {

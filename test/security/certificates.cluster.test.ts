@@ -71,9 +71,9 @@ describe('with --client-cert-auth and authentication', () => {
     await using proxy = await Proxy.start(etcd.cluster.endpoints[0]!);
     const { authority, server } = certificates;
     const current = { ...identities.carl };
-    let asked = 0;
+    let calls = 0;
     const tls = () => {
-      asked++;
+      calls++;
       return { ca: authority.cert, cert: current.cert, key: current.key };
     };
     const rotating = await etcd.connect({ endpoints: [proxy.endpoint], namespace: 'carl', tls });
@@ -88,10 +88,10 @@ describe('with --client-cert-auth and authentication', () => {
     copyFileSync(next.server.certFile, server.certFile); // etcd reads them on every handshake
     copyFileSync(next.server.keyFile, server.keyFile);
     Object.assign(current, await next.issue('carl'));
-    const before = asked;
+    const before = calls;
     proxy.cut();
 
-    await expect.poll(() => asked, patience).toBeGreaterThan(before);
+    await expect.poll(() => calls, patience).toBeGreaterThan(before);
     await hold.release();
     await (await waiting).release();
   });

@@ -63,8 +63,8 @@ describe('revoking access', () => {
     await expect(bob.mutex('n').acquire()).rejects.toThrow(AuthError);
     await bob.close({ drainTimeoutMs: 0 });
     await etcd.user('bob2', { readwrite: ['bob/'] });
-    const heir = await etcd.as('bob2', { namespace: 'bob' });
-    await (await heir.mutex('m').acquire()).release();
+    const successor = await etcd.as('bob2', { namespace: 'bob' });
+    await (await successor.mutex('m').acquire()).release();
   });
 });
 

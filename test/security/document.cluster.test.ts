@@ -22,7 +22,7 @@ let login: Readonly<Record<string, string>> = {};
 const clients: Conclave[] = [];
 
 /** Runs a block of commands from docs/operations/security.md verbatim. */
-async function follow(name: string): Promise<void> {
+async function runSection(name: string): Promise<void> {
   const { code } = documentedCommands(name);
   const { authority, client } = certificates;
   const env = {
@@ -57,9 +57,9 @@ beforeAll(async () => {
   cluster = await Cluster.start({ certificates, clientCertificates: true, flags: ['--bcrypt-cost=4'] });
   folder = mkdtempSync(join(tmpdir(), 'conclave-security-'));
   for (const user of users) writeFileSync(join(folder, `${user}.password`), `${passwordOf(user)}\n`);
-  await follow('enable');
+  await runSection('enable');
   login = { ETCDCTL_USER: 'root', ETCDCTL_PASSWORD: passwordOf('root') };
-  for (const name of ['namespace', 'observer']) await follow(name);
+  for (const name of ['namespace', 'observer']) await runSection(name);
 });
 
 afterAll(async () => {
@@ -85,7 +85,7 @@ describe('following docs/operations/security.md', () => {
   });
 
   it('gives that user access to an additional path once it is granted', async () => {
-    await follow('path');
+    await runSection('path');
     const billing = await as('billing');
     await usesOfPath['mutex']!(billing, '/legacy/lock');
     await usesOfPath['election']!(billing, '/legacy/lock');
@@ -125,7 +125,7 @@ describe('following docs/operations/security.md', () => {
   });
 
   it('creates a user that needs only a certificate', async () => {
-    await follow('certificate');
+    await runSection('certificate');
     const { cert, key } = await certificates.issue('shipping');
     const tls = { ca: certificates.authority.cert, cert, key };
     const shipping = await connect({ endpoints: cluster.endpoints, namespace: 'shop', tls, sessionTtlMs });

@@ -41,10 +41,13 @@ describe('with a role for only the namespace prefix', () => {
     await use(conclave);
   });
 
-  it.each(Object.entries(usesOfPath))('%s on a path outside the namespace is rejected', async (what, use) => {
-    await using conclave = await etcd.as('tenant');
-    await expect(use(conclave, `/beside/${what}`)).rejects.toThrow(AuthError);
-  });
+  it.each(Object.entries(usesOfPath))(
+    '%s on a path outside the namespace is rejected',
+    async (feature, use) => {
+      await using conclave = await etcd.as('tenant');
+      await expect(use(conclave, `/beside/${feature}`)).rejects.toThrow(AuthError);
+    },
+  );
 
   it('connecting to another namespace fails with a message that names the denied key', async () => {
     for (const namespace of ['other', 'tenant2', 'tenan'])
@@ -81,13 +84,15 @@ describe('docs/operations/security.md', () => {
     expect([...needs.keys(), 'list'].sort()).toEqual(Object.keys(uses).sort());
   });
 
-  it.each([...needs])('lists sufficient prefixes for: %s', async (what, below) => {
-    await useWith({ below }, uses[what]!);
+  it.each([...needs])('lists sufficient prefixes for: %s', async (feature, below) => {
+    await useWith({ below }, uses[feature]!);
   });
 
-  it.each([...needs])('lists no unnecessary prefixes for: %s', async (what, below) => {
+  it.each([...needs])('lists no unnecessary prefixes for: %s', async (feature, below) => {
     for (const less of withoutEach(below))
-      await expect(useWith({ below: less }, uses[what]!), `with ${less.join()}`).rejects.toThrow(AuthError);
+      await expect(useWith({ below: less }, uses[feature]!), `with ${less.join()}`).rejects.toThrow(
+        AuthError,
+      );
   });
 
   it('lets users with different roles contend for a counter, with access to no other counter', async () => {
@@ -157,8 +162,8 @@ describe('docs/operations/security.md', () => {
     expect([...pathNeeds.keys()].sort()).toEqual(Object.keys(usesOfPath).sort());
   });
 
-  it.each([...pathNeeds])('lists exactly the necessary prefixes for a path: %s', async (what, given) => {
-    const use = (path: string) => (conclave: Conclave) => usesOfPath[what]!(conclave, path);
+  it.each([...pathNeeds])('lists exactly the necessary prefixes for a path: %s', async (feature, given) => {
+    const use = (path: string) => (conclave: Conclave) => usesOfPath[feature]!(conclave, path);
     const on = (path: string, some: readonly string[]): Parameters<typeof useWith>[0] => ({
       below: some.filter((need) => need.startsWith('<ns>/')).map((need) => need.slice('<ns>/'.length)),
       elsewhere: some.filter((need) => !need.startsWith('<ns>/')).map((need) => need.replace('<path>', path)),

@@ -21,22 +21,22 @@ const names = [
 let certificates: Certificates;
 let etcd: Secured;
 /** All captured output: errors with all their properties, and diagnostics messages. */
-const said: string[] = [];
-const hear = (message: unknown, name: string | symbol): void =>
-  void said.push(`${String(name)} ${show(message)}`);
-const show = (what: unknown): string =>
-  inspect(what, { depth: Infinity, showHidden: true, maxArrayLength: null });
+const output: string[] = [];
+const listener = (message: unknown, name: string | symbol): void =>
+  void output.push(`${String(name)} ${show(message)}`);
+const show = (value: unknown): string =>
+  inspect(value, { depth: Infinity, showHidden: true, maxArrayLength: null });
 
 beforeAll(async () => {
   certificates = await Certificates.create();
   etcd = await Secured.start({ certificates });
   await etcd.user('ann', { readwrite: ['ann/'] });
   await etcd.admin.userChangePassword({ name: 'ann', password });
-  for (const name of names) subscribe(`conclave:${name}`, hear);
+  for (const name of names) subscribe(`conclave:${name}`, listener);
 });
 
 afterAll(async () => {
-  for (const name of names) unsubscribe(`conclave:${name}`, hear);
+  for (const name of names) unsubscribe(`conclave:${name}`, listener);
   await etcd[Symbol.asyncDispose]();
   await certificates[Symbol.asyncDispose]();
 });
@@ -53,7 +53,7 @@ async function fails(attempt: Promise<unknown>): Promise<void> {
     (reason: unknown) => reason,
   );
   if (!(error instanceof Error)) throw new Error('it did not fail');
-  said.push(`${String(error)} ${show(error)} ${JSON.stringify(error)}`);
+  output.push(`${String(error)} ${show(error)} ${JSON.stringify(error)}`);
 }
 
 it('errors and diagnostics do not leak passwords, tokens, private keys or values', async () => {
@@ -82,9 +82,9 @@ it('errors and diagnostics do not leak passwords, tokens, private keys or values
   await fails(ann.election('e').campaign(value));
   await ann.close({ drainTimeoutMs: 0 });
 
-  const everything = said.join('\n');
+  const everything = output.join('\n');
   const [, keyText = ''] = certificates.client.key.split('\n');
-  expect(said.length).toBeGreaterThan(15);
+  expect(output.length).toBeGreaterThan(15);
   expect(everything).toContain('permission denied'); // the useful details are still reported
   for (const secret of [password, wrongPassword, value, keyText]) expect(everything).not.toContain(secret);
   // An etcd simple token consists of 16 letters, a dot and an index.
@@ -95,13 +95,13 @@ it('etcd before 3.4.42 lets anonymous clients list and renew leases, but not rev
   const tls = { ca: certificates.authority.cert };
   const root = await connecting({ username: 'root', password: 'root of all', namespace: 'root' });
   const own = await root.withSession();
-  await using anybody = new Client(etcd.cluster.endpoints[0]!, { tls });
-  const { leases } = await anybody.call('leaseList', {});
+  await using anonymous = new Client(etcd.cluster.endpoints[0]!, { tls });
+  const { leases } = await anonymous.call('leaseList', {});
   expect(leases).toContain(own.leaseId);
-  const { stream, messages } = anybody.keepAlive();
+  const { stream, messages } = anonymous.keepAlive();
   stream.send({ lease: own.leaseId });
   await expect.poll(() => messages, patience).toMatchObject([{ lease: own.leaseId, ttlSeconds: 60 }]);
-  expect(await anybody.failure('leaseRevoke', { id: own.leaseId })).toMatchObject({
+  expect(await anonymous.failure('leaseRevoke', { id: own.leaseId })).toMatchObject({
     detail: 'etcdserver: user name is empty',
   });
 });

@@ -149,13 +149,13 @@ it.concurrent.each(kinds)(
     await etcd.user('rotated', { readwrite: ['rotated/'] });
     let password = 'rotated';
     const rotating = await etcd.as('rotated', { password: () => password });
-    const stubborn = await etcd.as('rotated', { password });
+    const stale = await etcd.as('rotated', { password });
     const hold = await rotating.mutex('m').acquire();
     const waiting = rotating.mutex('m').acquire();
     password = 'another one';
     await etcd.admin.userChangePassword({ name: 'rotated', password });
     await rotating.store.put('rotated/k', '');
-    await expect(stubborn.store.get('rotated/k')).rejects.toThrow(AuthError);
+    await expect(stale.store.get('rotated/k')).rejects.toThrow(AuthError);
     await hold.release();
     await (await waiting).release();
   },

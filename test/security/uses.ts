@@ -96,7 +96,7 @@ const jobs: Use = async (conclave) => {
   await queue.inspect();
 };
 
-const askAndForce: Use = async (conclave) => {
+const requestAndForceRelease: Use = async (conclave) => {
   const mutex = conclave.mutex(name);
   const hold = await mutex.acquire();
   await Promise.all([
@@ -106,7 +106,7 @@ const askAndForce: Use = async (conclave) => {
   await Promise.all([once(hold.signal, 'abort'), conclave.forceRelease('mutex', name, { reason: 'now' })]);
 };
 
-const lookAround: Use = async (conclave) => {
+const inspectAll: Use = async (conclave) => {
   const seen: string[] = [];
   for await (const { kind } of conclave.list()) seen.push(kind);
 };
@@ -134,8 +134,8 @@ export const uses: Readonly<Record<string, Use>> = {
   cyclicBarrier: meet,
   latch: countDown,
   queue: jobs,
-  'requestRelease, forceRelease': askAndForce,
-  list: lookAround,
+  'requestRelease, forceRelease': requestAndForceRelease,
+  list: inspectAll,
   counter: async (conclave) => {
     await conclave.counter(name).add(2);
     await conclave.counter(name).get();

@@ -35,7 +35,7 @@ beforeAll(async () => {
     return route.abort();
   });
 });
-afterEach(() => expect([...browser.complaints.splice(0), ...strayRequests.splice(0)]).toEqual([]));
+afterEach(() => expect([...browser.errors.splice(0), ...strayRequests.splice(0)]).toEqual([]));
 afterAll(() => browser[Symbol.asyncDispose]());
 
 async function firstResult(page: Page, query: string): Promise<string> {

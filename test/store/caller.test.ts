@@ -40,9 +40,9 @@ function open(...names: readonly string[]): void {
 beforeEach(() => open('a', 'b', 'c'));
 afterEach(() => expect(runtime.pendingTimers, 'timers left').toBe(0));
 
-const asked = (): string[] => transport.calls.map(({ endpoint }) => endpoint);
+const contacted = (): string[] => transport.calls.map(({ endpoint }) => endpoint);
 const last = (): ScriptedCall => transport.calls.at(-1)!;
-const refuseAll = (): void => void (transport.onCall = (call) => call.fail(neverSent()));
+const rejectAll = (): void => void (transport.onCall = (call) => call.fail(neverSent()));
 
 /** Records how and when a call settled. The result is empty while the call is in flight. */
 function watched<T>(promise: Promise<T>): { at?: number; value?: T; error?: unknown } {
@@ -78,46 +78,46 @@ describe('a read', () => {
   it.each(reads)(
     '(%s) is retried on the next endpoint until it gets a response, whether or not it was sent',
     async (_, method, request) => {
-      const answer = caller.call(method, request);
+      const response = caller.call(method, request);
       last().fail(neverSent());
       await runtime.advance(0);
       last().fail(unavailable());
       await runtime.advance(0);
-      last().answer({ kvs: [] });
-      await expect(answer).resolves.toMatchObject({ kvs: [] });
-      expect(asked()).toEqual(['a', 'b', 'c']);
+      last().respond({ kvs: [] });
+      await expect(response).resolves.toMatchObject({ kvs: [] });
+      expect(contacted()).toEqual(['a', 'b', 'c']);
     },
   );
 
   it('fails over from an unresponsive endpoint after 1.5 s #store-10', async () => {
-    const answer = caller.call('get', get('k'));
+    const response = caller.call('get', get('k'));
     await runtime.advance(1_499);
-    expect(asked()).toEqual(['a']);
+    expect(contacted()).toEqual(['a']);
     await runtime.advance(1);
-    expect(asked()).toEqual(['a', 'b']);
+    expect(contacted()).toEqual(['a', 'b']);
     expect(transport.calls[0]!.options.signal.aborted).toBe(true);
-    last().answer();
-    await answer;
+    last().respond();
+    await response;
   });
 
   it('gets a longer timeout in the next round after timing out on every endpoint', async () => {
     open('a');
-    const answer = caller.call('get', get('k'), { timeoutMs: 60_000 });
+    const response = caller.call('get', get('k'), { timeoutMs: 60_000 });
     await runtime.advance(1_500 + 2_900);
-    last().answer();
-    await expect(answer).resolves.toBeDefined();
-    expect(asked()).toEqual(['a', 'a']);
+    last().respond();
+    await expect(response).resolves.toBeDefined();
+    expect(contacted()).toEqual(['a', 'a']);
   });
 
   it('is not retried after a compaction error', async () => {
-    const answer = caller.call('get', get('k'));
+    const response = caller.call('get', get('k'));
     last().fail(new TransportError('out-of-range', 'etcdserver: mvcc: required revision has been compacted'));
-    await expect(answer).rejects.toMatchObject({ code: 'COMPACTED' });
-    expect(asked()).toEqual(['a']);
+    await expect(response).rejects.toMatchObject({ code: 'COMPACTED' });
+    expect(contacted()).toEqual(['a']);
   });
 
   it('requires a leader unless it is serializable', async () => {
-    transport.onCall = (call) => call.answer();
+    transport.onCall = (call) => call.respond();
     await caller.call('get', get('k'));
     await caller.call('get', get('k', { serializable: true }));
     expect(transport.calls.map(({ options }) => options.requireLeader)).toEqual([true, false]);
@@ -128,14 +128,14 @@ describe('a mutation', () => {
   it.each(mutations)(
     '(%s) is retried only if it was definitely not applied #store-11',
     async (_, method, request) => {
-      const answer = caller.call(method, request);
+      const response = caller.call(method, request);
       last().fail(neverSent());
       await runtime.advance(0);
       last().fail(new TransportError('unknown', 'etcdserver: too many requests'));
       await runtime.advance(0);
       last().fail(unavailable());
-      await expect(answer).rejects.toBeInstanceOf(OutcomeUnknownError);
-      expect(asked()).toEqual(['a', 'b', 'b']);
+      await expect(response).rejects.toBeInstanceOf(OutcomeUnknownError);
+      expect(contacted()).toEqual(['a', 'b', 'b']);
     },
   );
 
@@ -145,7 +145,7 @@ describe('a mutation', () => {
     expect(call.at).toBeUndefined();
     await runtime.advance(1);
     expect(call.error).toBeInstanceOf(OutcomeUnknownError);
-    expect(asked()).toEqual(['a']);
+    expect(contacted()).toEqual(['a']);
     expect(last().options.signal.aborted).toBe(true);
   });
 
@@ -157,19 +157,19 @@ describe('a mutation', () => {
   });
 
   it('is not retried when etcd rejects it', async () => {
-    const answer = caller.call('put', put('k', 'v', { lease: 7n }));
+    const response = caller.call('put', put('k', 'v', { lease: 7n }));
     last().fail(new TransportError('not-found', 'etcdserver: requested lease not found'));
-    await expect(answer).rejects.toBeInstanceOf(NotFoundError);
-    expect(asked()).toEqual(['a']);
+    await expect(response).rejects.toBeInstanceOf(NotFoundError);
+    expect(contacted()).toEqual(['a']);
   });
 });
 
 describe('an unreachable cluster', () => {
   it.each([0.05, 0.5, 0.999])(
     'fails a call at the timeout with an error that names all endpoints (jitter %d)',
-    async (chance) => {
-      runtime.chance = chance;
-      refuseAll();
+    async (random) => {
+      runtime.randomValue = random;
+      rejectAll();
       for (const [method, request] of [
         ['get', get('k')],
         ['put', put('k', 'v')],
@@ -182,22 +182,22 @@ describe('an unreachable cluster', () => {
           message: expect.stringMatching(/a, b, c.*\b5000\b/) as string,
         });
         expect(call.at! - startedAt).toBeLessThanOrEqual(dialTimeoutMs);
-        expect(new Set(asked())).toEqual(new Set(['a', 'b', 'c']));
+        expect(new Set(contacted())).toEqual(new Set(['a', 'b', 'c']));
       }
     },
   );
 
   it('that never responds fails a call at the timeout, after every endpoint was tried', async () => {
-    runtime.chance = 0.999;
+    runtime.randomValue = 0.999;
     const call = watched(caller.call('get', get('k')));
     await runtime.advance(20_000);
     expect(call.error).toBeInstanceOf(UnavailableError);
     expect(call.at).toBe(dialTimeoutMs);
-    expect(new Set(asked())).toEqual(new Set(['a', 'b', 'c']));
+    expect(new Set(contacted())).toEqual(new Set(['a', 'b', 'c']));
   });
 
   it('gets no request after the timeout, and the error reports the earlier failure', async () => {
-    runtime.chance = 0.999;
+    runtime.randomValue = 0.999;
     const times: number[] = [];
     transport.onCall = (call) => {
       times.push(runtime.now());
@@ -213,14 +213,14 @@ describe('an unreachable cluster', () => {
   });
 
   it('is tried once with a timeout of 0', async () => {
-    refuseAll();
+    rejectAll();
     await expect(caller.call('get', get('k'), { timeoutMs: 0 })).rejects.toBeInstanceOf(UnavailableError);
-    expect(asked()).toHaveLength(1);
+    expect(contacted()).toHaveLength(1);
   });
 
   it('is retried forever with a timeout of Infinity', async () => {
-    runtime.chance = 0.999;
-    refuseAll();
+    runtime.randomValue = 0.999;
+    rejectAll();
     const abort = new AbortController();
     const call = watched(caller.call('get', get('k'), { timeoutMs: Infinity, signal: abort.signal }));
     await runtime.advance(60_000);
@@ -232,10 +232,10 @@ describe('an unreachable cluster', () => {
 });
 
 it('a rejected certificate fails immediately with AuthError', async () => {
-  const answer = caller.call('get', get('k'));
+  const response = caller.call('get', get('k'));
   last().fail(neverSent('No connection established. Last error: self-signed certificate'));
-  await expect(answer).rejects.toBeInstanceOf(AuthError);
-  expect(asked()).toEqual(['a']);
+  await expect(response).rejects.toBeInstanceOf(AuthError);
+  expect(contacted()).toEqual(['a']);
 });
 
 it('a permission error for a transaction names all its keys, because any of them may be the cause', async () => {
@@ -249,17 +249,17 @@ it('a permission error for a transaction names all its keys, because any of them
 });
 
 it('a wrong password fails immediately with AuthError, even though the request was never sent', async () => {
-  const answer = caller.call('put', put('k', 'v'));
+  const response = caller.call('put', put('k', 'v'));
   last().fail(
     neverSent('etcdserver: authentication failed, invalid user ID or password', 'invalid-argument'),
   );
-  await expect(answer).rejects.toBeInstanceOf(AuthError);
-  expect(asked()).toEqual(['a']);
+  await expect(response).rejects.toBeInstanceOf(AuthError);
+  expect(contacted()).toEqual(['a']);
 });
 
 it.each([NaN, -1])('rejects the timeout %d before any I/O', async (timeoutMs) => {
   await expect(caller.call('get', get('k'), { timeoutMs })).rejects.toBeInstanceOf(RangeError);
-  expect(asked()).toEqual([]);
+  expect(contacted()).toEqual([]);
 });
 
 describe('the signal of a call', () => {
@@ -275,8 +275,8 @@ describe('the signal of a call', () => {
   });
 
   it.each(reasons)('aborts a backoff with its unchanged reason, %o', async (reason) => {
-    runtime.chance = 0.999;
-    refuseAll();
+    runtime.randomValue = 0.999;
+    rejectAll();
     const abort = new AbortController();
     const call = watched(caller.call('get', get('k'), { signal: abort.signal }));
     await settled();
@@ -288,23 +288,23 @@ describe('the signal of a call', () => {
 
   it('prevents any request if it is already aborted', async () => {
     await expect(caller.call('get', get('k'), { signal: AbortSignal.abort('no') })).rejects.toBe('no');
-    expect(asked()).toEqual([]);
+    expect(contacted()).toEqual([]);
   });
 
   it('prevents a mutation from being resent if it aborts just as the backoff ends #store-12', async () => {
-    runtime.chance = 0.5;
+    runtime.randomValue = 0.5;
     const abort = new AbortController();
     const call = watched(caller.call('put', put('k', 'v'), { signal: abort.signal }));
     const setTimer = runtime.setTimer.bind(runtime);
-    runtime.setTimer = (delayMs, ring) =>
+    runtime.setTimer = (delayMs, fire) =>
       setTimer(delayMs, () => {
-        ring();
+        fire();
         abort.abort('now');
       });
     last().fail(neverSent());
     await runtime.advance(10);
     expect(call.error).toBe('now');
-    expect(asked()).toHaveLength(1);
+    expect(contacted()).toHaveLength(1);
   });
 
   it('does not penalize the endpoint when it aborts', async () => {
@@ -318,7 +318,7 @@ describe('the signal of a call', () => {
 
   it('has no listeners left after its calls finish', async () => {
     const { signal } = new AbortController();
-    transport.onCall = (call) => call.answer();
+    transport.onCall = (call) => call.respond();
     for (let i = 0; i < 10; i++) await caller.call('get', get('k'), { signal });
     transport.onCall = (call) => call.fail(unavailable());
     await expect(caller.call('put', put('k', 'v'), { signal })).rejects.toThrow(OutcomeUnknownError);
@@ -330,7 +330,7 @@ describe('closing', () => {
   it('rejects new calls', async () => {
     caller.close();
     await expect(caller.call('get', get('k'))).rejects.toBeInstanceOf(ClosedError);
-    expect(asked()).toEqual([]);
+    expect(contacted()).toEqual([]);
   });
 
   it('fails an in-flight read or unsent mutation as closed, and a sent mutation as outcome unknown', async () => {
@@ -353,29 +353,29 @@ describe('closing', () => {
     ['get', get('k')],
     ['put', put('k', 'v')],
   ] as const)('interrupts the backoff of a %s immediately', async (method, request) => {
-    runtime.chance = 0.999;
-    refuseAll();
+    runtime.randomValue = 0.999;
+    rejectAll();
     const call = watched(caller.call(method, request));
     await settled();
     caller.close();
     await settled();
     expect(call.error).toBeInstanceOf(ClosedError);
     expect(runtime.pendingTimers).toBe(0);
-    expect(asked()).toHaveLength(1);
+    expect(contacted()).toHaveLength(1);
   });
 });
 
 describe('a response older than the high-water mark', () => {
-  const doubts = (): number => transport.calls.filter(({ method }) => method === 'txn').length;
+  const verifications = (): number => transport.calls.filter(({ method }) => method === 'txn').length;
   const known = (revision: bigint, raftTerm = 1n): void => void highWater.observe(header(revision, raftTerm));
 
   it('causes a read to be retried on another endpoint #store-13', async () => {
     known(10n);
     transport.onCall = (call) =>
-      call.answer({ header: header(call.endpoint === 'a' && call.method === 'get' ? 9n : 10n) });
-    const answer = caller.call('get', get('k'));
+      call.respond({ header: header(call.endpoint === 'a' && call.method === 'get' ? 9n : 10n) });
+    const response = caller.call('get', get('k'));
     await runtime.advance(0);
-    expect((await answer).header.revision).toBe(10n);
+    expect((await response).header.revision).toBe(10n);
     expect(last().endpoint).toBe('b');
   });
 
@@ -384,42 +384,42 @@ describe('a response older than the high-water mark', () => {
     ['a transaction of those', txn({ then: [get('k', { serializable: true })] })],
   ])('is accepted for a read that any member may serve: %s', async (_, op) => {
     known(10n);
-    transport.onCall = (call) => call.answer({ header: header(9n) });
+    transport.onCall = (call) => call.respond({ header: header(9n) });
     await expect(caller.call(op.kind, op)).resolves.toMatchObject({ header: { revision: 9n } });
     expect(transport.calls).toHaveLength(1);
   });
 
   it('is accepted if the mark advanced while the request was in flight', async () => {
-    const answer = caller.call('get', get('k'));
+    const response = caller.call('get', get('k'));
     known(10n);
-    last().answer({ header: header(9n) });
-    expect((await answer).header.revision).toBe(9n);
+    last().respond({ header: header(9n) });
+    expect((await response).header.revision).toBe(9n);
   });
 
   it('triggers a check through the raft log at most once every 10 s', async () => {
-    runtime.chance = 0.5;
+    runtime.randomValue = 0.5;
     known(10n);
-    transport.onCall = (call) => call.answer({ header: header(call.method === 'txn' ? 10n : 9n) });
-    const answer = watched(caller.call('get', get('k')));
+    transport.onCall = (call) => call.respond({ header: header(call.method === 'txn' ? 10n : 9n) });
+    const response = watched(caller.call('get', get('k')));
     await runtime.advance(dialTimeoutMs);
-    expect(answer.error).toBeInstanceOf(UnavailableError);
-    expect(doubts()).toBe(1);
+    expect(response.error).toBeInstanceOf(UnavailableError);
+    expect(verifications()).toBe(1);
     await runtime.advance(dialTimeoutMs);
     caller.call('get', get('k')).catch(() => {});
     await runtime.advance(dialTimeoutMs);
-    expect(doubts()).toBe(2);
+    expect(verifications()).toBe(2);
   });
 
   it.each([
     ['a lower revision', header(3n, 5n)],
     ['a lower raft term', header(20n, 4n)],
-  ])('shows that the cluster was replaced if it went through the raft log: %s', async (_, answered) => {
+  ])('shows that the cluster was replaced if it went through the raft log: %s', async (_, responded) => {
     known(10n, 5n);
     const others: bigint[] = [];
     highWater.onClusterReplaced = (revision) => void others.push(revision);
-    transport.onCall = (call) => call.answer({ header: answered });
+    transport.onCall = (call) => call.respond({ header: responded });
     await Promise.all([caller.call('put', put('a', '')), caller.call('put', put('b', ''))]);
-    expect(others).toEqual([answered.revision]);
+    expect(others).toEqual([responded.revision]);
     await caller.call('get', get('k')); // the older state is accepted as current
     expect([others.length, transport.calls.length]).toEqual([1, 3]);
   });
@@ -427,17 +427,17 @@ describe('a response older than the high-water mark', () => {
 
 describe('endpoint selection', () => {
   it('stays with the endpoint that responds', async () => {
-    transport.onCall = (call) => (call.endpoint === 'a' ? call.fail(unavailable()) : call.answer());
+    transport.onCall = (call) => (call.endpoint === 'a' ? call.fail(unavailable()) : call.respond());
     for (let i = 0; i < 3; i++) {
-      const answer = caller.call('get', get('k'));
+      const response = caller.call('get', get('k'));
       await runtime.advance(0);
-      await answer;
+      await response;
     }
-    expect(asked()).toEqual(['a', 'b', 'b', 'b']);
+    expect(contacted()).toEqual(['a', 'b', 'b', 'b']);
   });
 
   it('records the raft term of every response', async () => {
-    transport.onCall = (call) => call.answer({ header: header(1n, 7n) });
+    transport.onCall = (call) => call.respond({ header: header(1n, 7n) });
     await caller.call('get', get('k'));
     expect(highWater.latest.raftTerm).toBe(7n);
   });

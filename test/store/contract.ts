@@ -48,7 +48,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       ({ revision } = (await store.put(at(key), value)).header);
     return revision;
   };
-  const story = (events: readonly StoreEvent[]): string[] =>
+  const summarize = (events: readonly StoreEvent[]): string[] =>
     events.map(({ type, kv }) =>
       type === 'put' ? `${bare(kv.key)}=${toText(kv.value)}` : `-${bare(kv.key)}`,
     );
@@ -256,14 +256,14 @@ export function storeContract(start: () => Promise<Backend>): void {
   describe('transactions', () => {
     it('run one branch in a single revision, and return the results in order', async () => {
       const before = await putAll({ a: '1' });
-      const answer = await store.txn({
+      const response = await store.txn({
         if: [compare.value(at('a'), '=', '1')],
         then: [put(at('a'), '2', { prevKv: true }), get(at('a')), remove(at('absent')), put(at('b'), 'x')],
         else: [get(at('a'))],
       });
-      if (!answer.succeeded) throw new Error('the other branch ran');
-      const [puts, gets, removes] = answer.responses;
-      expect(answer.header.revision).toBe(before + 1n);
+      if (!response.succeeded) throw new Error('the other branch ran');
+      const [puts, gets, removes] = response.responses;
+      expect(response.header.revision).toBe(before + 1n);
       expect(toText(puts.prevKv!.value)).toBe('1');
       expect(pairs(gets)).toEqual(['a=2']); // an operation sees the earlier operations
       expect(removes.deleted).toBe(0);
@@ -273,13 +273,13 @@ export function storeContract(start: () => Promise<Backend>): void {
 
     it('run the else branch if any comparison fails', async () => {
       await putAll({ a: '1' });
-      const answer = await store.txn({
+      const response = await store.txn({
         if: [compare.value(at('a'), '=', '1'), compare.createRevision(at('b'), '!=', 0n)],
         then: [remove(at('a'))],
         else: [get(at('a'))],
       });
-      expect(answer.succeeded).toBe(false);
-      expect(answer.responses.map(({ kind }) => kind)).toEqual(['get']);
+      expect(response.succeeded).toBe(false);
+      expect(response.responses.map(({ kind }) => kind)).toEqual(['get']);
       expect(keys(await store.get(all()))).toEqual(['a']);
     });
 
@@ -295,7 +295,7 @@ export function storeContract(start: () => Promise<Backend>): void {
 
     it('can be nested, and every comparison sees the state before the outermost transaction', async () => {
       await putAll({ a: '1' });
-      const answer = await store.txn({
+      const response = await store.txn({
         then: [
           put(at('new'), 'x'),
           txn({
@@ -308,7 +308,7 @@ export function storeContract(start: () => Promise<Backend>): void {
           }),
         ],
       });
-      expect(answer).toMatchObject({
+      expect(response).toMatchObject({
         succeeded: true,
         responses: [
           { kind: 'put' },
@@ -501,7 +501,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       const { header } = await store.put(at('left'), '', { lease: left.id });
       const renewals = store.lease.keepAlive(kept.id, { ttlSeconds });
       await renewals.next();
-      const keeping = (async () => {
+      const renewing = (async () => {
         for await (const renewal of renewals) expect(renewal.ttlSeconds).toBe(ttlSeconds);
       })();
       for await (const notice of store.watch(at('left'), { startRevision: header.revision + 1n })) {
@@ -509,7 +509,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       }
       expect(keys(await store.get(all()))).toEqual(['kept']);
       await store.lease.revoke(kept.id);
-      await expect(keeping).rejects.toMatchObject({ code: 'NOT_FOUND' });
+      await expect(renewing).rejects.toMatchObject({ code: 'NOT_FOUND' });
     });
 
     it('stop being renewed on break, or on an abort, which throws its reason', async () => {
@@ -560,7 +560,7 @@ export function storeContract(start: () => Promise<Backend>): void {
         await store.remove(at('a'));
       });
       expect(notices[0]).toEqual({ kind: 'created', revision: header.revision });
-      expect(story(eventsOf(notices))).toEqual(['a=1', 'a=2', '-a']);
+      expect(summarize(eventsOf(notices))).toEqual(['a=1', 'a=2', '-a']);
       const events = notices.filter((notice) => notice.kind === 'events');
       expect(events.map(({ revision }) => revision)).toEqual([1n, 3n, 4n].map((n) => header.revision + n));
       expect(eventsOf(notices).map(({ kv }) => kv.modRevision)).toEqual(
@@ -571,16 +571,16 @@ export function storeContract(start: () => Promise<Backend>): void {
     it('can start at a past or future revision', async () => {
       const last = await putAll({ a: '1', b: '2', c: '3' });
       const past = await read({ startRevision: last - 1n }, seen(2));
-      expect(story(eventsOf(past))).toEqual(['b=2', 'c=3']);
+      expect(summarize(eventsOf(past))).toEqual(['b=2', 'c=3']);
       const future = await read({ startRevision: last + 2n }, seen(1), () => putAll({ d: '4', e: '5' }));
-      expect(story(eventsOf(future))).toEqual(['e=5']);
+      expect(summarize(eventsOf(future))).toEqual(['e=5']);
     });
 
     it('deliver a revision in one notice', async () => {
       const { header } = await store.txn({ then: [put(at('a'), '1'), put(at('b'), '2'), put(at('c'), '3')] });
       const notices = await read({ startRevision: header.revision }, seen(1));
       expect(notices.filter(({ kind }) => kind === 'events')).toMatchObject([{ revision: header.revision }]);
-      expect(story(eventsOf(notices))).toEqual(['a=1', 'b=2', 'c=3']);
+      expect(summarize(eventsOf(notices))).toEqual(['a=1', 'b=2', 'c=3']);
     });
 
     it('deliver each revision in one notice, even if the events exceed the message size', async () => {
@@ -613,9 +613,9 @@ export function storeContract(start: () => Promise<Backend>): void {
         await store.remove(at('b'));
       };
       const deletes = await read({ exclude: ['put'] }, seen(2), work);
-      expect(story(eventsOf(deletes))).toEqual(['-a', '-b']);
+      expect(summarize(eventsOf(deletes))).toEqual(['-a', '-b']);
       const puts = await read({ exclude: ['delete'] }, seen(2), work);
-      expect(story(eventsOf(puts))).toEqual(['a=1', 'b=2']);
+      expect(summarize(eventsOf(puts))).toEqual(['a=1', 'b=2']);
     });
 
     it('report a revoked lease as the deletion of its keys in one revision', async () => {
@@ -623,7 +623,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       for (const key of ['a', 'b']) await store.put(at(key), '', { lease: id });
       const notices = await read({}, seen(2), () => store.lease.revoke(id));
       expect(notices.filter(({ kind }) => kind === 'events')).toHaveLength(1);
-      expect(story(eventsOf(notices))).toEqual(['-a', '-b']);
+      expect(summarize(eventsOf(notices))).toEqual(['-a', '-b']);
     });
 
     it('throw COMPACTED for a compacted start revision, with the oldest available revision', async () => {
@@ -633,7 +633,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       const reading = read({ startRevision: first }, seen(1));
       await expect(reading).rejects.toMatchObject({ code: 'COMPACTED', compactRevision: last });
       const notices = await read({ startRevision: last }, seen(1)); // the reported revision is still available
-      expect(story(eventsOf(notices))).toEqual(['b=3']);
+      expect(summarize(eventsOf(notices))).toEqual(['b=3']);
     });
 
     it('deliver progress notices on request', async () => {
@@ -658,7 +658,7 @@ export function storeContract(start: () => Promise<Backend>): void {
         await read({}, ([notice]) => notice?.kind === 'created');
         await putAll({ a: '1', b: '2' });
       });
-      expect(story(eventsOf(await reading))).toEqual(['a=1', 'b=2']);
+      expect(summarize(eventsOf(await reading))).toEqual(['a=1', 'b=2']);
     });
 
     it('send no request before the first read', async () => {
@@ -667,7 +667,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       const first = await watch.next();
       expect(first.value).toMatchObject({ kind: 'created' });
       await putAll({ seen: '' });
-      expect(story(eventsOf([(await watch.next()).value!]))).toEqual(['seen=']);
+      expect(summarize(eventsOf([(await watch.next()).value!]))).toEqual(['seen=']);
       await watch.return();
     });
 
@@ -734,13 +734,13 @@ export function storeContract(start: () => Promise<Backend>): void {
       const watch = other.watch(all());
       await Promise.all([renewals.next(), watch.next()]);
       const closed = { code: 'CLOSED' };
-      const ends = [
+      const outcomes = [
         expect(watch.next()).rejects.toMatchObject(closed),
         expect(renewals.next()).rejects.toMatchObject(closed),
       ];
       await other.close();
       await other.close();
-      await Promise.all(ends);
+      await Promise.all(outcomes);
       await expect(other.get(at('k'))).rejects.toMatchObject(closed);
       await expect(other.watch(all()).next()).rejects.toMatchObject(closed);
       expect((await store.lease.timeToLive(id)).ttlSeconds).toBeGreaterThan(0);

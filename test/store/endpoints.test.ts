@@ -9,8 +9,8 @@ describe('endpoints', () => {
 
   it('start at a random endpoint, to spread clients across members', () => {
     const runtime = new ManualRuntime();
-    const first = [0, 0.34, 0.999].map((chance) => {
-      runtime.chance = chance;
+    const first = [0, 0.34, 0.999].map((random) => {
+      runtime.randomValue = random;
       return new Endpoints(runtime, ['a', 'b', 'c']).pick();
     });
     expect(first).toEqual(['a', 'b', 'c']);
@@ -58,7 +58,7 @@ describe('endpoints', () => {
     [['a', 'b'], []],
   ])(
     'report the failure of a sole endpoint at most once every 2 s, even with successes in between: %j #store-15',
-    async (names, told) => {
+    async (names, expected) => {
       const runtime = new ManualRuntime();
       const endpoints = new Endpoints(runtime, names);
       const failed: string[] = [];
@@ -68,7 +68,7 @@ describe('endpoints', () => {
         endpoints.failed('a');
         endpoints.succeeded('a');
       }
-      expect(failed).toEqual(told);
+      expect(failed).toEqual(expected);
     },
   );
 

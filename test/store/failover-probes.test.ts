@@ -15,12 +15,12 @@ let members: Record<string, (probe: ScriptedCall) => void>;
 const serves =
   (raftTerm = 2n) =>
   (probe: ScriptedCall): void =>
-    probe.answer({ header: header(1n, raftTerm) });
+    probe.respond({ header: header(1n, raftTerm) });
 const hasNoLeader = (probe: ScriptedCall): void => probe.fail(unavailable('etcdserver: no leader'));
 
 beforeEach(() => {
   runtime = new ManualRuntime();
-  runtime.chance = 0;
+  runtime.randomValue = 0;
   transport = new ScriptedTransport('a', 'b', 'c');
   store = new Store(transport, { runtime });
   store.context.highWater.observe(header(1n, 2n));

@@ -26,8 +26,8 @@ describe('with a login, concurrent lock acquisitions', () => {
       await etcd.user('part', { readwrite: ['part/session/', 'part/lock/mine/'] });
       const part = await etcd.as('part');
       await part.mutex('mine').run(async () => {});
-      const taken = ['mine', 'a', 'b', 'c', 'mine'].map((name) => part.mutex(name).run(async () => {}));
-      const results = await Promise.allSettled(taken);
+      const acquired = ['mine', 'a', 'b', 'c', 'mine'].map((name) => part.mutex(name).run(async () => {}));
+      const results = await Promise.allSettled(acquired);
       expect(results.map(({ status }) => status)).toEqual([
         'fulfilled',
         'rejected',

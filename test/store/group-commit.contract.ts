@@ -81,12 +81,16 @@ export function groupCommitContract(start: () => Promise<Backend>, numRuns: numb
     };
     const property = fc.asyncProperty(rounds, async (ops) => {
       await store.remove(fromKey('a'));
-      const oneByOne = new OneByOne();
+      const oneByOne = new SerialEngine();
       for (const round of ops) {
-        const answers = await Promise.all(round.map((op) => answerTo(store, op)));
-        const done = answers.flatMap((answer, i) => (answer ? [{ op: round[i] ?? txn({}), answer }] : []));
-        for (const { op, answer } of done.sort(inOrder))
-          expect(plain(answer, (revision) => revision)).toEqual(oneByOne.answer(op, answer.header.revision));
+        const responses = await Promise.all(round.map((op) => responseTo(store, op)));
+        const done = responses.flatMap((response, i) =>
+          response ? [{ op: round[i] ?? txn({}), response }] : [],
+        );
+        for (const { op, response } of done.sort(inOrder))
+          expect(plain(response, (revision) => revision)).toEqual(
+            oneByOne.response(op, response.header.revision),
+          );
       }
     });
     await fc.assert(property, { seed: 1, numRuns });
@@ -98,7 +102,7 @@ export function groupCommitContract(start: () => Promise<Backend>, numRuns: numb
  * Returns undefined if etcd rejects the transaction itself. That rejection must not affect other
  * transactions.
  */
-async function answerTo(store: Store, op: TxnOp): Promise<Answer<TxnResult> | undefined> {
+async function responseTo(store: Store, op: TxnOp): Promise<Answer<TxnResult> | undefined> {
   try {
     return await store.commit(op);
   } catch (error) {
@@ -107,12 +111,12 @@ async function answerTo(store: Store, op: TxnOp): Promise<Answer<TxnResult> | un
   }
 }
 
-type Done = { readonly answer: Answer<TxnResult> };
+type Done = { readonly response: Answer<TxnResult> };
 
 /**
  * Sorts by revision. Within a revision, writes come first, because the other transactions may have seen them.
  */
-function inOrder({ answer: a }: Done, { answer: b }: Done): number {
+function inOrder({ response: a }: Done, { response: b }: Done): number {
   return Number(a.header.revision - b.header.revision) || Number(hasWritten(b)) - Number(hasWritten(a));
 }
 
@@ -122,12 +126,12 @@ function hasWritten(result: OpResult): boolean {
 }
 
 /** A reference engine that runs one transaction at a time. */
-class OneByOne {
+class SerialEngine {
   readonly #engine = new Engine({ runtime: systemRuntime });
   /** Maps the reference engine's revisions to the revisions of the backend under test. */
   readonly #revisions = new Map<bigint, bigint>();
 
-  answer(op: TxnOp, revision: bigint): unknown {
+  response(op: TxnOp, revision: bigint): unknown {
     const { header, ...result } = this.#engine.execute('txn', op);
     if (hasWritten(result)) this.#revisions.set(header.revision, revision);
     return plain(result, (own) => this.#revisions.get(own));

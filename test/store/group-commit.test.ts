@@ -57,8 +57,8 @@ async function gathered(
   return { first, others };
 }
 
-async function answerFirst(): Promise<void> {
-  transport.calls[0]!.answer(succeeded(put('first', '')));
+async function respondToFirst(): Promise<void> {
+  transport.calls[0]!.respond(succeeded(put('first', '')));
   await settled();
 }
 
@@ -73,8 +73,8 @@ const succeeded = (...ops: readonly Op[]): TxnResult => ({
 });
 
 /** Responds at this revision as if every comparison succeeded. */
-function answer(call: ScriptedCall | undefined, revision = 1n): void {
-  call!.answer({ ...succeeded(...(call!.request as TxnOp).then), header: header(revision) });
+function respond(call: ScriptedCall | undefined, revision = 1n): void {
+  call!.respond({ ...succeeded(...(call!.request as TxnOp).then), header: header(revision) });
 }
 
 /** For each request after the first commit, lists the first key that each of its transactions writes. */
@@ -88,18 +88,18 @@ function partsOf({ request }: ScriptedCall): string[] {
   });
 }
 
-async function answerAll(): Promise<void> {
-  for (const call of transport.calls) answer(call);
+async function respondToAll(): Promise<void> {
+  for (const call of transport.calls) respond(call);
   await settled();
 }
 
 describe('an internal transaction', () => {
   it('is sent immediately and unchanged if no commit is in flight', async () => {
     for (const op of [writing('a'), writing('b')]) {
-      const answered = store.commit(op);
+      const committed = store.commit(op);
       expect(transport.calls.at(-1)!.request).toBe(op);
-      answer(transport.calls.at(-1), 7n);
-      await expect(answered).resolves.toEqual({ ...succeeded(put('a', '')), header: header(7n) });
+      respond(transport.calls.at(-1), 7n);
+      await expect(committed).resolves.toEqual({ ...succeeded(put('a', '')), header: header(7n) });
     }
   });
 
@@ -107,9 +107,9 @@ describe('an internal transaction', () => {
     const names = Array.from({ length: 64 }, (_, i) => `key${i}`);
     const { first, others } = await gathered(names.map((name) => writing(name, get(name))));
 
-    await answerFirst();
+    await respondToFirst();
     expect(sentTogether()).toEqual([names]);
-    answer(transport.calls[1], 9n);
+    respond(transport.calls[1], 9n);
 
     await first;
     const each = { ...succeeded(put('a', ''), get('a')), header: header(9n) };
@@ -127,7 +127,7 @@ describe('an internal transaction', () => {
     expect(sentTogether()).toEqual([['a']]);
     await runtime.advance(1);
     expect(sentTogether()).toEqual([['a'], ['b']]);
-    await answerAll();
+    await respondToAll();
     await later;
   });
 
@@ -136,7 +136,7 @@ describe('an internal transaction', () => {
     Object.assign(runtime, { afterArrivals: (callback: () => void) => void turns.push(callback) });
     const names = Array.from({ length: 1_000 }, (_, i) => `key${i}`);
     const { others } = await gathered(names.map((name) => writing(name)));
-    await answerFirst();
+    await respondToFirst();
     const sent: number[] = [];
     for (let turn = turns.shift(); turn; turn = turns.shift()) {
       const before = transport.calls.length;
@@ -150,7 +150,7 @@ describe('an internal transaction', () => {
     }
     expect(sent).toEqual([256, 256, 256, 232]);
     expect(sentTogether().flat()).toEqual(names);
-    await answerAll();
+    await respondToAll();
     await Promise.all(others);
   });
 
@@ -162,7 +162,7 @@ describe('an internal transaction', () => {
     const late = store.untilNextBatch().then(() => store.commit(writing(key)));
     await settled();
     key = 'late';
-    await answerFirst();
+    await respondToFirst();
     expect(transport.calls).toHaveLength(1);
 
     await store.untilNextBatch(); // must not postpone the batch again
@@ -170,7 +170,7 @@ describe('an internal transaction', () => {
     await settled();
 
     expect(sentTogether()).toEqual([['a', 'late']]);
-    await answerAll();
+    await respondToAll();
     await Promise.all([...others, late]);
   });
 
@@ -182,7 +182,7 @@ describe('an internal transaction', () => {
     expect(isDue).toBe(false);
     await runtime.advance(1);
     expect(isDue).toBe(true);
-    await answerFirst();
+    await respondToFirst();
   });
 
   it.each([
@@ -191,9 +191,9 @@ describe('an internal transaction', () => {
     ['a write in the unordered range', remove('lane/1'), 'lane/1', 2],
   ])('orders %s as declared', async (_, op, written, requests) => {
     const { others } = await gathered([writing('a', op), writing(written)], { unordered: prefix('lane/') });
-    await answerFirst();
+    await respondToFirst();
     expect(sentTogether()).toHaveLength(requests);
-    await answerAll();
+    await respondToAll();
     await Promise.all(others);
   });
 
@@ -204,20 +204,20 @@ describe('an internal transaction', () => {
     await settled();
     expect(sentTogether()).toEqual(names.slice(0, 4).map((name) => [name]));
 
-    await answerFirst();
+    await respondToFirst();
     expect(sentTogether().at(-1)).toEqual(names.slice(4));
-    await answerAll();
+    await respondToAll();
     await Promise.all(releases);
   });
 
   it('does not wait if it is read-only or reads an old revision', async () => {
     await gathered([]);
     const others = [txn({ then: [get('a')] }), writing('b', get('b', { revision: 5n }))];
-    const answers = others.map((op) => store.commit(op));
+    const responses = others.map((op) => store.commit(op));
     await settled();
     expect(transport.calls.slice(1).map(({ request }) => request)).toEqual(others);
-    await answerAll();
-    await Promise.all(answers);
+    await respondToAll();
+    await Promise.all(responses);
   });
 
   it.each([
@@ -230,16 +230,16 @@ describe('an internal transaction', () => {
       Object.assign(transport, { hasUser: true });
       const first = store.commit(writing('a')); // the version is not known yet
       expect(transport.calls.map(({ method }) => method)).toEqual(['status', 'txn']);
-      transport.calls[0]!.answer({ version });
-      answer(transport.calls[1]);
+      transport.calls[0]!.respond({ version });
+      respond(transport.calls[1]);
       await first;
 
       transport.calls.length = 0;
       const others = [store.commit(writing('b')), store.commit(writing('c'))];
       await settled();
       expect(transport.calls).toHaveLength(requests);
-      await answerAll();
-      await answerAll();
+      await respondToAll();
+      await respondToAll();
       await Promise.all(others);
     },
   );
@@ -254,19 +254,19 @@ describe('an internal transaction', () => {
       Object.assign(transport, { hasUser: true });
       const first = store.commit(writing('a'));
       transport.calls[0]!.fail(denied);
-      answer(transport.calls[1]);
+      respond(transport.calls[1]);
       await first;
       await settled();
       if (isChecked) transport.calls[2]!.fail(denied);
-      else answer(transport.calls[2]);
+      else respond(transport.calls[2]);
       await settled();
 
       transport.calls.length = 0;
       const others = [store.commit(writing('b')), store.commit(writing('c'))];
       await settled();
       expect(transport.calls.map(({ method }) => method)).toEqual(Array(requests).fill('txn'));
-      await answerAll();
-      await answerAll();
+      await respondToAll();
+      await respondToAll();
       await Promise.all(others);
     },
   );
@@ -274,10 +274,10 @@ describe('an internal transaction', () => {
   it('requests the etcd version again if the first request failed', async () => {
     Object.assign(transport, { hasUser: true });
     for (let i = 0; i < 2; i++) {
-      const answered = store.commit(writing('a'));
+      const committed = store.commit(writing('a'));
       transport.calls.at(-2)!.fail(unavailable());
-      answer(transport.calls.at(-1));
-      await answered;
+      respond(transport.calls.at(-1));
+      await committed;
     }
     expect(transport.calls.map(({ method }) => method)).toEqual(['status', 'txn', 'status', 'txn']);
   });
@@ -287,7 +287,7 @@ describe('an internal transaction', () => {
     await gathered([writing('a'), writing('b')]);
     await runtime.advance(20);
     expect(sentTogether()).toEqual([['a'], ['b']]);
-    await answerAll();
+    await respondToAll();
   });
 });
 
@@ -318,25 +318,25 @@ describe('batched transactions', () => {
     ],
   ])('never include %s, which go in separate requests #store-17', async (_, a, b) => {
     await gathered([a, b, writing('~')]);
-    await answerFirst();
+    await respondToFirst();
     expect(transport.calls).toHaveLength(3);
-    await answerAll();
+    await respondToAll();
   });
 
   it('can read and compare the same keys', async () => {
     const guarded = (key: string): TxnOp =>
       txn({ if: [compare.modRevision('session', '=', 5n)], then: [put(key, ''), get(prefix('s'))] });
     await gathered([guarded('a'), guarded('b')]);
-    await answerFirst();
+    await respondToFirst();
     expect(sentTogether()).toEqual([['a', 'b']]);
-    await answerAll();
+    await respondToAll();
   });
 
   it('never include two that must stay apart, such as two tickets in one wait queue #store-18', async () => {
     await gathered([writing('line/1'), writing('line/2')], { apart: [{ range: prefix('line/') }] });
-    await answerFirst();
+    await respondToFirst();
     expect(sentTogether()).toEqual([['line/1'], ['line/2']]);
-    await answerAll();
+    await respondToAll();
   });
 
   it('keep their order if they conflict', async () => {
@@ -347,38 +347,38 @@ describe('batched transactions', () => {
       writing('d', get('b')),
       writing('e', get('d')),
     ]);
-    await answerFirst();
+    await respondToFirst();
     expect(sentTogether()).toEqual([['a', 'c'], ['b'], ['d'], ['e']]);
-    await answerAll();
+    await respondToAll();
   });
 
   it("stay within etcd's operation limit, which counts the batch plus its longest transaction", async () => {
     const long = txn({ then: Array.from({ length: 60 }, (_, i) => put(`long${i}`, '')) });
     await gathered([long, ...Array.from({ length: 100 }, (_, i) => writing(`key${i}`))]);
-    await answerFirst();
+    await respondToFirst();
     expect(sentTogether().map(({ length }) => length)).toEqual([68, 33]);
-    await answerAll();
+    await respondToAll();
   });
 
   it('stay well within the request size limit', async () => {
     const large = (key: string): TxnOp => txn({ then: [put(key, 'x'.repeat(200_000))] });
     await gathered(['a', 'b', 'c', 'd', 'e'].map(large));
-    await answerFirst();
+    await respondToFirst();
     expect(sentTogether()).toEqual([['a', 'b'], ['c', 'd'], ['e']]);
-    await answerAll();
+    await respondToAll();
   });
 
   it('are resent individually if the batch is rejected, because only one of them may be at fault', async () => {
     const { others } = await gathered([writing('a'), writing('b'), writing('c')]);
-    await answerFirst();
+    await respondToFirst();
     const notFound = new TransportError('not-found', 'etcdserver: requested lease not found');
     transport.calls[1]!.fail(notFound);
     await settled();
     expect(sentTogether()).toEqual([['a', 'b', 'c'], ['a'], ['b'], ['c']]);
 
-    answer(transport.calls[2], 5n);
+    respond(transport.calls[2], 5n);
     transport.calls[3]!.fail(notFound);
-    answer(transport.calls[4], 6n);
+    respond(transport.calls[4], 6n);
 
     await expect(others[0]).resolves.toMatchObject({ header: header(5n) });
     await expect(others[1]).rejects.toMatchObject({
@@ -390,7 +390,7 @@ describe('batched transactions', () => {
 
   it('each fail with their own OUTCOME_UNKNOWN error if the response is lost, and are not resent', async () => {
     const { others } = await gathered([writing('a'), writing('b')]);
-    await answerFirst();
+    await respondToFirst();
     transport.calls[1]!.fail(unavailable());
     for (const [i, key] of ['a', 'b'].entries())
       await expect(others[i]).rejects.toMatchObject({
@@ -402,44 +402,44 @@ describe('batched transactions', () => {
 
   it('are retried until their own timeouts if they were definitely not applied', async () => {
     const { others } = await gathered([writing('a')], { timeoutMs: 100 });
-    const patient = store.commit(writing('b'), { timeoutMs: 10_000 });
-    await answerFirst();
+    const longWait = store.commit(writing('b'), { timeoutMs: 10_000 });
+    await respondToFirst();
     transport.onCall = (call) => call.fail(neverSent());
-    runtime.chance = 0.9;
+    runtime.randomValue = 0.9;
     transport.calls[1]!.fail(neverSent());
     await runtime.advance(100);
     await expect(others[0]).rejects.toMatchObject({ code: 'UNAVAILABLE' });
-    transport.onCall = answer;
+    transport.onCall = respond;
     await runtime.advance(1_000);
-    await expect(patient).resolves.toMatchObject({ succeeded: true });
+    await expect(longWait).resolves.toMatchObject({ succeeded: true });
   });
 });
 
 describe('an abandoned transaction', () => {
-  const why = new Error('enough');
+  const reason = new Error('enough');
 
   it('is not sent if it was still queued, and its caller gets an error', async () => {
     const over = new AbortController();
     const { others } = await gathered([writing('a')], { signal: over.signal });
     const short = store.commit(writing('b'), { timeoutMs: 10 });
-    over.abort(why);
-    await expect(others[0]).rejects.toBe(why);
+    over.abort(reason);
+    await expect(others[0]).rejects.toBe(reason);
     await Promise.all([expect(short).rejects.toMatchObject({ code: 'UNAVAILABLE' }), runtime.advance(10)]);
-    await answerFirst();
+    await respondToFirst();
     expect(transport.calls).toHaveLength(1);
   });
 
   it('does not affect the rest of a sent batch, which is aborted when no caller is waiting', async () => {
     const over = new AbortController();
     const { others } = await gathered([writing('a')], { signal: over.signal });
-    const patient = store.commit(writing('b'), { timeoutMs: 1_000 });
-    await answerFirst();
-    over.abort(why);
-    await expect(others[0]).rejects.toBe(why);
+    const longWait = store.commit(writing('b'), { timeoutMs: 1_000 });
+    await respondToFirst();
+    over.abort(reason);
+    await expect(others[0]).rejects.toBe(reason);
     const { signal } = transport.calls[1]!.options;
     expect(signal.aborted).toBe(false);
     await Promise.all([
-      expect(patient).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' }),
+      expect(longWait).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' }),
       runtime.advance(1_000),
     ]);
     expect(signal.aborted).toBe(true);
@@ -447,12 +447,12 @@ describe('an abandoned transaction', () => {
 
   it('fails with CLOSED, not OUTCOME_UNKNOWN, if it was still queued when the store closed', async () => {
     const { first, others } = await gathered([writing('a')]);
-    const ends = [
+    const outcomes = [
       expect(first).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' }),
       expect(others[0]).rejects.toMatchObject({ code: 'CLOSED' }),
     ];
     await store.close();
-    await Promise.all(ends);
+    await Promise.all(outcomes);
     await expect(store.commit(writing('b'))).rejects.toMatchObject({ code: 'CLOSED' });
     expect(transport.calls).toHaveLength(1);
   });
@@ -464,23 +464,23 @@ describe("etcd's quota", () => {
 
   it('applies to nested puts, through a top-level put that never runs', async () => {
     const nested = txn({ then: [txn({ else: [put('deep', 'value')] })] });
-    const answered = store.commit(nested);
+    const committed = store.commit(nested);
     expect(transport.calls[0]!.request).toEqual(txn({ then: [nested], else: [put('deep', '')] }));
-    answer(transport.calls[0]);
-    await expect(answered).resolves.toMatchObject({ responses: [{ kind: 'txn' }] });
+    respond(transport.calls[0]);
+    await expect(committed).resolves.toMatchObject({ responses: [{ kind: 'txn' }] });
   });
 
   it('is not checked for a batch that only deletes', async () => {
     await gathered([removing('a'), removing('b')]);
-    await answerFirst();
+    await respondToFirst();
     expect(probe(transport.calls[1])).toEqual([]);
-    await answerAll();
+    await respondToAll();
   });
 
   it('causes deletes and puts to be batched separately once exceeded, until a put succeeds', async () => {
     const mixed = [writing('a'), removing('b'), writing('c'), removing('d')];
     const { others } = await gathered(mixed);
-    await answerFirst();
+    await respondToFirst();
     expect(sentTogether()).toEqual([['a', 'b', 'c', 'd']]);
     expect(probe(transport.calls[1])).toEqual([put('a', '')]);
     transport.calls[1]!.fail(noSpace);
@@ -492,13 +492,13 @@ describe("etcd's quota", () => {
       ending(transport.calls[0]!);
       await settled();
       const sent = sentTogether();
-      await answerAll();
+      await respondToAll();
       return sent;
     };
     expect(await next((call) => call.fail(noSpace))).toEqual([
       ['a', 'c'],
       ['b', 'd'],
     ]);
-    expect(await next(answer)).toEqual([['a', 'b', 'c', 'd']]);
+    expect(await next(respond)).toEqual([['a', 'b', 'c', 'd']]);
   });
 });

@@ -29,22 +29,22 @@ afterEach(() => {
   expect(transport.keepAliveStreams.every(({ isClosed }) => isClosed)).toBe(true);
 });
 
-interface Kept {
+interface TrackedLease {
   readonly lease: KeptLease;
   readonly renewals: Renewal[];
   goneCount: number;
-  readonly refusals: ConclaveError[];
-  asked: number;
+  readonly rejections: ConclaveError[];
+  checks: number;
   mayRenew: () => boolean;
   onRenewed: () => void;
 }
 
-function keep(id: bigint, ttl = ttlMs): Kept {
-  const kept: Omit<Kept, 'lease'> & { lease?: KeptLease } = {
+function keep(id: bigint, ttl = ttlMs): TrackedLease {
+  const kept: Omit<TrackedLease, 'lease'> & { lease?: KeptLease } = {
     renewals: [],
     goneCount: 0,
-    refusals: [],
-    asked: 0,
+    rejections: [],
+    checks: 0,
     mayRenew: () => true,
     onRenewed: () => {},
   };
@@ -57,18 +57,18 @@ function keep(id: bigint, ttl = ttlMs): Kept {
         kept.onRenewed();
       },
       gone: () => kept.goneCount++,
-      refused: (error) => kept.refusals.push(error),
+      refused: (error) => kept.rejections.push(error),
       mayRenew: () => {
-        kept.asked++;
+        kept.checks++;
         return kept.mayRenew();
       },
     },
   );
-  return kept as Kept;
+  return kept as TrackedLease;
 }
 
 const stream = (): KeepAliveStream => transport.keepAliveStreams.at(-1)!;
-const asked = (): string[] => transport.keepAliveStreams.map(({ endpoint }) => endpoint);
+const checks = (): string[] => transport.keepAliveStreams.map(({ endpoint }) => endpoint);
 
 describe('a lease that is kept alive', () => {
   it('is renewed every third of its TTL, all on one stream', async () => {
@@ -80,7 +80,7 @@ describe('a lease that is kept alive', () => {
       stream().renewed(1n, 6);
     }
     expect(kept.renewals.map(({ sentAt }) => sentAt)).toEqual([2_000, 4_000, 6_000]);
-    expect(asked()).toEqual(['a']);
+    expect(checks()).toEqual(['a']);
   });
 
   it('counts as renewed from the send time on both clocks, however late the response is', async () => {
@@ -155,8 +155,8 @@ describe('a lease that is kept alive', () => {
     expect(stream().leases).toEqual([2n]);
     stream().renewed(2n, 6);
     await runtime.advance(2_000);
-    expect(kept.asked).toBe(1);
-    expect(other.asked).toBe(2);
+    expect(kept.checks).toBe(1);
+    expect(other.checks).toBe(2);
   });
 
   it('gets no renewals or callbacks after stop(), and stopping the last lease closes the stream and timer', async () => {
@@ -168,7 +168,7 @@ describe('a lease that is kept alive', () => {
     stream().renewed(1n, 0);
     one.lease.renewNow();
     await runtime.advance(2_000);
-    expect([one.renewals, one.goneCount, one.asked]).toEqual([[], 0, 1]);
+    expect([one.renewals, one.goneCount, one.checks]).toEqual([[], 0, 1]);
     expect(stream().leases).toEqual([1n, 2n]);
     two.lease.stop();
     expect(stream().isClosed).toBe(true);
@@ -200,7 +200,7 @@ describe('a lease that is kept alive', () => {
     };
     await runtime.advance(2_000);
     expect(stream().leases).toEqual([1n]);
-    expect(two.asked).toBe(0);
+    expect(two.checks).toBe(0);
     one.onRenewed = () => one.lease.stop();
     stream().renewed(1n, 6);
     expect(stream().isClosed).toBe(true);
@@ -226,14 +226,14 @@ describe('a stream', () => {
   ])(
     'is replaced immediately on another endpoint if a lease of %d ms gets no response for %d ms #store-21',
     async (ttl, silence) => {
-      runtime.chance = 0.999;
+      runtime.randomValue = 0.999;
       transport.onReset = () => stream().end(); // as a real transport does
       keep(1n, ttl);
       keep(2n, 600_000);
       await runtime.advance(ttl / 3 + silence - 1);
-      expect(asked()).toEqual(['a']);
+      expect(checks()).toEqual(['a']);
       await runtime.advance(1);
-      expect(asked()).toEqual(['a', 'b']);
+      expect(checks()).toEqual(['a', 'b']);
       expect(transport.resets).toEqual(['a']);
       expect(stream().leases, 'all leases are sent again').toEqual([1n, 2n]);
     },
@@ -246,7 +246,7 @@ describe('a stream', () => {
       await runtime.advance(15); // the last one waits for 1.5 s
       stream().renewed(lease, 3);
     }
-    expect([asked(), transport.resets]).toEqual([['a'], []]);
+    expect([checks(), transport.resets]).toEqual([['a'], []]);
   });
 
   it('that replaces another stream first renews the lease that expires soonest', async () => {
@@ -262,35 +262,35 @@ describe('a stream', () => {
 
   it('that fails because a renewal is denied drops only that lease, and only after repeated denials', async () => {
     const [foreign, own] = [keep(1n), keep(2n)];
-    const refusal = new TransportError('permission-denied', 'etcdserver: permission denied');
+    const rejection = new TransportError('permission-denied', 'etcdserver: permission denied');
     await runtime.advance(ttlMs / 3);
     expect(stream().leases).toEqual([1n, 2n]);
     for (const pauseMs of [40, 80, 160]) {
-      stream().end(refusal);
+      stream().end(rejection);
       await runtime.advance(0);
       expect(stream().leases, 'the other one is not kept waiting').toEqual([2n]);
       stream().renewed(2n, 6);
-      expect(foreign.refusals).toEqual([]);
+      expect(foreign.rejections).toEqual([]);
       await runtime.advance(pauseMs);
       expect(stream().leases).toEqual([2n, 1n]);
     }
-    stream().end(refusal);
-    expect(foreign.refusals).toMatchObject([{ code: 'AUTH' }]);
+    stream().end(rejection);
+    expect(foreign.rejections).toMatchObject([{ code: 'AUTH' }]);
     await runtime.advance(0);
-    expect([stream().leases, own.refusals, own.renewals.length]).toEqual([[2n], [], 3]);
-    expect(new Set(asked()), 'the member is not to blame').toEqual(new Set(['a']));
+    expect([stream().leases, own.rejections, own.renewals.length]).toEqual([[2n], [], 3]);
+    expect(new Set(checks()), 'the member is not to blame').toEqual(new Set(['a']));
   });
 
   it('that keeps failing because two leases are denied is reopened with backoff #store-23', async () => {
     const [one, two] = [keep(1n), keep(2n)];
-    const refusal = new TransportError('permission-denied', 'etcdserver: permission denied');
+    const rejection = new TransportError('permission-denied', 'etcdserver: permission denied');
     await runtime.advance(ttlMs / 3);
     for (let turn = 0; turn < 100; turn++) {
-      if (!stream().isClosed) stream().end(refusal);
+      if (!stream().isClosed) stream().end(rejection);
       await runtime.advance(10);
     }
     expect(transport.keepAliveStreams.length).toBeLessThan(15);
-    for (const { refusals } of [one, two]) expect(refusals[0]).toMatchObject({ code: 'AUTH' });
+    for (const { rejections } of [one, two]) expect(rejections[0]).toMatchObject({ code: 'AUTH' });
   });
 
   it('that a proxy forbids is reopened on another endpoint, without dropping a lease', async () => {
@@ -303,31 +303,31 @@ describe('a stream', () => {
       ),
     );
     await runtime.advance(0);
-    expect(asked()).toEqual(['a', 'b']);
+    expect(checks()).toEqual(['a', 'b']);
     expect(stream().leases).toEqual([1n]);
   });
 
   it('that fails is replaced immediately, then with backoff, and all leases are renewed again #store-24', async () => {
-    runtime.chance = 0.5;
+    runtime.randomValue = 0.5;
     const kept = keep(1n);
     kept.lease.renewNow();
     stream().end();
     await runtime.advance(0);
-    expect(asked()).toEqual(['a', 'b']);
+    expect(checks()).toEqual(['a', 'b']);
     stream().end();
     await runtime.advance(39);
-    expect(asked()).toEqual(['a', 'b']);
+    expect(checks()).toEqual(['a', 'b']);
     await runtime.advance(1);
-    expect(asked()).toEqual(['a', 'b', 'c']);
+    expect(checks()).toEqual(['a', 'b', 'c']);
     expect(stream().leases).toEqual([1n]);
     stream().renewed(1n, 6);
     stream().end();
     await runtime.advance(0);
-    expect(asked(), 'an answer makes the next failure the first').toHaveLength(4);
+    expect(checks(), 'an answer makes the next failure the first').toHaveLength(4);
   });
 
   it('is replaced at a bounded rate, however long etcd is unavailable', async () => {
-    runtime.chance = 0.5;
+    runtime.randomValue = 0.5;
     keep(1n).lease.renewNow();
     const onKeepAliveStream = transport.keepAliveStream.bind(transport);
     transport.keepAliveStream = (endpoint, listener) => {
@@ -349,7 +349,7 @@ describe('a stream', () => {
     old.renewed(1n, 6);
     old.renewed(1n, 0);
     old.end();
-    expect([kept.renewals, kept.goneCount, asked()]).toEqual([[], 0, ['a', 'b']]);
+    expect([kept.renewals, kept.goneCount, checks()]).toEqual([[], 0, ['a', 'b']]);
     stream().renewed(1n, 6);
     expect(kept.renewals).toHaveLength(1);
   });
@@ -366,16 +366,16 @@ describe('a stream', () => {
 
   it('to a member with an old raft term is replaced, and its responses are ignored #store-27', async () => {
     highWater.observe(header(0n, 5n));
-    let doubts = 0;
-    highWater.onStaleResponse = () => doubts++;
+    let verifications = 0;
+    highWater.onStaleResponse = () => verifications++;
     const [one, two] = [keep(1n), keep(2n)];
     one.lease.renewNow();
     two.lease.renewNow();
     stream().renewed(1n, 6, 4n);
     stream().renewed(2n, 0, 4n);
-    expect([one.renewals, two.goneCount, doubts]).toEqual([[], 0, 1]);
+    expect([one.renewals, two.goneCount, verifications]).toEqual([[], 0, 1]);
     await runtime.advance(0);
-    expect(asked()).toEqual(['a', 'b']);
+    expect(checks()).toEqual(['a', 'b']);
     stream().renewed(1n, 6, 5n);
     expect(one.renewals).toHaveLength(1);
   });
@@ -393,7 +393,7 @@ describe('a process that was paused', () => {
   it('reads the responses buffered in the socket before it times out the stream #store-28', async () => {
     const kept = keep(1n);
     await runtime.advance(2_000);
-    runtime.standStill(3_000);
+    runtime.stall(3_000);
     await runtime.advance(1);
     expect(transport.resets).toEqual([]);
     stream().renewed(1n, 6);
@@ -406,7 +406,7 @@ describe('a process that was paused', () => {
   it('times out the stream soon after resuming if no response arrives', async () => {
     keep(1n);
     await runtime.advance(2_000);
-    runtime.standStill(3_000);
+    runtime.stall(3_000);
     await runtime.advance(10);
     expect(transport.resets).toEqual(['a']);
   });
@@ -414,7 +414,7 @@ describe('a process that was paused', () => {
   it('does not time out the stream if renewNow() is called first', async () => {
     const kept = keep(1n);
     await runtime.advance(2_000);
-    runtime.standStill(3_000);
+    runtime.stall(3_000);
     kept.lease.renewNow();
     expect(transport.resets).toEqual([]);
     stream().renewed(1n, 6);
@@ -425,7 +425,7 @@ describe('a process that was paused', () => {
   it('sends no renewal for a lease past its deadline', async () => {
     const kept = keep(1n);
     kept.mayRenew = () => runtime.now() < 6_000;
-    runtime.standStill(7_000);
+    runtime.stall(7_000);
     await runtime.advance(20);
     expect(transport.keepAliveStreams.flatMap(({ leases }) => leases)).toEqual([]);
   });
@@ -439,21 +439,21 @@ it('renews 1,000 leases on one stream on schedule', async () => {
     for (const { lease } of all) stream().renewed(lease.id, 6);
   }
   expect(all.every(({ renewals }) => renewals.length === 3)).toBe(true);
-  expect(asked()).toEqual(['a']);
-  expect(new Set(all.map((kept) => kept.asked)), 'each is visited once per renewal').toEqual(new Set([3]));
+  expect(checks()).toEqual(['a']);
+  expect(new Set(all.map((kept) => kept.checks)), 'each is visited once per renewal').toEqual(new Set([3]));
 });
 
 it('limits pending renewals when etcd is slow, and starves no lease #store-29', async () => {
   const all = Array.from({ length: 1_000 }, (_, i) => keep(BigInt(i + 1), 3_000));
-  let answered = 0;
+  let responded = 0;
   await runtime.advance(1_000);
   for (let tenths = 0; tenths < 600; tenths++) {
     await runtime.advance(100);
-    for (const lease of stream().leases.slice(answered, answered + 50)) {
-      answered++;
+    for (const lease of stream().leases.slice(responded, responded + 50)) {
+      responded++;
       stream().renewed(lease, 3);
     }
-    expect(stream().leases.length - answered).toBeLessThanOrEqual(1_000);
+    expect(stream().leases.length - responded).toBeLessThanOrEqual(1_000);
   }
   // At 500 renewals per second, each lease is renewed every two seconds.
   for (const { renewals } of all) expect(renewals.length).toBeGreaterThanOrEqual(28);
@@ -468,5 +468,5 @@ it('renews nothing after close()', async () => {
   kept.lease.renewNow();
   await runtime.advance(60_000);
   expect(kept.renewals).toEqual([]);
-  expect(asked()).toHaveLength(1);
+  expect(checks()).toHaveLength(1);
 });

@@ -39,7 +39,7 @@ describe('a grant', () => {
     const lease = store.lease.grant({ ttlSeconds: 5 });
     expect(last().request).toEqual(granted);
     await runtime.advance(700);
-    last().answer(granted);
+    last().respond(granted);
     expect(await lease).toMatchObject({ ...granted, sentAt: 100, sentAtWall: 1_000_100 });
   });
 
@@ -54,7 +54,7 @@ describe('a grant', () => {
     last().fail(exists());
     await runtime.advance(100);
     expect(last().method).toBe('leaseTimeToLive');
-    last().answer({ id: 1_000n, ttlSeconds: 1, grantedTtlSeconds: 2, keys: [] });
+    last().respond({ id: 1_000n, ttlSeconds: 1, grantedTtlSeconds: 2, keys: [] });
     expect(await lease).toMatchObject({ id: 1_000n, ttlSeconds: 2, sentAt: 0, sentAtWall: 1_000_000 });
   });
 
@@ -63,7 +63,7 @@ describe('a grant', () => {
     await runtime.advance(2_500); // no response for half of the timeout
     await runtime.advance(300);
     expect(transport.calls.map(({ endpoint }) => endpoint)).toEqual(['a', 'b']);
-    last().answer(granted);
+    last().respond(granted);
     expect(await lease).toMatchObject({ ...granted, sentAt: 0 });
   });
 
@@ -77,7 +77,7 @@ describe('a grant', () => {
   it('has an unknown outcome if it was sent once and no retry could be sent #store-30', async () => {
     const lease = store.lease.grant({ ttlSeconds: 5 });
     const ended = expect(lease).rejects.toBeInstanceOf(OutcomeUnknownError);
-    runtime.chance = 0.5;
+    runtime.randomValue = 0.5;
     last().fail(unavailable());
     transport.onCall = (call) => call.fail(neverSent());
     await runtime.advance(5_000);
@@ -88,7 +88,7 @@ describe('a grant', () => {
   it('has an unknown outcome if the lease exists but its TTL cannot be read', async () => {
     const lease = store.lease.grant({ ttlSeconds: 5 });
     const ended = expect(lease).rejects.toBeInstanceOf(OutcomeUnknownError);
-    runtime.chance = 0.5;
+    runtime.randomValue = 0.5;
     last().fail(unavailable());
     await runtime.advance(0);
     last().fail(exists());
@@ -104,7 +104,7 @@ describe('a grant', () => {
     await runtime.advance(0);
     last().fail(exists());
     await runtime.advance(0);
-    last().answer({ id: 1_000n, ttlSeconds: -1, grantedTtlSeconds: 0, keys: [] });
+    last().respond({ id: 1_000n, ttlSeconds: -1, grantedTtlSeconds: 0, keys: [] });
     await expect(lease).rejects.toBeInstanceOf(NotFoundError);
   });
 

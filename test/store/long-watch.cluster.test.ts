@@ -9,7 +9,7 @@ import { Reader, Writers } from './long-history.js';
 const revisions = 24_000;
 const stages = 8;
 const guardMs = 400_000;
-const patience = { timeout: 60_000, interval: 20 };
+const pollOptions = { timeout: 60_000, interval: 20 };
 
 /**
  * A three-member cluster with writers, two continuous readers and one reader that pauses, plus methods that
@@ -56,8 +56,8 @@ class LongRun implements AsyncDisposable {
   /**
    * Writes one stage's share of the revisions, and keeps writing until all the given faults have finished.
    */
-  async stage(...meanwhile: readonly (() => Promise<void>)[]): Promise<void> {
-    const faults = Promise.allSettled(meanwhile.map((each) => each()));
+  async stage(...injectors: readonly (() => Promise<void>)[]): Promise<void> {
+    const faults = Promise.allSettled(injectors.map((each) => each()));
     await this.#writers.write(revisions / stages, faults);
     for (const each of await faults) if (each.status === 'rejected') throw each.reason;
   }
@@ -83,7 +83,7 @@ class LongRun implements AsyncDisposable {
     this.#cluster.stop(member);
     await this.#cluster.healthy([0, 1, 2].filter((each) => each !== member));
     const { next } = this.#readers[reader]!;
-    await vi.waitFor(() => expect(this.#readers[reader]!.next).toBeGreaterThan(next + 1_000n), patience);
+    await vi.waitFor(() => expect(this.#readers[reader]!.next).toBeGreaterThan(next + 1_000n), pollOptions);
     this.#cluster.cont(member);
     await this.#cluster.healthy();
     this.#faults.stops += 1;
@@ -92,7 +92,7 @@ class LongRun implements AsyncDisposable {
   /** Compacts exactly the revisions that all the given readers have seen. */
   async compact(below: readonly Reader[] = this.readers): Promise<void> {
     const revision = below.reduce((least, { next }) => (next < least ? next : least), this.#readers[0].next);
-    await vi.waitFor(() => this.#compactAt(revision), patience);
+    await vi.waitFor(() => this.#compactAt(revision), pollOptions);
     this.#compacted = revision;
     this.#faults.compactions += 1;
   }
@@ -107,17 +107,17 @@ class LongRun implements AsyncDisposable {
     const beyond = asleep + 5_000n; // far beyond what the sleeper has already received
     await vi.waitFor(() => {
       for (const { next } of this.#readers) expect(next).toBeGreaterThan(beyond);
-    }, patience);
+    }, pollOptions);
     await this.compact(this.#readers);
   }
 
   async wake(): Promise<void> {
     this.#sleeper.wakeUp();
-    await vi.waitFor(() => expect(this.#sleeper.skips).toHaveLength(1), patience);
+    await vi.waitFor(() => expect(this.#sleeper.skips).toHaveLength(1), pollOptions);
   }
 
   /** Waits for all readers to catch up, and checks their events against the acknowledged writes. */
-  async judge(): Promise<void> {
+  async verify(): Promise<void> {
     const { header } = await this.#admin.store.get('nothing');
     await this.#untilAt(this.readers, header.revision);
     const last = header.revision;
@@ -129,8 +129,8 @@ class LongRun implements AsyncDisposable {
     expect(one.seen.size).toBe(Number(last - this.#first) + 1);
     expect(differences(other.seen, one.seen)).toEqual([]);
     expect(differences(acknowledged, one.seen)).toEqual([]);
-    const unheard = [...one.seen].filter(([revision]) => !acknowledged.has(revision));
-    expect(unheard.filter(([, pair]) => !uncertain.has(pair))).toEqual([]);
+    const unacknowledged = [...one.seen].filter(([revision]) => !acknowledged.has(revision));
+    expect(unacknowledged.filter(([, pair]) => !uncertain.has(pair))).toEqual([]);
     expect(new Set(one.seen.values()).size).toBe(one.seen.size); // no put was applied twice
 
     const [skip] = this.#sleeper.skips;
@@ -141,7 +141,7 @@ class LongRun implements AsyncDisposable {
     expect(this.#sleeper.seen.size).toBe(one.seen.size - Number(skip!.to - skip!.from + 1n));
 
     await this.#replay(one.seen, last);
-    figure('revisions', `${one.seen.size}, ${unheard.length} of them not acknowledged`);
+    figure('revisions', `${one.seen.size}, ${unacknowledged.length} of them not acknowledged`);
     figure('faults', JSON.stringify(this.#faults));
     figure('compacted away from under the sleeper', `${skip!.to - skip!.from} revisions`);
   }
@@ -164,7 +164,7 @@ class LongRun implements AsyncDisposable {
   async #untilAt(readers: readonly Reader[], revision: bigint): Promise<void> {
     const waiting = vi.waitFor(() => {
       for (const { next } of readers) expect(next).toBeGreaterThan(revision);
-    }, patience);
+    }, pollOptions);
     await Promise.race([waiting, ...readers.map(({ ended }) => ended)]);
   }
 
@@ -197,7 +197,7 @@ function stateAt(seen: ReadonlyMap<bigint, string>, last: bigint): Map<string, s
  * An old etcd may lose events if a member is killed during a compaction, so those faults run sequentially on
  * it.
  */
-const courses = { installed: apart, '3.6': together } satisfies Partial<Record<EtcdVersion, unknown>>;
+const scenarios = { installed: separately, '3.6': together } satisfies Partial<Record<EtcdVersion, unknown>>;
 
 describe.each(selectVersions(['installed', '3.6']))(
   'a watch over a long history',
@@ -207,8 +207,8 @@ describe.each(selectVersions(['installed', '3.6']))(
     it(`delivers each revision once and in order, or reports a compaction, on ${nameOf(version)}`, async () => {
       const started = performance.now();
       await using run = await LongRun.start(version);
-      await courses[version](run);
-      await run.judge();
+      await scenarios[version](run);
+      await run.verify();
       figure(`a watch over a long history on ${nameOf(version)}`, performance.now() - started);
     });
   },
@@ -216,7 +216,7 @@ describe.each(selectVersions(['installed', '3.6']))(
 );
 
 /** Runs the kills and stops first, then the compactions. */
-async function apart(run: LongRun): Promise<void> {
+async function separately(run: LongRun): Promise<void> {
   for (const reader of [0, 1]) {
     await run.stage(() => run.kill(reader));
     await run.stage(() => run.stop(reader));

@@ -2,7 +2,7 @@ import type { Runtime, Timer } from '../../src/base/runtime.js';
 
 interface Alarm {
   readonly at: number;
-  readonly ring: () => void;
+  readonly fire: () => void;
 }
 
 /** Resolves after one turn of the event loop, when all pending microtasks have run. */
@@ -11,7 +11,7 @@ export const settled = (): Promise<void> => new Promise((resolve) => setImmediat
 /** A Runtime whose clocks and randomness the test controls. */
 export class ManualRuntime implements Runtime {
   /** The value that `random` returns: 0 for no backoff, close to 1 for the longest backoff. */
-  chance = 0;
+  randomValue = 0;
   /** How far the wall clock is ahead of the monotonic clock. */
   wallOffsetMs = 1_000_000;
   #now = 0;
@@ -32,13 +32,13 @@ export class ManualRuntime implements Runtime {
 
   setTimer(delayMs: number, callback: () => void): Timer {
     if (!(delayMs >= 0)) throw new Error(`a timer of ${delayMs} ms`);
-    const alarm = { at: this.#now + delayMs, ring: callback };
+    const alarm = { at: this.#now + delayMs, fire: callback };
     this.#alarms.add(alarm);
     return { cancel: () => this.#alarms.delete(alarm) };
   }
 
   random(): number {
-    return this.chance;
+    return this.randomValue;
   }
 
   id(): bigint {
@@ -56,7 +56,7 @@ export class ManualRuntime implements Runtime {
     for (let alarm = this.#nextUntil(end); alarm !== undefined; alarm = this.#nextUntil(end)) {
       this.#now = Math.max(this.#now, alarm.at);
       this.#alarms.delete(alarm);
-      alarm.ring();
+      alarm.fire();
       await settled();
     }
     this.#now = end;
@@ -66,7 +66,7 @@ export class ManualRuntime implements Runtime {
    * Simulates a process pause. The clock advances, and timers that become due fire late, in the next
    * `advance`.
    */
-  standStill(ms: number): void {
+  stall(ms: number): void {
     this.#now += ms;
   }
 

@@ -40,7 +40,7 @@ async function* silence(_: bigint, signal: AbortSignal): AsyncGenerator<object> 
  * Runs a mirror against scripted reads and watches until it fails. Returns the states that it yielded and the
  * start revisions of its watches.
  */
-async function told(
+async function runMirror(
   world: World,
   reads: readonly RangeState[],
   watches: readonly FakeWatch[],
@@ -48,11 +48,11 @@ async function told(
 ): Promise<{ readonly states: readonly string[]; readonly starts: readonly bigint[] }> {
   const { runtime } = world.peer();
   const starts: bigint[] = [];
-  let answered = 0;
+  let responded = 0;
   const store = {
     runtime,
     get: () => {
-      const { revision, kvs } = reads[Math.min(answered++, reads.length - 1)] ?? stateAt(1n);
+      const { revision, kvs } = reads[Math.min(responded++, reads.length - 1)] ?? stateAt(1n);
       return Promise.resolve({ header: { revision }, kvs });
     },
     watch: (_: unknown, { startRevision, signal }: { startRevision: bigint; signal: AbortSignal }) => {
@@ -82,7 +82,7 @@ describe('a mirror of a range', () => {
       yield putAt(8n);
     }
 
-    const { states, starts } = await told(world, [stateAt(5n, 5n), stateAt(8n, 8n)], [silence, again]);
+    const { states, starts } = await runMirror(world, [stateAt(5n, 5n), stateAt(8n, 8n)], [silence, again]);
 
     expect(starts.slice(0, 2)).toEqual([6n, 6n]);
     expect(states).toEqual(['5: 5', '7: ', '8: 8']);
@@ -93,7 +93,7 @@ describe('a mirror of a range', () => {
     await using world = await World.open();
     const reads = [stateAt(5n, 5n), stateAt(9n)];
 
-    const { states, starts } = await told(world, reads, [silence, silence]);
+    const { states, starts } = await runMirror(world, reads, [silence, silence]);
 
     expect(starts).toEqual([6n, 6n, 10n]);
     expect(states).toEqual(['5: 5', '9: ']);
@@ -108,7 +108,7 @@ describe('a mirror of a range', () => {
     }
     const reads = [stateAt(5n, 5n), stateAt(9n), stateAt(9n), stateAt(12n, 10n)];
 
-    const { states } = await told(world, reads, [first]);
+    const { states } = await runMirror(world, reads, [first]);
 
     expect(states).toEqual(['5: 5', '10: 5 10', '12: 10']);
     expect(world.now()).toBe(30_000);
@@ -118,7 +118,7 @@ describe('a mirror of a range', () => {
     await using world = await World.open();
     const reads = [stateAt(5n, 5n), stateAt(10_004n, 5n), stateAt(10_005n, 5n)];
 
-    const { states, starts } = await told(world, reads, [silence]);
+    const { states, starts } = await runMirror(world, reads, [silence]);
 
     expect({ states, starts }).toEqual({ states: ['5: 5'], starts: [6n, 10_006n] });
   });
@@ -145,7 +145,9 @@ describe('a mirror of a range', () => {
   it('with latestOnly reports a change that the watch missed at the first resync', async () => {
     await using world = await World.open();
 
-    const { states } = await told(world, [stateAt(5n, 5n), stateAt(9n)], [silence], { latestOnly: true });
+    const { states } = await runMirror(world, [stateAt(5n, 5n), stateAt(9n)], [silence], {
+      latestOnly: true,
+    });
 
     expect(states).toEqual(['5: 5', '9: ']);
     expect(world.now()).toBe(15_000);
@@ -159,7 +161,7 @@ describe('a mirror of a range', () => {
       throw new Error('enough');
     }
 
-    const { states, starts } = await told(world, [], [next], { known: stateAt(5n, 5n) });
+    const { states, starts } = await runMirror(world, [], [next], { known: stateAt(5n, 5n) });
 
     expect(starts).toEqual([6n]);
     expect(states).toEqual(['7: 5 7']);
@@ -183,7 +185,7 @@ describe('a mirror of a range', () => {
         throw new Error('enough');
       }
 
-      await told(world, [stateAt(5n, 5n), shown], [watch], { onConfirmed: (at) => confirmed.push(at) });
+      await runMirror(world, [stateAt(5n, 5n), shown], [watch], { onConfirmed: (at) => confirmed.push(at) });
 
       expect(confirmed).toEqual(isConfirmed ? [15_000] : []);
     },

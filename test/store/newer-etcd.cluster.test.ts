@@ -33,8 +33,8 @@ describe.each(['3.5', '3.6'] as const)('etcd %s', (version) => {
     await using conclave = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 5_000 });
     const { header } = await conclave.store.get('k');
     const watch = conclave.store.watch('k', { startRevision: header.revision + 5n });
-    const told = watch.next();
-    expect((await told).value).toMatchObject({ kind: 'created' });
+    const next = watch.next();
+    expect((await next).value).toMatchObject({ kind: 'created' });
     await delay(4_000); // nine heartbeats; a stream is abandoned after three without a response
     expect(retries).toEqual([]);
     await watch.return();

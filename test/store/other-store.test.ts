@@ -13,12 +13,12 @@ let runtime: ManualRuntime;
 let transport: Transport;
 let present: MemoryTransport;
 let conclave: Conclave;
-let told: unknown[];
+let reported: unknown[];
 let requests: (readonly [Method, Calls[Method]['request']])[];
-const onTold = (message: unknown): void => void told.push(message);
+const onMessage = (message: unknown): void => void reported.push(message);
 
 /** Simulates an etcd that restarts at the same address with an empty data directory. */
-async function makeAnew({ raftTerm = 2n, writes = 0 } = {}): Promise<Engine> {
+async function recreate({ raftTerm = 2n, writes = 0 } = {}): Promise<Engine> {
   const engine = new Engine({ runtime });
   engine.raftTerm = raftTerm;
   for (let i = 0; i < writes; i++) engine.execute('put', put(`other/${i}`, ''));
@@ -57,23 +57,23 @@ beforeEach(async () => {
     close: () => present.close(),
   };
   conclave = Conclave.over(transport, { runtime, sessionTtlMs });
-  told = [];
-  subscribe('conclave:other-store', onTold);
+  reported = [];
+  subscribe('conclave:other-store', onMessage);
 });
 
 afterEach(async () => {
-  unsubscribe('conclave:other-store', onTold);
+  unsubscribe('conclave:other-store', onMessage);
   const closed = conclave.close();
   await runtime.advance(60_000);
   await closed;
 });
 
 async function soon<T>(promise: Promise<T>, limitMs = sessionTtlMs): Promise<T> {
-  const state = { isOver: false };
-  const end = (): void => void (state.isOver = true);
+  const state = { isDone: false };
+  const end = (): void => void (state.isDone = true);
   promise.then(end, end);
-  for (let ms = 0; !state.isOver && ms < limitMs; ms += 10) await runtime.advance(10);
-  expect(state.isOver, `over within ${limitMs} ms`).toBe(true);
+  for (let ms = 0; !state.isDone && ms < limitMs; ms += 10) await runtime.advance(10);
+  expect(state.isDone, `over within ${limitMs} ms`).toBe(true);
   return promise;
 }
 
@@ -83,15 +83,15 @@ describe('after etcd is re-created', () => {
     { raftTerm: 2n, writes: 0 },
     { raftTerm: 7n, writes: 0 },
     { raftTerm: 2n, writes: 500 },
-  ])('a lock can be acquired and stays held: %o #store-36', async (anew) => {
+  ])('a lock can be acquired and stays held: %o #store-36', async (recreated) => {
     const lost = await soon(conclave.mutex('m').acquire());
-    await makeAnew(anew);
+    await recreate(recreated);
     await runtime.advance(sessionTtlMs / 2); // the next renewal detects the change
     const held = await soon(conclave.mutex('m').acquire({ timeoutMs: 4_900 }));
     expect(lost.isHeld(), 'what was held there is lost').toBe(false);
     await runtime.advance(5 * sessionTtlMs);
     expect(held.isHeld()).toBe(true);
-    expect(told).toHaveLength(1);
+    expect(reported).toHaveLength(1);
   });
 
   it("live configuration reflects the new cluster's data", async () => {
@@ -99,7 +99,7 @@ describe('after etcd is re-created', () => {
     await soon(limit.set(5));
     await soon(limit.ready());
     expect(limit.current).toBe(5);
-    const engine = await makeAnew();
+    const engine = await recreate();
     await runtime.advance(sessionTtlMs);
     expect(limit.current).toBe(1);
     const other = Conclave.over(new MemoryTransport(engine), { runtime });
@@ -136,7 +136,7 @@ describe('after etcd is re-created', () => {
     await watch.next();
     const next = watch.next();
     next.catch(() => {});
-    const engine = await makeAnew({ writes: 3 });
+    const engine = await recreate({ writes: 3 });
     await expect(soon(next)).rejects.toMatchObject({ code: 'COMPACTED', compactRevision: 4n });
     const again = conclave.store.watch('k');
     await again.next();
@@ -149,7 +149,7 @@ describe('after etcd is re-created', () => {
   it('values that this process set earlier can be set again', async () => {
     const limit = conclave.config('limit', { fallback: 1 });
     await soon(limit.set(5));
-    await makeAnew();
+    await recreate();
     await runtime.advance(sessionTtlMs);
     await soon(limit.set(6));
     const counter = conclave.counter('c');
@@ -161,7 +161,7 @@ describe('after etcd is re-created', () => {
     await soon(counter.add(1n));
     const { kvs } = await conclave.store.get(prefix(''));
     const { key, modRevision } = kvs.find(({ value }) => toText(value) === '1')!;
-    const engine = await makeAnew({ writes: Number(modRevision) - 2 });
+    const engine = await recreate({ writes: Number(modRevision) - 2 });
     engine.execute('put', put(key, '40'));
     await runtime.advance(sessionTtlMs);
     expect(await soon(counter.add(1n))).toBe(41n);
@@ -174,7 +174,7 @@ describe('after etcd is re-created', () => {
     const working = queue.work((job) => void done.push(job.value), { signal: stop.signal });
     for (let i = 1; i <= 50; i++) await soon(queue.enqueue(i));
     await runtime.advance(60_000); // by now, job scans start at later revisions
-    const other = Conclave.over(new MemoryTransport(await makeAnew()), { runtime });
+    const other = Conclave.over(new MemoryTransport(await recreate()), { runtime });
     await soon(other.queue<number>('jobs').enqueue(51));
     await runtime.advance(3 * sessionTtlMs);
     await soon(other.close());
@@ -191,7 +191,7 @@ describe('after etcd is re-created', () => {
       const passed = gate.wait();
       await runtime.advance(100);
       const { revision } = (await conclave.store.get('k')).header;
-      await makeAnew({ writes: { below: 0, at: Number(revision) - 1, above: 500 }[where] });
+      await recreate({ writes: { below: 0, at: Number(revision) - 1, above: 500 }[where] });
       await soon(passed); // a gate that was never closed is open
     },
   );

@@ -13,17 +13,17 @@ it('a backlog of reads is sent as one transaction per event loop turn, in FIFO o
   const transport = new ScriptedTransport('a');
   transport.onCall = (call) => {
     const { then } = call.request as TxnOp;
-    call.answer({
+    call.respond({
       succeeded: true,
       responses: then.map(() => ({ kind: 'get', kvs: [], more: false, count: 0 })),
     });
   };
   const store = new Store(transport, { runtime });
   const reads = new ReadBatcher(store, runtime);
-  const answered: number[] = [];
+  const responded: number[] = [];
   for (let i = 0; i < 100; i++) {
     const ops = [get(`a${i}`), get(`b${i}`), get(`c${i}`)];
-    void reads.read(ops).then(({ results }) => answered.push(i + results.length - ops.length));
+    void reads.read(ops).then(({ results }) => responded.push(i + results.length - ops.length));
   }
 
   const sent: number[] = [];
@@ -34,6 +34,6 @@ it('a backlog of reads is sent as one transaction per event loop turn, in FIFO o
   }
 
   expect(sent).toEqual([1, 2, 3]); // at most 120 reads each
-  expect(answered).toEqual(Array.from({ length: 100 }, (_, i) => i));
+  expect(responded).toEqual(Array.from({ length: 100 }, (_, i) => i));
   await store.close();
 });

@@ -40,17 +40,17 @@ describe('retry', () => {
 
   it('retries an attempt that throws tryAgain, even without shouldRetry', async () => {
     const runtime = new ManualRuntime();
-    const ends = [tryAgain, tryAgain, error];
-    const result = retry(runtime, () => Promise.reject(ends.shift()));
+    const outcomes = [tryAgain, tryAgain, error];
+    const result = retry(runtime, () => Promise.reject(outcomes.shift()));
     const settling = expect(result).rejects.toBe(error);
     await runtime.advance(1_000);
     await settling;
-    expect(ends).toEqual([]);
+    expect(outcomes).toEqual([]);
   });
 
   it('backs off exponentially with jitter, up to the maximum delay', async () => {
     const runtime = new ManualRuntime();
-    runtime.chance = 0.5;
+    runtime.randomValue = 0.5;
     const times = await attempts(runtime, {
       backoff: { minMs: 100, maxMs: 1_000, jitter: 'full' },
       shouldRetry: (_, n) => n < 7,
@@ -60,7 +60,7 @@ describe('retry', () => {
 
   it('never backs off past its deadline', async () => {
     const runtime = new ManualRuntime();
-    runtime.chance = 0.5;
+    runtime.randomValue = 0.5;
     const times = await attempts(runtime, {
       backoff: { minMs: 100, maxMs: 1_000, jitter: 'full' },
       until: 200,
@@ -72,12 +72,12 @@ describe('retry', () => {
   it.each([error, new TypeError('fetch'), 'text', undefined, null, 0])(
     'rejects with the unchanged error if shouldRetry returns false: %o',
     async (thrown) => {
-      const told: unknown[] = [];
-      const again = (...args: unknown[]): boolean => told.push(...args) < 0;
+      const received: unknown[] = [];
+      const again = (...args: unknown[]): boolean => received.push(...args) < 0;
       await expect(
         retry(new ManualRuntime(), () => Promise.reject(thrown as Error), { shouldRetry: again }),
       ).rejects.toBe(thrown);
-      expect(told).toEqual([thrown, 1]);
+      expect(received).toEqual([thrown, 1]);
     },
   );
 
@@ -92,18 +92,18 @@ describe('retry', () => {
 
   it('interrupts a backoff with the abort reason, but lets a running attempt finish', async () => {
     const runtime = new ManualRuntime();
-    runtime.chance = 0.5;
+    runtime.randomValue = 0.5;
     const abort = new AbortController();
     const options = { shouldRetry: () => true, signal: abort.signal };
     const pausing = retry(runtime, () => Promise.reject(error), options);
     const ended = expect(pausing).rejects.toBe('enough');
-    let answer: (value: string) => void = () => {};
-    const answering = retry(runtime, () => new Promise<string>((resolve) => (answer = resolve)), options);
+    let respond: (value: string) => void = () => {};
+    const pending = retry(runtime, () => new Promise<string>((resolve) => (respond = resolve)), options);
     await settled();
     abort.abort('enough');
-    answer('an answer that came together with the abort');
+    respond('an answer that came together with the abort');
     await ended;
-    expect(await answering).toContain('together');
+    expect(await pending).toContain('together');
     expect(runtime.pendingTimers).toBe(0);
     expect(getEventListeners(abort.signal, 'abort')).toEqual([]);
   });

@@ -57,7 +57,7 @@ export class ScriptedCall {
     this.#settle = settle;
   }
 
-  answer(response: object = {}): void {
+  respond(response: object = {}): void {
     this.#settle.resolve({ header: header(1n), ...response });
   }
 
@@ -108,7 +108,7 @@ export class WatchStream extends ScriptedStream<WatchCommand, WatchMessage> {
     return this.creates.findLast(({ range }) => new TextDecoder().decode(range.key) === key)!.watchId;
   }
 
-  say(message: Partial<WatchMessage>): void {
+  emit(message: Partial<WatchMessage>): void {
     this.message({
       header: header(1n),
       watchId: -1n,
@@ -122,17 +122,17 @@ export class WatchStream extends ScriptedStream<WatchCommand, WatchMessage> {
   }
 
   created(key: string, revision: bigint): void {
-    this.say({ watchId: this.idOf(key), created: true, header: header(revision) });
+    this.emit({ watchId: this.idOf(key), created: true, header: header(revision) });
   }
 
   /** Delivers one message with a put of `key` at each of the given revisions. */
   puts(key: string, ...revisions: readonly bigint[]): void {
-    this.say({ watchId: this.idOf(key), events: revisions.map((revision) => put(key, revision)) });
+    this.emit({ watchId: this.idOf(key), events: revisions.map((revision) => put(key, revision)) });
   }
 
   /** Rejects a watch creation without its id, as etcd 3.4.23 does. etcd responds to creations in order. */
-  refuse(cancelReason: string): void {
-    this.say({ watchId: -1n, created: true, canceled: true, cancelReason });
+  reject(cancelReason: string): void {
+    this.emit({ watchId: -1n, created: true, canceled: true, cancelReason });
   }
 }
 

@@ -25,7 +25,7 @@ beforeEach(() => {
       call.fail(new TransportError('permission-denied', 'etcdserver: permission denied'));
     else if (revision > 0n && revision < etcd.compacted)
       call.fail(new TransportError('out-of-range', 'required revision has been compacted'));
-    else call.answer({ header: header(etcd.revision), kvs: [], ...etcd.status });
+    else call.respond({ header: header(etcd.revision), kvs: [], ...etcd.status });
   };
 });
 

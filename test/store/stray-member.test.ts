@@ -102,7 +102,7 @@ class Network implements Transport {
 
 beforeEach(() => {
   runtime = new ManualRuntime();
-  runtime.chance = 0.3; // selects the first endpoint, and lets time pass between retries
+  runtime.randomValue = 0.3; // selects the first endpoint, and lets time pass between retries
   real = new Engine({ runtime, clusterId: 0xaan });
   stray = new Engine({ runtime, clusterId: 0xbbn });
   // With a higher revision and the same term, only the id gives the stray member away.

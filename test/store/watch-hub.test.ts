@@ -35,7 +35,7 @@ afterEach(() => {
 });
 
 const stream = (): WatchStream => transport.watchStreams.at(-1)!;
-const asked = (): string[] => transport.watchStreams.map(({ endpoint }) => endpoint);
+const contacted = (): string[] => transport.watchStreams.map(({ endpoint }) => endpoint);
 
 interface Seen {
   readonly watch: Watch;
@@ -84,7 +84,7 @@ function watch(key: string, startRevision = 0n): Seen {
 }
 
 /** Breaks the current stream and waits for its replacement. */
-async function brokenAndBack(): Promise<void> {
+async function breakAndReconnect(): Promise<void> {
   stream().end();
   await runtime.advance(0);
 }
@@ -101,39 +101,39 @@ describe('a watch', () => {
     const { log } = watch('k');
     stream().created('k', 10n);
     stream().puts('k', 12n);
-    stream().say({ header: header(90n) });
-    stream().say({ watchId: stream().idOf('k'), header: header(95n) });
-    await brokenAndBack();
+    stream().emit({ header: header(90n) });
+    stream().emit({ watchId: stream().idOf('k'), header: header(95n) });
+    await breakAndReconnect();
     expect(startOf('k')).toBe(13n);
     stream().created('k', 99n);
-    await brokenAndBack();
+    await breakAndReconnect();
     expect(startOf('k')).toBe(13n);
     expect(log).toEqual(['created 10', 12n, 'progress 90']);
-    expect(asked()).toEqual(['a', 'b', 'c']);
+    expect(contacted()).toEqual(['a', 'b', 'c']);
   });
 
   it('without a start revision resumes after the revision at which it was created #store-50', async () => {
     const { watch: opened } = watch('k');
     expect([startOf('k'), opened.nextRevision]).toEqual([0n, 0n]);
-    await brokenAndBack();
+    await breakAndReconnect();
     expect(startOf('k'), 'the store has not answered').toBe(0n);
     stream().created('k', 10n);
-    await brokenAndBack();
+    await breakAndReconnect();
     expect([startOf('k'), opened.nextRevision]).toEqual([11n, 11n]);
   });
 
   it("with a start revision resumes there until an event arrives, regardless of the member's revision #store-51", async () => {
     watch('k', 5n);
     stream().created('k', 10n);
-    await brokenAndBack();
+    await breakAndReconnect();
     expect(startOf('k')).toBe(5n);
   });
 
   it('reports its creation only once', async () => {
     const { log } = watch('k');
-    await brokenAndBack();
+    await breakAndReconnect();
     stream().created('k', 10n);
-    await brokenAndBack();
+    await breakAndReconnect();
     stream().created('k', 12n);
     expect(log).toEqual(['created 10']);
   });
@@ -141,7 +141,7 @@ describe('a watch', () => {
   it('handles a revision of any size', () => {
     const { log, events } = watch('k');
     stream().created('k', 10n);
-    stream().say({
+    stream().emit({
       watchId: stream().idOf('k'),
       events: Array.from({ length: 200_000 }, () => put('k', 11n)),
     });
@@ -160,7 +160,7 @@ describe('a watch', () => {
     const { log } = watch('k');
     stream().created('k', 10n);
     stream().puts('k', 10n, 11n);
-    await brokenAndBack();
+    await breakAndReconnect();
     stream().created('k', 12n);
     stream().puts('k', 9n, 10n, 11n, 12n);
     stream().puts('k', 12n);
@@ -175,22 +175,22 @@ describe('a watch', () => {
     await runtime.advance(0);
     old.puts('k', 11n);
     old.end();
-    old.refuse('late');
+    old.reject('late');
     stream().created('k', 10n);
-    stream().say({ watchId: old.idOf('k'), events: [put('k', 12n)] });
-    stream().say({ watchId: old.idOf('k'), canceled: true, compactRevision: 99n });
-    old.say({ header: header(50n) });
+    stream().emit({ watchId: old.idOf('k'), events: [put('k', 12n)] });
+    stream().emit({ watchId: old.idOf('k'), canceled: true, compactRevision: 99n });
+    old.emit({ header: header(50n) });
     expect(log).toEqual(['created 10']);
     stream().puts('k', 13n);
     expect(log).toEqual(['created 10', 13n]);
     await runtime.advance(0);
-    expect(asked()).toEqual(['a', 'b']);
+    expect(contacted()).toEqual(['a', 'b']);
     expect(stream().idOf('k')).not.toBe(old.idOf('k'));
   });
 
   it('fails with CompactedError if its start revision is compacted', () => {
     const [gone, other] = [watch('k', 3n), watch('other')];
-    stream().say({ watchId: stream().idOf('k'), canceled: true, compactRevision: 20n });
+    stream().emit({ watchId: stream().idOf('k'), canceled: true, compactRevision: 20n });
     expect(gone.error).toBeInstanceOf(CompactedError);
     expect(gone.error).toMatchObject({ compactRevision: 20n });
     expect(stream().commands.at(-1), 'or etcd would not say any more how far it is').toMatchObject({
@@ -199,7 +199,7 @@ describe('a watch', () => {
     stream().created('other', 30n);
     stream().puts('k', 31n);
     expect([gone.log, other.log]).toEqual([['ended'], ['created 30']]);
-    expect(asked()).toEqual(['a']);
+    expect(contacted()).toEqual(['a']);
   });
 
   it('notifies the server when canceled, and delivers nothing afterward', () => {
@@ -210,8 +210,8 @@ describe('a watch', () => {
     expect(stream().commands.filter(({ kind }) => kind === 'cancel')).toEqual([{ kind: 'cancel', watchId }]);
     stream().created('k', 10n);
     stream().puts('k', 11n);
-    stream().say({ watchId, canceled: true });
-    stream().say({});
+    stream().emit({ watchId, canceled: true });
+    stream().emit({});
     hub.close();
     expect(one.log).toEqual([]);
     expect(other.log).toEqual(['ended']);
@@ -229,15 +229,20 @@ describe('a watch', () => {
   it('that cancels itself in the created callback receives no events', () => {
     const seen = watch('k');
     seen.onCreated = () => seen.watch.cancel();
-    stream().say({ watchId: stream().idOf('k'), created: true, header: header(9n), events: [put('k', 10n)] });
+    stream().emit({
+      watchId: stream().idOf('k'),
+      created: true,
+      header: header(9n),
+      events: [put('k', 10n)],
+    });
     expect(seen.log).toEqual(['created 9']);
   });
 
   it('ignores progress notifications before it is created', () => {
     const { log } = watch('k');
-    stream().say({ header: header(7n) });
+    stream().emit({ header: header(7n) });
     stream().created('k', 7n);
-    stream().say({ header: header(8n) });
+    stream().emit({ header: header(8n) });
     expect(log).toEqual(['created 7', 'progress 8']);
   });
 });
@@ -245,49 +250,49 @@ describe('a watch', () => {
 describe('a stream', () => {
   it('carries all watches, and is closed with its timers when the last watch is canceled', () => {
     const [one, two] = [watch('one'), watch('two')];
-    expect(asked()).toEqual(['a']);
+    expect(contacted()).toEqual(['a']);
     one.watch.cancel();
     expect(stream().isClosed).toBe(false);
     two.watch.cancel();
     expect(stream().isClosed).toBe(true);
     expect(runtime.pendingTimers).toBe(0);
     watch('three');
-    expect(asked()).toEqual(['a', 'a']);
+    expect(contacted()).toEqual(['a', 'a']);
   });
 
   it('is not reopened if its watches were canceled during the backoff', async () => {
-    runtime.chance = 0.999;
+    runtime.randomValue = 0.999;
     const one = watch('one');
     stream().end();
     one.watch.cancel();
     expect(runtime.pendingTimers).toBe(0);
     const two = watch('two');
-    expect(asked(), 'a new watch does not wait for an old pause').toEqual(['a', 'b']);
+    expect(contacted(), 'a new watch does not wait for an old pause').toEqual(['a', 'b']);
     two.watch.cancel();
   });
 
   it('that fails is replaced on another endpoint, with exponential backoff below one second', async () => {
-    runtime.chance = 0.5;
+    runtime.randomValue = 0.5;
     watch('k');
     for (const pauseMs of [20, 40, 80, 160, 320, 500, 500]) {
-      const count = asked().length;
+      const count = contacted().length;
       stream().end();
       await runtime.advance(pauseMs - 1);
-      expect(asked()).toHaveLength(count);
+      expect(contacted()).toHaveLength(count);
       await runtime.advance(1);
-      expect(asked()).toHaveLength(count + 1);
+      expect(contacted()).toHaveLength(count + 1);
     }
-    expect(asked().slice(0, 3)).toEqual(['a', 'b', 'c']);
+    expect(contacted().slice(0, 3)).toEqual(['a', 'b', 'c']);
     stream().created('k', 10n);
     stream().end();
     await runtime.advance(20);
-    expect(asked(), 'a success makes the pause short again').toHaveLength(9);
+    expect(contacted(), 'a success makes the pause short again').toHaveLength(9);
   });
 
   it('that fails while its watches are being created loses none of them', async () => {
     const seen = [watch('one'), watch('two', 5n)];
     stream().created('one', 10n);
-    await brokenAndBack();
+    await breakAndReconnect();
     expect(stream().creates.map(({ startRevision }) => startRevision)).toEqual([11n, 5n]);
     stream().created('two', 10n);
     stream().puts('two', 6n);
@@ -313,7 +318,7 @@ describe('a stream', () => {
     const seen = watch('one');
     stream().end(new TransportError('unauthenticated', 'etcdserver: invalid auth token'));
     await runtime.advance(0);
-    expect([seen.log, asked()]).toEqual([[], ['a', 'b']]);
+    expect([seen.log, contacted()]).toEqual([[], ['a', 'b']]);
   });
 });
 
@@ -328,33 +333,33 @@ describe('the heartbeat', () => {
     await runtime.advance(1);
     expect(heartbeats()).toBe(1);
     await runtime.advance(1_999);
-    expect([heartbeats(), transport.resets, asked()]).toEqual([1, [], ['a']]);
+    expect([heartbeats(), transport.resets, contacted()]).toEqual([1, [], ['a']]);
     await runtime.advance(1);
-    expect([transport.resets, asked()]).toEqual([['a'], ['a', 'b']]);
+    expect([transport.resets, contacted()]).toEqual([['a'], ['a', 'b']]);
   });
 
   it('replaces an unresponsive stream within 4 s of its last message, whenever that arrived #store-57', async () => {
     for (const quietMs of [1, 500, 999, 1_000, 1_500]) {
-      const before = asked().length;
+      const before = contacted().length;
       const { watch: opened } = watch('k');
       stream().created('k', 10n);
       await runtime.advance(quietMs);
       stream().puts('k', 11n);
       await runtime.advance(4_000);
-      expect(asked().length, `${quietMs}`).toBeGreaterThanOrEqual(before + 2);
+      expect(contacted().length, `${quietMs}`).toBeGreaterThanOrEqual(before + 2);
       opened.cancel();
     }
   });
 
   it('counts a timeout as one failure, even though the reset also ends the stream', async () => {
-    runtime.chance = 0.5;
+    runtime.randomValue = 0.5;
     watch('k');
     transport.onReset = () => stream().end();
     await runtime.advance(3_000);
     await runtime.advance(19);
-    expect(asked()).toEqual(['a']);
+    expect(contacted()).toEqual(['a']);
     await runtime.advance(1);
-    expect(asked()).toEqual(['a', 'b']);
+    expect(contacted()).toEqual(['a', 'b']);
   });
 
   it('keeps a stream that responds, and does not probe a busy stream', async () => {
@@ -362,16 +367,16 @@ describe('the heartbeat', () => {
     stream().created('k', 10n);
     for (let second = 0; second < 10; second++) {
       await runtime.advance(1_000);
-      stream().say({ header: header(10n) });
+      stream().emit({ header: header(10n) });
     }
-    expect(asked()).toEqual(['a']);
+    expect(contacted()).toEqual(['a']);
     expect(log).toContain('progress 10');
-    const asks = heartbeats();
+    const requests = heartbeats();
     for (let i = 0; i < 20; i++) {
       await runtime.advance(500);
       stream().puts('k', BigInt(11 + i));
     }
-    expect(heartbeats()).toBe(asks);
+    expect(heartbeats()).toBe(requests);
   });
 
   it.each([
@@ -380,21 +385,21 @@ describe('the heartbeat', () => {
   ])('keeps a stream on which etcd %s a probe watch but ignores progress requests', async (_, canceled) => {
     watch('k', 20n); // starts at a future revision
     stream().created('k', 10n);
-    let answered = stream().commands.length;
+    let responded = stream().commands.length;
     for (let tenths = 0; tenths < 600; tenths++) {
       await runtime.advance(100);
-      for (const command of stream().commands.slice(answered)) {
+      for (const command of stream().commands.slice(responded)) {
         if (command.kind === 'create')
-          stream().say({ watchId: canceled ? -1n : command.watchId, created: true, canceled });
-        if (command.kind === 'cancel') stream().say({ watchId: command.watchId, canceled: true });
+          stream().emit({ watchId: canceled ? -1n : command.watchId, created: true, canceled });
+        if (command.kind === 'cancel') stream().emit({ watchId: command.watchId, canceled: true });
       }
-      answered = stream().commands.length;
+      responded = stream().commands.length;
     }
-    expect([asked(), transport.resets]).toEqual([['a'], []]);
+    expect([contacted(), transport.resets]).toEqual([['a'], []]);
     expect(stream().commands.length, 'at most one a second').toBeLessThanOrEqual(61);
-    const questions = stream().creates.slice(1);
-    expect(questions.length).toBeGreaterThan(10);
-    for (const { range, exclude, startRevision } of questions)
+    const probes = stream().creates.slice(1);
+    expect(probes.length).toBeGreaterThan(10);
+    for (const { range, exclude, startRevision } of probes)
       expect([toText(range.key), exclude, startRevision]).toEqual(['k', ['put', 'delete'], 0n]);
   });
 
@@ -402,21 +407,21 @@ describe('the heartbeat', () => {
     watch('k');
     stream().created('k', 10n);
     await runtime.advance(1_000);
-    runtime.standStill(10_000);
+    runtime.stall(10_000);
     await runtime.advance(0);
     expect([heartbeats(), transport.resets]).toEqual([2, []]);
-    stream().say({ header: header(10n) });
+    stream().emit({ header: header(10n) });
     await runtime.advance(2_500);
     expect(transport.resets).toEqual([]);
   });
 
   it('doubles its timeout after each unresponsive stream, and halves it after each message #store-59', async () => {
     const silentAfter = async (): Promise<number> => {
-      const { length } = asked();
+      const { length } = contacted();
       stream().created('k', 10n);
-      const began = runtime.now();
-      while (asked().length === length) await runtime.advance(100);
-      return Math.round(runtime.now() - began - 1_000);
+      const startedAt = runtime.now();
+      while (contacted().length === length) await runtime.advance(100);
+      return Math.round(runtime.now() - startedAt - 1_000);
     };
     watch('k');
     const times: number[] = [];
@@ -430,7 +435,7 @@ describe('the heartbeat', () => {
   it('times out the stream after a process pause if the second probe also gets no response', async () => {
     watch('k');
     await runtime.advance(1_000);
-    runtime.standStill(10_000);
+    runtime.stall(10_000);
     await runtime.advance(2_000);
     expect(transport.resets).toEqual(['a']);
   });
@@ -439,18 +444,18 @@ describe('the heartbeat', () => {
 describe('a rejected watch creation', () => {
   it('is retried once on a new stream in case the token expired, then fails only that watch with AuthError #store-60', async () => {
     const [bad, good] = [watch('secret'), watch('open')];
-    stream().refuse('etcdserver: permission denied');
+    stream().reject('etcdserver: permission denied');
     stream().created('open', 10n);
     await runtime.advance(0);
-    expect(asked()).toEqual(['a', 'a']);
-    stream().refuse('etcdserver: permission denied');
+    expect(contacted()).toEqual(['a', 'a']);
+    stream().reject('etcdserver: permission denied');
     stream().created('open', 10n);
     stream().puts('open', 11n);
     expect(bad.error).toBeInstanceOf(AuthError);
     expect([bad.log, good.log]).toEqual([['ended'], ['created 10', 11n]]);
     expect(stream().isClosed).toBe(false);
     await runtime.advance(0);
-    expect(asked()).toHaveLength(2);
+    expect(contacted()).toHaveLength(2);
   });
 
   it('is attributed to the oldest pending creation, because etcd omits the watch id #store-61', async () => {
@@ -459,8 +464,8 @@ describe('a rejected watch creation', () => {
     two.watch.cancel();
     for (let round = 0; round < 2; round++) {
       stream().created('one', 10n);
-      if (stream().creates.length === 4) stream().refuse('etcdserver: permission denied'); // for `two`, which was canceled in the meantime
-      stream().refuse('etcdserver: permission denied');
+      if (stream().creates.length === 4) stream().reject('etcdserver: permission denied'); // for `two`, which was canceled in the meantime
+      stream().reject('etcdserver: permission denied');
       stream().created('four', 10n);
       await runtime.advance(0);
     }
@@ -471,8 +476,8 @@ describe('a rejected watch creation', () => {
       ['created 10'],
     ]);
     expect(three.error).toMatchObject({ message: expect.stringContaining('"three"') as string });
-    stream().refuse('to nothing');
-    stream().say({ header: header(11n) });
+    stream().reject('to nothing');
+    stream().emit({ header: header(11n) });
     expect(one.log).toEqual(['created 10', 'progress 11']);
   });
 
@@ -480,7 +485,12 @@ describe('a rejected watch creation', () => {
     const [one, two] = [watch('one'), watch('two')];
     for (let round = 0; round < 2; round++) {
       const watchId = stream().idOf('two');
-      stream().say({ watchId, created: true, canceled: true, cancelReason: 'etcdserver: permission denied' });
+      stream().emit({
+        watchId,
+        created: true,
+        canceled: true,
+        cancelReason: 'etcdserver: permission denied',
+      });
       await runtime.advance(0);
     }
     expect([one.log, two.log]).toEqual([[], ['ended']]);
@@ -489,10 +499,10 @@ describe('a rejected watch creation', () => {
   it('recovers if the new stream accepts it, and is retried again after a later rejection', async () => {
     const seen = watch('k');
     for (let i = 0; i < 3; i++) {
-      stream().refuse('etcdserver: invalid auth token');
+      stream().reject('etcdserver: invalid auth token');
       await runtime.advance(0);
       stream().created('k', 10n);
-      await brokenAndBack();
+      await breakAndReconnect();
     }
     expect(seen.log).toEqual(['created 10']);
   });
@@ -502,36 +512,36 @@ describe('a rejected watch creation', () => {
     'rpc error: code = InvalidArgument desc = etcdserver: revision of auth store is old',
   ])(
     'is retried indefinitely for a stale token (%s), because users and roles may keep changing',
-    async (why) => {
+    async (reason) => {
       const seen = watch('k');
       for (let i = 0; i < 20; i++) {
-        stream().refuse(why);
+        stream().reject(reason);
         await runtime.advance(1_000);
       }
       stream().created('k', 10n);
       expect(seen.log).toEqual(['created 10']);
-      expect(asked()).toHaveLength(21);
+      expect(contacted()).toHaveLength(21);
     },
   );
 
   it('backs off exponentially, up to one second, after repeated token errors', async () => {
-    runtime.chance = 1;
+    runtime.randomValue = 1;
     watch('k');
     for (const ceilingMs of [20, 40, 80, 160, 320, 640, 1_000, 1_000]) {
-      const before = asked().length;
-      stream().refuse('etcdserver: invalid auth token');
+      const before = contacted().length;
+      stream().reject('etcdserver: invalid auth token');
       await runtime.advance(ceilingMs - 1);
-      expect(asked()).toHaveLength(before);
+      expect(contacted()).toHaveLength(before);
       await runtime.advance(1);
-      expect(asked()).toHaveLength(before + 1);
+      expect(contacted()).toHaveLength(before + 1);
     }
   });
 
   it('includes any other reason in its error', async () => {
     const seen = watch('k');
-    stream().refuse('mystery');
+    stream().reject('mystery');
     await runtime.advance(0);
-    stream().refuse('mystery');
+    stream().reject('mystery');
     expect(seen.error).toMatchObject({
       code: 'INVALID_REQUEST',
       message: expect.stringContaining('mystery') as string,
@@ -543,11 +553,11 @@ describe('a rejected watch creation', () => {
     const seen = Array.from({ length: 50 }, (_, i) => watch(`secret${i}`));
     for (let round = 0; round < 2; round++) {
       const current = stream();
-      for (let i = 0; i < seen.length; i++) current.refuse('etcdserver: permission denied');
+      for (let i = 0; i < seen.length; i++) current.reject('etcdserver: permission denied');
       await runtime.advance(0);
     }
     expect(seen.every(({ error }) => error instanceof AuthError)).toBe(true);
-    expect(asked()).toEqual(['a', 'a']);
+    expect(contacted()).toEqual(['a', 'a']);
   });
 });
 
@@ -562,7 +572,7 @@ describe('closing', () => {
   });
 
   it('during a backoff leaves no timer', () => {
-    runtime.chance = 0.5;
+    runtime.randomValue = 0.5;
     watch('k');
     stream().end();
     hub.close();
@@ -580,7 +590,7 @@ describe('from inside its callbacks, a watch', () => {
     stream().end(neverSent('No connection established. Last error: self-signed certificate'));
     expect(next).toHaveLength(3);
     expect(next.every(({ log }) => log.length === 0)).toBe(true);
-    expect(asked()).toEqual(['a', 'b']);
+    expect(contacted()).toEqual(['a', 'b']);
     expect(stream().creates).toHaveLength(3);
     stream().created('one again', 10n);
     expect(next[0]!.log).toEqual(['created 10']);
@@ -599,7 +609,7 @@ describe('from inside its callbacks, a watch', () => {
     const seen = watch('k');
     let next: Seen | undefined;
     seen.onEnded = () => (next = watch('k', 20n));
-    stream().say({ watchId: stream().idOf('k'), canceled: true, compactRevision: 20n });
+    stream().emit({ watchId: stream().idOf('k'), canceled: true, compactRevision: 20n });
     expect(stream().isClosed).toBe(false);
     stream().created('k', 30n);
     expect(next?.log).toEqual(['created 30']);
@@ -610,7 +620,7 @@ describe('from inside its callbacks, a watch', () => {
     stream().created('one', 10n);
     stream().created('two', 10n);
     one.onProgress = () => hub.close();
-    stream().say({ header: header(11n) });
+    stream().emit({ header: header(11n) });
     expect([one.log, two.log]).toEqual([
       ['created 10', 'progress 11', 'ended'],
       ['created 10', 'ended'],
@@ -626,7 +636,7 @@ describe('from inside its callbacks, a watch', () => {
       two.watch.cancel();
       if (++opened < 100) watch('more').onProgress = one.onProgress;
     };
-    stream().say({ header: header(11n) });
+    stream().emit({ header: header(11n) });
     expect(two.log).toEqual(['created 10']);
     expect(opened).toBe(1);
   });
@@ -639,19 +649,19 @@ describe('from inside its callbacks, a watch', () => {
       watch('next');
     };
     stream().puts('k', 11n);
-    expect(asked()).toEqual(['a', 'a']);
+    expect(contacted()).toEqual(['a', 'a']);
     expect(stream().creates).toHaveLength(1);
   });
 });
 
 it('carries 10,000 watches and moves them all to a new stream', async () => {
   const all = Array.from({ length: 10_000 }, (_, i) => watch(`k${i}`, 1n));
-  await brokenAndBack();
+  await breakAndReconnect();
   expect(stream().creates, 'leases are renewed beside it').toHaveLength(500);
   all[9_999]!.watch.cancel(); // before it is re-created
-  for (let answered = 0; answered < 9_999; answered++) {
-    const { watchId } = stream().commands[answered] as WatchRequest;
-    stream().say({ watchId, created: true, events: [put(`k${answered}`, 2n)] });
+  for (let responded = 0; responded < 9_999; responded++) {
+    const { watchId } = stream().commands[responded] as WatchRequest;
+    stream().emit({ watchId, created: true, events: [put(`k${responded}`, 2n)] });
   }
   expect(stream().commands).toHaveLength(9_999);
   expect(all.slice(0, -1).every(({ log }) => log.length === 2)).toBe(true);
@@ -660,11 +670,11 @@ it('carries 10,000 watches and moves them all to a new stream', async () => {
 
 describe('a watch that was idle while other keys were written', () => {
   const startOf = async (key: string): Promise<bigint | undefined> => {
-    await brokenAndBack();
+    await breakAndReconnect();
     return stream().creates.find(({ range }) => toText(range.key) === key)?.startRevision;
   };
-  const versionIs = (version: string): void => void (transport.onCall = (call) => call.answer({ version }));
-  const saysItIsAt = (revision: bigint): void => stream().say({ header: header(revision) });
+  const versionIs = (version: string): void => void (transport.onCall = (call) => call.respond({ version }));
+  const reportProgress = (revision: bigint): void => stream().emit({ header: header(revision) });
 
   it.each([
     ['3.4.23', 11n],
@@ -678,9 +688,9 @@ describe('a watch that was idle while other keys were written', () => {
       versionIs(version);
       watch('k');
       stream().created('k', 10n);
-      saysItIsAt(20_000n);
+      reportProgress(20_000n);
       await runtime.advance(1_000); // requests the etcd version
-      saysItIsAt(20_000n);
+      reportProgress(20_000n);
       expect(await startOf('k')).toBe(start);
     },
   );
@@ -689,9 +699,9 @@ describe('a watch that was idle while other keys were written', () => {
     transport.onCall = (call) => call.fail(new TransportError('permission-denied', 'permission denied'));
     watch('k');
     stream().created('k', 10n);
-    saysItIsAt(20_000n);
+    reportProgress(20_000n);
     await runtime.advance(1_000);
-    saysItIsAt(20_000n);
+    reportProgress(20_000n);
     expect(await startOf('k')).toBe(20_001n);
   });
 
@@ -699,12 +709,12 @@ describe('a watch that was idle while other keys were written', () => {
     versionIs('3.6.0');
     watch('old');
     stream().created('old', 10n);
-    saysItIsAt(20_000n);
+    reportProgress(20_000n);
     await runtime.advance(1_000);
     watch('new', 15_000n);
-    saysItIsAt(20_000n);
+    reportProgress(20_000n);
     stream().created('new', 20_000n);
-    saysItIsAt(20_000n);
+    reportProgress(20_000n);
     expect(await startOf('new')).toBe(15_000n);
   });
 
@@ -712,17 +722,17 @@ describe('a watch that was idle while other keys were written', () => {
     versionIs('3.6.0');
     watch('busy');
     stream().created('busy', 10n);
-    const questions = (): number => stream().commands.filter(({ kind }) => kind === 'progress').length;
+    const probes = (): number => stream().commands.filter(({ kind }) => kind === 'progress').length;
     for (let i = 1; i <= 40; i++) {
-      stream().say({
+      stream().emit({
         watchId: stream().idOf('busy'),
         header: header(BigInt(i) * 1_000n),
         events: [put('busy', BigInt(i) * 1_000n)],
       });
       await runtime.advance(500);
-      if (questions() > 0) break;
+      if (probes() > 0) break;
     }
-    expect(questions()).toBe(1);
+    expect(probes()).toBe(1);
     expect(transport.calls.map(({ method }) => method)).toEqual(['status']);
   });
 });
@@ -735,9 +745,9 @@ it('drops events outside the watched range, without skipping their revision #wat
     { created() {}, ended() {}, events: (_, events) => keys.push(...events.map(({ kv }) => toText(kv.key))) },
   );
   for (const { watchId } of stream().creates) {
-    stream().say({ watchId, created: true });
-    stream().say({ watchId, events: [put('a', 9n), put('c', 9n)] });
-    stream().say({ watchId, events: [put('b', 5n), put('b1', 6n)] });
+    stream().emit({ watchId, created: true });
+    stream().emit({ watchId, events: [put('a', 9n), put('c', 9n)] });
+    stream().emit({ watchId, events: [put('b', 5n), put('b1', 6n)] });
   }
   expect(seen.log).toEqual(['created 1', 5n]);
   expect(keys).toEqual(['b', 'b1']);
@@ -746,8 +756,8 @@ it('drops events outside the watched range, without skipping their revision #wat
 describe('with a server that assigns its own watch ids', () => {
   /** Lets the server respond to the second creation first, and waits for the next stream. */
   async function revealed(): Promise<void> {
-    stream().say({ watchId: 1n, created: true });
-    stream().say({ watchId: 0n, created: true });
+    stream().emit({ watchId: 1n, created: true });
+    stream().emit({ watchId: 0n, created: true });
     await runtime.advance(100);
   }
 
@@ -755,10 +765,10 @@ describe('with a server that assigns its own watch ids', () => {
     const [a, b] = [watch('a'), watch('b')];
     await revealed();
     expect(stream().creates).toHaveLength(1);
-    stream().say({ watchId: 0n, created: true, header: header(3n) });
-    stream().say({ watchId: 1n, created: true, header: header(4n) });
-    stream().say({ watchId: 1n, events: [put('b', 5n)] });
-    stream().say({ watchId: 0n, events: [put('a', 6n)] });
+    stream().emit({ watchId: 0n, created: true, header: header(3n) });
+    stream().emit({ watchId: 1n, created: true, header: header(4n) });
+    stream().emit({ watchId: 1n, events: [put('b', 5n)] });
+    stream().emit({ watchId: 0n, events: [put('a', 6n)] });
     expect([a.log, b.log]).toEqual([
       ['created 3', 6n],
       ['created 4', 5n],
@@ -769,9 +779,9 @@ describe('with a server that assigns its own watch ids', () => {
     const [a, b] = [watch('a'), watch('b')];
     await revealed();
     a.watch.cancel();
-    stream().say({ watchId: 0n, created: true });
-    stream().say({ watchId: 1n, created: true });
-    stream().say({ watchId: 0n, canceled: true });
+    stream().emit({ watchId: 0n, created: true });
+    stream().emit({ watchId: 1n, created: true });
+    stream().emit({ watchId: 0n, canceled: true });
     expect(stream().commands.at(-1)).toEqual({ kind: 'cancel', watchId: 0n });
     expect([a.log, b.log]).toEqual([[], ['created 1']]);
   });
@@ -780,8 +790,8 @@ describe('with a server that assigns its own watch ids', () => {
     const [a, b] = [watch('a'), watch('b')];
     await revealed();
     for (let attempt = 0; attempt < 2; attempt++) {
-      stream().refuse('etcdserver: permission denied');
-      stream().say({ watchId: 0n, created: true });
+      stream().reject('etcdserver: permission denied');
+      stream().emit({ watchId: 0n, created: true });
       await runtime.advance(100);
     }
     expect(a.error).toBeInstanceOf(AuthError);
@@ -792,7 +802,7 @@ describe('with a server that assigns its own watch ids', () => {
     highWater.observe(header(7n));
     watch('a', 8n);
     await revealed();
-    stream().say({ watchId: 0n, created: true, header: header(8n, 0n) });
+    stream().emit({ watchId: 0n, created: true, header: header(8n, 0n) });
     expect(highWater.latest.revision).toBe(7n);
   });
 });

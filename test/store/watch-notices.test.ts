@@ -34,12 +34,12 @@ async function started(watching: Watching): Promise<Watching> {
 }
 
 async function take(watching: Watching, count: number): Promise<(string | bigint)[]> {
-  const taken: (string | bigint)[] = [];
-  while (taken.length < count) {
+  const notices: (string | bigint)[] = [];
+  while (notices.length < count) {
     const { value } = await watching.next();
-    if (value) taken.push(value.kind === 'events' ? value.revision : value.kind);
+    if (value) notices.push(value.kind === 'events' ? value.revision : value.kind);
   }
-  return taken;
+  return notices;
 }
 
 const revisions = (from: number, to: number): bigint[] =>
@@ -77,21 +77,21 @@ describe('a watch as an iterable', () => {
 
   it('yields progress notices only on request', async () => {
     const quiet = await started(store.watch('k'));
-    stream().say({ header: header(11n) });
+    stream().emit({ header: header(11n) });
     stream().puts('k', 12n);
     expect(await take(quiet, 1)).toEqual([12n]);
     await quiet.return();
 
-    const lively = await started(store.watch('k', { progress: true }));
-    stream().say({ header: header(11n) });
-    expect((await lively.next()).value).toEqual({ kind: 'progress', revision: 11n });
-    await lively.return();
+    const withProgress = await started(store.watch('k', { progress: true }));
+    stream().emit({ header: header(11n) });
+    expect((await withProgress.next()).value).toEqual({ kind: 'progress', revision: 11n });
+    await withProgress.return();
   });
 
   it('throws its error after yielding the earlier events', async () => {
     const watching = await started(store.watch('k'));
     stream().puts('k', 11n);
-    stream().say({ watchId: stream().idOf('k'), canceled: true, compactRevision: 20n });
+    stream().emit({ watchId: stream().idOf('k'), canceled: true, compactRevision: 20n });
     expect(await take(watching, 1)).toEqual([11n]);
     const ended = watching.next();
     await expect(ended).rejects.toBeInstanceOf(CompactedError);
@@ -166,7 +166,7 @@ describe('a slow reader', () => {
 
   it('does not accumulate unbounded progress notices', async () => {
     const watching = await started(store.watch('k', { progress: true }));
-    for (let i = 0; i < 5_000; i++) stream().say({ header: header(11n) });
+    for (let i = 0; i < 5_000; i++) stream().emit({ header: header(11n) });
     expect(stream().isClosed).toBe(true);
     expect(await take(watching, 1_000)).toEqual(new Array(1_000).fill('progress'));
     const next = watching.next();

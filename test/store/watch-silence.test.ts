@@ -21,7 +21,7 @@ it.each([
       const watching = async (): Promise<void> => {
         for await (const notice of client.store.watch('app')) if (notice.kind === 'events') return;
       };
-      const told = watching();
+      const next = watching();
       await world.advance(1_000 + 137 * seed);
       const creations = (): string[] =>
         world
@@ -30,13 +30,13 @@ it.each([
           .map(({ endpoint }) => endpoint);
       const silentMember = creations().at(-1)!;
       world.silence(silentMember);
-      const began = world.now();
-      while (creations().at(-1) === silentMember && world.now() < began + 10_000) await world.advance(5);
+      const startedAt = world.now();
+      while (creations().at(-1) === silentMember && world.now() < startedAt + 10_000) await world.advance(5);
       expect(creations().at(-1)).not.toBe(silentMember);
-      expect(world.now() - began).toBeLessThanOrEqual(limitMs + reconnectMs + 5);
+      expect(world.now() - startedAt).toBeLessThanOrEqual(limitMs + reconnectMs + 5);
       world.wake(silentMember);
       await client.store.put('app', '');
-      await world.run(told);
+      await world.run(next);
       await client.store.remove('app');
     }
   },
@@ -47,11 +47,11 @@ it('the client does not leave a member because a watch waits for a future revisi
   const client = await world.client();
   const watch = client.store.watch('app', { startRevision: world.revision + 1n });
   await watch.next(); // created
-  const told = watch.next();
+  const next = watch.next();
   await world.advance(60_000);
   expect(new Set(world.calls(client).map(({ endpoint }) => endpoint)).size).toBe(1);
   await client.store.put('app', '');
-  expect((await told).value).toMatchObject({ kind: 'events' });
+  expect((await next).value).toMatchObject({ kind: 'events' });
   await watch.return();
 });
 
@@ -60,15 +60,15 @@ it.each([1, 10, 20])('a watch recovers when etcd needs %i s to catch it up', asy
   const client = await world.client({ sessionTtlMs: 5_000 });
   const watch = client.store.watch('app', { startRevision: 1n });
   await world.run(watch.next());
-  const told = watch.next();
+  const next = watch.next();
   for (let i = 0; i < 1_000; i++) world.engine.execute('put', put('other', ''));
   world.slowCatchUp(seconds);
   world.breakStreams(client, 'watch');
-  const began = world.now();
+  const startedAt = world.now();
   world.engine.execute('put', put('app', ''));
-  const toldAt = told.then(() => world.now());
+  const notifiedAt = next.then(() => world.now());
   await world.advance(300_000);
-  expect((await toldAt) - began).toBeLessThan(5_000 + 4 * seconds * 1_000);
+  expect((await notifiedAt) - startedAt).toBeLessThan(5_000 + 4 * seconds * 1_000);
   world.slowCatchUp(0);
   await watch.return();
 });

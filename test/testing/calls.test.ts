@@ -82,11 +82,11 @@ describe('a dropped request', () => {
   it('with isSilent leaves the client waiting until it cancels', async () => {
     const caller = new AbortController();
     world.dropRequest(peer, { isSilent: true });
-    const answer = send(peer, 'put', put('a', '1'), { signal: caller.signal });
+    const response = send(peer, 'put', put('a', '1'), { signal: caller.signal });
     await world.advance(60_000);
-    expect(await hasSettled(answer)).toBe(false);
+    expect(await hasSettled(response)).toBe(false);
     caller.abort();
-    expect(await answer).toMatchObject({ status: 'cancelled' });
+    expect(await response).toMatchObject({ status: 'cancelled' });
     expect(await countOf(world, 'a')).toBe(0);
   });
 });
@@ -152,22 +152,22 @@ describe('a delayed request', () => {
 
   it('with isSilent gets a response if the client is still waiting', async () => {
     world.delayRequest(peer, { ms: 1_000, isSilent: true });
-    const answer = send(peer, 'put', put('a', '1'));
+    const response = send(peer, 'put', put('a', '1'));
     await world.advance(999);
-    expect(await hasSettled(answer)).toBe(false);
+    expect(await hasSettled(response)).toBe(false);
     await world.advance(1);
-    expect(await answer).toMatchObject({ kind: 'put' });
+    expect(await response).toMatchObject({ kind: 'put' });
   });
 });
 
 it('a delayed reply does not delay the execution of the request', async () => {
   world.delayReply(peer, { ms: 500 });
-  const answer = send(peer, 'put', put('a', '1'));
+  const response = send(peer, 'put', put('a', '1'));
   await world.settle();
   expect(await countOf(world, 'a')).toBe(1);
-  expect(await hasSettled(answer)).toBe(false);
+  expect(await hasSettled(response)).toBe(false);
   await world.advance(500);
-  expect(await answer).toMatchObject({ kind: 'put' });
+  expect(await response).toMatchObject({ kind: 'put' });
 });
 
 it('a repeated request is executed twice and gets no response', async () => {
@@ -181,23 +181,23 @@ it('a repeated request is executed twice and gets no response', async () => {
 it('latency delays requests and responses but keeps their order', async () => {
   world.latency(peer, { requestMs: [10, 100], replyMs: 50 });
   const order: number[] = [];
-  const answers = Array.from({ length: 20 }, (_, i) =>
+  const responses = Array.from({ length: 20 }, (_, i) =>
     send(peer, 'put', put('a', String(i))).then(() => order.push(i)),
   );
   await world.advance(59);
   expect(order).toEqual([]);
   await world.advance(1_000);
-  await Promise.all(answers);
+  await Promise.all(responses);
   expect(order).toEqual(Array.from({ length: 20 }, (_, i) => i));
   expect(await versionOf(world, 'a')).toBe(20n);
 });
 
 it('a request that is held up by a partition is executed only once', async () => {
   world.partition(peer);
-  const answer = send(peer, 'put', put('a', '1'));
+  const response = send(peer, 'put', put('a', '1'));
   await world.advance(5_000);
   world.heal(peer);
-  expect(await answer).toMatchObject({ kind: 'put' });
+  expect(await response).toMatchObject({ kind: 'put' });
   await world.advance(60_000);
   expect(await versionOf(world, 'a')).toBe(1n);
 });

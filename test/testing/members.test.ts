@@ -12,10 +12,10 @@ it('a lagging member returns stale data to serializable reads and delays lineari
   world.lagMember('member-1', 400);
   const [old] = (await client.store.do(get('app', { serializable: true }))).kvs;
   expect(Buffer.from(old?.value ?? []).toString()).toBe('old');
-  const began = world.now();
+  const startedAt = world.now();
   const { kvs } = await world.run(client.store.get('app'));
   expect(Buffer.from(kvs[0]?.value ?? []).toString()).toBe('new');
-  expect(world.now() - began).toBe(400);
+  expect(world.now() - startedAt).toBe(400);
 });
 
 it('a member with readsStale returns stale data to every read', async () => {
@@ -55,7 +55,7 @@ it('a lagging member delays watch events, even for clients that connect later', 
 it.each([
   ['a lease has ended', (world: World) => void world.engine.expireLease(1n)],
   ['the test itself wrote', (world: World) => void world.engine.execute('put', put('app', 'new'))],
-])('a lagging member catches up within its lag, even when %s', async (_, happen) => {
+])('a lagging member catches up within its lag, even when %s', async (_, inject) => {
   await using world = await World.open({ members: 1 });
   world.allowKeys('app');
   const client = await world.client();
@@ -64,7 +64,7 @@ it.each([
   world.engine.execute('put', put('other', '', { lease: 1n }));
   world.lagMember('member-1', 10, { readsStale: true });
   await world.advance(1_000);
-  happen(world);
+  inject(world);
   const { revision } = world;
   expect((await client.store.get('app')).header.revision).toBe(revision - 1n);
   await world.advance(10);
@@ -78,14 +78,14 @@ it('a watch on an old revision keeps its member busy in proportion to the histor
   const [reader, writer] = [await world.client(), await world.client()];
   for (let i = 0; i < 100; i++) world.engine.execute('put', put('other', ''));
   world.slowCatchUp(10);
-  const began = world.now();
+  const startedAt = world.now();
   const watch = reader.store.watch('app', { startRevision: world.revision - 49n });
   await watch.next(); // `created` arrives immediately
-  const told = watch.next();
+  const next = watch.next();
   await writer.store.put('app', 'elsewhere');
-  expect(world.now()).toBe(began);
-  await world.run(told);
-  expect(world.now() - began).toBe(500);
+  expect(world.now()).toBe(startedAt);
+  await world.run(next);
+  expect(world.now() - startedAt).toBe(500);
   await watch.return();
   await reader.store.watch('app', { startRevision: 2n }).next();
   world.mend();

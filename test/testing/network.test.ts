@@ -5,7 +5,7 @@ import { type Peer, World } from '../../src/testing/index.js';
 import { Inbox, keysSeen, ttlsSeen, watchOf } from './inbox.js';
 
 /** One put. Its `outcome` becomes `answered` or the status of its error. */
-class Writing {
+class PendingWrite {
   outcome = 'none';
   readonly #caller = new AbortController();
 
@@ -39,7 +39,7 @@ afterEach(() => world[Symbol.asyncDispose]());
 describe('a partition', () => {
   it('makes calls hang without an error until it is healed', async () => {
     world.partition(peer);
-    const writing = new Writing(peer, 'a');
+    const writing = new PendingWrite(peer, 'a');
     await world.advance(60_000);
     expect([writing.outcome, await countOf(world, 'a')]).toEqual(['none', 0]);
 
@@ -50,7 +50,7 @@ describe('a partition', () => {
 
   it('rejects a canceled call immediately, but executes its request once healed', async () => {
     world.partition(peer);
-    const writing = new Writing(peer, 'a');
+    const writing = new PendingWrite(peer, 'a');
     writing.cancel();
     await world.settle();
     expect([writing.outcome, await countOf(world, 'a')]).toEqual(['cancelled', 0]);
@@ -62,7 +62,7 @@ describe('a partition', () => {
 
   it('rejects calls as soon as the client resets the connection', async () => {
     world.partition(peer);
-    const writing = new Writing(peer, 'a');
+    const writing = new PendingWrite(peer, 'a');
     peer.transport.reset('member-2');
     await world.settle();
     expect(writing.outcome).toBe('none');
@@ -73,7 +73,7 @@ describe('a partition', () => {
 
   it('that blocks only replies lets requests execute', async () => {
     world.partition(peer, { blocks: 'replies' });
-    const writing = new Writing(peer, 'a');
+    const writing = new PendingWrite(peer, 'a');
     await world.advance(1_000);
     expect([writing.outcome, await countOf(world, 'a')]).toEqual(['none', 1]);
     world.heal(peer);
@@ -83,9 +83,9 @@ describe('a partition', () => {
 
   it('that blocks only requests lets the responses to earlier requests through', async () => {
     world.delayReply(peer, { ms: 100 });
-    const early = new Writing(peer, 'a');
+    const early = new PendingWrite(peer, 'a');
     world.partition(peer, { blocks: 'requests' });
-    const late = new Writing(peer, 'b');
+    const late = new PendingWrite(peer, 'b');
     await world.advance(100);
     expect([early.outcome, late.outcome]).toEqual(['answered', 'none']);
     world.heal(peer);
@@ -95,8 +95,8 @@ describe('a partition', () => {
 
   it('from one member does not affect other members or clients', async () => {
     world.partition(peer, { endpoint: 'member-1' });
-    const [cut, open] = [new Writing(peer, 'a'), new Writing(peer, 'b', 'member-2')];
-    const other = new Writing(world.peer(), 'c');
+    const [cut, open] = [new PendingWrite(peer, 'a'), new PendingWrite(peer, 'b', 'member-2')];
+    const other = new PendingWrite(world.peer(), 'c');
     await world.settle();
     expect([cut.outcome, open.outcome, other.outcome]).toEqual(['none', 'answered', 'answered']);
   });
@@ -105,7 +105,7 @@ describe('a partition', () => {
     const inbox = new Inbox<WatchMessage>();
     peer.transport.watchStream('member-1', inbox);
     world.delayReply(peer, { ms: 1_000 });
-    const underWay = new Writing(peer, 'a');
+    const inFlight = new PendingWrite(peer, 'a');
 
     world.partition(peer, { refuses: true });
     await world.settle();
@@ -114,7 +114,7 @@ describe('a partition', () => {
       requireLeader: true,
     });
 
-    expect(underWay.outcome).toBe('unavailable');
+    expect(inFlight.outcome).toBe('unavailable');
     expect(inbox.errors).toMatchObject([{ status: 'unavailable' }]);
     await expect(call).rejects.toMatchObject({ status: 'unavailable', neverSent: true });
     const refused = new Inbox<WatchMessage>();
@@ -144,18 +144,22 @@ describe('a silent member', () => {
   it('accepts requests and responds when it wakes', async () => {
     world.silence('member-1');
     const late = world.peer();
-    const writings = [new Writing(peer, 'a'), new Writing(late, 'b'), new Writing(peer, 'c', 'member-3')];
+    const writes = [
+      new PendingWrite(peer, 'a'),
+      new PendingWrite(late, 'b'),
+      new PendingWrite(peer, 'c', 'member-3'),
+    ];
     await world.advance(30_000);
-    expect(writings.map(({ outcome }) => outcome)).toEqual(['none', 'none', 'answered']);
+    expect(writes.map(({ outcome }) => outcome)).toEqual(['none', 'none', 'answered']);
     world.wake('member-1');
     await world.settle();
-    expect(writings.map(({ outcome }) => outcome)).toEqual(['answered', 'answered', 'answered']);
+    expect(writes.map(({ outcome }) => outcome)).toEqual(['answered', 'answered', 'answered']);
   });
 
   it('stays unreachable for a partitioned client after it wakes', async () => {
     world.silence('member-1');
     world.partition(peer);
-    const writing = new Writing(peer, 'a');
+    const writing = new PendingWrite(peer, 'a');
     world.wake('member-1');
     await world.settle();
     expect(writing.outcome).toBe('none');

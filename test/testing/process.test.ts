@@ -42,11 +42,11 @@ describe('a paused process', () => {
   it('fires overdue timers when it resumes, without the clock being advanced', async () => {
     await using world = await World.open();
     const peer = world.peer();
-    const rung = new Promise<number>((resolve) => peer.runtime.setTimer(100, () => resolve(world.now())));
+    const fired = new Promise<number>((resolve) => peer.runtime.setTimer(100, () => resolve(world.now())));
     world.pause(peer);
     await world.advance(300);
     world.resume(peer);
-    expect(await rung).toBe(300);
+    expect(await fired).toBe(300);
   });
 
   it('sees the elapsed time as soon as it reads its clock', async () => {
@@ -62,7 +62,7 @@ describe('a paused process', () => {
     const peer = world.peer();
     const log: string[] = [];
     const inbox = new Inbox<WatchMessage>();
-    const heard = new Promise<void>((resolve) => {
+    const received = new Promise<void>((resolve) => {
       const stream = peer.transport.watchStream('member-1', {
         ended: (error) => inbox.ended(error),
         message(message) {
@@ -83,7 +83,7 @@ describe('a paused process', () => {
     expect(keysSeen(inbox)).toEqual([]);
 
     world.resume(peer);
-    await heard;
+    await received;
     expect(log).toEqual(['100@500', 'event']);
   });
 
@@ -192,13 +192,13 @@ it('a probe point calls only the hooks that match it', async () => {
   const [one, other] = [world.peer(), world.peer()];
   const log: string[] = [];
   world.onProbe('once.send', (peer) => log.push(`any ${peer.name}`));
-  const aimed = world.onProbe('once.send', () => log.push('aimed'), { client: other });
+  const targeted = world.onProbe('once.send', () => log.push('aimed'), { client: other });
   one.runtime.probe('once.send');
   one.runtime.probe('once.done');
-  expect(aimed.hasFired).toBe(false);
+  expect(targeted.hasFired).toBe(false);
   other.runtime.probe('once.send');
-  expect(aimed.hasFired).toBe(true);
-  aimed.cancel();
+  expect(targeted.hasFired).toBe(true);
+  targeted.cancel();
   other.runtime.probe('once.send');
   expect(log).toEqual(['any client-1', 'any client-2', 'aimed', 'any client-2']);
 });

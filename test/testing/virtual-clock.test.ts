@@ -1,18 +1,18 @@
 import { describe, expect, it } from 'vitest';
 import { VirtualClock } from '../../src/testing/index.js';
 
-function logTo(log: string[], clock: VirtualClock): (what: string) => () => void {
-  return (what) => () => log.push(`${what}@${clock.now()}`);
+function logTo(log: string[], clock: VirtualClock): (description: string) => () => void {
+  return (description) => () => log.push(`${description}@${clock.now()}`);
 }
 
 describe('a virtual clock', () => {
   it('fires timers by due time, and breaks ties by the order in which they were set', async () => {
     const clock = new VirtualClock();
     const log: string[] = [];
-    const note = logTo(log, clock);
-    clock.setTimer(20, note('c'));
-    clock.setTimer(10, note('a'));
-    clock.setTimer(10, note('b'));
+    const record = logTo(log, clock);
+    clock.setTimer(20, record('c'));
+    clock.setTimer(10, record('a'));
+    clock.setTimer(10, record('b'));
 
     await clock.advance(100);
 
@@ -36,13 +36,13 @@ describe('a virtual clock', () => {
   it('settles all promises between two timers that are due at the same time', async () => {
     const clock = new VirtualClock();
     const log: string[] = [];
-    const note = logTo(log, clock);
+    const record = logTo(log, clock);
     const manyAwaits = async (): Promise<void> => {
       for (let i = 0; i < 50; i++) await Promise.resolve();
-      note('after many awaits')();
+      record('after many awaits')();
     };
     clock.setTimer(10, () => void manyAwaits());
-    clock.setTimer(10, note('second'));
+    clock.setTimer(10, record('second'));
 
     await clock.advance(10);
 

@@ -118,8 +118,8 @@ describe('run', () => {
   it('advances time until the promise settles, and no further', async () => {
     await using world = await World.open();
     const { runtime } = world.peer();
-    const rung = new Promise<string>((resolve) => runtime.setTimer(1_234, () => resolve('rung')));
-    expect(await world.run(rung)).toBe('rung');
+    const fired = new Promise<string>((resolve) => runtime.setTimer(1_234, () => resolve('rung')));
+    expect(await world.run(fired)).toBe('rung');
     expect(world.now()).toBe(1_234);
   });
 
@@ -210,8 +210,8 @@ describe('a client', () => {
     await world.advance(5_000);
 
     expect(hold.isHeld()).toBe(false);
-    await using following = await next;
-    expect(following.fencingToken).toBeGreaterThan(hold.fencingToken);
+    await using nextHold = await next;
+    expect(nextHold.fencingToken).toBeGreaterThan(hold.fencingToken);
   });
 
   it('loses its session when etcd expires it, and detects the loss through its watch', async () => {
@@ -264,13 +264,13 @@ describe('a client', () => {
     await world.settle();
     world.compactUnderWatches(waiter);
     await hold.release();
-    await using following = await world.run(next);
-    expect(following.isHeld()).toBe(true);
+    await using nextHold = await world.run(next);
+    expect(nextHold.isHeld()).toBe(true);
   });
 });
 
 /** Runs a scenario with several kinds of faults and returns its trace hash. */
-async function eventful(options: WorldOptions): Promise<string> {
+async function runWithFaults(options: WorldOptions): Promise<string> {
   await using world = await World.open(options);
   const clients = await Promise.all([1, 2, 3].map(() => world.client({ sessionTtlMs: 3_000 })));
   for (const client of clients) world.latency(client, { requestMs: [1, 40], replyMs: [1, 40] });
@@ -293,18 +293,18 @@ async function eventful(options: WorldOptions): Promise<string> {
 
 describe('a run', () => {
   it('is byte-for-byte identical for the same seed', async () => {
-    expect(await eventful({ seed: 11 })).toBe(await eventful({ seed: 11 }));
+    expect(await runWithFaults({ seed: 11 })).toBe(await runWithFaults({ seed: 11 }));
   });
 
   it('differs for a different seed', async () => {
-    expect(await eventful({ seed: 11 })).not.toBe(await eventful({ seed: 12 }));
+    expect(await runWithFaults({ seed: 11 })).not.toBe(await runWithFaults({ seed: 12 }));
   });
 
   it('does not depend on how the world waits for promises', async () => {
     const manyMicrotasks = async (): Promise<void> => {
       for (let i = 0; i < 200; i++) await Promise.resolve();
     };
-    expect(await eventful({ seed: 11, drain: manyMicrotasks })).toBe(await eventful({ seed: 11 }));
+    expect(await runWithFaults({ seed: 11, drain: manyMicrotasks })).toBe(await runWithFaults({ seed: 11 }));
   });
 
   it('records a readable timeline', async () => {
@@ -316,7 +316,7 @@ describe('a run', () => {
 });
 
 it('runs identically with tracing disabled, and records no timeline', async () => {
-  const play = async (trace: boolean): Promise<{ at: number; revision: bigint; lines: number }> => {
+  const run = async (trace: boolean): Promise<{ at: number; revision: bigint; lines: number }> => {
     await using world = await World.open({ seed: 3, trace });
     const [one, other] = [await world.client({ sessionTtlMs: 2_000 }), await world.client()];
     world.latency(one, { requestMs: [1, 20] });
@@ -325,7 +325,7 @@ it('runs identically with tracing disabled, and records no timeline', async () =
     await world.run(other.mutex('m').acquire());
     return { at: world.now(), revision: world.revision, lines: world.timeline().length };
   };
-  const traced = await play(true);
+  const traced = await run(true);
   expect(traced.lines).toBeGreaterThan(10);
-  expect(await play(false)).toEqual({ ...traced, lines: 0 });
+  expect(await run(false)).toEqual({ ...traced, lines: 0 });
 });

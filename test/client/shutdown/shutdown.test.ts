@@ -278,13 +278,13 @@ describe('shutdown', () => {
     expect(warn).not.toHaveBeenCalled();
   });
 
-  it.each(['callback', 'onDrain'])('can be awaited inside %s', async (place) => {
+  it.each(['callback', 'onDrain'])('can be awaited inside %s', async (location) => {
     await using world = await World.open();
     using warn = captureWarnings();
     const client = await world.client();
     const shutdown = () => client.shutdown();
     const calling =
-      place === 'callback' ? client.mutex('m').run(shutdown) : client.shutdown({ onDrain: shutdown });
+      location === 'callback' ? client.mutex('m').run(shutdown) : client.shutdown({ onDrain: shutdown });
     await world.run(calling, { limitMs: 1_000 });
     await world.run(client.close(), { limitMs: 1_000 });
     expect(warn).not.toHaveBeenCalled();

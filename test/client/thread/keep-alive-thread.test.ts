@@ -27,7 +27,7 @@ async function compute(ms: number): Promise<void> {
   await world.advance(ms);
 }
 
-async function stands({ key }: Hold): Promise<boolean> {
+async function exists({ key }: Hold): Promise<boolean> {
   return (await world.store.get(key)).kvs.length > 0;
 }
 
@@ -87,7 +87,7 @@ describe('a process that blocks its event loop', () => {
     await compute(100); // before the thread could learn the new term on its own
     expect(hold.isHeld()).toBe(true);
     await compute(10_000);
-    expect([hold.isHeld(), await stands(hold)]).toEqual([true, true]);
+    expect([hold.isHeld(), await exists(hold)]).toEqual([true, true]);
   });
 
   it('uses the new endpoints when they are replaced', async () => {
@@ -115,13 +115,13 @@ describe('a request whose response arrives after a stall', () => {
   /** Runs a request as if it had been sent at the end of the stall. */
   async function across<T>(stallMs: number, request: () => Promise<T>): Promise<T> {
     world.latency(client, { replyMs: stallMs + 50 });
-    const answer = request();
-    answer.catch(() => {});
+    const response = request();
+    response.catch(() => {});
     await world.settle();
     await compute(stallMs);
     world.latency(client, { replyMs: 0 });
     world.resume(client);
-    return world.run(answer);
+    return world.run(response);
   }
 
   beforeEach(async () => {
@@ -144,8 +144,8 @@ describe('a request whose response arrives after a stall', () => {
   });
 
   it('still honors an explicit timeout', async () => {
-    const answer = across(8_000, () => client.store.get('k', { timeoutMs: 5_000 }));
-    await expect(answer).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+    const response = across(8_000, () => client.store.get('k', { timeoutMs: 5_000 }));
+    await expect(response).rejects.toMatchObject({ code: 'UNAVAILABLE' });
   });
 
   it('fails without the thread', async () => {
@@ -175,7 +175,7 @@ it('a hung process loses its lock after maxStallMs, however often it checks, and
   expect(world.now()).toBe(91_000);
   expectLoss({ reason: 'stalled', message: expect.stringMatching(/maxStallMs.*90000/) as string });
   await compute(600);
-  expect(await stands(hold)).toBe(true);
+  expect(await exists(hold)).toBe(true);
   await (await world.run(next, { limitMs: 3_000 })).release();
 
   world.resume(client);
@@ -192,7 +192,7 @@ describe('during a blocking computation, a holder', () => {
     world.partition(client);
     await compute(2_400);
     expectLoss({ reason: 'expired' });
-    expect(await stands(hold)).toBe(true);
+    expect(await exists(hold)).toBe(true);
   });
 
   it('that is paused past its deadline loses the lock, even though the thread renews the lease #session-11', async () => {
@@ -200,10 +200,10 @@ describe('during a blocking computation, a holder', () => {
     await world.advance(2_800);
     world.resume(client);
     await compute(1_000);
-    expect(await stands(hold)).toBe(true);
+    expect(await exists(hold)).toBe(true);
     expectLoss({ reason: 'stalled' });
     await compute(4_000);
-    expect(await stands(hold)).toBe(false);
+    expect(await exists(hold)).toBe(false);
   });
 
   it('whose machine was suspended does not hold the lock', async () => {
@@ -230,7 +230,7 @@ describe('during a blocking computation, a holder', () => {
     expect([hold.isHeld(), hold.signal.aborted]).toEqual([false, false]);
     await compute(2_400);
     expectLoss({ reason: 'expired' });
-    expect(await stands(hold)).toBe(true);
+    expect(await exists(hold)).toBe(true);
   });
 
   it('immediately detects a revoked lease #session-13', async () => {
@@ -257,7 +257,7 @@ describe('during a blocking computation, a holder', () => {
     world.killThread(client);
     await compute(2_400);
     expectLoss({ reason: 'expired' });
-    expect(await stands(hold)).toBe(true);
+    expect(await exists(hold)).toBe(true);
   });
 });
 
@@ -287,11 +287,11 @@ describe('the thread', () => {
 
   it.each(['thread', 'main thread'])(
     'renews new sessions after the %s detects a replaced cluster #session-17',
-    async (who) => {
+    async (actor) => {
       world.leaderChange();
       await world.advance(1_100);
       world.engine.raftTerm -= 1n; // simulates a restore from a snapshot that contains the lease
-      await (who === 'thread' ? compute(1_000) : client.store.put('any', ''));
+      await (actor === 'thread' ? compute(1_000) : client.store.put('any', ''));
       expectLoss({ reason: 'revoked' });
       world.resume(client);
       hold = await world.run(client.mutex('n').acquire());
@@ -345,17 +345,17 @@ describe('when the two threads learn of a new term in different orders, renewals
     });
     const conclave = Conclave.over(peer.transport, { ...options, runtime, startThread });
     const session = await conclave.withSession();
-    const say = (raftTerm: bigint, news: ThreadEvent): void =>
-      void unread.push({ ...news, raftTerm, leaseId: session.leaseId });
+    const emit = (raftTerm: bigint, event: ThreadEvent): void =>
+      void unread.push({ ...event, raftTerm, leaseId: session.leaseId });
     const renew = (raftTerm: bigint, agoMs = 0): void => {
       const renewal = { sentAt: runtime.now() - agoMs, sentAtWall: runtime.wallNow() - agoMs, ttlSeconds: 3 };
-      say(raftTerm, { kind: 'renewed', renewal, answeredAt: runtime.now() });
+      emit(raftTerm, { kind: 'renewed', renewal, answeredAt: runtime.now() });
     };
     const close = (): Promise<void> => {
       world.mend();
       return world.run(conclave.close());
     };
-    return { peer, session, say, renew, term: world.engine.raftTerm, [Symbol.asyncDispose]: close };
+    return { peer, session, say: emit, renew, term: world.engine.raftTerm, [Symbol.asyncDispose]: close };
   }
 
   it('extend the session only until the new term is known #session-19', async () => {

@@ -16,7 +16,7 @@ let etcd: Backend;
 let admin: Store;
 let transport: RecordingTransport;
 let store: Store;
-let connection: ClientContext;
+let context: ClientContext;
 let session: Session;
 
 beforeAll(async () => {
@@ -31,17 +31,17 @@ beforeEach(async () => {
   transport = new RecordingTransport(etcd.transport());
   store = new Store(transport, { runtime: systemRuntime });
   const holder = { name: 'test', host: 'test', pid: 1, ns: 'conclave' };
-  connection = new ClientContext(store, {
+  context = new ClientContext(store, {
     runtime: systemRuntime,
     namespace: 'conclave',
     ttlMs: 60_000,
     holder,
   });
-  session = await connection.session();
+  session = await context.session();
 });
 
 afterEach(async () => {
-  await connection.close();
+  await context.close();
   await store.close();
   await admin.close();
 });
@@ -50,7 +50,9 @@ afterEach(async () => {
  * Starts a transaction whose request or response is lost, then ends the session. All further reads and
  * transactions fail until `mend` is called, so the outcome cannot be determined before then.
  */
-async function beginAndEnd(lost: 'request' | 'answer'): Promise<{ readonly doing: Promise<unknown> }> {
+async function commitAndEndSession(
+  lost: 'request' | 'answer',
+): Promise<{ readonly committing: Promise<unknown> }> {
   const cut = new AbortController();
   const lose = (method: Method): void => {
     if (method !== 'txn' && method !== 'get') return;
@@ -59,29 +61,29 @@ async function beginAndEnd(lost: 'request' | 'answer'): Promise<{ readonly doing
     throw new TransportError('unavailable', 'the connection broke');
   };
   if (lost === 'request') transport.onCall = lose;
-  else transport.onAnswer = lose;
+  else transport.onResponse = lose;
   const isCut = event(cut.signal, 'abort');
   const parts = { if: [], then: [put('mark', 'x')] };
-  const doing = outcome(commitExactlyOnceAcrossSessions(connection, parts, new AbortController().signal));
+  const committing = outcome(commitExactlyOnceAcrossSessions(context, parts, new AbortController().signal));
   await isCut;
   for (let i = 0; i < 50; i++) await admin.put('other', String(i));
   const ended = event(session.signal, 'abort');
   await admin.lease.revoke(session.leaseId);
   await ended;
-  return { doing };
+  return { committing };
 }
 
 function mend(): void {
-  transport.onCall = transport.onAnswer = () => {};
+  transport.onCall = transport.onResponse = () => {};
 }
 
 // guarantees.md: resize-once
 it('a transaction that etcd applied before its session ended is reported as applied', async () => {
-  const { doing } = await beginAndEnd('answer');
+  const { committing } = await commitAndEndSession('answer');
   await admin.put('other', 'later');
   mend();
 
-  const result = await doing;
+  const result = await committing;
 
   const { kvs } = await admin.get('mark');
   expect(kvs).toMatchObject([{ version: 1n }]);
@@ -89,19 +91,19 @@ it('a transaction that etcd applied before its session ended is reported as appl
 });
 
 it('a transaction that etcd did not apply before its session ended is applied in the next session', async () => {
-  const { doing } = await beginAndEnd('request');
+  const { committing } = await commitAndEndSession('request');
   mend();
 
-  expect(await doing).toMatchObject({ isDone: true, responses: [{ kind: 'put' }] });
+  expect(await committing).toMatchObject({ isDone: true, responses: [{ kind: 'put' }] });
   expect((await admin.get('mark')).kvs).toMatchObject([{ version: 1n }]);
-  expect(connection.openSession).not.toBe(session);
+  expect(context.openSession).not.toBe(session);
 });
 
 it('the outcome of an applied transaction stays unknown if etcd has compacted the end of its session', async () => {
-  const { doing } = await beginAndEnd('answer');
+  const { committing } = await commitAndEndSession('answer');
   const { header } = await admin.put('other', 'later');
   await admin.compact(header.revision);
   mend();
 
-  expect(await doing).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+  expect(await committing).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
 });

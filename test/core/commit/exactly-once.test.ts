@@ -8,7 +8,7 @@ import {
 import type { Session } from '../../../src/core/session/session.js';
 import { Store } from '../../../src/store/store.js';
 import { type Peer, type RequestTo, World } from '../../../src/testing/index.js';
-import { fates, fullAfter, isBump, watched } from '../../lock/wait-queues.js';
+import { networkFaults, fullAfter, isBump, watched } from '../../lock/wait-queues.js';
 import { outcome } from '../../lock/observe.js';
 
 /**
@@ -17,26 +17,26 @@ import { outcome } from '../../lock/observe.js';
  */
 const ttlMs = 12_000;
 
-interface Stage extends AsyncDisposable {
+interface Harness extends AsyncDisposable {
   readonly peer: Peer;
-  readonly connection: ClientContext;
+  readonly context: ClientContext;
   readonly session: Session;
 }
 
-async function stage(world: World): Promise<Stage> {
+async function harness(world: World): Promise<Harness> {
   const peer = world.peer();
   const { runtime, name } = peer;
   const holder = { name, host: name, pid: 1, ns: 'conclave' };
   const store = new Store(peer.transport, { runtime });
-  const connection = new ClientContext(store, { runtime, namespace: 'conclave', ttlMs, holder });
-  const session = await connection.session();
+  const context = new ClientContext(store, { runtime, namespace: 'conclave', ttlMs, holder });
+  const session = await context.session();
   return {
     peer,
-    connection,
+    context,
     session,
     async [Symbol.asyncDispose]() {
       world.heal(peer);
-      await world.run(connection.close());
+      await world.run(context.close());
       await store.close();
     },
   };
@@ -73,10 +73,10 @@ async function expectOnce(world: World): Promise<void> {
 describe('an exactly-once transaction', () => {
   it('returns the responses of its operations and its revision', async () => {
     await using world = await World.open();
-    await using at = await stage(world);
+    await using at = await harness(world);
     const parts = { if: [], then: [put('mark', 'x', { prevKv: true }), get('mark')] };
 
-    const result = await commitExactlyOnceAcrossSessions(at.connection, parts, never);
+    const result = await commitExactlyOnceAcrossSessions(at.context, parts, never);
 
     expect(result).toMatchObject({ isDone: true, revision: await revisionOf(world, 'mark') });
     expect(result.responses).toMatchObject([{ kind: 'put' }, { kind: 'get', count: 1 }]);
@@ -84,11 +84,11 @@ describe('an exactly-once transaction', () => {
 
   it('is applied although an operator deleted the previous receipt #receipt-deleted', async () => {
     await using world = await World.open();
-    await using at = await stage(world);
-    await commitExactlyOnceAcrossSessions(at.connection, { if: [], then: [put('other', 'x')] }, never);
+    await using at = await harness(world);
+    await commitExactlyOnceAcrossSessions(at.context, { if: [], then: [put('other', 'x')] }, never);
     await world.store.remove(prefix('conclave/did/'));
 
-    const result = await world.run(commitExactlyOnceAcrossSessions(at.connection, mark, never));
+    const result = await world.run(commitExactlyOnceAcrossSessions(at.context, mark, never));
 
     expect(result.isDone).toBe(true);
     await expectOnce(world);
@@ -96,37 +96,37 @@ describe('an exactly-once transaction', () => {
 
   it('is not repeated if its response is lost and its receipt is deleted #receipt-deleted-in-flight', async () => {
     await using world = await World.open();
-    await using at = await stage(world);
-    await commitExactlyOnceAcrossSessions(at.connection, { if: [], then: [put('other', 'x')] }, never);
+    await using at = await harness(world);
+    await commitExactlyOnceAcrossSessions(at.context, { if: [], then: [put('other', 'x')] }, never);
     world.dropReply(at.peer, { method: 'txn', where: isWork, isSilent: true });
-    const doing = outcome(commitExactlyOnceAcrossSessions(at.connection, mark, never));
+    const committing = outcome(commitExactlyOnceAcrossSessions(at.context, mark, never));
     await world.settle();
 
     await world.store.remove(prefix('conclave/did/'));
 
-    expect(await world.run(doing)).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+    expect(await world.run(committing)).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
     await expectOnce(world);
   });
 
   it('is not applied if its comparisons fail, and returns the responses of the else branch', async () => {
     await using world = await World.open();
-    await using at = await stage(world);
+    await using at = await harness(world);
     await world.store.put('mark', 'there');
     const parts = { if: [compare.createRevision('mark', '=', 0n)], then: mark.then, else: [get('mark')] };
 
-    const result = await commitExactlyOnceAcrossSessions(at.connection, parts, never);
+    const result = await commitExactlyOnceAcrossSessions(at.context, parts, never);
 
     expect(result).toMatchObject({ isDone: false, revision: world.revision });
     expect(result.responses).toMatchObject([{ kind: 'get', kvs: [{ modRevision: world.revision }] }]);
     await expectOnce(world);
   });
 
-  it.each(fates)('%s is applied once', async (_, strike) => {
+  it.each(networkFaults)('%s is applied once', async (_, inject) => {
     await using world = await World.open();
-    await using at = await stage(world);
-    const fault = strike(world, at.peer, { method: 'txn', where: isWork });
+    await using at = await harness(world);
+    const fault = inject(world, at.peer, { method: 'txn', where: isWork });
 
-    const result = await world.run(commitExactlyOnceAcrossSessions(at.connection, mark, never));
+    const result = await world.run(commitExactlyOnceAcrossSessions(at.context, mark, never));
 
     expect(fault.hasFired).toBe(true);
     expect(result).toMatchObject({ isDone: true, revision: await revisionOf(world, 'mark') });
@@ -136,10 +136,10 @@ describe('an exactly-once transaction', () => {
 
 it('a transaction that crosses the quota is reported as applied, although etcd responds with NOSPACE', async () => {
   await using world = await World.open();
-  await using at = await stage(world);
+  await using at = await harness(world);
   fullAfter(world, isWork);
 
-  const result = await commitExactlyOnceAcrossSessions(at.connection, mark, never);
+  const result = await commitExactlyOnceAcrossSessions(at.context, mark, never);
 
   expect(result).toMatchObject({ isDone: true, revision: await revisionOf(world, 'mark') });
   await expectOnce(world);
@@ -151,10 +151,10 @@ describe('a transaction that the network duplicates', () => {
 
   it('is applied in the next epoch if it arrives after the fence of another transaction', async () => {
     await using world = await World.open();
-    await using at = await stage(world);
+    await using at = await harness(world);
     const { key, leaseId } = at.session;
     world.latency(at.peer, { requestMs: 300 });
-    const slow = commitExactlyOnceAcrossSessions(at.connection, mark, never);
+    const slow = commitExactlyOnceAcrossSessions(at.context, mark, never);
     await world.advance(100); // in flight
     await world.store.put(key, 'bumped', { lease: leaseId });
 
@@ -165,15 +165,15 @@ describe('a transaction that the network duplicates', () => {
   // guarantees.md: recipe-queue-once
   it('is applied once, even if it is undone before the duplicate arrives #hold-1', async () => {
     await using world = await World.open();
-    await using at = await stage(world);
-    await commitExactlyOnceAcrossSessions(at.connection, { if: [], then: [put('other', 'x')] }, never); // leaves a receipt in the slot
+    await using at = await harness(world);
+    await commitExactlyOnceAcrossSessions(at.context, { if: [], then: [put('other', 'x')] }, never); // leaves a receipt in the slot
     world.repeatRequest(at.peer, { method: 'txn', where: isWork, ms: 1_000, isSilent: true });
-    const doing = commitExactlyOnceAcrossSessions(at.connection, make, never);
+    const committing = commitExactlyOnceAcrossSessions(at.context, make, never);
     await world.settle();
     const done = await revisionOf(world, 'mark');
     await world.store.remove('mark');
 
-    const result = await world.run(doing);
+    const result = await world.run(committing);
 
     expect(result).toMatchObject({ isDone: true, revision: done });
     await world.advance(30_000);
@@ -182,7 +182,7 @@ describe('a transaction that the network duplicates', () => {
 
   it('is reported as applied, even if the response belongs to the duplicate #hold-2', async () => {
     await using world = await World.open();
-    await using at = await stage(world);
+    await using at = await harness(world);
     const { engine } = world;
     const execute = engine.execute.bind(engine);
     engine.execute = ((method, request) => {
@@ -192,7 +192,7 @@ describe('a transaction that the network duplicates', () => {
       return execute(method, request);
     }) satisfies typeof engine.execute;
 
-    const result = await commitExactlyOnceAcrossSessions(at.connection, make, never);
+    const result = await commitExactlyOnceAcrossSessions(at.context, make, never);
 
     expect(result).toMatchObject({ isDone: true, revision: await revisionOf(world, 'mark') });
     await expectOnce(world);
@@ -200,23 +200,23 @@ describe('a transaction that the network duplicates', () => {
 });
 
 /** Ways in which a session can end in etcd. */
-const ends: readonly (readonly [string, (world: World, at: Stage) => Promise<unknown>])[] = [
+const endings: readonly (readonly [string, (world: World, at: Harness) => Promise<unknown>])[] = [
   ['expires', (world, { peer }) => world.expireSession(peer)],
   ['has its key deleted manually', (world, { session }) => world.store.remove(session.key)],
 ];
 
-describe.each(ends)('a transaction whose session %s while its outcome is unknown', (_, end) => {
+describe.each(endings)('a transaction whose session %s while its outcome is unknown', (_, end) => {
   it('is reported as applied if it was applied #hold-3', async () => {
     await using world = await World.open();
-    await using at = await stage(world);
+    await using at = await harness(world);
     world.dropReply(at.peer, { method: 'txn', where: isWork, isSilent: true });
-    const doing = commitExactlyOnceAcrossSessions(at.connection, mark, never);
+    const committing = commitExactlyOnceAcrossSessions(at.context, mark, never);
     await world.settle();
     await others(world);
     await end(world, at);
     await others(world);
 
-    const result = await world.run(doing);
+    const result = await world.run(committing);
 
     const revision = await revisionOf(world, 'mark');
     expect(result).toEqual({ isDone: true, revision, responses: undefined });
@@ -228,49 +228,49 @@ describe.each(ends)('a transaction whose session %s while its outcome is unknown
     ['arrives much later', 20_000],
   ])('is applied in the next session if its request %s', async (_, ms) => {
     await using world = await World.open();
-    await using at = await stage(world);
-    const unheard = { method: 'txn', where: isWork, isSilent: true } as const;
-    if (ms === Infinity) world.dropRequest(at.peer, unheard);
-    else world.delayRequest(at.peer, { ...unheard, ms });
-    const doing = commitExactlyOnceAcrossSessions(at.connection, mark, never);
+    await using at = await harness(world);
+    const silentDrop = { method: 'txn', where: isWork, isSilent: true } as const;
+    if (ms === Infinity) world.dropRequest(at.peer, silentDrop);
+    else world.delayRequest(at.peer, { ...silentDrop, ms });
+    const committing = commitExactlyOnceAcrossSessions(at.context, mark, never);
     await world.settle();
     await others(world);
     await end(world, at);
     await others(world);
 
-    const result = await world.run(doing);
+    const result = await world.run(committing);
 
     expect(result).toMatchObject({ isDone: true, responses: [{ kind: 'put' }] });
-    expect(at.connection.openSession).not.toBe(at.session);
+    expect(at.context.openSession).not.toBe(at.session);
     await expectOnce(world);
   });
 
   it('is reported as applied if its receipt is in the oldest retained revision #hold-4', async () => {
     await using world = await World.open();
-    await using at = await stage(world);
+    await using at = await harness(world);
     world.dropReply(at.peer, { method: 'txn', where: isWork, isSilent: true });
-    const doing = commitExactlyOnceAcrossSessions(at.connection, mark, never);
+    const committing = commitExactlyOnceAcrossSessions(at.context, mark, never);
     await world.settle();
     await others(world, 60); // most of the searched range will be compacted
     world.compact();
     await end(world, at);
     await others(world);
 
-    expect(await world.run(doing)).toMatchObject({ isDone: true, responses: undefined });
+    expect(await world.run(committing)).toMatchObject({ isDone: true, responses: undefined });
     await expectOnce(world);
   });
 
   it('has an unknown outcome if the last revision of the session is compacted #hold-5', async () => {
     await using world = await World.open();
-    await using at = await stage(world);
+    await using at = await harness(world);
     world.dropReply(at.peer, { method: 'txn', where: isWork, isSilent: true });
-    const doing = outcome(commitExactlyOnceAcrossSessions(at.connection, mark, never));
+    const committing = outcome(commitExactlyOnceAcrossSessions(at.context, mark, never));
     await world.settle();
     await end(world, at);
     world.compact();
     await others(world);
 
-    const error = await world.run(doing);
+    const error = await world.run(committing);
 
     expect(error).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
     expect(error).toMatchObject({ message: expect.stringMatching(/compact/) as unknown });
@@ -281,9 +281,9 @@ describe('a transaction whose session passes its deadline while its outcome is u
   // guarantees.md: resize-once
   it('is not applied twice if it arrives after the deadline but before the lease expires #hold-6', async () => {
     await using world = await World.open();
-    await using at = await stage(world);
+    await using at = await harness(world);
     world.delayRequest(at.peer, { method: 'txn', where: isWork, isSilent: true, ms: 10_000 });
-    const doing = watched(world, commitExactlyOnceAcrossSessions(at.connection, mark, never));
+    const committing = watched(world, commitExactlyOnceAcrossSessions(at.context, mark, never));
     await world.settle();
     world.partition(at.peer, { refuses: true });
     await world.advance(9_700);
@@ -294,31 +294,31 @@ describe('a transaction whose session passes its deadline while its outcome is u
     await world.advance(1_300);
 
     expect(await times(world)).toBe(1);
-    expect(doing.isIn).toBe(false); // only the end of the lease proves the outcome
-    expect(await world.run(doing.promise)).toMatchObject({ isDone: true, responses: undefined });
+    expect(committing.isResolved).toBe(false); // only the end of the lease proves the outcome
+    expect(await world.run(committing.promise)).toMatchObject({ isDone: true, responses: undefined });
     await expectOnce(world);
   });
 
   it('is applied in the next session if its request was lost', async () => {
     await using world = await World.open();
-    await using at = await stage(world);
+    await using at = await harness(world);
     world.dropRequest(at.peer, { method: 'txn', where: isWork, isSilent: true });
-    const doing = commitExactlyOnceAcrossSessions(at.connection, mark, never);
+    const committing = commitExactlyOnceAcrossSessions(at.context, mark, never);
     await world.settle();
     world.partition(at.peer);
     await world.advance(9_700);
     world.heal(at.peer);
 
-    expect(await world.run(doing)).toMatchObject({ isDone: true, responses: [{ kind: 'put' }] });
-    expect(at.connection.openSession).not.toBe(at.session);
+    expect(await world.run(committing)).toMatchObject({ isDone: true, responses: [{ kind: 'put' }] });
+    expect(at.context.openSession).not.toBe(at.session);
     await expectOnce(world);
   });
 
   it('stays pending while a new etcd leader extends a lease that could not be revoked', async () => {
     await using world = await World.open();
-    await using at = await stage(world);
+    await using at = await harness(world);
     world.delayRequest(at.peer, { method: 'txn', where: isWork, isSilent: true, ms: 18_000 });
-    const doing = watched(world, commitExactlyOnceAcrossSessions(at.connection, mark, never));
+    const committing = watched(world, commitExactlyOnceAcrossSessions(at.context, mark, never));
     await world.settle();
     world.partition(at.peer, { refuses: true });
     await world.advance(9_000);
@@ -331,22 +331,22 @@ describe('a transaction whose session passes its deadline while its outcome is u
     await world.advance(3_000);
 
     expect(await times(world)).toBe(1);
-    expect(doing.isIn).toBe(false);
-    expect(await world.run(doing.promise)).toMatchObject({ isDone: true, responses: undefined });
+    expect(committing.isResolved).toBe(false);
+    expect(await world.run(committing.promise)).toMatchObject({ isDone: true, responses: undefined });
     await expectOnce(world);
   });
 
   it('is resolved when etcd returns after a long outage', async () => {
     await using world = await World.open();
-    await using at = await stage(world);
+    await using at = await harness(world);
     world.dropReply(at.peer, { method: 'txn', where: isWork, isSilent: true });
-    const doing = commitExactlyOnceAcrossSessions(at.connection, mark, never);
+    const committing = commitExactlyOnceAcrossSessions(at.context, mark, never);
     await world.settle();
     world.partition(at.peer);
     await world.advance(300_000);
     world.heal(at.peer);
 
-    expect(await world.run(doing)).toMatchObject({ isDone: true, responses: undefined });
+    expect(await world.run(committing)).toMatchObject({ isDone: true, responses: undefined });
     await expectOnce(world);
   });
 });
@@ -355,33 +355,33 @@ describe('a transaction in flight when the client closes', () => {
   it.each([
     ['is reported as applied if it was applied', 'dropReply', { isDone: true, responses: undefined }],
     ['rejects if it was not applied', 'dropRequest', { code: 'CLOSED' }],
-  ] as const)('%s #hold-7', async (_, fate, expected) => {
+  ] as const)('%s #hold-7', async (_, fault, expected) => {
     await using world = await World.open();
-    await using at = await stage(world);
-    world[fate](at.peer, { method: 'txn', where: isWork, isSilent: true });
-    const doing = outcome(commitExactlyOnceAcrossSessions(at.connection, mark, never));
+    await using at = await harness(world);
+    world[fault](at.peer, { method: 'txn', where: isWork, isSilent: true });
+    const committing = outcome(commitExactlyOnceAcrossSessions(at.context, mark, never));
     await world.settle();
 
     await at[Symbol.asyncDispose]();
 
-    expect(await world.run(doing)).toMatchObject(expected);
-    expect(await times(world)).toBe(fate === 'dropReply' ? 1 : 0);
+    expect(await world.run(committing)).toMatchObject(expected);
+    expect(await times(world)).toBe(fault === 'dropReply' ? 1 : 0);
   });
 });
 
 describe('a transaction under withSession whose session ends', () => {
-  const ended = async (fate: 'dropReply' | 'dropRequest'): Promise<unknown> => {
+  const ended = async (faultKind: 'dropReply' | 'dropRequest'): Promise<unknown> => {
     await using world = await World.open();
-    await using at = await stage(world);
-    const { client: connection } = await at.connection.withSession(ttlMs);
-    const fault = world[fate](at.peer, { method: 'txn', where: isWork, isSilent: true });
-    const doing = outcome(commitExactlyOnceAcrossSessions(connection, mark, never));
+    await using at = await harness(world);
+    const { client: context } = await at.context.withSession(ttlMs);
+    const fault = world[faultKind](at.peer, { method: 'txn', where: isWork, isSilent: true });
+    const committing = outcome(commitExactlyOnceAcrossSessions(context, mark, never));
     await world.settle();
     await world.expireSession(at.peer);
-    const result = await world.run(doing);
+    const result = await world.run(committing);
     await world.advance(40_000);
     expect(fault.hasFired).toBe(true);
-    expect(await times(world)).toBe(fate === 'dropReply' ? 1 : 0);
+    expect(await times(world)).toBe(faultKind === 'dropReply' ? 1 : 0);
     return result;
   };
 
@@ -397,12 +397,12 @@ describe('a transaction under withSession whose session ends', () => {
 describe('an abandoned transaction', () => {
   it('has an unknown outcome if etcd does not respond within one more request timeout #hold-8', async () => {
     await using world = await World.open();
-    await using at = await stage(world);
+    await using at = await harness(world);
     const caller = new AbortController();
     world.partition(at.peer);
-    const doing = outcome(commitExactlyOnceAcrossSessions(at.connection, mark, caller.signal));
+    const committing = outcome(commitExactlyOnceAcrossSessions(at.context, mark, caller.signal));
     let error: unknown;
-    void doing.then((known) => (error = known));
+    void committing.then((known) => (error = known));
     await world.advance(4_500);
     caller.abort(new Error('enough'));
     await world.advance(3_900);
@@ -416,25 +416,23 @@ describe('an abandoned transaction', () => {
 
   it('rejects with the abort reason once it is known not to have been applied', async () => {
     await using world = await World.open();
-    await using at = await stage(world);
+    await using at = await harness(world);
     const caller = new AbortController();
     world.delayRequest(at.peer, { method: 'txn', where: isWork, isSilent: true, ms: 20_000 });
-    const doing = outcome(commitExactlyOnceAcrossSessions(at.connection, mark, caller.signal));
+    const committing = outcome(commitExactlyOnceAcrossSessions(at.context, mark, caller.signal));
     await world.advance(1_000);
     caller.abort('enough');
 
-    expect(await world.run(doing)).toBe('enough');
+    expect(await world.run(committing)).toBe('enough');
     await world.advance(40_000);
     expect(await times(world)).toBe(0);
   });
 
   it('is not applied if it could not be sent', async () => {
     await using world = await World.open();
-    await using at = await stage(world);
+    await using at = await harness(world);
     world.partition(at.peer, { refuses: true });
-    expect(
-      await world.run(outcome(commitExactlyOnceAcrossSessions(at.connection, mark, never))),
-    ).toMatchObject({
+    expect(await world.run(outcome(commitExactlyOnceAcrossSessions(at.context, mark, never)))).toMatchObject({
       code: 'UNAVAILABLE',
     });
     world.heal(at.peer);
@@ -444,23 +442,23 @@ describe('an abandoned transaction', () => {
 
   it('keeps its receipt slot, so that a late duplicate does not overwrite another receipt #hold-9', async () => {
     await using world = await World.open();
-    await using at = await stage(world);
+    await using at = await harness(world);
     const dropBump = { method: 'txn', where: isBump, isSilent: true } as const;
     const bumps = [world.dropRequest(at.peer, dropBump), world.dropRequest(at.peer, dropBump)];
     world.delayRequest(at.peer, { method: 'txn', where: isWork, ms: 6_000 });
     const caller = new AbortController();
     const other: ExactlyOnceParts = { if: [], then: [put('other', 'x')] };
-    const givenUp = outcome(commitExactlyOnceAcrossSessions(at.connection, other, caller.signal));
+    const abandoned = outcome(commitExactlyOnceAcrossSessions(at.context, other, caller.signal));
     await world.settle();
     caller.abort();
-    expect(await world.run(givenUp)).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+    expect(await world.run(abandoned)).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
     world.dropReply(at.peer, { method: 'txn', where: isWork, isSilent: true });
-    const doing = commitExactlyOnceAcrossSessions(at.connection, mark, never);
+    const committing = commitExactlyOnceAcrossSessions(at.context, mark, never);
     await world.advance(2_500);
     expect(await revisionOf(world, 'other')).toBeDefined(); // the late duplicate has arrived
     expect(bumps.map(({ hasFired }) => hasFired)).toEqual([true, true]);
 
-    expect(await world.run(doing)).toMatchObject({ isDone: true, responses: undefined });
+    expect(await world.run(committing)).toMatchObject({ isDone: true, responses: undefined });
     await expectOnce(world);
   });
 });

@@ -5,16 +5,16 @@ import { World } from '../../../src/testing/index.js';
 const start = Date.parse('2023-11-14T22:13:20.000Z');
 
 /** Returns the holders and waiters of the only wait queue of this kind. */
-async function standing(world: World, kind: 'mutex' | 'rwLock' | 'semaphore' | 'election' = 'mutex') {
-  const looking = await world.client();
-  for await (const { holders, waiters } of looking.list({ kind })) {
-    await looking.close();
+async function inspectOnly(world: World, kind: 'mutex' | 'rwLock' | 'semaphore' | 'election' = 'mutex') {
+  const observer = await world.client();
+  for await (const { holders, waiters } of observer.list({ kind })) {
+    await observer.close();
     return { holders, waiters };
   }
   throw new Error('nobody is there');
 }
 
-const ways: readonly (readonly [
+const cases: readonly (readonly [
   'mutex' | 'rwLock' | 'semaphore' | 'election',
   (client: Conclave) => Promise<Hold>,
 ])[] = [
@@ -24,7 +24,7 @@ const ways: readonly (readonly [
   ['election', (client) => client.election('a').campaign('x')],
 ];
 
-describe.each(ways)('the holder of a %s', (kind, acquire) => {
+describe.each(cases)('the holder of a %s', (kind, acquire) => {
   it('reports heldSince as the time of acquisition, not the start of the wait', async () => {
     await using world = await World.open();
     const first = await acquire(await world.client());
@@ -34,10 +34,10 @@ describe.each(ways)('the holder of a %s', (kind, acquire) => {
     await using hold = await second;
     const since = new Date(start + 60_000).toISOString();
 
-    expect((await standing(world, kind)).holders[0]?.heldSince).toBeUndefined();
+    expect((await inspectOnly(world, kind)).holders[0]?.heldSince).toBeUndefined();
     await world.advance(20_000);
 
-    const [holder] = (await standing(world, kind)).holders;
+    const [holder] = (await inspectOnly(world, kind)).holders;
     expect(Date.parse(holder?.heldSince ?? '') - Date.parse(since)).toBeLessThan(1_000);
     expect(Date.parse(holder?.heldSince ?? '')).toBeGreaterThanOrEqual(Date.parse(since));
     expect(Date.parse(holder?.since ?? '')).toBeLessThan(start + 10_000);
@@ -67,7 +67,7 @@ it("a writer's existing guard stays true after heldSince is written to its ticke
   const writer = await (await world.client()).rwLock('a').write.acquire();
   const guard = writer.guard();
   await world.advance(20_000);
-  expect((await standing(world, 'rwLock')).holders[0]?.heldSince).toBeDefined();
+  expect((await inspectOnly(world, 'rwLock')).holders[0]?.heldSince).toBeDefined();
   expect((await world.store.txn({ if: guard })).succeeded).toBe(true);
 
   await using reader = await world.run(writer.downgrade());
@@ -75,7 +75,7 @@ it("a writer's existing guard stays true after heldSince is written to its ticke
   expect((await world.store.txn({ if: guard })).succeeded).toBe(false);
   await world.advance(20_000);
   expect((await world.store.txn({ if: guard })).succeeded).toBe(false);
-  const [holder] = (await standing(world, 'rwLock')).holders;
+  const [holder] = (await inspectOnly(world, 'rwLock')).holders;
   expect(holder?.mode).toBe('read');
   expect(Date.parse(holder?.heldSince ?? '')).toBeLessThan(start + 5_000);
   expect(reader.isHeld()).toBe(true);

@@ -10,7 +10,7 @@ import { outcome } from '../../lock/observe.js';
 const calls = 100;
 
 /** Counts live promises after a garbage collection. Every pending call has at least one. */
-const living = (): number => queryObjects(Promise, { format: 'count' });
+const livePromises = (): number => queryObjects(Promise, { format: 'count' });
 
 /** Returns how many promises remain after a batch of calls has failed. */
 async function leftOf(world: World, call: (i: number) => Promise<unknown>): Promise<number> {
@@ -20,12 +20,12 @@ async function leftOf(world: World, call: (i: number) => Promise<unknown>): Prom
     await world.advance(12_000); // lets their shared in-flight requests finish too
   };
   await fail(); // triggers the one-time allocations
-  const before = living();
+  const before = livePromises();
   await fail();
-  return living() - before;
+  return livePromises() - before;
 }
 
-const asking =
+const requesting =
   (client: Conclave) =>
   (i: number): Promise<unknown> =>
     client.mutex(`m${i % 3}`).acquire({ timeoutMs: 100 });
@@ -34,7 +34,7 @@ it('tasks that time out leak nothing while another task in the process holds the
   await using world = await World.open({ trace: false });
   const client = await world.client();
   const holds = await Promise.all([0, 1, 2].map((i) => client.mutex(`m${i}`).acquire()));
-  expect(await leftOf(world, asking(client))).toBeLessThan(calls / 10);
+  expect(await leftOf(world, requesting(client))).toBeLessThan(calls / 10);
   await Promise.all(holds.map((hold) => hold.release()));
 });
 
@@ -42,7 +42,7 @@ it('calls that fail while etcd is unavailable leak nothing #hold-11', async () =
   await using world = await World.open({ trace: false });
   const client = await world.client();
   world.partition(client);
-  expect(await leftOf(world, asking(client))).toBeLessThan(calls / 10);
+  expect(await leftOf(world, requesting(client))).toBeLessThan(calls / 10);
   world.heal(client);
 });
 
@@ -51,7 +51,7 @@ it('calls that are rejected because etcd is over quota leak nothing', async () =
   const client = await world.client({ sessionTtlMs: 60_000 });
   await (await client.mutex('first').acquire()).release();
   world.engine.noSpace = true;
-  expect(await leftOf(world, asking(client))).toBeLessThan(calls / 10);
+  expect(await leftOf(world, requesting(client))).toBeLessThan(calls / 10);
   world.engine.noSpace = false;
 });
 
@@ -92,9 +92,9 @@ it('a callback that keeps upgrading and downgrading its hold leaks nothing', asy
     };
     const signals = (): number => queryObjects(Cancellation, { format: 'count' });
     await cycle();
-    const [promises, cancellations] = [living(), signals()];
+    const [promises, cancellations] = [livePromises(), signals()];
     await cycle();
-    expect(living() - promises).toBeLessThan(calls / 10);
+    expect(livePromises() - promises).toBeLessThan(calls / 10);
     expect(signals() - cancellations).toBeLessThan(calls / 10);
   });
 });

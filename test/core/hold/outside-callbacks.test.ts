@@ -4,15 +4,15 @@ import type { Conclave, SessionConclave } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { outcome } from '../../lock/observe.js';
 
-type End = (world: World, own: SessionConclave, other: Conclave) => Promise<unknown>;
+type EndHold = (world: World, own: SessionConclave, other: Conclave) => Promise<unknown>;
 
-const revoked: End = async (world, { leaseId }) => {
+const revoked: EndHold = async (world, { leaseId }) => {
   await world.store.lease.revoke(leaseId);
   await world.advance(1_000); // a group member tries to register again
 };
 
 /** The user-visible signals, each with a way to abort it. */
-const signals: readonly (readonly [string, (own: SessionConclave) => Promise<AbortSignal>, End])[] = [
+const signals: readonly (readonly [string, (own: SessionConclave) => Promise<AbortSignal>, EndHold])[] = [
   ['a session', (own) => Promise.resolve(own.signal), revoked],
   ['a hold', async (own) => (await own.mutex('m').acquire()).signal, revoked],
   [

@@ -5,7 +5,7 @@ import { World } from '../../../src/testing/index.js';
 const lost = { code: 'HOLD_LOST' };
 const sessionTtlMs = 3_000;
 
-const ends: Readonly<Record<string, (world: World, client: Conclave) => Promise<void> | void>> = {
+const endings: Readonly<Record<string, (world: World, client: Conclave) => Promise<void> | void>> = {
   'etcd does not respond': (world, client) => world.partition(client),
   'connections are refused': (world, client) => world.partition(client, { refuses: true }),
   'its lease is revoked': async (world, client) => {
@@ -15,22 +15,22 @@ const ends: Readonly<Record<string, (world: World, client: Conclave) => Promise<
   },
 };
 
-describe.each(Object.keys(ends))('when a session ends because %s, HOLD_LOST is reported', (end) => {
+describe.each(Object.keys(endings))('when a session ends because %s, HOLD_LOST is reported', (end) => {
   it('to a leader that calls proclaim', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs });
     const leadership = await client.election('e').campaign('a');
-    await ends[end]!(world, client);
+    await endings[end]!(world, client);
     await expect(world.run(leadership.proclaim('b'))).rejects.toMatchObject(lost);
     world.heal(client);
   });
 
-  it.each(['downgrade', 'tryUpgrade'])('to a lock holder that calls %s', async (how) => {
+  it.each(['downgrade', 'tryUpgrade'])('to a lock holder that calls %s', async (mode) => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs });
     const lock = client.rwLock('l');
-    const hold = how === 'downgrade' ? await lock.write.acquire() : await lock.read.acquire();
-    await ends[end]!(world, client);
+    const hold = mode === 'downgrade' ? await lock.write.acquire() : await lock.read.acquire();
+    await endings[end]!(world, client);
     const exchanged = 'downgrade' in hold ? hold.downgrade() : hold.tryUpgrade();
     await expect(world.run<unknown>(exchanged)).rejects.toMatchObject(lost);
     world.heal(client);
@@ -44,7 +44,7 @@ describe.each(Object.keys(ends))('when a session ends because %s, HOLD_LOST is r
     const [client, other] = [await world.client({ sessionTtlMs }), await world.client()];
     await client.queue('q').enqueue('x');
     const delivery = await client.queue('q').receive();
-    await ends[end]!(world, client);
+    await endings[end]!(world, client);
     await expect(world.run(write(delivery))).rejects.toMatchObject(lost);
     await (await world.run(other.queue('q').receive())).ack();
     world.heal(client);

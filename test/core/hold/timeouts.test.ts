@@ -110,7 +110,7 @@ describe('the timeout of an ordered write', () => {
 });
 
 describe('run, if the session comes into doubt between the grant and the callback,', () => {
-  async function doubting(world: World): Promise<Conclave> {
+  async function clientInDoubt(world: World): Promise<Conclave> {
     const client = await world.client({ sessionTtlMs: 60_000 });
     const { runtime } = Conclave.contextOf(client);
     const wallNow = runtime.wallNow.bind(runtime);
@@ -129,7 +129,7 @@ describe('run, if the session comes into doubt between the grant and the callbac
     'rejects on its %s, and releases the lock #run-in-doubt',
     async (limit) => {
       await using world = await World.open();
-      const client = await doubting(world);
+      const client = await clientInDoubt(world);
       const controller = new AbortController();
       const seen: unknown[] = [];
       const options = limit === 'signal' ? { signal: controller.signal } : { timeoutMs: 1_000 };
@@ -154,7 +154,7 @@ describe('run, if the session comes into doubt between the grant and the callbac
 
   it('does not limit the callback #run-after-doubt', async () => {
     await using world = await World.open();
-    const client = await doubting(world);
+    const client = await clientInDoubt(world);
     const running = client
       .mutex('m')
       .run(({ signal }) => world.sleep(client, 20_000, { signal }), { timeoutMs: 10_000 });

@@ -10,7 +10,7 @@ describe('a timeout message gives the current wait reason, not an earlier error,
     ['a token', 'take'],
     ['a job', 'receive'],
     ['a permit to run a job', 'receive one of few'],
-  ])('when waiting for %s', async (_, what) => {
+  ])('when waiting for %s', async (_, kind) => {
     await using world = await World.open();
     const [client, other] = [await world.client({ sessionTtlMs }), await world.client()];
     const rate = { max: 1, perMs: 600_000 };
@@ -23,13 +23,13 @@ describe('a timeout message gives the current wait reason, not an earlier error,
       receive: () => client.queue('q').receive({ timeoutMs }),
       'receive one of few': () => client.queue('few', { maxRunning: 1 }).receive({ timeoutMs }),
     };
-    const told = Promise.resolve<unknown>(waits[what as keyof typeof waits]()).catch(String);
+    const message = Promise.resolve<unknown>(waits[kind as keyof typeof waits]()).catch(String);
     await world.advance(1_000);
     world.partition(client);
     await world.advance(15_000);
     world.heal(client);
-    expect(await world.run(told, { limitMs: 100_000 })).toMatch(/^WaitTimeoutError: /);
-    expect(await told).not.toMatch(error);
+    expect(await world.run(message, { limitMs: 100_000 })).toMatch(/^WaitTimeoutError: /);
+    expect(await message).not.toMatch(error);
     expect(running.isHeld()).toBe(true);
   });
 
@@ -37,13 +37,13 @@ describe('a timeout message gives the current wait reason, not an earlier error,
     await using world = await World.open();
     const [client, other] = [await world.client({ sessionTtlMs }), await world.client()];
     const hold = await other.mutex('m').acquire();
-    const told = client.mutex('m').acquire({ timeoutMs: 1_500 }).catch(String);
+    const message = client.mutex('m').acquire({ timeoutMs: 1_500 }).catch(String);
     await world.advance(1_000);
     world.leaderChange();
     world.staleTerms(client);
     await client.store.get('anything');
     await hold.release();
-    expect(await world.run(told)).toContain(noResponse);
+    expect(await world.run(message)).toContain(noResponse);
     world.heal(client);
   });
 

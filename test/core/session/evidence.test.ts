@@ -35,10 +35,10 @@ describe('the epoch of a session', () => {
   });
 
   it('ends when the session key is replaced or deleted #session-2', async () => {
-    let told = 0;
-    const { observe: learn } = bound(await epoch(() => told++));
+    let notifications = 0;
+    const { observe: learn } = bound(await epoch(() => notifications++));
     expect([learn(kv(8n, 8n)), learn(undefined)]).toEqual([false, false]);
-    expect(told).toBe(2);
+    expect(notifications).toBe(2);
   });
 });
 

@@ -117,12 +117,12 @@ describe('the number of keys per lease', () => {
     world.allowKeys('conclave/rate/');
     const rate = { max: 1, perMs: 10_000 };
     await times(12, (i) => rival.rateLimiter(`r${i}`, rate).take());
-    const taking = Promise.all(
+    const acquiring = Promise.all(
       Array.from({ length: 12 }, (_, i) => client.rateLimiter(`r${i}`, rate).take()),
     );
     await world.advance(1_000);
     expect(Math.max(...(await keysPerLease()))).toBe(4);
-    await world.run(taking);
+    await world.run(acquiring);
     await world.advance(60_000);
   });
 
@@ -330,21 +330,21 @@ describe('an extension', () => {
   });
 
   it('does not end the session if it passed its deadline while it was being opened #pool-fresh', async () => {
-    const hasty = await world.client({ ...options, sessionTtlMs: 2_000 });
-    const holds = await fill(hasty);
-    world.delayReply(hasty, { method: 'txn', ms: 1_800 }); // the session key of the extension
-    holds.push(await world.run(hasty.mutex('m').acquire()));
+    const shortTtl = await world.client({ ...options, sessionTtlMs: 2_000 });
+    const holds = await fill(shortTtl);
+    world.delayReply(shortTtl, { method: 'txn', ms: 1_800 }); // the session key of the extension
+    holds.push(await world.run(shortTtl.mutex('m').acquire()));
     expect(holds.every((hold) => hold.isHeld())).toBe(true);
   });
 
   it('is awaited by acquire, but not by tryAcquire, while etcd is unreachable', async () => {
-    const patient = await world.client({ ...options, sessionTtlMs: 60_000 });
-    await fill(patient);
-    world.partition(patient, { refuses: true });
-    const acquiring = patient.mutex('m').acquire();
-    await expect(world.run(patient.mutex('n').tryAcquire())).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+    const longTtl = await world.client({ ...options, sessionTtlMs: 60_000 });
+    await fill(longTtl);
+    world.partition(longTtl, { refuses: true });
+    const acquiring = longTtl.mutex('m').acquire();
+    await expect(world.run(longTtl.mutex('n').tryAcquire())).rejects.toMatchObject({ code: 'UNAVAILABLE' });
     await world.advance(idleMs);
-    world.heal(patient);
+    world.heal(longTtl);
     expect((await world.run(acquiring)).isHeld()).toBe(true);
   });
 });

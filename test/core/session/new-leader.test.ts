@@ -30,11 +30,11 @@ it('an etcd leader change costs a holder at most one renewal', async () => {
   await world.advance(100);
   world.latency(holder, { requestMs: 5, replyMs: 5 });
   world.leaderChange();
-  const began = world.now();
+  const startedAt = world.now();
   await world.run(holder.store.get('anything'));
   expect(hold.isHeld()).toBe(false);
   while (!hold.isHeld()) await world.advance(1);
-  expect(world.now() - began).toBeLessThanOrEqual(25);
+  expect(world.now() - startedAt).toBeLessThanOrEqual(25);
   expect(hold.signal.aborted).toBe(false);
 });
 
@@ -46,13 +46,13 @@ it('no lock is granted while the lease renewal is in doubt', async () => {
   world.leaderChange();
   world.staleTerms(client);
   await client.store.get('anything');
-  const taking = client.mutex('m').acquire();
+  const acquiring = client.mutex('m').acquire();
   let granted = false;
-  void taking.then(() => (granted = true));
+  void acquiring.then(() => (granted = true));
   await world.advance(500);
   expect(granted).toBe(false);
   world.heal(client);
-  expect((await world.run(taking)).isHeld()).toBe(true);
+  expect((await world.run(acquiring)).isHeld()).toBe(true);
 });
 
 // guarantees.md: etcd-leader-change
@@ -62,12 +62,12 @@ it('a downgrade does not complete while the lease renewal is in doubt #lock-susp
   const writer = await client.rwLock('rw').write.acquire();
   world.leaderChange();
   world.staleTerms(client);
-  const becoming = writer.downgrade();
+  const downgrading = writer.downgrade();
   let done = false;
-  void becoming.then(() => (done = true));
+  void downgrading.then(() => (done = true));
   await world.advance(500);
   expect((await client.rwLock('rw').inspect()).holders).toMatchObject([{ mode: 'read' }]);
   expect(done).toBe(false);
   world.heal(client);
-  expect((await world.run(becoming)).isHeld()).toBe(true);
+  expect((await world.run(downgrading)).isHeld()).toBe(true);
 });

@@ -16,9 +16,9 @@ it.each([
     const writes = (): number =>
       world.calls(client).filter(({ method, request }) => method === 'txn' && request !== memberProbe).length;
     const before = writes();
-    const began = world.now();
+    const startedAt = world.now();
     await world.run(Promise.all([client.mutex('second').acquire(), first.release()]), { limitMs: 60_000 });
-    expect(world.now() - began, 'a few tries, each more patient').toBeLessThan(6 * writeMs);
+    expect(world.now() - startedAt, 'a few tries, each more patient').toBeLessThan(6 * writeMs);
     expect(writes() - before, 'each of three members is tried').toBeLessThanOrEqual(15);
     world.mend();
   },
@@ -31,8 +31,8 @@ it('a write that took ten minutes because the process was paused does not make c
   world.delayReply(client, { method: 'put', ms: 600_000 });
   await world.run(client.store.put('a', 'b', { timeoutMs: Infinity }), { limitMs: 700_000 });
   world.partition(client);
-  const began = world.now();
+  const startedAt = world.now();
   await world.run(client.close(), { limitMs: 3_600_000 });
-  expect(world.now() - began).toBeLessThan(20_000);
+  expect(world.now() - startedAt).toBeLessThan(20_000);
   world.mend();
 });

@@ -28,7 +28,7 @@ afterEach(async () => {
 });
 
 it('a session whose grant response arrives late is renewed immediately, before its deadline #session-23', async () => {
-  transport.onAnswer = (method) => {
+  transport.onResponse = (method) => {
     if (method === 'leaseGrant') runtime.advance(2_000);
   };
   const session = await conclave.withSession();

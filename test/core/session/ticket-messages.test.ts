@@ -9,7 +9,7 @@ afterEach(() => {
 });
 
 /** Returns a function that lists the tickets that are still registered for release messages. */
-function following(): () => string[] {
+function trackRegistrations(): () => string[] {
   const begin = vi.spyOn(SessionMessages.prototype, 'begin');
   const end = vi.spyOn(SessionMessages.prototype, 'end');
   return () => {
@@ -19,7 +19,7 @@ function following(): () => string[] {
 }
 
 it('a ticket is unregistered from release messages however it ends', async () => {
-  const open = following();
+  const open = trackRegistrations();
   await using world = await World.open();
   const client = await world.client({ sessionTtlMs: 60_000 });
   const other = await world.client({ sessionTtlMs: 60_000 });

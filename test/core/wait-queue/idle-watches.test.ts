@@ -7,7 +7,7 @@ import { WaitQueue } from '../../../src/core/wait-queue/wait-queue.js';
 import { World } from '../../../src/testing/index.js';
 
 const waitQueueOf = (name: string): WaitQueue => new WaitQueue({ prefix: `${name}/`, title: name });
-const line = waitQueueOf('a');
+const waitQueue = waitQueueOf('a');
 
 async function start(world: World) {
   const client = await world.client();
@@ -26,11 +26,11 @@ it('an idle watch is returned once, and only for its own key #idle-watch-key', a
   await using world = await World.open();
   const { client, open, idle } = await start(world);
   const watch = open('a/1');
-  idle.keep(line, watch);
+  idle.keep(waitQueue, watch);
 
-  expect(idle.take(line, toBytes('a/2'))).toBeUndefined();
-  expect(idle.take(line, watch.key)).toBe(watch);
-  expect(idle.take(line, watch.key)).toBeUndefined();
+  expect(idle.take(waitQueue, toBytes('a/2'))).toBeUndefined();
+  expect(idle.take(waitQueue, watch.key)).toBe(watch);
+  expect(idle.take(waitQueue, watch.key)).toBeUndefined();
 
   await world.advance(2_000);
   expect(world.watches(client)).toHaveLength(1);
@@ -43,11 +43,11 @@ it('a watch that fails before or while it is idle is not reused #idle-watch-fail
   const [before, during] = [open('a/1'), open('a/2')];
 
   cancel(before, new AuthError('permission denied'));
-  idle.keep(line, before);
-  idle.keep(line, during);
+  idle.keep(waitQueue, before);
+  idle.keep(waitQueue, during);
   cancel(during, new AuthError('permission denied'));
 
-  expect(idle.has(line)).toBe(false);
+  expect(idle.has(waitQueue)).toBe(false);
 });
 
 it('an idle watch forgets the revisions of a replaced cluster #idle-watch-replaced', async () => {
@@ -55,7 +55,7 @@ it('an idle watch forgets the revisions of a replaced cluster #idle-watch-replac
   const { open, idle } = await start(world);
   const watch = open('a/1');
   watch.events(1_000_000n);
-  idle.keep(line, watch);
+  idle.keep(waitQueue, watch);
 
   cancel(watch, new CompactedError('etcd was restored from a snapshot', 1n));
 
@@ -67,7 +67,7 @@ it('a client keeps 8 idle watches per wait queue, for 256 wait queues #idle-watc
   await using world = await World.open({ trace: false });
   const { client, open, idle } = await start(world);
 
-  for (let i = 0; i < 20; i++) idle.keep(line, open(`a/${i}`));
+  for (let i = 0; i < 20; i++) idle.keep(waitQueue, open(`a/${i}`));
   for (let i = 0; i < 300; i++) idle.keep(waitQueueOf(`b${i}`), open(`b${i}/1`));
   await world.settle();
 

@@ -10,17 +10,17 @@ const holder = { name: 'h', host: 'h', pid: 1, ns: 'conclave' };
 /**
  * Creates a wait queue with two tickets per revision, and counts how often their keys and values are read.
  */
-function longLine(length: number): { readonly tickets: readonly KeyValue[]; looks: () => number } {
-  let looks = 0;
+function longWaitQueue(length: number): { readonly tickets: readonly KeyValue[]; reads: () => number } {
+  let reads = 0;
   const tickets = Array.from({ length }, (_, i): KeyValue => {
     const createRevision = BigInt(10 + (i >> 1));
     return {
       get key() {
-        looks++;
+        reads++;
         return Buffer.from(`line/${i}`);
       },
       get value() {
-        looks++;
+        reads++;
         return Buffer.from(encodeTicket(holder, 0, { weight: 1 }));
       },
       createRevision,
@@ -29,34 +29,34 @@ function longLine(length: number): { readonly tickets: readonly KeyValue[]; look
       lease: 1n,
     };
   });
-  return { tickets, looks: () => looks };
+  return { tickets, reads: () => reads };
 }
 
 describe('in a wait queue of thousands, where every waiter checks every change, a ticket', () => {
   it('is found without reading the others', () => {
-    const { tickets, looks } = longLine(5_000);
-    for (const place of [0, 1, 2, 2_501, 4_998, 4_999]) {
-      const revision = BigInt(10 + (place >> 1));
-      expect(positionOf(tickets, `line/${place}`, revision)).toBe(place);
+    const { tickets, reads } = longWaitQueue(5_000);
+    for (const position of [0, 1, 2, 2_501, 4_998, 4_999]) {
+      const revision = BigInt(10 + (position >> 1));
+      expect(positionOf(tickets, `line/${position}`, revision)).toBe(position);
       expect(positionOf(tickets, 'line/another', revision)).toBe(-1);
     }
     expect(positionOf(tickets, 'line/0', 9n)).toBe(-1);
     expect(positionOf(tickets, 'line/0', 11n)).toBe(-1);
     expect(positionOf(tickets, 'line/4999', 99_999n)).toBe(-1);
     expect(positionOf([], 'line/0', 10n)).toBe(-1);
-    expect(looks()).toBeLessThan(50);
+    expect(reads()).toBeLessThan(50);
   });
 
   it('is evaluated in time proportional to the permit limit, not to the number of waiters', () => {
-    const { tickets, looks } = longLine(5_000);
+    const { tickets, reads } = longWaitQueue(5_000);
     const limit = {
       key: Buffer.from('line/limit'),
       value: Buffer.from('3'),
     } as Partial<KeyValue> as KeyValue;
-    const [mine] = longLine(1).tickets;
+    const [mine] = longWaitQueue(1).tickets;
     expect(isAdmitted(withinLimit, tickets, mine!, [limit])).toBe(false);
     expect(isAdmitted(withinLimit, tickets.slice(0, 2), mine!, [limit])).toBe(true);
     expect(isAdmitted(withinLimit, tickets.slice(0, 3), mine!, [limit])).toBe(false);
-    expect(looks()).toBeLessThan(20);
+    expect(reads()).toBeLessThan(20);
   });
 });

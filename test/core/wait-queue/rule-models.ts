@@ -18,7 +18,7 @@ interface WaitQueue {
  */
 export interface ModelRule {
   /** Returns whether this ticket is admitted. */
-  readonly mayPass: (line: WaitQueue, mine: Ticket) => boolean;
+  readonly mayPass: (waitQueue: WaitQueue, mine: Ticket) => boolean;
   /**
    * Returns whether these tickets may all hold concurrently, given the limit under which the last one was
    * admitted.

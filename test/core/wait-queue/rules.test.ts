@@ -24,7 +24,7 @@ import { asManyAsFit, type ModelRule, oneAtATime, readersTogether } from './rule
 
 const holder = { name: 'h', host: 'h', pid: 1, ns: 'conclave' };
 
-const wishes: fc.Arbitrary<TicketFields | string> = fc.oneof(
+const demands: fc.Arbitrary<TicketFields | string> = fc.oneof(
   {
     weight: 5,
     arbitrary: fc.record({ mode: fc.constantFrom('read', 'write'), weight: fc.integer({ min: 1, max: 4 }) }),
@@ -34,9 +34,9 @@ const wishes: fc.Arbitrary<TicketFields | string> = fc.oneof(
 
 /** Generates tickets oldest first, as in the state of a wait queue. */
 const tickets: fc.Arbitrary<readonly KeyValue[]> = fc
-  .array(wishes, { maxLength: 8 })
+  .array(demands, { maxLength: 8 })
   .map((all) =>
-    all.map((wish, i) => ticket(i, typeof wish === 'string' ? wish : encodeTicket(holder, 0, wish))),
+    all.map((demand, i) => ticket(i, typeof demand === 'string' ? demand : encodeTicket(holder, 0, demand))),
   );
 
 const limits: fc.Arbitrary<readonly KeyValue[]> = fc
@@ -52,8 +52,8 @@ const twoAtATime: ModelRule = {
  * A ticket that requests more than four permits has a limit of its own, so it is admitted when it is first.
  */
 const upToFour: ModelRule = {
-  mayPass: (line, mine) =>
-    line.tickets[0]?.key === mine.key || asManyAsFit.mayPass({ ...line, limit: 4 }, mine),
+  mayPass: (waitQueue, mine) =>
+    waitQueue.tickets[0]?.key === mine.key || asManyAsFit.mayPass({ ...waitQueue, limit: 4 }, mine),
   mayHoldTogether: (holders) => holders.length <= 1 || asManyAsFit.mayHoldTogether(holders, 4),
 };
 
@@ -81,7 +81,7 @@ it('every rule in src is in the list above', () => {
   const declared = readdirSync(src, { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith('.ts'))
     .flatMap((path) => [...readFileSync(join(src, path), 'utf8').matchAll(declaresRule)])
-    .map(([, constant, made]) => constant ?? made);
+    .map(([, constant, factory]) => constant ?? factory);
   expect(declared.sort()).toEqual(rules.map(([name]) => name).sort());
 });
 
@@ -105,7 +105,7 @@ it('every rule has a name, and none is written inline', () => {
 describe.each(rules)('%s', (_name, rule, model, settings = limits) => {
   it('admits tickets in order', () => {
     fc.assert(
-      fc.property(scenes(settings), ({ older, mine, settings: set }) => {
+      fc.property(cases(settings), ({ older, mine, settings: set }) => {
         fc.pre(verdict(rule, older, mine, set) === true);
         for (const [i, each] of older.entries())
           expect(verdict(rule, older.slice(0, i), each, set)).toBe(true);
@@ -116,7 +116,7 @@ describe.each(rules)('%s', (_name, rule, model, settings = limits) => {
   it('keeps admitting a ticket when any older tickets leave', () => {
     fc.assert(
       fc.property(
-        scenes(settings),
+        cases(settings),
         fc.infiniteStream(fc.boolean()),
         ({ older, mine, settings: set }, stays) => {
           fc.pre(verdict(rule, older, mine, set) === true);
@@ -130,7 +130,7 @@ describe.each(rules)('%s', (_name, rule, model, settings = limits) => {
   it('keeps admitting a ticket when any older writers downgrade', () => {
     fc.assert(
       fc.property(
-        scenes(settings),
+        cases(settings),
         fc.infiniteStream(fc.boolean()),
         ({ older, mine, settings: set }, changes) => {
           fc.pre(verdict(rule, older, mine, set) === true);
@@ -173,9 +173,9 @@ describe.each(rules)('%s', (_name, rule, model, settings = limits) => {
 
   it('agrees with the model', () => {
     fc.assert(
-      fc.property(scenes(settings), ({ older, mine, settings: set }) => {
-        const line = { tickets: [...older, mine].map(asModel), limit: limitOf(set) };
-        expect(verdict(rule, older, mine, set) === true).toBe(model.mayPass(line, asModel(mine)));
+      fc.property(cases(settings), ({ older, mine, settings: set }) => {
+        const waitQueue = { tickets: [...older, mine].map(asModel), limit: limitOf(set) };
+        expect(verdict(rule, older, mine, set) === true).toBe(model.mayPass(waitQueue, asModel(mine)));
       }),
     );
   });
@@ -193,7 +193,7 @@ describe('permits', () => {
 
   it('are permanently rejected if and only if the request exceeds the limit', () => {
     fc.assert(
-      fc.property(scenes(), ({ older, mine, settings: set }) => {
+      fc.property(cases(), ({ older, mine, settings: set }) => {
         expect(verdict(withinLimit, older, mine, set) === 'never').toBe(weightOf(mine) > limitOf(set));
       }),
     );
@@ -219,14 +219,14 @@ describe('permits', () => {
 });
 
 /** Generates a ticket, the tickets ahead of it, and the settings. */
-function scenes(settings: Settings = limits): fc.Arbitrary<{
+function cases(settings: Settings = limits): fc.Arbitrary<{
   older: readonly KeyValue[];
   mine: KeyValue;
   settings: readonly KeyValue[];
 }> {
-  return fc.tuple(tickets, wishes, settings).map(([older, wish, set]) => ({
+  return fc.tuple(tickets, demands, settings).map(([older, demand, set]) => ({
     older,
-    mine: ticket(older.length, typeof wish === 'string' ? wish : encodeTicket(holder, 0, wish)),
+    mine: ticket(older.length, typeof demand === 'string' ? demand : encodeTicket(holder, 0, demand)),
     settings: set,
   }));
 }
@@ -264,12 +264,12 @@ function asModel(each: KeyValue): Parameters<ModelRule['mayPass']>[1] {
   };
 }
 
-function ticket(place: number, value: string): KeyValue {
-  return kv(`conclave/semaphore/s/t/${place}-1`, value, revisionOf(place));
+function ticket(position: number, value: string): KeyValue {
+  return kv(`conclave/semaphore/s/t/${position}-1`, value, revisionOf(position));
 }
 
-function revisionOf(place: number): bigint {
-  return BigInt(10 + 2 * place);
+function revisionOf(position: number): bigint {
+  return BigInt(10 + 2 * position);
 }
 
 function kv(key: string, value: string, revision: bigint): KeyValue {

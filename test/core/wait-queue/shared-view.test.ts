@@ -6,17 +6,17 @@ import { SessionWaiters } from '../../../src/core/wait-queue/session-waiters.js'
 import { prefix, put, remove } from '../../../src/store/model/operations.js';
 import { kvsOf, type OpResult } from '../../../src/store/model/results.js';
 import { World } from '../../../src/testing/index.js';
-import { opened, permitLine, standing } from '../../lock/wait-queues.js';
+import { opened, permitPrefix, storedTickets } from '../../lock/wait-queues.js';
 import { outcome } from '../../lock/observe.js';
 
-type Crowd = (client: Conclave, count: number, world: World) => Promise<unknown>;
+type AddWaiters = (client: Conclave, count: number, world: World) => Promise<unknown>;
 
 function times<T>(count: number, start: () => T): T[] {
   return Array.from({ length: count }, start);
 }
 
 /** Counts the keys that etcd returns, and the states that are reported to waiters. */
-async function costOf(count: number, crowd: Crowd): Promise<{ keys: number; states: number }> {
+async function costOf(count: number, addWaiters: AddWaiters): Promise<{ keys: number; states: number }> {
   await using world = await World.open({ trace: false });
   const client = await opened(world);
   const cost = { keys: 0, states: 0 };
@@ -46,7 +46,7 @@ async function costOf(count: number, crowd: Crowd): Promise<{ keys: number; stat
     cost.states++; // the state that decides
     return verdictOn.call(this, ticket, signal, { ...listener, onState: () => cost.states++ });
   });
-  await world.run(crowd(client, count, world));
+  await world.run(addWaiters(client, count, world));
   ticketSpy.mockRestore();
   spy.mockRestore();
   return cost;
@@ -56,7 +56,7 @@ async function holdTogether(holds: readonly Promise<{ release(): Promise<unknown
   await Promise.all((await Promise.all(holds)).map((hold) => hold.release()));
 }
 
-const crowds: Record<string, Crowd> = {
+const workloads: Record<string, AddWaiters> = {
   'readers of a read/write lock': (client, count) =>
     holdTogether(times(count, () => client.rwLock('r').read.acquire())),
 
@@ -89,8 +89,8 @@ const crowds: Record<string, Crowd> = {
 };
 
 describe('the cost per participant in one process is constant', () => {
-  it.each(Object.entries(crowds))('for %s #line-linear', async (_, crowd) => {
-    const [few, many] = [await costOf(50, crowd), await costOf(150, crowd)];
+  it.each(Object.entries(workloads))('for %s #line-linear', async (_, addWaiters) => {
+    const [few, many] = [await costOf(50, addWaiters), await costOf(150, addWaiters)];
 
     expect(many.keys).toBeLessThanOrEqual(4 * few.keys);
     expect(many.states).toBeLessThanOrEqual(4.5 * few.states);
@@ -134,7 +134,7 @@ describe('a ticket that leaves a long wait queue to the view', () => {
     const error = await world.run(outcome(client.semaphore('s', { limit: 30 }).acquire()));
 
     expect(String(error)).toContain('limit 30 does not match the stored limit 20');
-    expect(await standing(world, permitLine('s'))).toHaveLength(21);
+    expect(await storedTickets(world, permitPrefix('s'))).toHaveLength(21);
     await world.run(Promise.all(holds.map((hold) => hold.release())));
     await (await world.run(waiting)).release();
   });
@@ -152,14 +152,14 @@ describe('a ticket that leaves a long wait queue to the view', () => {
 });
 
 describe('a view', () => {
-  const line = new WaitQueue({ prefix: 'line/', ticketPrefix: 'line/t/', title: 'line' });
+  const waitQueue = new WaitQueue({ prefix: 'line/', ticketPrefix: 'line/t/', title: 'line' });
 
   it('equals a read after every change', async () => {
     await using world = await World.open();
     const { store } = world;
     let seen = unread;
     const stop = new AbortController();
-    const view = new WaitQueueViews(store, store.runtime).view(line);
+    const view = new WaitQueueViews(store, store.runtime).view(waitQueue);
     const waiting = outcome(view.until(unread, (state) => (seen = state) === unread, stop.signal));
     const changes = [
       [put('line/t/c', '1')],
@@ -173,8 +173,8 @@ describe('a view', () => {
     for (const then of changes) {
       await store.txn({ then });
       await world.settle();
-      const { header, kvs } = await store.get(line.range);
-      expect(seen).toMatchObject(line.stateOf(header.revision, kvs));
+      const { header, kvs } = await store.get(waitQueue.range);
+      expect(seen).toMatchObject(waitQueue.stateOf(header.revision, kvs));
     }
     stop.abort();
     await waiting;
@@ -186,12 +186,12 @@ describe('a view', () => {
     const turns: (() => void)[] = [];
     Object.assign(store.runtime, { afterArrivals: (callback: () => void) => void turns.push(callback) });
     const states: WaitQueueState[] = [];
-    const view = new WaitQueueViews(store, store.runtime).view(line);
+    const view = new WaitQueueViews(store, store.runtime).view(waitQueue);
     const waiting = view.until(unread, (state) => states.push(state) === 2, new AbortController().signal);
     await world.settle();
     turns.shift()?.();
 
-    for (const name of 'abc') await store.txn({ then: [put(line.keyOf(name), '')] });
+    for (const name of 'abc') await store.txn({ then: [put(waitQueue.keyOf(name), '')] });
     await world.settle();
     expect(turns).toHaveLength(1);
     turns.shift()?.();
@@ -200,8 +200,8 @@ describe('a view', () => {
     const [first, second] = states;
     expect(second?.changes?.since).toBe(first?.revision);
     expect(second?.changes?.events.map(({ kv }) => toText(kv.key))).toEqual(
-      ['a', 'b', 'c'].map((name) => line.keyOf(name)),
+      ['a', 'b', 'c'].map((name) => waitQueue.keyOf(name)),
     );
-    await store.txn({ then: [remove(line.range)] });
+    await store.txn({ then: [remove(waitQueue.range)] });
   });
 });

@@ -1,7 +1,14 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, ConflictError, type Hold, prefix, toText } from '../../../src/index.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
-import { fates, opened, permitLine, standing, type Watched, watched } from '../../lock/wait-queues.js';
+import {
+  networkFaults,
+  opened,
+  permitPrefix,
+  storedTickets,
+  type Watched,
+  watched,
+} from '../../lock/wait-queues.js';
 import { outcome } from '../../lock/observe.js';
 import { runFleet } from '../../support/fleet.js';
 
@@ -30,7 +37,7 @@ async function join(world: World, count: number, acquire = permits(1)): Promise<
 }
 
 /** Acquires all permits of a semaphore, and lets `count` processes wait. The 13th is the first on standby. */
-async function crowd(world: World, count: number, limit = 30) {
+async function addWaiters(world: World, count: number, limit = 30) {
   world.allowKeys('conclave/semaphore/');
   const owner = await opened(world, 60_000);
   const semaphore = owner.semaphore('s');
@@ -45,7 +52,7 @@ async function crowd(world: World, count: number, limit = 30) {
   return { owner, semaphore, release, waiters: await join(world, count) };
 }
 
-const admitted = (waiters: readonly Waiter[]): number => waiters.filter(({ call }) => call.isIn).length;
+const admitted = (waiters: readonly Waiter[]): number => waiters.filter(({ call }) => call.isResolved).length;
 
 /** Counts the processes that watch a whole wait queue. */
 const watching = (world: World, waiters: readonly Waiter[]): number =>
@@ -59,7 +66,7 @@ const isMarking = ({ then: [first] }: RequestTo<'txn'>): boolean =>
 describe('in a long wait queue', () => {
   it('only the next waiters watch, and each release admits one immediately #standby-front', async () => {
     await using world = await World.open();
-    const { waiters, release } = await crowd(world, 30);
+    const { waiters, release } = await addWaiters(world, 30);
 
     for (let count = 1; count <= 30; count++) {
       expect(watching(world, waiters)).toBeLessThanOrEqual(12);
@@ -88,7 +95,7 @@ describe('in a long wait queue', () => {
 
   it('a new process wakes the waiters if all that watch have stalled #standby-stalled', async () => {
     await using world = await World.open();
-    const { waiters, release } = await crowd(world, 30);
+    const { waiters, release } = await addWaiters(world, 30);
     await release(1);
     for (const { client } of [...waiters.slice(1, 12), ...waiters.slice(15)]) world.pause(client);
     await release(14);
@@ -101,7 +108,7 @@ describe('in a long wait queue', () => {
 
   it.each([16, 30])('%i waiters bypass stalled ones within a second #standby-bypass', async (count) => {
     await using world = await World.open();
-    const { waiters, release } = await crowd(world, count);
+    const { waiters, release } = await addWaiters(world, count);
     await world.advance(2_000);
     for (const { client } of waiters.slice(0, 12)) world.pause(client);
     await release(16);
@@ -114,7 +121,7 @@ describe('in a long wait queue', () => {
 
   it('the last waiter wakes those ahead when it is admitted first #standby-overtaken', async () => {
     await using world = await World.open();
-    const { waiters, release } = await crowd(world, 16);
+    const { waiters, release } = await addWaiters(world, 16);
     await world.advance(1_000);
     waiters[14]!.stop.abort(); // wakes the last waiter
     for (const { client } of waiters.slice(0, 12)) world.pause(client);
@@ -130,7 +137,7 @@ describe('in a long wait queue', () => {
 
   it('only the last few waiters check for stalls often #standby-idle', async () => {
     await using world = await World.open();
-    const { waiters } = await crowd(world, 40, 1);
+    const { waiters } = await addWaiters(world, 40, 1);
     const reads = (): number =>
       waiters.flatMap(({ client }) => world.calls(client)).filter(({ method }) => method === 'get').length;
     await world.advance(1_000);
@@ -145,19 +152,19 @@ describe('in a long wait queue', () => {
 describe('a waiter on standby', () => {
   it('is admitted by a higher limit, although the waiters just ahead have stalled', async () => {
     await using world = await World.open();
-    const { waiters, semaphore } = await crowd(world, 16);
+    const { waiters, semaphore } = await addWaiters(world, 16);
     for (const { client } of waiters.slice(1, 14)) world.pause(client);
 
     await semaphore.resize(45);
     await world.advance(10);
 
-    expect(waiters.slice(14).map(({ call }) => call.isIn)).toEqual([true, false]);
+    expect(waiters.slice(14).map(({ call }) => call.isResolved)).toEqual([true, false]);
     world.mend();
   });
 
   it('is rejected as soon as the limit falls below its permits #standby-weight', async () => {
     await using world = await World.open();
-    const { semaphore } = await crowd(world, 13, 3);
+    const { semaphore } = await addWaiters(world, 13, 3);
     const [heavy] = await join(world, 1, permits(3));
 
     await semaphore.resize(2);
@@ -167,8 +174,8 @@ describe('a waiter on standby', () => {
 
   it('is rejected as soon as it is force-released #standby-forced', async () => {
     await using world = await World.open();
-    const { owner, waiters } = await crowd(world, 13, 1);
-    const { key } = (await standing(world, permitLine('s'))).at(-1)!;
+    const { owner, waiters } = await addWaiters(world, 13, 1);
+    const { key } = (await storedTickets(world, permitPrefix('s'))).at(-1)!;
 
     await owner.forceRelease('semaphore', 's', { ticket: key });
 
@@ -177,11 +184,11 @@ describe('a waiter on standby', () => {
     );
   });
 
-  it.each(['abort', 'lose their sessions'])('is admitted after all waiters ahead %s', async (how) => {
+  it.each(['abort', 'lose their sessions'])('is admitted after all waiters ahead %s', async (mode) => {
     await using world = await World.open();
-    const { waiters, release } = await crowd(world, 16, 2);
+    const { waiters, release } = await addWaiters(world, 16, 2);
     for (const { stop, client } of waiters.slice(0, 14))
-      if (how === 'abort') stop.abort();
+      if (mode === 'abort') stop.abort();
       else await world.expireSession(client);
 
     await release(2);
@@ -191,7 +198,7 @@ describe('a waiter on standby', () => {
 
   it('is admitted at the resync if no event arrives #standby-resync', async () => {
     await using world = await World.open();
-    const { waiters, release } = await crowd(world, 13);
+    const { waiters, release } = await addWaiters(world, 13);
     const behind = await join(world, 30);
     await world.advance(10_000);
     for (const { client } of [...waiters.slice(0, 12), ...behind]) world.pause(client);
@@ -199,13 +206,13 @@ describe('a waiter on standby', () => {
 
     await world.advance(15_000);
 
-    expect(waiters[12]!.call.isIn).toBe(true);
+    expect(waiters[12]!.call.isResolved).toBe(true);
     world.mend();
   });
 
   it('keeps waiting after its watch is compacted #standby-compacted', async () => {
     await using world = await World.open();
-    const { waiters, release } = await crowd(world, 13);
+    const { waiters, release } = await addWaiters(world, 13);
     world.compactUnderWatches(waiters[12]!.client);
     await world.advance(1_000);
 
@@ -216,7 +223,7 @@ describe('a waiter on standby', () => {
 
   it('notices a mark from before its watch started #standby-gap', async () => {
     await using world = await World.open();
-    const { semaphore } = await crowd(world, 12, 1);
+    const { semaphore } = await addWaiters(world, 12, 1);
     const slow = await join(world, 1, (client) => {
       world.delayReply(client, { method: 'txn', ms: 200 });
       return client.semaphore('s').acquire();
@@ -228,27 +235,30 @@ describe('a waiter on standby', () => {
     expect(admitted(slow)).toBe(1);
   });
 
-  it.each(fates)('is woken by a mark %s, which is written once #standby-mark', async (_, fate) => {
-    await using world = await World.open();
-    const { waiters, semaphore } = await crowd(world, 13, 1);
-    for (const { client } of waiters.slice(1, 12)) world.pause(client);
-    const fault = fate(world, waiters[0]!.client, { method: 'txn', where: isMarking });
+  it.each(networkFaults)(
+    'is woken by a mark %s, which is written once #standby-mark',
+    async (_, faultKind) => {
+      await using world = await World.open();
+      const { waiters, semaphore } = await addWaiters(world, 13, 1);
+      for (const { client } of waiters.slice(1, 12)) world.pause(client);
+      const fault = faultKind(world, waiters[0]!.client, { method: 'txn', where: isMarking });
 
-    await semaphore.resize(14);
-    await world.advance(8_000);
+      await semaphore.resize(14);
+      await world.advance(8_000);
 
-    expect([fault.hasFired, waiters[12]!.call.isIn]).toEqual([true, true]);
-    await world.advance(15_000);
-    const { kvs } = await world.store.get(prefix(permitLine('s')), { sort: ['create', 'ascend'] });
-    expect(kvs[12]?.version).toBe(2n);
-    world.mend();
-  });
+      expect([fault.hasFired, waiters[12]!.call.isResolved]).toEqual([true, true]);
+      await world.advance(15_000);
+      const { kvs } = await world.store.get(prefix(permitPrefix('s')), { sort: ['create', 'ascend'] });
+      expect(kvs[12]?.version).toBe(2n);
+      world.mend();
+    },
+  );
 });
 
 describe('a waiter does not stand by', () => {
   it('behind holders that exceed a lowered limit #standby-lowered', async () => {
     await using world = await World.open();
-    const { semaphore, release } = await crowd(world, 0, 16);
+    const { semaphore, release } = await addWaiters(world, 0, 16);
     await release(16);
     const holders = await join(world, 16);
     await semaphore.resize(2);
@@ -262,11 +272,11 @@ describe('a waiter does not stand by', () => {
 
   it.each([undefined, 'another'])('behind tickets with the rule %s #standby-peers', async (rule) => {
     await using world = await World.open();
-    const { release } = await crowd(world, 0);
+    const { release } = await addWaiters(world, 0);
     await join(world, 13, async (client) => {
       const hold = await client.rwLock('other').read.acquire();
       const { lease } = (await world.store.get(hold.key)).kvs[0]!;
-      await world.store.put(`${permitLine('s')}${lease}`, JSON.stringify({ v: 1, weight: 1, rule }), {
+      await world.store.put(`${permitPrefix('s')}${lease}`, JSON.stringify({ v: 1, weight: 1, rule }), {
         lease,
       });
       return hold;
@@ -280,7 +290,7 @@ describe('a waiter does not stand by', () => {
 
   it('in a short wait queue, where no ticket is marked #standby-short', async () => {
     await using world = await World.open();
-    const { waiters, release } = await crowd(world, 11);
+    const { waiters, release } = await addWaiters(world, 11);
     const before = waiters.map(({ client }) => world.calls(client).length);
 
     await release(11);

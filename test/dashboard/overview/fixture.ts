@@ -23,13 +23,13 @@ type ViewOf<Name, Each = View> = Each extends { readonly view: infer Views }
 
 export const mails: ResourceId = { namespace: 'conclave', kind: 'queue', name: 'mails' };
 
-/** Matches an entry of `Scene.problems()` by its severity, and by the names, counts and ages in its text. */
+/** Matches an entry of `Fixture.problems()` by its severity, and by the names, counts and ages in its text. */
 export function problem(severity: Problem['severity'], ...parts: readonly (string | number)[]): string {
   return expect.stringMatching(`^(?=${severity}: )${mentioning(...parts).source}`) as string;
 }
 
 /** A World with an overview that runs on its own client. */
-export class Scene {
+export class Fixture {
   world!: World;
   viewer!: Conclave;
   overview!: Overview;
@@ -96,7 +96,7 @@ export class Scene {
   }
 
   /** Writes raw keys, as another etcd client would. */
-  async plant(keys: readonly (string | Uint8Array)[], value = ''): Promise<void> {
+  async putKeys(keys: readonly (string | Uint8Array)[], value = ''): Promise<void> {
     this.world.allowKeys('');
     for (let i = 0; i < keys.length; i += 100)
       await this.world.store.txn({ then: keys.slice(i, i + 100).map((key) => put(key, value)) });
@@ -107,20 +107,20 @@ export class Scene {
  * Sets up a scene for each test. Call it once per file. A test fails if the overview leaks a watch or a
  * timer.
  */
-export function sceneForEach(): Scene {
-  const scene = new Scene();
+export function fixtureForEach(): Fixture {
+  const fixture = new Fixture();
   beforeEach(async () => {
-    scene.world = await World.open({ trace: false, members: 1 });
-    scene.viewer = await scene.world.client({ name: 'viewer' });
-    scene.api = await scene.world.client({ name: 'api' });
-    scene.worker = await scene.world.client({ name: 'worker' });
-    scene.overview = openOverview(scene.viewer);
+    fixture.world = await World.open({ trace: false, members: 1 });
+    fixture.viewer = await fixture.world.client({ name: 'viewer' });
+    fixture.api = await fixture.world.client({ name: 'api' });
+    fixture.worker = await fixture.world.client({ name: 'worker' });
+    fixture.overview = openOverview(fixture.viewer);
   });
   afterEach(async () => {
-    await scene.overview[Symbol.asyncDispose]();
-    await scene.world[Symbol.asyncDispose]();
+    await fixture.overview[Symbol.asyncDispose]();
+    await fixture.world[Symbol.asyncDispose]();
   });
-  return scene;
+  return fixture;
 }
 
 /** A handler that hangs until its worker stops. */

@@ -5,19 +5,19 @@ import { patternOf } from '../../../src/dashboard/overview/queues/error-groups.j
 import { maxScannedKeys } from '../../../src/dashboard/overview/queues/newest-keys.js';
 import type { ViewRequest } from '../../../src/dashboard/overview/views.js';
 import type { GetResult } from '../../../src/store/model/results.js';
-import { hang, mails, sceneForEach, times } from './fixture.js';
+import { hang, mails, fixtureForEach, times } from './fixture.js';
 
-const scene = sceneForEach();
+const fixture = fixtureForEach();
 const queuePage = { view: 'queue', thing: mails } as const;
 
 async function jobAfter(seconds: number, id: string) {
-  await scene.world.advance(seconds * 1_000);
-  return (await scene.read({ view: 'job', thing: mails, id })).job;
+  await fixture.world.advance(seconds * 1_000);
+  return (await fixture.read({ view: 'job', thing: mails, id })).job;
 }
 
 /** Counts the values containing `marker` that etcd has sent to the overview since this call. */
 function countTransfers(marker: string): () => number {
-  const spies = [vi.spyOn(scene.viewer.store, 'get'), vi.spyOn(scene.viewer.store, 'txn')];
+  const spies = [vi.spyOn(fixture.viewer.store, 'get'), vi.spyOn(fixture.viewer.store, 'txn')];
   return () =>
     spies
       .flatMap(({ mock }) =>
@@ -30,7 +30,7 @@ function countTransfers(marker: string): () => number {
 
 describe('the page of a job', () => {
   it('follows the job through its steps, a failure and its completion', async () => {
-    const queue = scene.worker.queue('mails');
+    const queue = fixture.worker.queue('mails');
     await queue.enqueue({ to: 'ann' }, { id: 'a/1', priority: 3 });
     expect(await jobAfter(0, 'a/1')).toMatchObject({ state: 'ready', value: '{"to":"ann"}', priority: 3 });
 
@@ -65,7 +65,7 @@ describe('the page of a job', () => {
   });
 
   it('links dependencies and dependents', async () => {
-    const queue = scene.worker.queue('mails');
+    const queue = fixture.worker.queue('mails');
     await queue.enqueueFlow([
       ...['charge', 'pack', 'label'].map((id) => ({ id, value: 1 })),
       { id: 'ship', value: 1, after: ['charge', 'pack', 'label'] },
@@ -85,64 +85,64 @@ describe('the page of a job', () => {
 
   it('counts the dependents that it does not list', async () => {
     const dependents = times(105, (value) => ({ id: `d${value}`, value, after: ['0'] }));
-    await scene.api.queue('mails').enqueueFlow([{ id: '0', value: 0 }, ...dependents]);
+    await fixture.api.queue('mails').enqueueFlow([{ id: '0', value: 0 }, ...dependents]);
     expect(await jobAfter(1, '0')).toMatchObject({ dependents: { length: 100 }, dependentCount: 105 });
   });
 
   it('distinguishes a job that cannot be read from one that does not exist', async () => {
-    await scene.enqueue('mails', 2);
-    await scene.plant(['conclave/queue/mails/job/0'], '{"v":99}');
-    const read = (id: string) => scene.read({ view: 'job', thing: mails, id });
+    await fixture.enqueue('mails', 2);
+    await fixture.putKeys(['conclave/queue/mails/job/0'], '{"v":99}');
+    const read = (id: string) => fixture.read({ view: 'job', thing: mails, id });
     expect(await read('none')).not.toHaveProperty('isUnread');
     expect(await read('0')).toMatchObject({ isUnread: true, queue: { problem: { cause: 'unreadable' } } });
-    expect(await scene.read(queuePage)).toMatchObject({ isUnread: true });
+    expect(await fixture.read(queuePage)).toMatchObject({ isUnread: true });
 
-    vi.spyOn(scene.viewer.store, 'txn').mockRejectedValue(new UnavailableError('too slow'));
+    vi.spyOn(fixture.viewer.store, 'txn').mockRejectedValue(new UnavailableError('too slow'));
     expect(await read('1')).toMatchObject({ isUnread: true });
   });
 
   it('is unread, not missing, if the queues of its namespace could not be listed', async () => {
-    await scene.enqueue('mails', 1);
+    await fixture.enqueue('mails', 1);
     const job = { view: 'job', thing: mails, id: '0' } as const;
-    const failing = vi.spyOn(scene.viewer.store, 'txn').mockRejectedValue(new UnavailableError('too slow'));
-    expect(await scene.read(job)).toMatchObject({
+    const failing = vi.spyOn(fixture.viewer.store, 'txn').mockRejectedValue(new UnavailableError('too slow'));
+    expect(await fixture.read(job)).toMatchObject({
       isUnread: true,
       summary: { store: { isAnswering: true } },
     });
-    expect(await scene.read(queuePage)).toMatchObject({ isUnread: true });
+    expect(await fixture.read(queuePage)).toMatchObject({ isUnread: true });
 
     failing.mockRestore();
-    await scene.world.advance(10_000);
-    expect(await scene.read(job)).toMatchObject({ job: { id: '0' } });
-    expect(await scene.read({ ...job, thing: { ...mails, name: 'none' } })).not.toHaveProperty('isUnread');
+    await fixture.world.advance(10_000);
+    expect(await fixture.read(job)).toMatchObject({ job: { id: '0' } });
+    expect(await fixture.read({ ...job, thing: { ...mails, name: 'none' } })).not.toHaveProperty('isUnread');
   });
 
   it('is found by a search for the exact id, in every queue and state', async () => {
     for (const name of ['mails', 'pdf', 'other'])
-      await scene.api.queue(name).enqueue(1, { id: name === 'other' ? 'a/10' : 'a/1' });
-    await (await scene.api.queue('pdf').receive()).ack();
-    expect((await scene.read({ view: 'home', search: ' a/1 ' })).jobs).toMatchObject([
+      await fixture.api.queue(name).enqueue(1, { id: name === 'other' ? 'a/10' : 'a/1' });
+    await (await fixture.api.queue('pdf').receive()).ack();
+    expect((await fixture.read({ view: 'home', search: ' a/1 ' })).jobs).toMatchObject([
       { queue: { name: 'mails' }, state: 'waiting' },
       { queue: { name: 'pdf' }, state: 'ended' },
     ]);
     for (const search of ['', 'x'.repeat(600)])
-      expect((await scene.read({ view: 'home', search })).jobs).toEqual([]);
-    expect((await scene.read({ view: 'home', search: 'a/1', namespace: 'shop' })).jobs).toEqual([]);
+      expect((await fixture.read({ view: 'home', search })).jobs).toEqual([]);
+    expect((await fixture.read({ view: 'home', search: 'a/1', namespace: 'shop' })).jobs).toEqual([]);
   });
 });
 
 describe('the page of a queue', () => {
   /** Dead-letters the jobs in an order that differs from the order of their ids. */
   async function deadLetter(count: number, errorOf: (value: number) => string): Promise<void> {
-    await scene.enqueue('mails', count);
-    await scene.work(scene.worker.queue('mails'), ({ value }) => {
+    await fixture.enqueue('mails', count);
+    await fixture.work(fixture.worker.queue('mails'), ({ value }) => {
       throw new FailJob(errorOf(value));
     });
-    await scene.world.advance(100);
+    await fixture.world.advance(100);
   }
 
   async function allIds(request: ViewRequest & { view: 'queue' }): Promise<number[]> {
-    const { rows, next } = (await scene.read(request)).jobs;
+    const { rows, next } = (await fixture.read(request)).jobs;
     return [
       ...rows.map(({ id }) => Number(id)),
       ...(next === undefined ? [] : await allIds({ ...request, after: next })),
@@ -154,7 +154,7 @@ describe('the page of a queue', () => {
     const dead = { ...queuePage, state: 'dead', order: 'newest' } as const;
     expect(await allIds(dead)).toEqual(times(45, (i) => 44 - i));
 
-    const { errorGroups, groupedCount } = await scene.read(dead);
+    const { errorGroups, groupedCount } = await fixture.read(dead);
     expect(groupedCount).toBe(45);
     expect(errorGroups).toMatchObject([
       { count: 30, error: expect.stringContaining('user 44 not found') as string },
@@ -162,14 +162,14 @@ describe('the page of a queue', () => {
     ]);
     const filtered = { ...dead, errorGroup: errorGroups[1]!.id };
     expect(await allIds(filtered)).toEqual(times(15, (i) => 42 - 3 * i));
-    expect((await scene.read(filtered)).jobs.count).toBe(15);
-    const byId = (await scene.read({ ...queuePage, state: 'dead' })).jobs.next!;
+    expect((await fixture.read(filtered)).jobs.count).toBe(15);
+    const byId = (await fixture.read({ ...queuePage, state: 'dead' })).jobs.next!;
     expect(await allIds({ ...dead, after: byId })).toHaveLength(25);
-    await expect(scene.read({ ...dead, after: 'x' })).rejects.toThrow(RangeError);
+    await expect(fixture.read({ ...dead, after: 'x' })).rejects.toThrow(RangeError);
 
-    await scene.api.queue('mails').deadLetters.dropAll();
-    await scene.world.advance(4_000);
-    expect(await scene.read(dead)).toMatchObject({ errorGroups: [], jobs: { rows: [], count: 0 } });
+    await fixture.api.queue('mails').deadLetters.dropAll();
+    await fixture.world.advance(4_000);
+    expect(await fixture.read(dead)).toMatchObject({ errorGroups: [], jobs: { rows: [], count: 0 } });
   });
 
   it('lists dead letters by id until they have been ordered by time', async () => {
@@ -178,21 +178,21 @@ describe('the page of a queue', () => {
     onTestFinished(() => refresh.mockRestore());
     const dead = { ...queuePage, state: 'dead', order: 'newest' } as const;
     expect(await allIds(dead)).toEqual([0, 1, 2]);
-    expect(await scene.read(dead)).not.toHaveProperty('order');
+    expect(await fixture.read(dead)).not.toHaveProperty('order');
 
     refresh.mockRestore();
-    await scene.world.advance(4_000);
+    await fixture.world.advance(4_000);
     expect(await allIds(dead)).toEqual([2, 1, 0]);
   });
 
   it('lists dead letters by id if there are too many to order by time', async () => {
     const dead = { ...queuePage, state: 'dead', order: 'newest' } as const;
-    await scene.plant(times(maxScannedKeys, (i) => `conclave/queue/mails/dead/${100_000 + i}`));
-    expect(await scene.read(dead)).toMatchObject({ order: 'newest' });
+    await fixture.putKeys(times(maxScannedKeys, (i) => `conclave/queue/mails/dead/${100_000 + i}`));
+    expect(await fixture.read(dead)).toMatchObject({ order: 'newest' });
 
-    await scene.plant(['conclave/queue/mails/dead/999999']);
-    await scene.world.advance(4_000);
-    const { order, jobs } = await scene.read(dead);
+    await fixture.putKeys(['conclave/queue/mails/dead/999999']);
+    await fixture.world.advance(4_000);
+    const { order, jobs } = await fixture.read(dead);
     expect([order, jobs.rows[0]?.id]).toEqual([undefined, '100000']);
   });
 
@@ -206,36 +206,36 @@ describe('the page of a queue', () => {
   });
 
   it('lists completed jobs newest first, with their results', async () => {
-    await scene.enqueue('mails', 25);
-    await scene.work(scene.worker.queue('mails'), ({ value }) => value * 2);
-    await scene.world.advance(100);
+    await fixture.enqueue('mails', 25);
+    await fixture.work(fixture.worker.queue('mails'), ({ value }) => value * 2);
+    await fixture.world.advance(100);
     const completed = { ...queuePage, state: 'completed' } as const;
     expect(await allIds(completed)).toEqual(times(25, (i) => 24 - i));
-    expect((await scene.read(completed)).jobs).toMatchObject({ count: 25, rows: { 0: { result: '48' } } });
+    expect((await fixture.read(completed)).jobs).toMatchObject({ count: 25, rows: { 0: { result: '48' } } });
   });
 
   it('opens on the state that has content, or that shows the problem', async () => {
-    const queue = scene.worker.queue('mails');
+    const queue = fixture.worker.queue('mails');
     const stateAfter = async (seconds: number): Promise<string> => {
-      await scene.world.advance(seconds * 1_000);
-      const { state, jobs } = await scene.read({ ...queuePage, state: 'auto' });
+      await fixture.world.advance(seconds * 1_000);
+      const { state, jobs } = await fixture.read({ ...queuePage, state: 'auto' });
       return `${state} ${jobs.rows.length}`;
     };
     await queue.enqueue(1, { id: 'a', delayMs: 5_000 });
     expect(await stateAfter(0)).toBe('delayed 1');
-    await (await scene.world.run(queue.receive())).ack();
+    await (await fixture.world.run(queue.receive())).ack();
     expect(await stateAfter(2)).toBe('completed 1');
-    await scene.enqueue('mails', 3);
+    await fixture.enqueue('mails', 3);
     expect(await stateAfter(2)).toBe('ready 3');
-    await scene.work(scene.worker.queue('mails'), hang);
+    await fixture.work(fixture.worker.queue('mails'), hang);
     expect(await stateAfter(70)).toBe('running 1');
   });
 
   it('lists busy and idle workers with their limits', async () => {
-    await scene.enqueue('mails', 2);
-    await scene.work(scene.worker.queue('mails'), hang, { concurrency: 2 });
-    await scene.work(scene.api.queue('mails'), hang, { concurrency: 5, rate: { max: 9, perMs: 1_000 } });
-    expect((await scene.read(queuePage)).workers).toMatchObject([
+    await fixture.enqueue('mails', 2);
+    await fixture.work(fixture.worker.queue('mails'), hang, { concurrency: 2 });
+    await fixture.work(fixture.api.queue('mails'), hang, { concurrency: 5, rate: { max: 9, perMs: 1_000 } });
+    expect((await fixture.read(queuePage)).workers).toMatchObject([
       { holder: { name: 'api' }, running: 0, concurrency: 5, rate: { max: 9, perMs: 1_000 } },
       { holder: { name: 'worker' }, running: 2, concurrency: 2, runningSince: expect.any(String) as string },
     ]);
@@ -244,58 +244,58 @@ describe('the page of a queue', () => {
 
 describe('the history', () => {
   it('has the throughput, failed attempts and backlog of each queue, and their sum', async () => {
-    await scene.enqueue('idle', 7);
-    await scene.work(scene.worker.queue('mails'), ({ value, attempt }) => {
+    await fixture.enqueue('idle', 7);
+    await fixture.work(fixture.worker.queue('mails'), ({ value, attempt }) => {
       if (value === 1 && attempt === 1) throw new Error('try again');
     });
-    await scene.read({ view: 'home' });
+    await fixture.read({ view: 'home' });
     for (let second = 0; second < 30; second++) {
-      await scene.api.queue('mails', { backoff: { minMs: 10 } }).enqueueAll([{ value: 0 }, { value: 1 }]);
-      await scene.world.advance(1_000);
+      await fixture.api.queue('mails', { backoff: { minMs: 10 } }).enqueueAll([{ value: 0 }, { value: 1 }]);
+      await fixture.world.advance(1_000);
     }
-    const { history } = await scene.read({ ...queuePage, history: true });
+    const { history } = await fixture.read({ ...queuePage, history: true });
     expect([history?.completed.at(-1), history?.failed.at(-1), history?.backlog.at(-1)]).toEqual([
       120, 60, 0,
     ]);
-    expect((await scene.read({ view: 'home', history: true })).history?.backlog.at(-1)).toBe(7);
-    expect((await scene.read({ view: 'home', history: true, namespace: 'shop' })).history?.backlog).toEqual(
+    expect((await fixture.read({ view: 'home', history: true })).history?.backlog.at(-1)).toBe(7);
+    expect((await fixture.read({ view: 'home', history: true, namespace: 'shop' })).history?.backlog).toEqual(
       [],
     );
-    expect(await scene.read({ view: 'home' })).not.toHaveProperty('history');
+    expect(await fixture.read({ view: 'home' })).not.toHaveProperty('history');
   });
 
   it('does not end with an old value while the queue cannot be read', async () => {
-    await scene.enqueue('mails', 1);
-    scene.watch({ view: 'home' }).ended.catch(() => {});
-    await scene.world.advance(20_000);
-    vi.spyOn(scene.viewer.store, 'txn').mockRejectedValue(new UnavailableError('too slow'));
-    await scene.world.advance(120_000);
-    const { history } = await scene.read({ ...queuePage, history: true });
+    await fixture.enqueue('mails', 1);
+    fixture.watch({ view: 'home' }).ended.catch(() => {});
+    await fixture.world.advance(20_000);
+    vi.spyOn(fixture.viewer.store, 'txn').mockRejectedValue(new UnavailableError('too slow'));
+    await fixture.world.advance(120_000);
+    const { history } = await fixture.read({ ...queuePage, history: true });
     expect(history?.backlog.at(0)).toBe(1);
     expect(history?.backlog.at(-1)).toBeNull();
   });
 
   it('does not end with a gap that the next count can still fill', async () => {
-    await scene.enqueue('mails', 1);
-    scene.watch({ view: 'home' }).ended.catch(() => {});
-    await scene.world.advance(20_000);
-    const failing = vi.spyOn(scene.viewer.store, 'txn').mockRejectedValue(new UnavailableError('too slow'));
-    const backlog = async () => (await scene.read({ ...queuePage, history: true })).history!.backlog;
-    await scene.world.advance(50_000);
+    await fixture.enqueue('mails', 1);
+    fixture.watch({ view: 'home' }).ended.catch(() => {});
+    await fixture.world.advance(20_000);
+    const failing = vi.spyOn(fixture.viewer.store, 'txn').mockRejectedValue(new UnavailableError('too slow'));
+    const backlog = async () => (await fixture.read({ ...queuePage, history: true })).history!.backlog;
+    await fixture.world.advance(50_000);
     expect(new Set(await backlog())).toEqual(new Set([1]));
 
     failing.mockRestore();
-    await scene.world.advance(10_000);
+    await fixture.world.advance(10_000);
     expect(await backlog()).toEqual(times(16, () => 1));
   });
 
   it('has a gap for the time without viewers, and covers 30 minutes', async () => {
-    await scene.enqueue('mails', 1);
+    await fixture.enqueue('mails', 1);
     const backlogAfter = async (seconds: number) => {
-      await scene.world.advance(seconds * 1_000);
-      await scene.read({ view: 'home' });
-      await scene.world.advance(10_000);
-      return (await scene.read({ ...queuePage, history: true })).history!.backlog;
+      await fixture.world.advance(seconds * 1_000);
+      await fixture.read({ view: 'home' });
+      await fixture.world.advance(10_000);
+      return (await fixture.read({ ...queuePage, history: true })).history!.backlog;
     };
     await backlogAfter(0);
     expect((await backlogAfter(600)).join('|')).toMatch(/^(1\|)+\|{90,}(1\|)*1$/);
@@ -304,22 +304,22 @@ describe('the history', () => {
 });
 
 it('the page of a process has what it holds, waits for and runs in all namespaces', async () => {
-  const { api, worker } = scene;
+  const { api, worker } = fixture;
   await Promise.all([
     api.mutex('theirs').acquire(),
     api.election('e').campaign('v'),
     worker.mutex('a').acquire(),
   ]);
   await worker.inNamespace('shop').mutex('wanted').acquire();
-  await scene.wait(Promise.all([worker.mutex('theirs').acquire(), worker.election('e').campaign('v')]));
-  await scene.wait(api.inNamespace('shop').mutex('wanted').acquire());
-  await scene.enqueue('mails', 1);
-  await scene.work(worker.queue('mails'), hang);
-  await scene.world.advance(61_000);
+  await fixture.wait(Promise.all([worker.mutex('theirs').acquire(), worker.election('e').campaign('v')]));
+  await fixture.wait(api.inNamespace('shop').mutex('wanted').acquire());
+  await fixture.enqueue('mails', 1);
+  await fixture.work(worker.queue('mails'), hang);
+  await fixture.world.advance(61_000);
 
-  const { rows } = (await scene.read({ view: 'processes', search: 'work' })).page;
+  const { rows } = (await fixture.read({ view: 'processes', search: 'work' })).page;
   expect(rows).toMatchObject([{ namespaces: ['conclave', 'shop'], holdCount: 2, waitCount: 1, jobCount: 1 }]);
-  const { process } = await scene.read({ view: 'process', process: rows[0]! });
+  const { process } = await fixture.read({ view: 'process', process: rows[0]! });
   expect(process).toMatchObject({
     holds: [{ resource: { name: 'wanted' }, waiterCount: 1 }, { resource: { name: 'a' } }],
     waits: [{ resource: { name: 'theirs' }, holders: [{ name: 'api' }] }],
@@ -328,21 +328,21 @@ it('the page of a process has what it holds, waits for and runs in all namespace
     problems: [{ cause: 'deadlock' }],
   });
   const gone = { name: 'gone', host: 'h', pid: 1 };
-  expect((await scene.read({ view: 'process', process: gone })).process).toMatchObject({
+  expect((await fixture.read({ view: 'process', process: gone })).process).toMatchObject({
     namespaces: [],
     holds: [],
   });
 });
 
 it('barriers, latches and rate limiters have rows and pages', async () => {
-  const { api, worker } = scene;
-  await scene.wait(api.doubleBarrier('b', { parties: 2 }).enter());
+  const { api, worker } = fixture;
+  await fixture.wait(api.doubleBarrier('b', { parties: 2 }).enter());
   await api.latch('l', { count: 1 }).arrive('shard/1');
   const rate = { max: 1, perMs: 60_000 };
   await api.rateLimiter('r', rate).take();
-  await scene.wait(worker.rateLimiter('r', rate).take());
+  await fixture.wait(worker.rateLimiter('r', rate).take());
 
-  expect((await scene.read({ view: 'barriers' })).page.rows).toMatchObject([
+  expect((await fixture.read({ view: 'barriers' })).page.rows).toMatchObject([
     {
       kind: 'doubleBarrier',
       phase: 'arriving',
@@ -352,15 +352,15 @@ it('barriers, latches and rate limiters have rows and pages', async () => {
     },
     { kind: 'latch', phase: 'open', arrived: 1, required: 1, parties: [{ id: 'shard/1' }] },
   ]);
-  const { rateLimiter } = await scene.read({
+  const { rateLimiter } = await fixture.read({
     view: 'rateLimiter',
     thing: { ...mails, kind: 'rateLimiter', name: 'r' },
   });
   expect(rateLimiter).toMatchObject({ rate, used: 1, waiters: [{ holder: { name: 'worker' } }] });
 
   await worker.doubleBarrier('b', { parties: 2 }).enter();
-  await scene.world.advance(500);
-  const { barrier } = await scene.read({
+  await fixture.world.advance(500);
+  const { barrier } = await fixture.read({
     view: 'barrier',
     thing: { ...mails, kind: 'doubleBarrier', name: 'b' },
   });
@@ -369,7 +369,7 @@ it('barriers, latches and rate limiters have rows and pages', async () => {
 
 describe('job values', () => {
   it('are not read again while pages stay open, although a job reports progress', async () => {
-    const queue = scene.worker.queue('mails');
+    const queue = fixture.worker.queue('mails');
     await queue.enqueueAll(
       times(9, (i) => ({ value: 'marker', id: `${i}`, delayMs: i === 8 ? 3_600_000 : 0 })),
     );
@@ -384,33 +384,33 @@ describe('job values', () => {
         (state) => ({ ...queuePage, state, order: 'newest' }) as const,
       ),
     ];
-    for (const request of requests) scene.watch(request).ended.catch(() => {});
-    await scene.world.advance(3_000);
+    for (const request of requests) fixture.watch(request).ended.catch(() => {});
+    await fixture.world.advance(3_000);
     const initial = transfers();
     expect(initial).toBeGreaterThan(10);
 
     for (let i = 0; i < 7; i++) {
       await job.progress(i);
-      await scene.world.advance(10_000);
+      await fixture.world.advance(10_000);
     }
     expect(transfers()).toBe(initial);
     expect(await jobAfter(0, '4')).toMatchObject({ progress: '6' });
   });
 
   it('of dead letters are read once each, for the newest 1,000', async () => {
-    await scene.plant(
+    await fixture.putKeys(
       times(1_050, (i) => `conclave/queue/mails/dead/${i}`),
       'marker',
     );
     const transfers = countTransfers('marker');
-    scene.watch({ view: 'home' }).ended.catch(() => {});
-    await scene.world.advance(40_000);
+    fixture.watch({ view: 'home' }).ended.catch(() => {});
+    await fixture.world.advance(40_000);
     expect(transfers()).toBe(1_000);
-    expect((await scene.problems()).join()).toContain('1,000 in a sample of 1,000');
-    await scene.plant(['conclave/queue/mails/dead/new'], 'marker');
-    await scene.world.advance(5_000);
+    expect((await fixture.problems()).join()).toContain('1,000 in a sample of 1,000');
+    await fixture.putKeys(['conclave/queue/mails/dead/new'], 'marker');
+    await fixture.world.advance(5_000);
     expect(transfers()).toBe(1_001);
-    expect(await scene.read(queuePage)).toMatchObject({
+    expect(await fixture.read(queuePage)).toMatchObject({
       groupedCount: 1_000,
       queue: { jobs: { dead: 1_051 } },
     });

@@ -6,49 +6,49 @@ import { checkShards } from '../../../src/dashboard/overview/diagnosis/unowned-s
 import { checkEtcd } from '../../../src/dashboard/overview/diagnosis/etcd.js';
 import type { StoreView } from '../../../src/dashboard/overview/views.js';
 import { mentioning } from '../../support/mentioning.js';
-import { mails, problem, sceneForEach, times } from './fixture.js';
+import { mails, problem, fixtureForEach, times } from './fixture.js';
 
-const scene = sceneForEach();
+const fixture = fixtureForEach();
 
 async function problemsAfter(seconds: number): Promise<readonly string[]> {
-  await scene.world.advance(seconds * 1_000);
-  return scene.problems();
+  await fixture.world.advance(seconds * 1_000);
+  return fixture.problems();
 }
 
 describe('a lock', () => {
   it('is a problem after a waiter has waited for a minute, unlike an election', async () => {
-    for (const client of [scene.api, scene.worker, scene.viewer])
-      await scene.wait(Promise.all([client.mutex('m').acquire(), client.election('e').campaign('v')]));
+    for (const client of [fixture.api, fixture.worker, fixture.viewer])
+      await fixture.wait(Promise.all([client.mutex('m').acquire(), client.election('e').campaign('v')]));
     expect(await problemsAfter(59)).toEqual([]);
     expect(await problemsAfter(2)).toEqual([problem('warning', 'worker', '1 m', 'api')]);
   });
 
   it('does not attribute to its new holder the time that the holder spent waiting', async () => {
-    const hold = await scene.api.mutex('m').acquire();
-    for (const client of [scene.worker, scene.viewer]) await scene.wait(client.mutex('m').acquire());
-    await scene.world.advance(60_000);
+    const hold = await fixture.api.mutex('m').acquire();
+    for (const client of [fixture.worker, fixture.viewer]) await fixture.wait(client.mutex('m').acquire());
+    await fixture.world.advance(60_000);
     await hold.release();
-    const problems = await scene.problems();
+    const problems = await fixture.problems();
     expect(problems).toEqual([problem('warning', 'viewer', '1 m', 'worker')]);
     expect(problems.join().match(/\d+ [ms]\b/g)).toEqual(['1 m']); // only the wait time, not the age of the hold
   });
 
   it('is critical and listed first if its holder has no lease', async () => {
-    await scene.plant(['conclave/lock/z/1']);
-    await scene.api.mutex('a').acquire();
-    for (const name of ['a', 'z']) await scene.wait(scene.worker.mutex(name).acquire());
+    await fixture.putKeys(['conclave/lock/z/1']);
+    await fixture.api.mutex('a').acquire();
+    for (const name of ['a', 'z']) await fixture.wait(fixture.worker.mutex(name).acquire());
     expect((await problemsAfter(60))[0]).toEqual(problem('critical', 'z', 'lease'));
-    expect((await scene.read({ view: 'home' })).first.locks.rows).toMatchObject([
+    expect((await fixture.read({ view: 'home' })).first.locks.rows).toMatchObject([
       { name: 'z' },
       { name: 'a' },
     ]);
   });
 
   it('is a problem if it has a waiter but no holder', async () => {
-    await scene.plant(['conclave/semaphore/s/limit'], '1');
-    await scene.plant(
+    await fixture.putKeys(['conclave/semaphore/s/limit'], '1');
+    await fixture.putKeys(
       ['conclave/semaphore/s/t/1'],
-      JSON.stringify({ v: 1, weight: 2, since: scene.api.store.runtime.wallNow() }),
+      JSON.stringify({ v: 1, weight: 2, since: fixture.api.store.runtime.wallNow() }),
     );
     expect(await problemsAfter(60)).toEqual([problem('warning', '1 m', 's')]);
   });
@@ -56,11 +56,11 @@ describe('a lock', () => {
 
 describe('a wait cycle', () => {
   it('across any kinds of lock is reported once, as a warning after 10 s and as critical after a minute, until it is broken', async () => {
-    const { api, worker, viewer } = scene;
+    const { api, worker, viewer } = fixture;
     const hold = await api.mutex('a').acquire();
     await worker.rwLock('b').read.acquire();
     await viewer.semaphore('c', { limit: 1 }).acquire();
-    await scene.wait(
+    await fixture.wait(
       Promise.all([
         api.rwLock('b').write.acquire(),
         worker.semaphore('c').acquire(),
@@ -72,42 +72,45 @@ describe('a wait cycle', () => {
     expect(await problemsAfter(2)).toEqual([
       problem('warning', 3, '10 s', 'api', 'worker', 'viewer', 'b', 'c'),
     ]);
-    const { circles } = await scene.read({ view: 'line', thing: { ...mails, kind: 'rwLock', name: 'b' } });
+    const { circles } = await fixture.read({ view: 'line', thing: { ...mails, kind: 'rwLock', name: 'b' } });
     expect(circles.map(({ links }) => links.map(({ thing }) => thing.name))).toEqual([['a', 'b', 'c']]);
     expect((await problemsAfter(50))[0]).toEqual(problem('critical', 3, 'api', 'worker', 'viewer'));
     await hold.release();
     expect(await problemsAfter(1)).not.toContainEqual(problem('critical'));
-    expect((await scene.read({ view: 'home' })).circles).toEqual([]);
+    expect((await fixture.read({ view: 'home' })).circles).toEqual([]);
   });
 
   it('is found across the leases of a session, which count as one session', async () => {
-    const sessionsBefore = (await scene.read({ view: 'home' })).summary.namespaces[0]?.sessions ?? 0;
-    const ann = await scene.world.client({ holder: 'ann', keysPerLease: 1 });
-    const ben = await scene.world.client({ holder: 'ben', keysPerLease: 1 });
+    const sessionsBefore = (await fixture.read({ view: 'home' })).summary.namespaces[0]?.sessions ?? 0;
+    const ann = await fixture.world.client({ holder: 'ann', keysPerLease: 1 });
+    const ben = await fixture.world.client({ holder: 'ben', keysPerLease: 1 });
     await Promise.all([ann.mutex('a').acquire(), ben.mutex('b').acquire()]);
-    await scene.wait(Promise.all([ann.mutex('b').acquire(), ben.mutex('a').acquire()]));
+    await fixture.wait(Promise.all([ann.mutex('b').acquire(), ben.mutex('a').acquire()]));
 
     expect(await problemsAfter(11)).toEqual([problem('warning', 2, 'ann', 'ben')]);
-    expect((await scene.read({ view: 'home' })).summary.namespaces[0]?.sessions).toBe(sessionsBefore + 2);
+    expect((await fixture.read({ view: 'home' })).summary.namespaces[0]?.sessions).toBe(sessionsBefore + 2);
   });
 
   it.each([
     ['the namespaces of each process', 'ben', 'shop'],
     ['two clients of one process with the same name', 'ann', 'conclave'],
   ])('is found across %s', async (_, holder, namespace) => {
-    const [ann, ben] = [await scene.world.client({ holder: 'ann' }), await scene.world.client({ holder })];
+    const [ann, ben] = [
+      await fixture.world.client({ holder: 'ann' }),
+      await fixture.world.client({ holder }),
+    ];
     const there = (client: Conclave): Conclave =>
       namespace === 'shop' ? client.inNamespace(namespace) : client;
     await Promise.all([ann.mutex('a').acquire(), there(ben).mutex('b').acquire()]);
-    await scene.wait(Promise.all([there(ann).mutex('b').acquire(), ben.mutex('a').acquire()]));
-    await scene.world.advance(61_000);
-    expect(await scene.causes()).toEqual([expect.stringMatching(/^deadlock [ab]$/)]);
+    await fixture.wait(Promise.all([there(ann).mutex('b').acquire(), ben.mutex('a').acquire()]));
+    await fixture.world.advance(61_000);
+    expect(await fixture.causes()).toEqual([expect.stringMatching(/^deadlock [ab]$/)]);
   });
 
   it('is not formed by an election candidate or by two tasks of one process', async () => {
-    const { api, worker } = scene;
+    const { api, worker } = fixture;
     await Promise.all([api.rwLock('a').read.acquire(), worker.election('e').campaign('v')]);
-    await scene.wait(
+    await fixture.wait(
       Promise.all([
         worker.rwLock('a').write.acquire(),
         api.rwLock('a').write.acquire(),
@@ -120,23 +123,23 @@ describe('a wait cycle', () => {
 
 describe('a queue', () => {
   it('that is paused is a problem once a job is waiting', async () => {
-    await scene.api.queue('mails').pause();
+    await fixture.api.queue('mails').pause();
     expect(await problemsAfter(180)).toEqual([]);
-    await scene.api.queue('mails').enqueue(1);
+    await fixture.api.queue('mails').enqueue(1);
     expect(await problemsAfter(2)).toEqual([problem('critical', 'mails', 'api', '3 m', 1)]);
   });
 
   it('is critical if it has jobs but no worker', async () => {
-    await scene.api.queue('mails').enqueue(1);
+    await fixture.api.queue('mails').enqueue(1);
     expect(await problemsAfter(10)).toEqual([]);
     expect(await problemsAfter(10)).toEqual([problem('critical', 'mails', 1, '20 s')]);
   });
 
   it('is critical on the first read if a retried job has no worker', async () => {
-    await scene.api.queue('mails').enqueue(1, { attempts: 3 });
-    await (await scene.worker.queue('mails').receive()).retry({ delayMs: 100 });
-    await scene.world.advance(5_000);
-    await scene.worker.close();
+    await fixture.api.queue('mails').enqueue(1, { attempts: 3 });
+    await (await fixture.worker.queue('mails').receive()).retry({ delayMs: 100 });
+    await fixture.world.advance(5_000);
+    await fixture.worker.close();
     const problems = await problemsAfter(20);
     expect(problems).toEqual([problem('critical', 'mails', 1)]);
     expect(problems.join()).not.toMatch(/\d [ms]\b/); // the age of the job is unknown
@@ -146,42 +149,42 @@ describe('a queue', () => {
     [1, [1]],
     [3, [2, '40 s']],
   ])('with %d jobs is critical if its last worker crashed while running one', async (jobs, parts) => {
-    scene.world.allowKeys('conclave/queue/mails/active/');
-    await scene.api.queue('mails').enqueueAll(times(jobs, (value) => ({ value })));
-    await scene.worker.queue('mails').receive();
-    scene.world.crash(scene.worker);
+    fixture.world.allowKeys('conclave/queue/mails/active/');
+    await fixture.api.queue('mails').enqueueAll(times(jobs, (value) => ({ value })));
+    await fixture.worker.queue('mails').receive();
+    fixture.world.crash(fixture.worker);
     expect(await problemsAfter(40)).toEqual([problem('critical', 'mails', ...parts)]);
-    expect(await scene.queues()).toMatchObject([{ jobs: { running: 1 }, claims: 0 }]);
+    expect(await fixture.queues()).toMatchObject([{ jobs: { running: 1 }, claims: 0 }]);
   });
 
   it('is not a problem while its worker waits for the rate limit', async () => {
-    await scene.api.queue('mails').enqueueAll(times(5, (value) => ({ value })));
-    await scene.wait(scene.worker.queue('mails').work(() => {}, { rate: { max: 1, perMs: 60_000 } }));
+    await fixture.api.queue('mails').enqueueAll(times(5, (value) => ({ value })));
+    await fixture.wait(fixture.worker.queue('mails').work(() => {}, { rate: { max: 1, perMs: 60_000 } }));
     expect(await problemsAfter(1)).toEqual([]);
     expect(await problemsAfter(20)).toEqual([]);
-    expect(await scene.queues()).toMatchObject([{ jobs: { ready: 4, running: 0 }, workers: 1 }]);
+    expect(await fixture.queues()).toMatchObject([{ jobs: { ready: 4, running: 0 }, workers: 1 }]);
   });
 
   it('is a warning if its workers fall behind on delayed jobs, even though each job is first only briefly', async () => {
-    const queue = scene.worker.queue('mails');
+    const queue = fixture.worker.queue('mails');
     await queue.enqueueAll(times(20, (value) => ({ value, delayMs: 50 })));
-    await scene.wait(queue.work(() => scene.world.sleep(scene.worker, 20_000)));
-    scene.watch({ view: 'home' }).ended.catch(() => {});
+    await fixture.wait(queue.work(() => fixture.world.sleep(fixture.worker, 20_000)));
+    fixture.watch({ view: 'home' }).ended.catch(() => {});
     expect(await problemsAfter(290)).toEqual([]);
     expect(await problemsAfter(20)).toEqual([problem('warning', 'mails', 4, '5 m')]);
 
     await queue.enqueueAll(times(2, (value) => ({ value, delayMs: 50 })));
     expect(await problemsAfter(80)).toEqual([]);
-    expect(await scene.queues()).toMatchObject([{ jobs: { ready: 2 } }]);
-    await scene.world.advance(60_000);
+    expect(await fixture.queues()).toMatchObject([{ jobs: { ready: 2 } }]);
+    await fixture.world.advance(60_000);
   });
 
   it('is a problem if it has an overdue job, a dead-letter job or a schedule that no process fires', async () => {
-    await scene.api.queue('a').enqueue(1);
-    await (await scene.api.queue('a').receive()).fail('no');
-    await scene.api.queue('b').schedule('s', { everyMs: 3_600_000 }, 1);
-    await scene.api.queue('c').enqueue(1, { delayMs: 1_000 });
-    await scene.api.close();
+    await fixture.api.queue('a').enqueue(1);
+    await (await fixture.api.queue('a').receive()).fail('no');
+    await fixture.api.queue('b').schedule('s', { everyMs: 3_600_000 }, 1);
+    await fixture.api.queue('c').enqueue(1, { delayMs: 1_000 });
+    await fixture.api.close();
     expect(await problemsAfter(61)).toEqual([
       problem('critical', 'c', '1 m'),
       problem('warning', 1, 'schedule', 'b'),
@@ -190,17 +193,17 @@ describe('a queue', () => {
   });
 
   it('is a warning if it has jobs from a newer version', async () => {
-    await scene.api.queue('mails').enqueue(1, { id: 'j' });
-    await scene.plant(['conclave/queue/mails/job/j'], '{"v":99}');
-    expect((await scene.read({ view: 'queue', thing: mails })).queue.problem).toMatchObject({
+    await fixture.api.queue('mails').enqueue(1, { id: 'j' });
+    await fixture.putKeys(['conclave/queue/mails/job/j'], '{"v":99}');
+    expect((await fixture.read({ view: 'queue', thing: mails })).queue.problem).toMatchObject({
       severity: 'warning',
       text: expect.stringMatching(mentioning('mails', 'version')) as string,
     });
   });
 
   it('is a warning if its jobs cannot be counted although etcd is reachable', async () => {
-    const txn = vi.spyOn(scene.viewer.store, 'txn').mockRejectedValue(new UnavailableError('too slow'));
-    expect(await scene.problems()).toEqual([problem('warning', 'conclave', 'too slow')]);
+    const txn = vi.spyOn(fixture.viewer.store, 'txn').mockRejectedValue(new UnavailableError('too slow'));
+    expect(await fixture.problems()).toEqual([problem('warning', 'conclave', 'too slow')]);
     txn.mockRestore();
     expect(await problemsAfter(6)).toEqual([]);
   });
@@ -208,9 +211,9 @@ describe('a queue', () => {
 
 describe('shards', () => {
   it('are shown with their owners, and are a problem 15 s after the last owner has left', async () => {
-    const clients = [scene.api, scene.worker];
+    const clients = [fixture.api, fixture.worker];
     for (const client of clients)
-      await scene.wait(
+      await fixture.wait(
         client
           .group('g')
           .shards(4)
@@ -219,11 +222,11 @@ describe('shards', () => {
           }),
       );
     expect(await problemsAfter(20)).toEqual([]);
-    const { group } = await scene.read({ view: 'group', thing: { ...mails, kind: 'group', name: 'g' } });
+    const { group } = await fixture.read({ view: 'group', thing: { ...mails, kind: 'group', name: 'g' } });
     expect(group).toMatchObject({ shardCount: 4, orphanShards: [] });
     expect(group.members.map(({ shards }) => shards.length)).toEqual([2, 2]);
 
-    await scene.world.run(Promise.all(clients.map((client) => client.close())));
+    await fixture.world.run(Promise.all(clients.map((client) => client.close())));
     expect(await problemsAfter(1)).toEqual([]);
     expect(await problemsAfter(16)).toEqual([problem('critical', 'g', 4)]);
   });
@@ -240,9 +243,9 @@ describe('shards', () => {
   });
 
   it('without an owner on the first read are reported without an age', async () => {
-    await scene.api.group('g').join('v');
-    await scene.plant(['conclave/shards/g'], '{"owners":[0,0]}');
-    const problems = await scene.problems();
+    await fixture.api.group('g').join('v');
+    await fixture.putKeys(['conclave/shards/g'], '{"owners":[0,0]}');
+    const problems = await fixture.problems();
     expect(problems).toEqual([problem('warning', 2, 'g', '0, 1')]);
     expect(problems.join()).not.toMatch(/\d [ms]\b/);
     expect(await problemsAfter(20)).toEqual([problem('critical', 2, 'g', '0, 1', '20 s')]);
@@ -250,29 +253,29 @@ describe('shards', () => {
 });
 
 it('a closed gate is a problem after a minute, until it is opened', async () => {
-  await scene.api.gate('deploy').close();
+  await fixture.api.gate('deploy').close();
   expect(await problemsAfter(59)).toEqual([]);
   expect(await problemsAfter(2)).toEqual([problem('warning', 'deploy', 'api', '1 m')]);
-  await scene.api.gate('deploy').open();
+  await fixture.api.gate('deploy').open();
   expect(await problemsAfter(1)).toEqual([]);
 });
 
 it('lists at most 50 problems but counts all of them', async () => {
-  await scene.plant(times(60, (i) => `conclave/gate/${i}`));
-  const { summary } = await scene.read({ view: 'home' });
+  await fixture.putKeys(times(60, (i) => `conclave/gate/${i}`));
+  const { summary } = await fixture.read({ view: 'home' });
   expect([summary.problems.length, summary.problemCount, summary.criticalCount]).toEqual([50, 60, 0]);
 
-  for (let i = 0; i < 55; i++) await scene.api.queue(`q${i}`).enqueue(i);
+  for (let i = 0; i < 55; i++) await fixture.api.queue(`q${i}`).enqueue(i);
   await problemsAfter(60);
-  expect((await scene.read({ view: 'home' })).summary.criticalCount).toBe(55);
+  expect((await fixture.read({ view: 'home' })).summary.criticalCount).toBe(55);
 });
 
 it('lists incomplete data even if there are 50 more urgent problems', async () => {
-  for (let i = 0; i < 55; i++) await scene.api.queue(`q${i}`).enqueue(i);
+  for (let i = 0; i < 55; i++) await fixture.api.queue(`q${i}`).enqueue(i);
   await problemsAfter(60);
-  vi.spyOn(scene.viewer.store, 'txn').mockRejectedValue(new UnavailableError('too slow'));
+  vi.spyOn(fixture.viewer.store, 'txn').mockRejectedValue(new UnavailableError('too slow'));
   await problemsAfter(5);
-  const { problems } = (await scene.read({ view: 'home' })).summary;
+  const { problems } = (await fixture.read({ view: 'home' })).summary;
   expect(problems.map(({ cause }) => cause)).toEqual([...times(49, () => 'no-worker'), 'unreadable']);
 });
 

@@ -21,11 +21,11 @@ export function parseMetrics(text: string): ReadonlyMap<string, Metric> {
   const metrics = new Map<string, { help: string; type: string; samples: Metric['samples'][number][] }>();
   const seen = new Set<string>();
   for (const line of text.split('\n').slice(0, -1)) {
-    const [, what, described = '', words = ''] = comment.exec(line) ?? [];
+    const [, keyword, described = '', words = ''] = comment.exec(line) ?? [];
     const [, measured = '', labels = ''] = sample.exec(line) ?? [];
     const metric = metrics.get(described || measured) ?? { help: '', type: '', samples: [] };
-    if (what !== undefined) {
-      metric[what === 'HELP' ? 'help' : 'type'] = words;
+    if (keyword !== undefined) {
+      metric[keyword === 'HELP' ? 'help' : 'type'] = words;
       metrics.set(described, metric);
     } else {
       const series = `${measured}{${labels}}`;

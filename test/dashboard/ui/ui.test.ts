@@ -254,10 +254,10 @@ describe('a change', () => {
     [{ do: 'run', thing: mails, id: '*', scope: 'all' }, 'scope'],
     [{ do: 'force', thing: orders, reason: 'r' }, 'key'],
     [{ do: 'force', thing: orders, reason: 'r', key: 'k', fencingToken: '0x1' }, 'fencingToken'],
-  ])('is rejected with 400 for the body %j', async (action, why) => {
+  ])('is rejected with 400 for the body %j', async (action, reason) => {
     expect(await change(action)).toEqual({
       status: 400,
-      error: expect.stringMatching(mentioning(why)) as string,
+      error: expect.stringMatching(mentioning(reason)) as string,
     });
   });
 
@@ -272,22 +272,25 @@ describe('a change', () => {
     expect(later.isHeld()).toBe(true);
   });
 
-  it.each(['retry', 'drop', 'run', 'cancel'])('responds with 409 if there is no job to %s', async (what) => {
-    expect(await change({ do: what, thing: mails, id: 'gone' })).toMatchObject({ status: 409 });
-  });
+  it.each(['retry', 'drop', 'run', 'cancel'])(
+    'responds with 409 if there is no job to %s',
+    async (action) => {
+      expect(await change({ do: action, thing: mails, id: 'gone' })).toMatchObject({ status: 409 });
+    },
+  );
 
   it.each([
     ['retry', 'Moved 20 dead-letter jobs back to queue mails.', 20],
     ['drop', 'Dropped 20 dead-letter jobs from queue mails.', 0],
-  ])('can %s every dead letter, and responds with 409 once none is left', async (what, text, ready) => {
+  ])('can %s every dead letter, and responds with 409 once none is left', async (kind, text, ready) => {
     const queue = shop.queue('mails');
     for (let i = 0; i < 20; i++) {
       await world.run(queue.enqueue(i));
       await world.run((await world.run(queue.receive())).fail(new Error('bounced')));
     }
-    const action = { do: what, thing: mails, id: '*', scope: 'all' };
+    const action = { do: kind, thing: mails, id: '*', scope: 'all' };
     // Without a scope, the asterisk is the id of one job.
-    expect(await change({ do: what, thing: mails, id: '*' })).toMatchObject({ status: 409 });
+    expect(await change({ do: kind, thing: mails, id: '*' })).toMatchObject({ status: 409 });
 
     expect(await change(action)).toEqual({ status: 200, text });
 

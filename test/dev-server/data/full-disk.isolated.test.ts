@@ -3,7 +3,7 @@ import { readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { UnavailableError } from '../../../src/base/errors.js';
 import { put, remove } from '../../../src/store/model/operations.js';
-import { refusalOf } from '../../transport/memory/support.js';
+import { rejectionOf } from '../../transport/memory/support.js';
 import { errorMatching } from '../../support/error-matching.js';
 import { Files, stateOf } from './files.js';
 
@@ -41,7 +41,7 @@ describe('a full disk', () => {
     fillDisk();
     engine.execute('put', put('b', '1'));
     await expect(flushed()).rejects.toThrow(/dev.data.*ENOSPC/);
-    expect(refusalOf(() => engine.execute('put', put('c', '1')))).toContain('database space exceeded');
+    expect(rejectionOf(() => engine.execute('put', put('c', '1')))).toContain('database space exceeded');
     engine.execute('remove', remove('a'));
     await expect(flushed()).rejects.toThrow('no space left');
     await expect(files.open(`${files.path}2`)).rejects.toThrow(

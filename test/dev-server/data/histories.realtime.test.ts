@@ -21,7 +21,7 @@ it.each(seeds)(
     let data: Data = await files.open(files.path, keptRevisions);
 
     const both = <M extends Method>(method: M, request: Calls[M]['request']): void => {
-      const [expected, actual] = [steady, data.engine].map((engine) => answerOf(engine, method, request));
+      const [expected, actual] = [steady, data.engine].map((engine) => responseOf(engine, method, request));
       expect(plain(comparable(request, actual!)), method).toBe(plain(comparable(request, expected!)));
     };
     for (let step = 0; step < 600; step++) {
@@ -75,7 +75,7 @@ it.each(seeds)(
   },
 );
 
-function answerOf<M extends Method>(
+function responseOf<M extends Method>(
   engine: Engine,
   method: M,
   request: Calls[M]['request'],

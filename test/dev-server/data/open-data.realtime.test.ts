@@ -20,11 +20,11 @@ describe('a file-backed engine', () => {
     await first.close();
 
     const { engine } = await files.open();
-    const answer = engine.execute('get', get(prefix('')));
+    const response = engine.execute('get', get(prefix('')));
 
-    expect(answer.kvs.map(({ value }) => toText(value))).toEqual(['é\n\0', '2']);
-    expect(answer.kvs[1]).toMatchObject({ createRevision: header.revision, version: 2n });
-    expect(answer.header).toEqual({ ...header, revision: 4n, raftTerm: header.raftTerm + 1n });
+    expect(response.kvs.map(({ value }) => toText(value))).toEqual(['é\n\0', '2']);
+    expect(response.kvs[1]).toMatchObject({ createRevision: header.revision, version: 2n });
+    expect(response.header).toEqual({ ...header, revision: 4n, raftTerm: header.raftTerm + 1n });
     expect(engine.execute('leaseTimeToLive', { id: 77n, keys: true })).toMatchObject({ ttlSeconds: 60 });
     expect(engine.expireLease(77n)).toBe(true);
     expect(engine.execute('get', get('a')).count).toBe(0);

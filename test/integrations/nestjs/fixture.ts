@@ -67,8 +67,8 @@ export class Fleet implements AsyncDisposable {
 
   /** Starts an application without adding `ConclaveModule`. */
   async startBare(metadata: ModuleMetadata): Promise<INestApplicationContext> {
-    const note = (message: unknown): void => void this.logged.push(String(message));
-    const logger = { log: () => {}, warn: note, error: note };
+    const record = (message: unknown): void => void this.logged.push(String(message));
+    const logger = { log: () => {}, warn: record, error: record };
     const app = await NestFactory.createApplicationContext(moduleOf(metadata), {
       logger,
       abortOnError: false,

@@ -325,9 +325,9 @@ function locked(): void {
       calls.push(replica.run(...ids));
       await world.settle();
     }
-    const ends = (await world.run(Promise.all(calls))) as { at: number; token: bigint }[];
-    expect(ends.map(({ at }) => at)).toEqual([1_000, 1_000, 2_000, 3_000]);
-    expect(new Set(ends.map(({ token }) => token)).size).toBe(4);
+    const outcomes = (await world.run(Promise.all(calls))) as { at: number; token: bigint }[];
+    expect(outcomes.map(({ at }) => at)).toEqual([1_000, 1_000, 2_000, 3_000]);
+    expect(new Set(outcomes.map(({ token }) => token)).size).toBe(4);
     expect(currentHold).toThrow(mentioning('currentHold', '@Locked'));
   });
 
@@ -355,7 +355,7 @@ function locked(): void {
       expect(await (await app.resolve<Service>(provide)).run()).toMatch('first/');
   });
 
-  it.each(['above', 'below'])('works %s @Cron, @Processor and a wrapping decorator', async (place) => {
+  it.each(['above', 'below'])('works %s @Cron, @Processor and a wrapping decorator', async (position) => {
     const wrap: MethodDecorator = (_target, _key, descriptor: PropertyDescriptor) => {
       descriptor.value = new Proxy(descriptor.value as object, {});
     };
@@ -364,7 +364,7 @@ function locked(): void {
       [Cron('0 0 29 2 *', { name: 'report', disabled: true })],
       [wrap, Processor('mails')],
     ].map((others) =>
-      service(place === 'above' ? [Locked('orders'), ...others] : [...others, Locked('orders')], () =>
+      service(position === 'above' ? [Locked('orders'), ...others] : [...others, Locked('orders')], () =>
         keys.push(currentHold().key),
       ),
     );
@@ -584,8 +584,8 @@ function mistakes(): void {
       'Orders.run',
       async () => (await start()).get(LazyModuleLoader).load(() => moduleOf({ providers: [mails()] })),
     ],
-  ])('fails the startup with an error that mentions %s', (message, begin) =>
-    expect(begin()).rejects.toThrow(message),
+  ])('fails the startup with an error that mentions %s', (message, start) =>
+    expect(start()).rejects.toThrow(message),
   );
 
   it('warns if no module provides its class', async () => {

@@ -49,11 +49,11 @@ class Replica extends ConclaveProgram {
 
   /** Pays an order. All orders belong to the same account. */
   async pay(order: string): Promise<number | 'no answer'> {
-    const asked = fetch(`${await this.url()}/account/${order}`, {
+    const request = fetch(`${await this.url()}/account/${order}`, {
       method: 'POST',
       headers: { connection: 'close' },
     });
-    return asked.then(
+    return request.then(
       ({ status }) => status,
       () => 'no answer',
     );
@@ -89,7 +89,7 @@ it.concurrent.for([11, 12] as const)(
      * Waits until the nightly job is acknowledged. Losing its replica before that would correctly run it
      * again.
      */
-    const nightIsOver = async (): Promise<void> => {
+    const finishNightlyJob = async (): Promise<void> => {
       const job = `nightly@${at.toISOString().replace(/\d+Z/, '000Z')}`;
       await written(job);
       await conclave.queue('cron/shop/nightly').waitFor(job);
@@ -108,7 +108,7 @@ it.concurrent.for([11, 12] as const)(
       replica: Replica,
       name: string,
       order: string,
-    ): Promise<{ answer: Promise<unknown> }> => {
+    ): Promise<{ response: Promise<unknown> }> => {
       await allSent();
       ledger.stall(name);
       const offerMail = async (): Promise<boolean> => {
@@ -119,28 +119,28 @@ it.concurrent.for([11, 12] as const)(
         return ledger.written(new RegExp(`^${name} sending ${order}-`)).length > 0;
       };
       await until(offerMail, `${name} takes a mail`, guardMs);
-      const answer = pay(replica, order);
+      const response = pay(replica, order);
       await written(`paying ${order}`);
-      return { answer };
+      return { response };
     };
 
     await using a = start('a', 'main.js', true);
     await using b = start('b', 'main.js', true);
     for (const replica of [a, b]) expect((await fetch(`${await replica.url()}/health`)).status).toBe(200);
-    const rush = Array.from({ length: 10 }, (_, i) => pay(i % 2 === 0 ? a : b, `rush${i}`));
-    expect(new Set(await Promise.all(rush))).toEqual(new Set([201]));
+    const burst = Array.from({ length: 10 }, (_, i) => pay(i % 2 === 0 ? a : b, `rush${i}`));
+    expect(new Set(await Promise.all(burst))).toEqual(new Set([201]));
 
     const frozen = await occupy(b, 'b', 'frozen');
-    if (Date.now() > at.getTime() - 2_000) await nightIsOver();
+    if (Date.now() > at.getTime() - 2_000) await finishNightlyJob();
     b.child.kill('SIGSTOP');
     await revokeSessions(conclave, b);
     expect(await pay(a, 'meanwhile')).toBe(201);
     await allSent();
     b.child.kill('SIGCONT');
     ledger.resume('b');
-    expect(await frozen.answer).toBe(500);
+    expect(await frozen.response).toBe(500);
 
-    await nightIsOver();
+    await finishNightlyJob();
     // b must become leader before c, so it has to campaign again before c starts.
     const scheduler = conclave.election('scheduler');
     await until(async () => (await scheduler.candidates()).length === 2, 'b stands again', guardMs);
@@ -149,7 +149,7 @@ it.concurrent.for([11, 12] as const)(
     await a.ended;
     await revokeSessions(conclave, a);
     await using c = start('c', 'main.mjs', false);
-    expect(await killed.answer).toBe('no answer');
+    expect(await killed.response).toBe('no answer');
     expect(await pay(b, 'afterwards')).toBe(201);
     await c.url();
 
@@ -159,13 +159,13 @@ it.concurrent.for([11, 12] as const)(
         `${name} leads`,
         guardMs,
       );
-      const { answer } = await occupy(replica, name, `last-of-${name}`);
+      const { response } = await occupy(replica, name, `last-of-${name}`);
       const resigned = (): number => ledger.written(new RegExp(`^${name} resigns`)).length;
       const before = resigned();
       replica.child.kill('SIGTERM');
       await until(() => resigned() > before, `${name} resigns`, guardMs);
       ledger.resume(name);
-      expect(await answer).toBe(201);
+      expect(await response).toBe(201);
       expect((await replica.ended).stderr).not.toMatch('the database is closed');
       expect(replica.child.signalCode).toBe('SIGTERM');
       expect(ledger.written(new RegExp(`^${name} sent last-of-${name}-`))).toHaveLength(1);

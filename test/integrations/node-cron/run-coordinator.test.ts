@@ -24,9 +24,9 @@ async function replica(world: World, name: string) {
 it('grants an occurrence to exactly one concurrent caller and records the winner #node-cron-1', async () => {
   await using world = await World.open();
   const all = await Promise.all(['a', 'b', 'c'].map((name) => replica(world, name)));
-  const answers = await world.run(Promise.all([...all, ...all].map((each) => each.shouldRun(key(0)))));
-  expect(answers.filter(Boolean)).toHaveLength(1);
-  const name = 'abcabc'[answers.indexOf(true)];
+  const responses = await world.run(Promise.all([...all, ...all].map((each) => each.shouldRun(key(0)))));
+  expect(responses.filter(Boolean)).toHaveLength(1);
+  const name = 'abcabc'[responses.indexOf(true)];
   expect(await all[2]!.runs('report')).toMatchObject([{ instant: instant(0), holder: { name } }]);
 });
 
@@ -74,13 +74,13 @@ it('rejects a delayed claim that arrives after its occurrence has run and been p
 
 it.each(['dropRequest', 'dropReply', 'delayRequest', 'repeatRequest'] as const)(
   'runs an occurrence once despite %s',
-  async (fate) => {
+  async (faultKind) => {
     await using world = await World.open();
     const [a, b] = [await replica(world, 'a'), await replica(world, 'b')];
     const fault =
-      fate === 'dropRequest' || fate === 'dropReply'
-        ? world[fate](a.client, claim)
-        : world[fate](a.client, { ...claim, ms: 3_000 });
+      faultKind === 'dropRequest' || faultKind === 'dropReply'
+        ? world[faultKind](a.client, claim)
+        : world[faultKind](a.client, { ...claim, ms: 3_000 });
     expect(await world.run(a.shouldRun(key(0)))).toBe(true);
     await world.advance(5_000);
     expect(await b.shouldRun(key(0))).toBe(false);

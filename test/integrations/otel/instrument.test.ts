@@ -60,7 +60,7 @@ it.each(['onStart', 'onEnd'] as const)('keeps working if %s of a span processor 
 });
 
 it('changes neither the requests nor their order', async () => {
-  const play = async (): Promise<readonly string[]> => {
+  const runScenario = async (): Promise<readonly string[]> => {
     await using world = await World.open({ seed: 1 });
     const task = async (): Promise<void> => {
       const client = await world.client();
@@ -72,6 +72,6 @@ it('changes neither the requests nor their order', async () => {
     return [world.traceHash(), ...world.timeline()];
   };
   const instrumentation = instrument();
-  const observed = await play().finally(() => instrumentation.disable());
-  expect(observed).toEqual(await play());
+  const observed = await runScenario().finally(() => instrumentation.disable());
+  expect(observed).toEqual(await runScenario());
 });

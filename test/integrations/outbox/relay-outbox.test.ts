@@ -48,21 +48,21 @@ describe('exactly-once relay', () => {
 
   it.each(['was paused', 'has not heard of it'])(
     'ignores stale rows from a deposed leader that %s',
-    async (how) => {
+    async (mode) => {
       await using shop = await Shop.open();
       const { world } = shop;
       shop.insert(1, 2);
       const old = shop.read(40);
-      let answer = (): void => {};
-      const deposed = await shop.relay(() => ({
-        read: () => new Promise((resolve) => (answer = () => resolve(old))),
+      let respond = (): void => {};
+      const formerLeader = await shop.relay(() => ({
+        read: () => new Promise((resolve) => (respond = () => resolve(old))),
       }));
       await shop.relay();
-      if (how === 'was paused') world.pause(deposed);
-      else world.lagWatches(deposed, 2_000);
-      await world.expireSession(deposed);
-      expect(await shop.sentAfter(how === 'was paused' ? 10_000 : 1)).toEqual([1, 2]);
-      answer();
+      if (mode === 'was paused') world.pause(formerLeader);
+      else world.lagWatches(formerLeader, 2_000);
+      await world.expireSession(formerLeader);
+      expect(await shop.sentAfter(mode === 'was paused' ? 10_000 : 1)).toEqual([1, 2]);
+      respond();
       await world.settle();
       world.mend();
       expect(await shop.sentAfter(5_000)).toEqual([]);

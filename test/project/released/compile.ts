@@ -8,7 +8,7 @@ import { compilerOptions } from './declarations.js';
  *
  * @param edit transforms declaration files before the compiler reads them
  */
-export function objections(
+export function compileErrors(
   program: string,
   folder: string,
   edit: (path: string, text: string) => string = (_, text) => text,

@@ -4,48 +4,48 @@ import { fieldsOf, missingFrom } from './fields.js';
 import { current, type Package, type Release, releasesSince } from './released.js';
 import { OldStore } from './stored.js';
 
-const thing = (kind: string, name: string): object => ({ namespace: 'conclave', kind, name });
-const jobs = thing('queue', 'jobs');
+const resource = (kind: string, name: string): object => ({ namespace: 'conclave', kind, name });
+const jobs = resource('queue', 'jobs');
 
 const views: readonly object[] = [
   { view: 'home' },
   { view: 'home', namespace: 'conclave', search: 'living' },
   ...['locks', 'elections', 'queues', 'groups', 'gates'].map((view) => ({ view })),
-  { view: 'line', thing: thing('mutex', 'left') },
-  { view: 'line', thing: thing('semaphore', 'permits') },
-  { view: 'group', thing: thing('group', 'indexers') },
+  { view: 'line', thing: resource('mutex', 'left') },
+  { view: 'line', thing: resource('semaphore', 'permits') },
+  { view: 'group', thing: resource('group', 'indexers') },
   ...['ready', 'grouped', 'delayed', 'running', 'dead'].map((state) => ({
     view: 'queue',
     thing: jobs,
     state,
   })),
-  { view: 'queue', thing: thing('queue', 'flow'), state: 'held' },
+  { view: 'queue', thing: resource('queue', 'flow'), state: 'held' },
 ];
 
 const actions: readonly object[] = [
-  { do: 'ask', thing: thing('mutex', 'a'), reason: 'deploy' },
+  { do: 'ask', thing: resource('mutex', 'a'), reason: 'deploy' },
   { do: 'pause', thing: jobs },
   { do: 'resume', thing: jobs },
   { do: 'retry', thing: jobs, id: 'failed' },
   { do: 'drop', thing: jobs, id: 'crashed' },
   { do: 'run', thing: jobs, id: 'delayed' },
   { do: 'cancel', thing: jobs, id: 'ready' },
-  { do: 'open', thing: thing('gate', 'maintenance') },
+  { do: 'open', thing: resource('gate', 'maintenance') },
 ];
 
 const addedIn5411ad2 = {
   views: [
     { view: 'home', history: true, search: 'failed' },
     ...['barriers', 'rateLimiters', 'processes'].map((view) => ({ view })),
-    { view: 'barrier', thing: thing('cyclicBarrier', 'waiting') },
-    { view: 'barrier', thing: thing('latch', 'ready') },
-    { view: 'rateLimiter', thing: thing('rateLimiter', 'api') },
+    { view: 'barrier', thing: resource('cyclicBarrier', 'waiting') },
+    { view: 'barrier', thing: resource('latch', 'ready') },
+    { view: 'rateLimiter', thing: resource('rateLimiter', 'api') },
     { view: 'job', thing: jobs, id: 'failed' },
     { view: 'queue', thing: jobs, state: 'completed' },
   ],
   actions: [
-    { do: 'retry', thing: thing('queue', 'failing flow'), id: '*', scope: 'all' },
-    { do: 'drop', thing: thing('queue', 'error details'), id: '*', scope: 'all' },
+    { do: 'retry', thing: resource('queue', 'failing flow'), id: '*', scope: 'all' },
+    { do: 'drop', thing: resource('queue', 'error details'), id: '*', scope: 'all' },
     { do: 'cancel', thing: jobs, id: 'nightly', scope: 'schedule' },
   ],
 };
@@ -89,7 +89,7 @@ async function responsesOf(library: Package, release: Release): Promise<string[]
     const { key, fencingToken } = (await client.mutex('held').inspect()).holder!;
     await post({
       do: 'force',
-      thing: thing('mutex', 'held'),
+      thing: resource('mutex', 'held'),
       reason: 'stuck',
       key,
       fencingToken: String(fencingToken),

@@ -41,7 +41,7 @@ export class Directions {
     this.#visited[direction].add(type);
     const { checker } = this.#declarations;
     for (const symbol of [type.getSymbol(), type.aliasSymbol])
-      if (symbol !== undefined) this.#note(symbol, direction);
+      if (symbol !== undefined) this.#record(symbol, direction);
     for (const each of checker.getTypeArguments(type as ts.TypeReference)) this.#visit(each, direction);
     if (type.isUnionOrIntersection()) for (const each of type.types) this.#visit(each, direction);
     const constraint = type.isTypeParameter() ? type.getConstraint() : undefined;
@@ -61,7 +61,7 @@ export class Directions {
     }
   }
 
-  #note(symbol: ts.Symbol, direction: Direction): void {
+  #record(symbol: ts.Symbol, direction: Direction): void {
     this.#found.set(symbol, (this.#found.get(symbol) ?? new Set()).add(direction));
   }
 }

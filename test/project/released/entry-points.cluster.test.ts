@@ -1,5 +1,5 @@
 import { beforeAll, describe, expect, it } from 'vitest';
-import { objections } from './compile.js';
+import { compileErrors } from './compile.js';
 import { Declarations } from './declarations.js';
 import { everyUse } from './every-use.js';
 import { missingFrom } from './fields.js';
@@ -24,7 +24,7 @@ describe.each(releasesSince())('the entry points of %s', (commit, release) => {
   });
 
   it('a program that uses all their types, members, arguments and options still compiles', () => {
-    const errors = objections(everyUse(new Declarations(release)), current.folder);
+    const errors = compileErrors(everyUse(new Declarations(release)), current.folder);
     expect(errors.filter((error) => !exceptions[commit]?.some((each) => each.test(error)))).toEqual([]);
   });
 });
@@ -46,7 +46,7 @@ it('a method whose signature differs between releases accepts the uses of each, 
     const result: number | undefined = end.state === 'completed' ? end.result : 0;
     declare const config: ReturnType<Conclave['config']>;
     const limit: number = config.current;`;
-  expect(objections(program, current.folder)).toEqual([]);
+  expect(compileErrors(program, current.folder)).toEqual([]);
 });
 
 /** An edit to the declarations of a type, which replaces `from` with `to` in a file. */
@@ -110,10 +110,10 @@ describe('the generated program', () => {
     ],
     ['a word', 'DeadReason', 'queue/moves', "DeadReason = 'failed'", "DeadReason = 'tired' | 'failed'"],
   ];
-  let said: readonly string[];
+  let errors: readonly string[];
 
   beforeAll(() => {
-    said = objections(everyUse(new Declarations(oldest)), oldest.folder, (path, text) => {
+    errors = compileErrors(everyUse(new Declarations(oldest)), oldest.folder, (path, text) => {
       const changes = [...losses, ...gains].filter(([, , file]) => path.endsWith(`/dist/${file}.d.ts`));
       for (const [, , , from] of changes) expect(text).toContain(from);
       return changes.reduce((changed, [, , , from, to]) => changed.replace(from, to), text);
@@ -121,10 +121,10 @@ describe('the generated program', () => {
   });
 
   it.each(losses)('does not compile if the package loses %s (%s)', (_, type) => {
-    expect(said.filter((each) => each.startsWith(`${type}: `))).not.toEqual([]);
+    expect(errors.filter((each) => each.startsWith(`${type}: `))).not.toEqual([]);
   });
 
   it.each(gains)('compiles if the package gains %s (%s)', (_, type) => {
-    expect(said.filter((each) => each.startsWith(`${type}: `))).toEqual([]);
+    expect(errors.filter((each) => each.startsWith(`${type}: `))).toEqual([]);
   });
 });

@@ -47,12 +47,13 @@ class Uses {
     const isWritten = this.#directions.has(it.symbol, 'written') && !(it.symbol.flags & ts.SymbolFlags.Class);
     return it.symbol.declarations!.flatMap((declaration) => {
       if (ts.isFunctionDeclaration(declaration)) return this.#calls(it.name, declaration);
-      if (ts.isVariableDeclaration(declaration)) return [takes(this.#text(declaration.type!), it.name)];
+      if (ts.isVariableDeclaration(declaration))
+        return [assignableTo(this.#text(declaration.type!), it.name)];
       if (ts.isTypeAliasDeclaration(declaration)) return this.#aliasUses(it.name, declaration, isWritten);
       if (ts.isClassDeclaration(declaration) || ts.isInterfaceDeclaration(declaration))
         return [
-          ...(isRead ? this.#readings(it, declaration) : []),
-          ...(isWritten && ts.isInterfaceDeclaration(declaration) ? this.#writings(it, declaration) : []),
+          ...(isRead ? this.#readUses(it, declaration) : []),
+          ...(isWritten && ts.isInterfaceDeclaration(declaration) ? this.#writeUses(it, declaration) : []),
           ...(it.isValue && ts.isClassDeclaration(declaration) ? this.#classUses(it, declaration) : []),
         ];
       throw new Error(`what is ${it.name}?`);
@@ -60,7 +61,7 @@ class Uses {
   }
 
   /** Reads and calls all members of an object. */
-  #readings({ name, symbol }: Export, declaration: Typed): string[] {
+  #readUses({ name, symbol }: Export, declaration: Typed): string[] {
     const it = `it: ${name}${argumentsOf(declaration)}`;
     // A merged interface omits the constraints of its class.
     const generic = symbol.declarations!.find(ts.isClassDeclaration) ?? declaration;
@@ -85,7 +86,7 @@ class Uses {
     // A constant is declared by its value: `readonly code = "AUTH"`.
     const { type, initializer, questionToken } = member as ts.PropertyDeclaration;
     return [
-      takes(this.#text((type ?? initializer)!) + (questionToken ? ' | undefined' : ''), it),
+      assignableTo(this.#text((type ?? initializer)!) + (questionToken ? ' | undefined' : ''), it),
       ...(type && ts.isFunctionTypeNode(type) && !questionToken ? this.#inferredForms(it, type) : []),
     ];
   }
@@ -99,9 +100,10 @@ class Uses {
     const declaration = symbol.declarations!.find(
       (each): each is Typed => ts.isClassDeclaration(each) || ts.isInterfaceDeclaration(each),
     );
-    if (declaration === undefined) return [takes(this.#text(base), 'it')]; // an alias, such as `Pick`
+    if (declaration === undefined) return [assignableTo(this.#text(base), 'it')]; // an alias, such as `Pick`
     const isOwn = this.#declarations.isOwn(declaration);
-    const asBase = isOwn && !this.#declarations.exports.has(symbol) ? [] : [takes(this.#text(base), 'it')];
+    const asBase =
+      isOwn && !this.#declarations.exports.has(symbol) ? [] : [assignableTo(this.#text(base), 'it')];
     if (!isOwn || !inherits) return asBase;
     const aliases = (declaration.typeParameters ?? []).flatMap(({ name, default: other }, index) => {
       const type = this.#text((base.typeArguments?.[index] ?? other)!);
@@ -111,12 +113,12 @@ class Uses {
   }
 
   /** Writes one object with all properties, and one with only the required properties. */
-  #writings({ name, symbol }: Export, declaration: ts.InterfaceDeclaration): string[] {
+  #writeUses({ name, symbol }: Export, declaration: ts.InterfaceDeclaration): string[] {
     const properties = this.#declarations.checker.getDeclaredTypeOfSymbol(symbol).getProperties();
     const written = (some: readonly ts.Symbol[]): string => {
       const members = some.map(({ declarations: [member] = [] }) => member as ts.TypeElement);
       const values = members.map((member) => `${member.name!.getText()}: ${this.#valueOf(member)}`);
-      return takes(name + argumentsOf(declaration), `{ ${values.join(', ')} }`);
+      return assignableTo(name + argumentsOf(declaration), `{ ${values.join(', ')} }`);
     };
     const needed = properties.filter(({ flags }) => !(flags & ts.SymbolFlags.Optional));
     return this.#within(declaration, [], [written(properties), written(needed)]);
@@ -151,16 +153,16 @@ class Uses {
     if (ts.isConditionalTypeNode(declaration.type)) return this.#within(declaration, [`it: ${it}`], []);
     const isWord = parts.every(({ flags }) => flags & ts.TypeFlags.Literal);
     // A later version may add literals, or variants of a type that is read, but must keep the existing ones.
-    if (isWritten || isWord) return this.#within(declaration, [], [takes(it, given(text))]);
+    if (isWritten || isWord) return this.#within(declaration, [], [assignableTo(it, given(text))]);
     const kinds = parts.map((part) => this.#wordsOf(part));
     if (kinds.some((words) => words.length === 0))
-      return this.#within(declaration, [], [takes(text, given(it))]);
-    const readings = kinds.map((words) => {
+      return this.#within(declaration, [], [assignableTo(text, given(it))]);
+    const readUses = kinds.map((words) => {
       const condition = words.map(([key, value]) => `it.${key} === ${value}`).join(' && ');
       const kind = words.map(([key, value]) => `${key}: ${value}`).join('; ');
-      return `if (${condition}) ${takes(`Extract<${text}, { ${kind} }>`, 'it')}`;
+      return `if (${condition}) ${assignableTo(`Extract<${text}, { ${kind} }>`, 'it')}`;
     });
-    return this.#within(declaration, [`it: ${it}`], readings);
+    return this.#within(declaration, [`it: ${it}`], readUses);
   }
 
   /** Returns the discriminant properties of a type, with their values. */
@@ -181,12 +183,13 @@ class Uses {
     const start = `${ts.isConstructorDeclaration(signature) ? 'new ' : ''}${callee}${argumentsOf(signature)}`;
     const calls = this.#argumentLists(signature).map((list) => `${start}(${list})`);
     if (type && ts.isTypePredicateNode(type)) {
-      const about = calls.map(
-        (each) => `if (${each.replace(given('unknown'), 'it')}) ${takes(this.#text(type.type!), 'it')}`,
+      const uses = calls.map(
+        (each) =>
+          `if (${each.replace(given('unknown'), 'it')}) ${assignableTo(this.#text(type.type!), 'it')}`,
       );
-      return this.#within(signature, ['it: unknown'], about);
+      return this.#within(signature, ['it: unknown'], uses);
     }
-    const results = calls.map((each) => takes(result ?? this.#text(type!), each));
+    const results = calls.map((each) => assignableTo(result ?? this.#text(type!), each));
     return this.#within(signature, [], results);
   }
 
@@ -194,13 +197,13 @@ class Uses {
   #inferredForms(callee: string, signature: ts.SignatureDeclaration): string[] {
     const lists = this.#argumentLists(signature);
     if (ts.isConstructorDeclaration(signature))
-      return lists.map((list) => takes(`ConstructorParameters<typeof ${callee}>`, `[${list}]`));
+      return lists.map((list) => assignableTo(`ConstructorParameters<typeof ${callee}>`, `[${list}]`));
     const overloads = this.#declarations.overloadsOf(signature);
     const result = ts.isTypePredicateNode(signature.type!) ? 'boolean' : this.#text(signature.type!);
     const bound = `${callee}.bind(null)`;
     // `bind` keeps overloads and type parameters. A wrapper keeps type parameters if there is one signature.
     const exact = [bound, ...(overloads.length === 1 ? [`wrap(${callee})`] : [])].flatMap((each) =>
-      lists.map((list) => takes(result, `${each}${argumentsOf(signature)}(${list})`)),
+      lists.map((list) => assignableTo(result, `${each}${argumentsOf(signature)}(${list})`)),
     );
     const uses = this.#within(signature, [], [...exact, ...this.#asCallback(bound, signature, 'unknown')]);
     if (signature !== overloads.at(-1)) return uses;
@@ -216,13 +219,13 @@ class Uses {
       ...uses,
       '{',
       ...constraints,
-      takes(result, given(`ReturnType<${type}>`)),
+      assignableTo(result, given(`ReturnType<${type}>`)),
       ...lists.flatMap((list) => [
-        takes(`ReturnType<${type}>`, `${callee}${argumentsOf(signature)}(${list})`),
-        takes(`Parameters<${type}>`, `[${list}]`),
-        takes(result, `${callee}.call(null, ${list})`),
-        takes(result, `${callee}.bind(null, ${list})()`),
-        takes(result, `wrap(${callee})(${list})`),
+        assignableTo(`ReturnType<${type}>`, `${callee}${argumentsOf(signature)}(${list})`),
+        assignableTo(`Parameters<${type}>`, `[${list}]`),
+        assignableTo(result, `${callee}.call(null, ${list})`),
+        assignableTo(result, `${callee}.bind(null, ${list})()`),
+        assignableTo(result, `wrap(${callee})(${list})`),
       ]),
       ...this.#asCallback(`wrap(${callee})`, signature, 'number'),
       '}',
@@ -233,7 +236,7 @@ class Uses {
   #asCallback(callee: string, { parameters }: ts.SignatureDeclaration, extra: string): string[] {
     if (parameters.some((each) => each.dotDotDotToken)) return [];
     const declared = parameters.map((each, index) => `p${index}: ${this.#text(each.type!)}`);
-    return [takes(`(${[...declared, `extra: ${extra}`].join(', ')}) => unknown`, callee)];
+    return [assignableTo(`(${[...declared, `extra: ${extra}`].join(', ')}) => unknown`, callee)];
   }
 
   /** Returns one list with all arguments and options, and one with only the required arguments. */
@@ -297,7 +300,7 @@ function given(type: string): string {
   return `given<${type}>()`;
 }
 
-function takes(type: string, value: string): string {
+function assignableTo(type: string, value: string): string {
   return `takes<${type}>(${value});`;
 }
 

@@ -7,7 +7,7 @@ import { patience } from '../../support/rig/patience.js';
 import { current, oldest, type Package, releases } from './released.js';
 
 /** A timeout far above any expected wait. */
-const patient = { timeoutMs: 30_000 };
+const longWait = { timeoutMs: 30_000 };
 const sessionTtlMs = 60_000;
 
 let cluster: Cluster;
@@ -40,14 +40,14 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
   });
 
   /** Runs several tasks concurrently on each of the two clients. */
-  function crowd<T>(task: (client: Conclave, index: number) => Promise<T>): Promise<T[]> {
+  function runOnAll<T>(task: (client: Conclave, index: number) => Promise<T>): Promise<T[]> {
     return Promise.all(Array.from({ length: 12 }, (_, index) => task(index % 2 ? first : second, index)));
   }
 
   it('a mutex has one holder at a time, and tokens increase', async () => {
     const tokens: bigint[] = [];
     let inside = 0;
-    await crowd((client) =>
+    await runOnAll((client) =>
       client.mutex('m').run(async ({ fencingToken }) => {
         expect(++inside).toBe(1);
         tokens.push(fencingToken);
@@ -62,7 +62,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     const reader = await first.rwLock('rw').read.acquire();
     await (await second.rwLock('rw').read.acquire()).release();
     const writing = second.rwLock('rw').write.acquire();
-    await somebodyWaits(first.rwLock('rw'));
+    await untilWaiter(first.rwLock('rw'));
     expect(await first.rwLock('rw').read.tryAcquire()).toBeUndefined();
     await reader.release();
     const writer = await writing;
@@ -76,7 +76,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     const hold = await first.semaphore('s', { limit: 3 }).acquire({ permits: 2 });
     expect(await second.semaphore('s').tryAcquire({ permits: 2 })).toBeUndefined();
     const waiting = second.semaphore('s', { limit: 3 }).acquire({ permits: 2 });
-    await somebodyWaits(first.semaphore('s'));
+    await untilWaiter(first.semaphore('s'));
     await first.semaphore('s').resize(4);
     await (await waiting).release();
     await hold.release();
@@ -86,7 +86,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     const both = await first.multiLock(['a', 'b']).acquire();
     expect(await second.mutex('b').tryAcquire()).toBeUndefined();
     const waiting = second.multiLock(['b', 'c']).acquire();
-    await somebodyWaits(first.mutex('b'));
+    await untilWaiter(first.mutex('b'));
     await both.release();
     await (await waiting).release();
   });
@@ -115,28 +115,28 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
   });
 
   it('barriers accept parties of both versions, and all parties see the same outcome', async () => {
-    const trips = await crowd((client) => client.cyclicBarrier('c', { parties: 12 }).wait(patient));
+    const trips = await runOnAll((client) => client.cyclicBarrier('c', { parties: 12 }).wait(longWait));
     expect(trips.map(({ index }) => index).sort((a, b) => a - b)).toEqual(trips.map((_, index) => index));
     expect(new Set(trips.map(({ round }) => round)).size).toBe(1);
     let inside = 0;
-    await crowd((client) => client.doubleBarrier('d', { parties: 12 }).run(async () => ++inside));
+    await runOnAll((client) => client.doubleBarrier('d', { parties: 12 }).run(async () => ++inside));
     expect(inside).toBe(12);
 
     const dying = await first.withSession();
     // Arrive sequentially, because a round only breaks if the survivor has seen the party that dies.
-    const ends: Promise<unknown>[] = [];
+    const outcomes: Promise<unknown>[] = [];
     for (const client of [dying, second]) {
-      ends.push(
+      outcomes.push(
         client
           .cyclicBarrier('broken', { parties: 3 })
-          .wait(patient)
+          .wait(longWait)
           .catch((error: unknown) => error),
       );
       const progress = first.cyclicBarrier('broken', { parties: 3 }).observe();
-      for await (const { arrived } of progress) if (arrived === ends.length) break;
+      for await (const { arrived } of progress) if (arrived === outcomes.length) break;
     }
     await first.store.lease.revoke(dying.leaseId);
-    const [, end] = await Promise.all(ends);
+    const [, end] = await Promise.all(outcomes);
     expect(end).toMatchObject({ code: 'BROKEN_BARRIER' });
     await dying.close();
   });
@@ -144,7 +144,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
   it.each(['cyclicBarrier', 'doubleBarrier'] as const)(
     'a %s does not count a party of the other version that gave up',
     async (kind) => {
-      const arrive = (client: Conclave, options = patient): Promise<{ readonly index: number }> => {
+      const arrive = (client: Conclave, options = longWait): Promise<{ readonly index: number }> => {
         const barrier = client[kind]('given up', { parties: 3 });
         return 'wait' in barrier ? barrier.wait(options) : barrier.run(({ index }) => ({ index }), options);
       };
@@ -165,14 +165,14 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
       const own = await upgraded.withSession();
       const barrier = (client: Conclave) => client.doubleBarrier(name, { parties: 2 });
       const [mine, theirs] = await Promise.all([
-        barrier(own).enter(patient),
-        barrier(released).enter(patient),
+        barrier(own).enter(longWait),
+        barrier(released).enter(longWait),
       ]);
       return { own, mine, theirs };
     };
 
     const last = await enter('closes last');
-    const leaving = last.theirs.leave(patient);
+    const leaving = last.theirs.leave(longWait);
     await vi.waitFor(
       async () => expect((await upgraded.store.get(last.theirs.key)).kvs).toEqual([]),
       patience,
@@ -182,21 +182,21 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
 
     const early = await enter('closes first');
     await early.own.close();
-    await expect(early.theirs.leave(patient)).rejects.toMatchObject({
+    await expect(early.theirs.leave(longWait)).rejects.toMatchObject({
       code: 'BROKEN_BARRIER',
       key: early.mine.key,
     });
   });
 
   it('latches count the arrivals of both versions, and gates block both', async () => {
-    const counted = await crowd((client, index) =>
+    const counted = await runOnAll((client, index) =>
       client.latch('l', { count: 6 }).arrive(`host/${index >> 1}`),
     );
     expect(counted.filter(Boolean)).toHaveLength(6);
-    await Promise.all([first, second].map((client) => client.latch('l', { count: 6 }).wait(patient)));
+    await Promise.all([first, second].map((client) => client.latch('l', { count: 6 }).wait(longWait)));
     await first.gate('g').close();
     await expect(second.gate('g').wait({ timeoutMs: 0 })).rejects.toMatchObject({ code: 'WAIT_TIMEOUT' });
-    const waiting = second.gate('g').wait(patient);
+    const waiting = second.gate('g').wait(longWait);
     await first.gate('g').open();
     await waiting;
   });
@@ -218,19 +218,19 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     );
     const values = ['plain', 'shaky', 'impossible', 'long'];
     await queue.enqueueAll(values.map((value) => ({ value, id: value, backoff: { minMs: 1 } })));
-    expect(await queue.waitFor('plain', patient)).toEqual({ state: 'completed', result: { did: 'plain' } });
-    expect(await queue.waitFor('shaky', patient)).toEqual({ state: 'completed', result: { did: 'shaky' } });
-    expect(await queue.waitFor('impossible', patient)).toMatchObject({ state: 'dead', reason: 'failed' });
+    expect(await queue.waitFor('plain', longWait)).toEqual({ state: 'completed', result: { did: 'plain' } });
+    expect(await queue.waitFor('shaky', longWait)).toEqual({ state: 'completed', result: { did: 'shaky' } });
+    expect(await queue.waitFor('impossible', longWait)).toMatchObject({ state: 'dead', reason: 'failed' });
     expect(await queue.deadLetters.get('impossible')).toMatchObject({ value: 'impossible' });
     await vi.waitFor(() => expect(started).toContain('long'), patience);
     expect(await queue.cancel('long')).toBe('running');
-    expect(await queue.waitFor('long', patient)).toEqual({ state: 'cancelled' });
+    expect(await queue.waitFor('long', longWait)).toEqual({ state: 'cancelled' });
 
     await queue.pause();
     await queue.enqueue('later', { id: 'later' });
     expect((await second.queue('q').inspect()).isPaused).toBe(true);
     await second.queue('q').resume();
-    expect(await queue.waitFor('later', patient)).toMatchObject({ state: 'completed' });
+    expect(await queue.waitFor('later', longWait)).toMatchObject({ state: 'completed' });
     stop.abort();
     await working;
   });
@@ -240,13 +240,13 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     for (let i = 0; i < 12; i++) await queues[i % 2]!.enqueue(i);
     for (const queue of queues)
       await expect(queue.enqueue('more')).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
-    const taken: unknown[] = [];
+    const received: unknown[] = [];
     for (let i = 0; i < 12; i++) {
-      const delivery = await queues[(i >> 1) % 2]!.receive(patient);
-      taken.push(delivery.value);
+      const delivery = await queues[(i >> 1) % 2]!.receive(longWait);
+      received.push(delivery.value);
       await delivery.ack();
     }
-    expect(taken).toEqual(taken.map((_, i) => i));
+    expect(received).toEqual(received.map((_, i) => i));
   });
 
   it('idle workers of both versions share a long wait queue, and each gets a job', async () => {
@@ -254,7 +254,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
       Array.from({ length: 24 }, (_, i) => connectAs(i % 3 ? one : other, namespace, `worker ${i}`)),
     );
     try {
-      const receiving = workers.map((worker) => worker.queue('idle').receive(patient));
+      const receiving = workers.map((worker) => worker.queue('idle').receive(longWait));
       const tickets = prefix(`${namespace}/queue/idle/workers/t/`);
       await vi.waitFor(async () => expect((await first.store.get(tickets)).count).toBe(24), patience);
 
@@ -282,26 +282,26 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
         { concurrency: 2, signal: stop.signal },
       ),
     );
-    const ids = await crowd(async (client, index) => {
+    const ids = await runOnAll(async (client, index) => {
       const id = `job ${index}`;
       const backoff = { minMs: 20, maxMs: 100 };
       await client.queue('grouped').enqueue('x', { id, group: 'g', backoff, delayMs: 50 * (index % 3) });
       return id;
     });
     for (const id of ids)
-      expect(await first.queue('grouped').waitFor(id, patient)).toMatchObject({ state: 'completed' });
+      expect(await first.queue('grouped').waitFor(id, longWait)).toMatchObject({ state: 'completed' });
     stop.abort();
     await Promise.all(working);
   });
 
   it("a schedule that both versions create enqueues one job per occurrence, and the queue's events report it", async () => {
-    const told: string[] = [];
+    const enqueued: string[] = [];
     let isWatching = false;
-    const telling = (async () => {
+    const collecting = (async () => {
       for await (const event of second.queue('scheduled').events()) {
         if (event.kind === 'watching') isWatching = true;
-        if (event.kind === 'enqueued') told.push(event.id);
-        if (told.length === 2) break;
+        if (event.kind === 'enqueued') enqueued.push(event.id);
+        if (enqueued.length === 2) break;
       }
     })();
     await vi.waitFor(() => expect(isWatching).toBe(true), patience);
@@ -310,8 +310,8 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     const ids = [await first.queue('scheduled').receive(), await second.queue('scheduled').receive()].map(
       ({ id }) => id,
     );
-    await telling;
-    expect(told).toEqual(ids);
+    await collecting;
+    expect(enqueued).toEqual(ids);
     expect(new Set(ids).size).toBe(2);
     await first.queue('scheduled').unschedule('tick');
     expect(await second.queue('scheduled').schedules()).toEqual([]);
@@ -319,7 +319,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
 
   it('Go-compatible queues pass items between the versions', async () => {
     await first.queue({ path: `/${namespace}/q` }).enqueue('x');
-    expect(toText(await second.queue({ path: `/${namespace}/q` }).dequeue(patient))).toBe('x');
+    expect(toText(await second.queue({ path: `/${namespace}/q` }).dequeue(longWait))).toBe('x');
   });
 
   it('members see each other, and divide the shards', async () => {
@@ -387,11 +387,11 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
   it('configuration values, counters and ids lose no updates', async () => {
     const [mine, theirs] = [first, second].map((client) => client.config('limits', { fallback: 0 }));
     await Promise.all([mine!.ready(), theirs!.ready()]);
-    await crowd((client) => client.config('limits', { fallback: 0 }).update((value) => value + 1));
+    await runOnAll((client) => client.config('limits', { fallback: 0 }).update((value) => value + 1));
     await vi.waitFor(() => expect([mine!.current, theirs!.current]).toEqual([12, 12]), patience);
-    await crowd((client) => client.counter('c').add(2));
+    await runOnAll((client) => client.counter('c').add(2));
     expect((await first.counter('c').get()).value).toBe(24n);
-    const ids = await crowd((client) => client.ids('i', { block: 2 }).next());
+    const ids = await runOnAll((client) => client.ids('i', { block: 2 }).next());
     expect(new Set(ids).size).toBe(12);
   });
 
@@ -416,9 +416,9 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     await process.kill();
     await second.store.lease.revoke((await second.store.get(key)).kvs[0]!.lease); // instead of waiting for the TTL
     const [hold, leadership, delivery] = await Promise.all([
-      second.mutex('killed').acquire(patient),
-      second.election('killed').campaign('y', patient),
-      second.queue('killed').receive(patient),
+      second.mutex('killed').acquire(longWait),
+      second.election('killed').campaign('y', longWait),
+      second.queue('killed').receive(longWait),
     ]);
     expect(hold.fencingToken).toBeGreaterThan(BigInt(fencingToken));
     expect(leadership.isHeld()).toBe(true);
@@ -435,13 +435,13 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
       { id: 'pack', value: 'x', after: ['charge'] },
     ]);
     const queue = second.queue('flow');
-    await (await queue.receive(patient)).ack({ receipt: 7 });
-    const pack = await queue.receive(patient);
+    await (await queue.receive(longWait)).ack({ receipt: 7 });
+    const pack = await queue.receive(longWait);
     expect(pack.id).toBe('pack');
     await sender.close();
     expect(await queue.get('ship')).toMatchObject({ state: 'held' });
     await pack.ack();
-    const ship = await queue.receive(patient);
+    const ship = await queue.receive(longWait);
     expect(ship.id).toBe('ship');
     await ship.ack();
     expect(await first.queue('flow').get('charge')).toEqual({ state: 'completed', result: { receipt: 7 } });
@@ -456,15 +456,15 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
         { id: `after ${id}`, value: 'x', after: [id] },
       ]),
     );
-    const failing = await Promise.all(policies.map(() => worker.receive(patient)));
+    const failing = await Promise.all(policies.map(() => worker.receive(longWait)));
     for (const delivery of failing) await delivery.fail('no');
     const completeNext = async (): Promise<string> => {
-      const delivery = await worker.receive(patient);
+      const delivery = await worker.receive(longWait);
       await delivery.ack();
       return delivery.id;
     };
     expect(await completeNext()).toBe('after run');
-    expect(await worker.waitFor('after fail', patient)).toMatchObject({ state: 'dead' });
+    expect(await worker.waitFor('after fail', longWait)).toMatchObject({ state: 'dead' });
     expect(await worker.get('after hold')).toMatchObject({ state: 'held' });
     await worker.deadLetters.retry('hold');
     expect([await completeNext(), await completeNext()]).toEqual(['hold', 'after hold']);
@@ -476,7 +476,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
       [first, 'charge'],
       [second, 'pack'],
     ] as const) {
-      const delivery = await client.queue('steps').receive(patient);
+      const delivery = await client.queue('steps').receive(longWait);
       expect(await delivery.step('charge', () => name)).toBe('charge');
       await delivery.step(name, () => name);
       await delivery.retry({ delayMs: 0, error: `after ${name}` });
@@ -487,10 +487,10 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
         { attempt: 2, error: 'after pack' },
       ],
     });
-    const last = await first.queue('steps').receive(patient);
+    const last = await first.queue('steps').receive(longWait);
     const results = [await last.step('charge', () => 'repeated'), await last.step('pack', () => 'repeated')];
     await last.ack(undefined, { next: first.queue('next').nextJob(results) });
-    const next = await second.queue('next').receive(patient);
+    const next = await second.queue('next').receive(longWait);
     expect(next.value).toEqual(['charge', 'pack']);
     await next.ack();
   });
@@ -500,12 +500,12 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     const latest = { id: 'index', replace: true };
     await mine.enqueue(1, { ...latest, delayMs: 3_600_000 });
     await theirs.enqueue(2, { ...latest, delayMs: 0 });
-    const running = await mine.receive(patient);
+    const running = await mine.receive(longWait);
     expect(running.value).toBe(2);
     expect(await mine.enqueue(3, latest)).toMatchObject({ reason: 'running' });
     expect(await theirs.enqueue(4, latest)).toMatchObject({ reason: 'running' });
     await running.ack();
-    const next = await theirs.receive(patient);
+    const next = await theirs.receive(longWait);
     expect(next.value).toBe(4);
     await next.ack();
     expect(await mine.inspect()).toMatchObject({ ready: 0, delayed: 0, held: 0, running: [] });
@@ -516,11 +516,11 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     await queue.enqueueAll(['a', 'b'].map((id) => ({ id, value: 'x', delayMs: 3_600_000 })));
     expect((await operator.jobs({ state: 'delayed' })).jobs.map(({ id }) => id)).toEqual(['a', 'b']);
     expect(await operator.change('a', { value: 'changed', delayMs: 0 })).toBe(true);
-    const delivery = await queue.receive(patient);
+    const delivery = await queue.receive(longWait);
     expect(delivery.value).toBe('changed');
     expect(await operator.forceRelease('a')).toBe(true);
     await expect(delivery.ack()).rejects.toMatchObject({ code: 'HOLD_LOST' });
-    await (await operator.receive(patient)).postpone({ delayMs: 3_600_000 });
+    await (await operator.receive(longWait)).postpone({ delayMs: 3_600_000 });
     expect(await queue.clear()).toBe(2);
   });
 
@@ -554,7 +554,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
       one.load('conclave/node-cron').runCoordinator(first),
       other.load('conclave/node-cron').runCoordinator(second),
     ];
-    const claims = await crowd((_, index) =>
+    const claims = await runOnAll((_, index) =>
       coordinators[index % 2]!.shouldRun(`report:2027-01-05T0${index >> 1}:00:00.000Z`),
     );
     expect(claims.filter(Boolean)).toHaveLength(6);
@@ -580,14 +580,14 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     const [mine, theirs] = [first.queue('strict', options), second.queue('strict', options)];
     await mine.enqueueAll([1, 2n].map((id) => ({ id, value: 'x', group: 'g' })));
     const error = Object.assign(new Error('no mail', { cause: new Error('no route') }), { code: 'EMAIL' });
-    await (await mine.receive(patient)).retry({ delayMs: 3_600_000, error });
+    await (await mine.receive(longWait)).retry({ delayMs: 3_600_000, error });
     expect(await theirs.get(1)).toMatchObject({
       errors: [{ code: 'EMAIL', causes: [{ error: 'Error: no route' }] }],
     });
     expect(await theirs.get(2)).toMatchObject({ state: 'grouped' });
     await theirs.change(1, { delayMs: 0 });
     for (const id of ['1', '2']) {
-      const delivery = await theirs.receive(patient);
+      const delivery = await theirs.receive(longWait);
       expect(delivery.id).toBe(id);
       await delivery.ack();
     }
@@ -635,7 +635,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     await vi.waitFor(() => expect(started).toContain('running'), patience);
     await Promise.all([leaving.shutdown(), working]);
     expect(await queue.get('running')).toMatchObject({ state: 'completed' });
-    const next = await queue.receive(patient);
+    const next = await queue.receive(longWait);
     expect([next.id, next.attempt]).toEqual(['prefetched', 1]);
     await next.ack();
   });
@@ -676,11 +676,11 @@ describe(`${oldest.commit}, which has no flows, replace or error history:`, () =
       { id: 'never', value: 'x', after: ['last'] },
     ]);
 
-    expect(await old.queue('flow').waitFor('ship', patient)).toMatchObject({ state: 'completed' });
+    expect(await old.queue('flow').waitFor('ship', longWait)).toMatchObject({ state: 'completed' });
     expect(done).toEqual(['charge', 'pack', 'ship']);
     expect(await old.queue('flow').cancel('last')).toBe('waiting');
-    expect(await old.queue('flow').waitFor('last', patient)).toEqual({ state: 'cancelled' });
-    expect(await old.queue('flow').waitFor('never', patient)).toMatchObject({
+    expect(await old.queue('flow').waitFor('last', longWait)).toEqual({ state: 'cancelled' });
+    expect(await old.queue('flow').waitFor('never', longWait)).toMatchObject({
       state: 'dead',
       error: expect.stringContaining('"last"') as string,
     });
@@ -691,10 +691,10 @@ describe(`${oldest.commit}, which has no flows, replace or error history:`, () =
   it('the latest replace wins, even while a worker of the released version runs the job', async () => {
     const latest = { id: 'index', replace: true };
     await young.queue('latest').enqueue(1, latest);
-    const running = await old.queue('latest').receive(patient);
+    const running = await old.queue('latest').receive(longWait);
     expect(await young.queue('latest').enqueue(2, latest)).toMatchObject({ reason: 'running' });
     await running.ack();
-    const next = await old.queue('latest').receive(patient);
+    const next = await old.queue('latest').receive(longWait);
     expect(next.value).toBe(2);
     await next.ack();
   });
@@ -703,7 +703,7 @@ describe(`${oldest.commit}, which has no flows, replace or error history:`, () =
     const job = { id: 'failing', attempts: 4, backoff: { minMs: 0, maxMs: 0 } };
     await young.queue('errors').enqueue('x', job);
     for (const client of [young, old, young, old]) {
-      const delivery = await client.queue('errors').receive(patient);
+      const delivery = await client.queue('errors').receive(longWait);
       await delivery.retry({ error: new Error(`no ${delivery.attempt}`) });
     }
     expect(await young.queue('errors').deadLetters.get('failing')).toMatchObject({
@@ -716,14 +716,14 @@ describe(`${oldest.commit}, which has no flows, replace or error history:`, () =
     });
     expect(await old.queue('errors').deadLetters.retry('failing')).toBe(true);
     expect(await young.queue('errors').get('failing')).toMatchObject({ failures: 0, errors: [] });
-    await (await old.queue('errors').receive(patient)).ack();
+    await (await old.queue('errors').receive(longWait)).ack();
   });
 });
 
-function somebodyWaits(line: {
+function untilWaiter(primitive: {
   inspect(): Promise<{ readonly waiters: readonly unknown[] }>;
 }): Promise<void> {
-  return vi.waitFor(async () => expect((await line.inspect()).waiters).toHaveLength(1), patience);
+  return vi.waitFor(async () => expect((await primitive.inspect()).waiters).toHaveLength(1), patience);
 }
 
 function aborted(signal: AbortSignal): Promise<void> {

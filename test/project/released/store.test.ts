@@ -183,8 +183,8 @@ describe.each(releasesSince())('when the processes of %s are gone, the current v
     await using old = await OldStore.open(release);
     const queue = old.client.queue({ path: '/go/queue' });
     const prioritized = old.client.queue({ path: '/go/priorities' }, { prioritized: true });
-    const taken = [queue, queue, prioritized, prioritized].map((each) => each.dequeue());
-    const items = await old.world.run(Promise.all(taken));
+    const received = [queue, queue, prioritized, prioritized].map((each) => each.dequeue());
+    const items = await old.world.run(Promise.all(received));
     expect(items.map(toText)).toEqual(['first', 'second', 'sooner', 'later']);
   });
 

@@ -50,15 +50,15 @@ function firstWord(text: string): string {
 /** Lists the fields of the published messages, as in `conclave:lost key:string`. */
 async function diagnosticsOf(library: Package, channels: ReadonlySet<string>): Promise<string[]> {
   const seen: string[] = [];
-  const note = (message: unknown, name: string | symbol): void => {
+  const record = (message: unknown, name: string | symbol): void => {
     for (const [field, value] of Object.entries(message as object))
       seen.push(`${String(name)} ${field}:${typeof value}`);
   };
-  for (const name of channels) subscribe(name, note);
+  for (const name of channels) subscribe(name, record);
   try {
     await exercise(library);
   } finally {
-    for (const name of channels) unsubscribe(name, note);
+    for (const name of channels) unsubscribe(name, record);
   }
   return seen;
 }

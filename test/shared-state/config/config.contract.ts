@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type LiveValue, NotFoundError, type Place, put } from '../../../src/index.js';
 import { configKey } from '../../../src/base/keys.js';
-import { places, Stage } from '../../lock/harness.js';
+import { places, Harness } from '../../lock/harness.js';
 import { outcome } from '../../lock/observe.js';
 import type { Backend } from '../../store/contract.js';
 import { eventually } from '../../support/eventually.js';
@@ -13,7 +13,7 @@ const fast = { rate: 100, burst: 1 };
 
 /** Tests the guarantees of live values and settings, which apply on every backend. */
 export function configContract(start: () => Promise<Backend>): void {
-  const stage = Stage.on(start);
+  const harness = Harness.on(start);
   const untilEqual = (read: () => unknown, wanted: unknown): Promise<void> =>
     eventually(() => expect(read()).toEqual(wanted));
 
@@ -26,10 +26,10 @@ export function configContract(start: () => Promise<Backend>): void {
     } => {
       const key = configKey('conclave', place);
       return {
-        one: stage.one.config(place, { schema: limits, fallback: { rate: 1 } }),
-        other: stage.other.config(place, { schema: limitsLater }),
+        one: harness.one.config(place, { schema: limits, fallback: { rate: 1 } }),
+        other: harness.other.config(place, { schema: limitsLater }),
         key,
-        raw: (text) => stage.one.store.put(key, text),
+        raw: (text) => harness.one.store.put(key, text),
       };
     };
 
@@ -49,7 +49,7 @@ export function configContract(start: () => Promise<Backend>): void {
       expect(other.current).toEqual(fast);
       await other.clear();
       await untilEqual(() => one.current, slow);
-      expect(await stage.keysBelow(key)).toEqual([]);
+      expect(await harness.keysBelow(key)).toEqual([]);
       expect(other.current).toEqual(fast); // `other` has no fallback
       await untilEqual(() => seen.seen, [slow, fast, slow]);
       expect(await seen.stop()).toBe('enough');
@@ -61,7 +61,7 @@ export function configContract(start: () => Promise<Backend>): void {
       await raw('{ "rate": 7 }');
       await untilEqual(() => one.current, { rate: 7, burst: 1 });
       await one.set({ rate: 8 });
-      const { kvs } = await stage.other.store.get(key);
+      const { kvs } = await harness.other.store.get(key);
       expect(Buffer.from(kvs[0]?.value ?? []).toString()).toBe('{"rate":8}');
       expect(kvs[0]?.lease).toBe(0n);
       expect(one.current).toEqual({ rate: 8, burst: 1 }); // a client reads its own writes
@@ -141,9 +141,9 @@ export function configContract(start: () => Promise<Backend>): void {
       });
       expect(await other.set({ rate: 3 }, { ifRevision: second })).toBeGreaterThan(second);
       expect(await outcome(other.clear({ ifRevision: second }))).toMatchObject({ code: 'CONFLICT' });
-      await stage.one.config(place).set({ rate: 4 }, { force: true });
-      await stage.one.config(place).clear({ force: true });
-      await stage.one.config(place).clear({ force: true }); // a no-op
+      await harness.one.config(place).set({ rate: 4 }, { force: true });
+      await harness.one.config(place).clear({ force: true });
+      await harness.one.config(place).clear({ force: true }); // a no-op
       expect(await outcome(other.set({ rate: 5 }, { ifRevision: second }))).toMatchObject({
         code: 'CONFLICT',
       });
@@ -166,11 +166,11 @@ export function configContract(start: () => Promise<Backend>): void {
         storedAt: undefined,
       });
       expect(await outcome(one.update(() => ({}) as never))).toMatchObject({ code: 'INVALID_VALUE' });
-      expect(await outcome(stage.one.config(newPlace()).set(1n))).toBeInstanceOf(TypeError);
+      expect(await outcome(harness.one.config(newPlace()).set(1n))).toBeInstanceOf(TypeError);
       expect(await outcome(one.update(() => Promise.reject(new Error('mine'))))).toMatchObject({
         message: 'mine',
       });
-      expect(await stage.keysBelow(key)).toEqual([]);
+      expect(await harness.keysBelow(key)).toEqual([]);
     });
   });
 
@@ -178,9 +178,9 @@ export function configContract(start: () => Promise<Backend>): void {
     // guarantees.md: consistent-settings
     it('reflect a single revision, with each setting validated separately', async () => {
       const place = newPlace();
-      const settings = stage.one.settings(place, { schema: limits });
-      const other = stage.other.settings(place, { schema: limitsLater });
-      const { store } = stage.other;
+      const settings = harness.one.settings(place, { schema: limits });
+      const other = harness.other.settings(place, { schema: limitsLater });
+      const { store } = harness.other;
       await settings.ready();
       expect([...settings.current]).toEqual([]);
       const changes = new Reader((options) => settings.changes(options));
@@ -189,7 +189,7 @@ export function configContract(start: () => Promise<Backend>): void {
 
       await other.set('b', { rate: 2 });
       await other.set('a/x', { rate: 1 });
-      await stage.other.store.txn({
+      await harness.other.store.txn({
         then: [
           put(`${settings.prefix}a/x`, '{"rate":10}'),
           put(`${settings.prefix}b`, '"bad"'),

@@ -13,7 +13,10 @@ const program = join(root, 'examples/hot-reload/server.js');
 const values = ['{"config1":"a","config2":"b"}', '{"config1":1}', 'oops', '{"config1":"c","config2":"d"}'];
 
 /** Checks the application's output and HTTP responses while `put` stores the values in order. */
-async function follows(lines: readonly string[], put: (value: string) => Promise<unknown>): Promise<void> {
+async function expectReloads(
+  lines: readonly string[],
+  put: (value: string) => Promise<unknown>,
+): Promise<void> {
   const untilLine = (index: number, pattern: RegExp): Promise<void> =>
     eventually(() => expect(lines[index]).toMatch(pattern));
   await untilLine(1, /config1=default config2=default/);
@@ -53,7 +56,7 @@ describe('a running application', () => {
     const ended = once(child, 'close');
     const conclave = await connect(endpoint);
     try {
-      await follows(lines, (value) => conclave.store.put('config_key', value));
+      await expectReloads(lines, (value) => conclave.store.put('config_key', value));
       child.kill('SIGTERM');
       expect(await ended).toEqual([0, null]);
     } finally {
@@ -73,7 +76,7 @@ describe('a running application', () => {
     const lines: string[] = [];
     const end = new AbortController();
     const serving = serve(conclave, end.signal, (line) => lines.push(line));
-    await follows(lines, (value) => conclave.store.put('config_key', value));
+    await expectReloads(lines, (value) => conclave.store.put('config_key', value));
     end.abort();
     await serving;
     await conclave.close();

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { type Conclave, type LiveValue, toText } from '../../../src/index.js';
 import { TransportError } from '../../../src/store/transport.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
-import { fates, opened } from '../../lock/wait-queues.js';
+import { networkFaults, opened } from '../../lock/wait-queues.js';
 import { outcome } from '../../lock/observe.js';
 import { limits, limitsLater } from './limits.js';
 import { Reader } from './reader.js';
@@ -77,10 +77,10 @@ describe('a live value', () => {
     await put(world, 1);
     const value = numbers(client);
     world.partition(client, { refuses: true });
-    const impatient = outcome(value.ready({ timeoutMs: 1_000 }));
+    const shortWait = outcome(value.ready({ timeoutMs: 1_000 }));
     const ready = value.ready();
     await world.advance(60_000);
-    expect(await impatient).toMatchObject({ code: 'WAIT_TIMEOUT' });
+    expect(await shortWait).toMatchObject({ code: 'WAIT_TIMEOUT' });
     world.heal(client);
     await world.run(ready);
     expect(value.current).toBe(1);
@@ -91,8 +91,8 @@ describe('a live value', () => {
     const client = await world.client();
     await put(world, 1);
     world.partition(client);
-    const told = outcome(numbers(client).update((value) => value + 1, { timeoutMs: 1_000 }));
-    expect(await world.run(told)).toMatchObject({ code: 'WAIT_TIMEOUT', waitedMs: 1_000 });
+    const result = outcome(numbers(client).update((value) => value + 1, { timeoutMs: 1_000 }));
+    expect(await world.run(result)).toMatchObject({ code: 'WAIT_TIMEOUT', waitedMs: 1_000 });
     expect(await stored(world)).toBe(1);
   });
 
@@ -140,10 +140,10 @@ describe('a live value', () => {
     await world.settle();
     expect(value.current).toBe(100); // the slow reader does not block updates
 
-    const told: unknown[] = [];
-    for await (const each of slow) if (told.push(each) && each === 100) break;
+    const result: unknown[] = [];
+    for await (const each of slow) if (result.push(each) && each === 100) break;
 
-    expect(told).toEqual(Array.from({ length: 64 }, (_, i) => 37 + i));
+    expect(result).toEqual(Array.from({ length: 64 }, (_, i) => 37 + i));
     const late = new Reader((options) => value.changes(options));
     await world.settle();
     expect(late.seen).toEqual([100]);
@@ -160,9 +160,9 @@ describe('a live value', () => {
     await put(world, 5);
     await put(world, 6);
     await world.settle();
-    const told: unknown[] = [0];
-    for await (const each of slow) if (told.push(each) && each === 6) break;
-    expect(told.filter((each, i) => each === told[i - 1])).toEqual([]);
+    const result: unknown[] = [0];
+    for await (const each of slow) if (result.push(each) && each === 6) break;
+    expect(result.filter((each, i) => each === result[i - 1])).toEqual([]);
   });
 
   // guarantees.md: config-outage
@@ -303,13 +303,13 @@ describe('a live value', () => {
   });
 });
 
-describe.each(fates)('a request %s', (_, strike) => {
+describe.each(networkFaults)('a request %s', (_, inject) => {
   const ttlMs = 12_000;
 
   it('sets a value once and never overwrites a newer value', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world, ttlMs), await opened(world, ttlMs)];
-    const fault = strike(world, a, { method: 'txn', where: isSet });
+    const fault = inject(world, a, { method: 'txn', where: isSet });
 
     const revision = await world.run(numbers(a).set(1));
 
@@ -327,7 +327,7 @@ describe.each(fates)('a request %s', (_, strike) => {
   it('applies a forced write once', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world, ttlMs), await opened(world, ttlMs)];
-    const fault = strike(world, a, { method: 'txn', where: isSet });
+    const fault = inject(world, a, { method: 'txn', where: isSet });
     await world.run(numbers(a).set(1, { force: true }));
     expect(fault.hasFired).toBe(true);
     await numbers(b).set(2, { force: true });
@@ -339,7 +339,7 @@ describe.each(fates)('a request %s', (_, strike) => {
     await using world = await World.open();
     const [a, b] = [await opened(world, ttlMs), await opened(world, ttlMs)];
     await put(world, 10);
-    const fault = strike(world, a, { method: 'txn', where: isSet });
+    const fault = inject(world, a, { method: 'txn', where: isSet });
     const updating = numbers(a).update((value) => value + 1);
     await world.run(Promise.all([updating, numbers(b).update((value) => value + 1)]));
     expect(fault.hasFired).toBe(true);
@@ -354,7 +354,7 @@ describe.each(fates)('a request %s', (_, strike) => {
     await put(world, 1);
     const value = numbers(a);
     await value.ready();
-    const fault = strike(world, a, { method: 'txn', where: isSet });
+    const fault = inject(world, a, { method: 'txn', where: isSet });
     await world.run(value.clear());
     expect(fault.hasFired).toBe(true);
     await numbers(b).set(2);

@@ -20,7 +20,7 @@ export class Reader<T> {
     return this.ended;
   }
 
-  async #read(told: AsyncIterable<T>): Promise<void> {
-    for await (const item of told) this.seen.push(item);
+  async #read(source: AsyncIterable<T>): Promise<void> {
+    for await (const item of source) this.seen.push(item);
   }
 }

@@ -5,8 +5,8 @@ import { outcome } from '../../lock/observe.js';
 
 const key = 'conclave/config/c';
 
-/** Creates a schema that blocks while validating the value "slow" until `answer` is called. */
-function thinking(): { readonly schema: StandardSchema<string>; readonly answer: () => void } {
+/** Creates a schema that blocks while validating the value "slow" until `finish` is called. */
+function pendingSchema(): { readonly schema: StandardSchema<string>; readonly finish: () => void } {
   const waiting: (() => void)[] = [];
   const validate = async (value: unknown): Promise<{ value: string }> => {
     if (value === 'slow') await new Promise<void>((resolve) => waiting.push(resolve));
@@ -14,13 +14,13 @@ function thinking(): { readonly schema: StandardSchema<string>; readonly answer:
   };
   return {
     schema: { '~standard': { version: 1, vendor: 'test', validate } },
-    answer: () => waiting.splice(0).forEach((resolve) => resolve()),
+    finish: () => waiting.splice(0).forEach((resolve) => resolve()),
   };
 }
 
 it('rejects set() if the value changed during schema validation', async () => {
   await using world = await World.open();
-  const { schema, answer } = thinking();
+  const { schema, finish } = pendingSchema();
   await world.store.put(key, '"first"');
   const value = (await world.client()).config('c', { schema });
   await value.ready();
@@ -28,26 +28,26 @@ it('rejects set() if the value changed during schema validation', async () => {
   await world.store.put(key, '"theirs"');
   await world.settle();
   expect(value.current).toBe('theirs');
-  answer();
+  finish();
   expect(await world.run(setting)).toMatchObject({ code: 'CONFLICT' });
   expect(value.current).toBe('theirs');
 });
 
 it('rejects set() if the setting changed during schema validation', async () => {
   await using world = await World.open();
-  const { schema, answer } = thinking();
+  const { schema, finish } = pendingSchema();
   const settings = (await world.client()).settings('c', { schema });
   await settings.ready();
   const setting = outcome(settings.set('a', 'slow'));
   await world.store.put(`${key}/a`, '"theirs"');
   await world.settle();
-  answer();
+  finish();
   expect(await world.run(setting)).toMatchObject({ code: 'CONFLICT' });
 });
 
 it('ignores a validation result that arrives after close()', async () => {
   await using world = await World.open();
-  const { schema, answer } = thinking();
+  const { schema, finish } = pendingSchema();
   await world.store.put(key, '"first"');
   await world.store.put(`${key}/a`, '"first"');
   const client = await world.client();
@@ -57,22 +57,22 @@ it('ignores a validation result that arrives after close()', async () => {
   await world.store.put(`${key}/a`, '"slow"');
   await world.settle();
   await Promise.all([value.close(), settings.close()]);
-  answer();
+  finish();
   await world.settle();
   expect([value.current, settings.current.get('a')]).toEqual(['first', 'first']);
 });
 
 it.each(['value', 'client'] as const)(
   'stops a reader when its %s is closed, even if validation of the fallback never settles',
-  async (what) => {
+  async (description) => {
     await using world = await World.open();
     const client = await world.client();
-    const value = client.config('c', { schema: thinking().schema, fallback: 'slow' });
-    let told: unknown;
-    void outcome(value.changes().next()).then((each) => (told = each));
+    const value = client.config('c', { schema: pendingSchema().schema, fallback: 'slow' });
+    let result: unknown;
+    void outcome(value.changes().next()).then((each) => (result = each));
     await world.settle();
-    await (what === 'value' ? value : client).close();
+    await (description === 'value' ? value : client).close();
     await world.settle();
-    expect(told).toMatchObject({ code: 'CLOSED' });
+    expect(result).toMatchObject({ code: 'CLOSED' });
   },
 );

@@ -3,7 +3,7 @@ import { toText } from '../../../src/base/bytes.js';
 import { type Conclave, type KeyValue, prefix } from '../../../src/index.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
 import { libraryOf } from '../../evidence/simulation/released.js';
-import { fates } from '../../lock/wait-queues.js';
+import { networkFaults } from '../../lock/wait-queues.js';
 import { outcome } from '../../lock/observe.js';
 import { runFleet } from '../../support/fleet.js';
 
@@ -131,10 +131,10 @@ describe('a proposal', () => {
     ['stores', post],
     ['applies', combination],
   ])('with a request that %s it', (_, filter) => {
-    it.each(fates)('and %s is applied once or reported as failed', async (_, strike) => {
+    it.each(networkFaults)('and %s is applied once or reported as failed', async (_, inject) => {
       await using world = await World.open();
       const client = await contender(world);
-      const fault = strike(world, client, filter);
+      const fault = inject(world, client, filter);
       const sum = await world.run(outcome(client.counter('c').add(5)));
       expect(fault.hasFired).toBe(true);
       if (sum !== 5n) expect(sum).toMatchObject({ code: 'UNAVAILABLE' });

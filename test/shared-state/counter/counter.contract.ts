@@ -48,12 +48,12 @@ export function counterContract(start: () => Promise<Backend>): void {
   });
 
   it('ids are unique across four processes', async () => {
-    const taken = await each(async (client) => {
+    const allocated = await each(async (client) => {
       const ids = client.ids(name, { block: 9 });
       const seen: bigint[] = [];
       for (let i = 0; i < 50; i++) seen.push(await ids.next());
       return seen;
     });
-    expect(new Set(taken.flat()).size).toBe(200);
+    expect(new Set(allocated.flat()).size).toBe(200);
   });
 }

@@ -4,7 +4,7 @@ import { keepRecent } from '../../../src/core/context/per-client.js';
 import { Primitives } from '../../../src/client/primitives.js';
 import type { Conclave, Counter } from '../../../src/index.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
-import { fates } from '../../lock/wait-queues.js';
+import { networkFaults } from '../../lock/wait-queues.js';
 import { outcome } from '../../lock/observe.js';
 
 const key = 'conclave/counter/c';
@@ -12,7 +12,7 @@ const key = 'conclave/counter/c';
 const isWrite = ({ then }: RequestTo<'txn'>): boolean =>
   then.some((op) => op.kind === 'put' && Buffer.from(op.key).toString() === key);
 
-async function stage(world: World): Promise<Conclave> {
+async function harness(world: World): Promise<Conclave> {
   world.allowKeys(key);
   return world.client();
 }
@@ -32,7 +32,7 @@ async function cost(world: World, client: Conclave, work: () => Promise<unknown>
 describe('a counter', () => {
   it('starts at 0 and returns the new value from each add', async () => {
     await using world = await World.open();
-    const counter = (await stage(world)).counter('c');
+    const counter = (await harness(world)).counter('c');
     expect((await counter.get()).value).toBe(0n);
     expect(await Promise.all([counter.add(), counter.add(10), counter.add(-3n)])).toEqual([1n, 11n, 8n]);
     expect(await counter.get()).toEqual({ value: 8n, revision: world.revision });
@@ -41,7 +41,7 @@ describe('a counter', () => {
 
   it('needs one round trip per operation once the session is open', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     const counter = client.counter('c');
     await counter.add();
     expect(await cost(world, client, () => counter.add())).toBe(1);
@@ -52,7 +52,7 @@ describe('a counter', () => {
 
   it('batches concurrent additions from one process into at most two round trips', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     const counter = client.counter('c');
     await counter.add();
     const adds = async (): Promise<void> => {
@@ -68,7 +68,7 @@ describe('a counter', () => {
 
   it('shares its transactions and its cached value with other objects of the same name #counter-shared', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     await client.counter('c').add();
     const adds = async (): Promise<void> => {
       const sums = await world.run(Promise.all(Array.from({ length: 50 }, () => client.counter('c').add())));
@@ -79,7 +79,7 @@ describe('a counter', () => {
 
   it('is forgotten when idle, but an object that is kept still needs one round trip', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     const kept = client.counter('c');
     await kept.add();
     await Promise.all(Array.from({ length: 300 }, (_, i) => client.counter(`idle-${i}`).get()));
@@ -89,7 +89,7 @@ describe('a counter', () => {
 
   it('keeps working when a Conclave from withSession that used it closes #counter-child', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     const child = await client.withSession();
     await child.counter('c').add();
     await child.close();
@@ -100,7 +100,7 @@ describe('a counter', () => {
   // guarantees.md: counter-order
   it('applies changes that are not awaited in call order, even if a request is delayed', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     const counter = (): Counter => client.counter('c');
     world.delayRequest(client, { method: 'txn', where: isWrite, ms: 100 });
     const first = counter().set(10);
@@ -119,7 +119,7 @@ describe('a counter', () => {
 
   it('is repaired by set, even if an earlier addition in the same batch fails #counter-repair', async () => {
     await using world = await World.open();
-    const counter = (await stage(world)).counter('c');
+    const counter = (await harness(world)).counter('c');
     await world.store.put(key, 'text');
     const results = await Promise.all([counter.add(), counter.set(5), counter.add()].map(outcome));
     expect(results).toEqual([expect.objectContaining({ code: 'CONFLICT' }), undefined, 6n]);
@@ -127,7 +127,7 @@ describe('a counter', () => {
 
   it('restarts at 0 after its key is deleted', async () => {
     await using world = await World.open();
-    const counter = (await stage(world)).counter('c');
+    const counter = (await harness(world)).counter('c');
     await counter.add(7);
     await world.store.remove(key);
     expect([await counter.compareAndSet(7, 8), await counter.add()]).toEqual([false, 1n]);
@@ -135,7 +135,7 @@ describe('a counter', () => {
 
   it('reports the addition in flight at close, and rejects the changes behind it', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     const counter = client.counter('c');
     await counter.add();
     world.latency(client, { replyMs: 100 });
@@ -150,7 +150,7 @@ describe('a counter', () => {
 
   it('rejects with UnavailableError if it times out during a conflict #counter-contended', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     const counter = client.counter('c');
     await counter.add();
     world.latency(client, { requestMs: 450, replyMs: 450 }); // the timeout falls within the sixth transaction
@@ -165,7 +165,7 @@ describe('a counter', () => {
 
   it('needs one extra round trip and no backoff after another process changed it #counter-1', async () => {
     await using world = await World.open();
-    const [one, other] = [await stage(world), await stage(world)];
+    const [one, other] = [await harness(world), await harness(world)];
     const [mine, theirs] = [one.counter('c'), other.counter('c')];
     await mine.add();
     expect(await theirs.add()).toBe(2n);
@@ -179,7 +179,7 @@ describe('a counter', () => {
 
   it('continues from the stored value after a snapshot restore lowers the revisions', async () => {
     await using world = await World.open();
-    const counter = (await stage(world)).counter('c');
+    const counter = (await harness(world)).counter('c');
     expect(await counter.add(7)).toBe(7n);
     const mend = fromTheFuture(world);
     await counter.get();
@@ -188,32 +188,32 @@ describe('a counter', () => {
     expect(await stored(world)).toBe('8');
   });
 
-  it.each(fates)(
+  it.each(networkFaults)(
     'applies an addition once or reports that it failed, for a request %s',
-    async (_, strike) => {
+    async (_, inject) => {
       await using world = await World.open();
-      const client = await stage(world);
+      const client = await harness(world);
       const counter = client.counter('c');
-      const fault = strike(world, client, { method: 'txn', where: isWrite });
+      const fault = inject(world, client, { method: 'txn', where: isWrite });
 
-      const told = await world.run(outcome(Promise.all([counter.add(2), counter.add(3)])));
+      const result = await world.run(outcome(Promise.all([counter.add(2), counter.add(3)])));
 
       expect(fault.hasFired).toBe(true);
       // If no response arrives before the call times out, the call rejects once no duplicate can still be
       // applied.
-      const isAdded = Array.isArray(told);
-      expect(told).toEqual(isAdded ? [2n, 5n] : expect.objectContaining({ code: 'UNAVAILABLE' }));
+      const isAdded = Array.isArray(result);
+      expect(result).toEqual(isAdded ? [2n, 5n] : expect.objectContaining({ code: 'UNAVAILABLE' }));
       await world.advance(60_000);
       expect(await counter.add()).toBe(isAdded ? 6n : 1n);
     },
   );
 
-  it.each(fates)('is not reset to an old value by a request %s', async (_, strike) => {
+  it.each(networkFaults)('is not reset to an old value by a request %s', async (_, inject) => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     const counter = client.counter('c');
     await counter.add(); // opens the session
-    strike(world, client, { method: 'txn', where: isWrite });
+    inject(world, client, { method: 'txn', where: isWrite });
     await world.run(outcome(counter.set(10)));
     await counter.set(20);
     await world.advance(60_000);
@@ -238,7 +238,7 @@ describe('a counter', () => {
 
   it('reports each value in order to an observer, starting with the current value', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     const counter = client.counter('c');
     await counter.add(4);
     const values: bigint[] = [];
@@ -246,20 +246,20 @@ describe('a counter', () => {
     const watching = (async () => {
       for await (const { value } of counter.observe({ signal: end.signal })) values.push(value);
     })();
-    const told = outcome(watching);
+    const result = outcome(watching);
     await world.settle();
     await counter.add();
     await counter.set(5); // the value does not change
     await counter.add(-5);
     await world.settle();
     end.abort();
-    await told;
+    await result;
     expect(values).toEqual([4n, 5n, 0n]);
   });
 
   it('is exact beyond 2^53, and rejects only the addition that would overflow 64 bits #counter-2', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     const counter = client.counter('c');
     await counter.set(2n ** 53n);
     expect(await counter.add()).toBe(9_007_199_254_740_993n);
@@ -278,7 +278,7 @@ describe('a counter', () => {
     'does not modify a stored value that is not a valid integer: %j',
     async (text) => {
       await using world = await World.open();
-      const client = await stage(world);
+      const client = await harness(world);
       await world.store.put(key, text);
       const counter = client.counter('c');
       for (const refused of [
@@ -294,7 +294,7 @@ describe('a counter', () => {
 
   it('rejects with UnavailableError and adds nothing while etcd is unavailable', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     const counter = client.counter('c');
     await counter.add();
     world.partition(client, { refuses: true });
@@ -308,7 +308,7 @@ describe('a counter', () => {
     'rejects the amount %s before sending a request',
     async (amount) => {
       await using world = await World.open();
-      const client = await stage(world);
+      const client = await harness(world);
       const refused = await outcome(client.counter('c').add(amount as number));
       expect(refused instanceof TypeError || refused instanceof RangeError).toBe(true);
       expect(world.calls(client)).toEqual([]);
@@ -321,9 +321,9 @@ function fromTheFuture(world: World): () => void {
   const { engine } = world;
   const execute = engine.execute.bind(engine);
   engine.execute = (method, request) => {
-    const answer = execute(method, request);
-    if (!('kvs' in answer)) return answer;
-    return { ...answer, kvs: answer.kvs.map((kv) => ({ ...kv, modRevision: kv.modRevision + 1_000n })) };
+    const response = execute(method, request);
+    if (!('kvs' in response)) return response;
+    return { ...response, kvs: response.kvs.map((kv) => ({ ...kv, modRevision: kv.modRevision + 1_000n })) };
   };
   return () => (engine.execute = execute);
 }

@@ -4,14 +4,14 @@ import { keepRecent } from '../../../src/core/context/per-client.js';
 import { Primitives } from '../../../src/client/primitives.js';
 import type { Conclave, Ids } from '../../../src/index.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
-import { fates } from '../../lock/wait-queues.js';
+import { networkFaults } from '../../lock/wait-queues.js';
 import { outcome } from '../../lock/observe.js';
 
 const key = 'conclave/ids/i';
 const isGrant = ({ then }: RequestTo<'txn'>): boolean =>
   then.some((op) => op.kind === 'put' && Buffer.from(op.key).toString() === key);
 
-async function stage(world: World): Promise<Conclave> {
+async function harness(world: World): Promise<Conclave> {
   world.allowKeys(key);
   return world.client();
 }
@@ -27,44 +27,44 @@ function grants(world: World, client: Conclave): number {
   return world.calls(client).filter(({ method, request }) => method === 'txn' && isGrant(request)).length;
 }
 
-async function take(ids: Ids, count: number): Promise<bigint[]> {
-  const taken: bigint[] = [];
-  for (let i = 0; i < count; i++) taken.push(await ids.next());
-  return taken;
+async function allocate(ids: Ids, count: number): Promise<bigint[]> {
+  const allocated: bigint[] = [];
+  for (let i = 0; i < count; i++) allocated.push(await ids.next());
+  return allocated;
 }
 
 describe('ids', () => {
   it('start at 1 and are returned once each, in call order', async () => {
     await using world = await World.open();
-    const ids = (await stage(world)).ids('i', { block: 10 });
+    const ids = (await harness(world)).ids('i', { block: 10 });
     const mixed = [ids.next(), ids.nextMany(25), ids.next()];
     expect((await Promise.all(mixed)).flat()).toEqual(upTo(27));
-    expect(await take(ids, 30)).toEqual(upTo(30, 28));
+    expect(await allocate(ids, 30)).toEqual(upTo(30, 28));
   });
 
   it('need one transaction per block, and the next block is prefetched #counter-3', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     const ids = client.ids('i', { block: 10 });
-    await take(ids, 5);
+    await allocate(ids, 5);
     await world.settle();
     expect([grants(world, client), await stored(world)]).toEqual([2, '21']);
     world.partition(client);
-    expect(await take(ids, 15)).toEqual(upTo(15, 6));
+    expect(await allocate(ids, 15)).toEqual(upTo(15, 6));
   });
 
   it('come from the same block if each call creates an object #ids-shared', async () => {
     await using world = await World.open();
-    const client = await stage(world);
-    const taken = await world.run(Promise.all(upTo(20).map(() => client.ids('i').next())));
+    const client = await harness(world);
+    const allocated = await world.run(Promise.all(upTo(20).map(() => client.ids('i').next())));
     await world.advance(60_000);
-    taken.push(await client.ids('i').next());
-    expect([taken, grants(world, client)]).toEqual([upTo(21), 1]);
+    allocated.push(await client.ids('i').next());
+    expect([allocated, grants(world, client)]).toEqual([upTo(21), 1]);
   });
 
   it('keep increasing for an object whose name was forgotten while idle #ids-forgotten', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     world.allowKeys('conclave/ids/');
     const forgetAll = (): Promise<unknown> =>
       world.run(Promise.all(upTo(keepRecent.maxIdle).map((i) => client.ids(`idle-${i}`).next())));
@@ -79,31 +79,31 @@ describe('ids', () => {
 
   it('keep increasing after their key is deleted, which restores the key #ids-floor', async () => {
     await using world = await World.open();
-    const ids = (await stage(world)).ids('i', { block: 10 });
+    const ids = (await harness(world)).ids('i', { block: 10 });
     await ids.next();
     await world.store.remove(key);
-    expect(await take(ids, 10)).toEqual(upTo(10, 2));
+    expect(await allocate(ids, 10)).toEqual(upTo(10, 2));
     expect(await stored(world)).toBe('21');
   });
 
   it('are unique across processes and increase within each process #counter-4', async () => {
     await using world = await World.open();
-    const clients = [await stage(world), await stage(world), await stage(world)];
-    const takes = clients.map((client) => take(client.ids('i', { block: 7 }), 50));
-    const taken = await world.run(Promise.all(takes));
-    expect(new Set(taken.flat()).size).toBe(150);
-    for (const each of taken) expect(each).toEqual([...each].sort((a, b) => Number(a - b)));
+    const clients = [await harness(world), await harness(world), await harness(world)];
+    const allocations = clients.map((client) => allocate(client.ids('i', { block: 7 }), 50));
+    const allocated = await world.run(Promise.all(allocations));
+    expect(new Set(allocated.flat()).size).toBe(150);
+    for (const each of allocated) expect(each).toEqual([...each].sort((a, b) => Number(a - b)));
   });
 
-  it.each(fates)('stay unique if a block is reserved by a request %s', async (_, strike) => {
+  it.each(networkFaults)('stay unique if a block is reserved by a request %s', async (_, inject) => {
     await using world = await World.open();
-    const [one, other] = [await stage(world), await stage(world)];
+    const [one, other] = [await harness(world), await harness(world)];
     const ids = one.ids('i', { block: 3 });
-    const fault = strike(world, one, { method: 'txn', where: isGrant });
+    const fault = inject(world, one, { method: 'txn', where: isGrant });
     const first = (await world.run(outcome(ids.next()))) as bigint | Error; // rejects if the response takes too long
-    const second = await world.run(take(other.ids('i', { block: 3 }), 4));
+    const second = await world.run(allocate(other.ids('i', { block: 3 }), 4));
     await world.advance(60_000);
-    const third = await world.run(Promise.all([take(ids, 4), take(other.ids('i', { block: 3 }), 4)]));
+    const third = await world.run(Promise.all([allocate(ids, 4), allocate(other.ids('i', { block: 3 }), 4)]));
     const all = [first, ...second, ...third.flat()];
     expect([fault.hasFired, new Set(all).size]).toEqual([true, all.length]);
   });
@@ -111,19 +111,19 @@ describe('ids', () => {
   // guarantees.md: unique-ids
   it('reserved by a crashed process are never reused', async () => {
     await using world = await World.open();
-    const [one, other] = [await stage(world), await stage(world)];
-    expect(await take(one.ids('i', { block: 10 }), 2)).toEqual([1n, 2n]);
+    const [one, other] = [await harness(world), await harness(world)];
+    expect(await allocate(one.ids('i', { block: 10 }), 2)).toEqual([1n, 2n]);
     world.crash(one);
-    expect(await take(other.ids('i', { block: 10 }), 2)).toEqual([11n, 12n]);
+    expect(await allocate(other.ids('i', { block: 10 }), 2)).toEqual([11n, 12n]);
   });
 
   it('are requested again after a prefetch fails, without reporting that failure', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     const ids = client.ids('i', { block: 4 });
-    await take(ids, 1);
+    await allocate(ids, 1);
     world.partition(client, { refuses: true });
-    expect(await take(ids, 3)).toEqual(upTo(3, 2));
+    expect(await allocate(ids, 3)).toEqual(upTo(3, 2));
     await world.advance(10_000);
     expect(await world.run(outcome(ids.next()))).toMatchObject({ code: 'UNAVAILABLE' });
     world.heal(client);
@@ -132,7 +132,7 @@ describe('ids', () => {
 
   it('are limited to 64 bits', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     await world.store.put(key, String(2n ** 63n - 4n));
     expect(await outcome(client.ids('i').next())).toMatchObject({ code: 'CONFLICT' });
     expect(await client.ids('i', { block: 3 }).nextMany(3)).toEqual([
@@ -144,7 +144,7 @@ describe('ids', () => {
 
   it('are not generated from a stored value that is not an integer', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     await world.store.put(key, '{"v":2}');
     expect(await outcome(client.ids('i').next())).toMatchObject({ code: 'CONFLICT' });
     expect(await stored(world)).toBe('{"v":2}');
@@ -152,7 +152,7 @@ describe('ids', () => {
 
   it.each([0, 1.5, 1_000_001, '5'])('reject %j as a block size or count', async (block) => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     expect(() => client.ids('i', { block: block as number })).toThrow(/block/);
     await expect(client.ids('i').nextMany(block as number)).rejects.toThrow(/count/);
   });

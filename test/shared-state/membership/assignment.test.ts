@@ -42,7 +42,7 @@ describe('an assignment', () => {
 
   // guarantees.md: minimal-rebalance
   it('moves only excess shards and the shards of departed members, for any sequence of joins and leaves #membership-14', () => {
-    const change = fc.record({ joins: fc.boolean(), who: fc.nat(30) });
+    const change = fc.record({ joins: fc.boolean(), index: fc.nat(30) });
     fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 300 }),
@@ -51,13 +51,13 @@ describe('an assignment', () => {
           let members: string[] = [];
           let now: Assignment = [];
           let next = 0;
-          for (const { joins, who } of changes) {
+          for (const { joins, index } of changes) {
             const before = now;
             const old = members;
             members =
               joins || members.length === 0
                 ? [...members, `m${next++}`]
-                : members.toSpliced(who % members.length, 1);
+                : members.toSpliced(index % members.length, 1);
             now = assign(shards, now, members);
             if (members.length === 0) continue;
             expect(now.every((owner) => owner !== undefined && members.includes(owner))).toBe(true);

@@ -8,7 +8,7 @@ import {
   type StandardSchema,
 } from '../../../src/index.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
-import { isTake } from '../../lock/wait-queues.js';
+import { isTicketCreation } from '../../lock/wait-queues.js';
 import { outcome } from '../../lock/observe.js';
 import { Watcher } from './watcher.js';
 import { Worker } from './worker.js';
@@ -41,7 +41,7 @@ const valueIn = async (group: string): Promise<string | undefined> =>
 describe('a member', () => {
   it('keeps the value of an update that timed out while a registration with the old value was in flight #membership-1', async () => {
     const member = await one.group('g').join('old', { id: 'a' });
-    world.delayReply(one, { method: 'txn', where: isTake, ms: 1_000 });
+    world.delayReply(one, { method: 'txn', where: isTicketCreation, ms: 1_000 });
     await world.expireSession(one);
     await world.advance(600);
     expect(member.isRegistered()).toBe(false);
@@ -80,19 +80,19 @@ describe('a member', () => {
 describe('a group watch', () => {
   it.each(['signal', 'Conclave'])(
     'is stopped by its %s, even if schema validation never settles',
-    async (what) => {
+    async (description) => {
       await one.group('g').join('"x"', { id: 'a' });
       const validate = (): Promise<never> => new Promise(() => {});
       const schema: StandardSchema<string> = { '~standard': { version: 1, vendor: 'test', validate } };
       const stop = new AbortController();
-      let told: unknown;
+      let result: unknown;
       const watching = other.group('g', { schema }).watch({ signal: stop.signal });
-      void outcome(watching.next()).then((each) => (told = each));
+      void outcome(watching.next()).then((each) => (result = each));
       await world.settle();
-      if (what === 'signal') stop.abort({ code: 'STOPPED' });
+      if (description === 'signal') stop.abort({ code: 'STOPPED' });
       else await other.close();
       await world.settle();
-      expect(told).toMatchObject({ code: what === 'signal' ? 'STOPPED' : 'CLOSED' });
+      expect(result).toMatchObject({ code: description === 'signal' ? 'STOPPED' : 'CLOSED' });
     },
   );
 
@@ -105,7 +105,7 @@ describe('a group watch', () => {
     const updates = ['4', '5'].map((value) => member.update(value));
     await world.advance(5_000);
     await Promise.all(updates);
-    expect(watcher.story).toEqual(['+a=0', '~a=3', '-a', '+a=5']);
+    expect(watcher.history).toEqual(['+a=0', '~a=3', '-a', '+a=5']);
     await watcher.stop();
   });
 
@@ -113,12 +113,12 @@ describe('a group watch', () => {
     const member = await one.group('g').join('old', { id: 'a' });
     const watcher = new Watcher(other.group('g'));
     await world.settle();
-    world.dropReply(one, { method: 'txn', where: isTake });
+    world.dropReply(one, { method: 'txn', where: isTicketCreation });
     await world.expireSession(one);
     const updating = member.update('new');
     await world.advance(10_000);
     await updating;
-    expect(watcher.story).toEqual(['+a=old', '-a', '+a=new']);
+    expect(watcher.history).toEqual(['+a=old', '-a', '+a=new']);
     await watcher.stop();
   });
 
@@ -134,7 +134,7 @@ describe('a group watch', () => {
     world.compactUnderWatches(other);
     world.heal(other);
     await world.advance(30_000);
-    expect(watcher.story).toEqual(['+a=1 +b=2 +c=3', '~c=4 -b']);
+    expect(watcher.history).toEqual(['+a=1 +b=2 +c=3', '~c=4 -b']);
     await watcher.stop();
   });
 });
@@ -228,13 +228,13 @@ describe('shards', () => {
   });
 
   it('accept a worker with the right shard count while a worker with a wrong count is being rejected #membership-7', async () => {
-    const eldest = new Worker(one);
+    const oldest = new Worker(one);
     await world.advance(1_000);
     // The delayed response keeps this client's ticket in place for a while before it sees the other workers.
     const refused = await world.client();
-    const isWish = (request: RequestTo<'txn'>): boolean =>
-      isTake(request) && keyPut(request).includes('/election/');
-    world.delayReply(refused, { method: 'txn', where: isWish, ms: 1_000 });
+    const isCampaign = (request: RequestTo<'txn'>): boolean =>
+      isTicketCreation(request) && keyPut(request).includes('/election/');
+    world.delayReply(refused, { method: 'txn', where: isCampaign, ms: 1_000 });
     const planned = await planOf('g');
     const wrong = new Worker(refused, { shards: 16 });
     await world.advance(500);
@@ -242,27 +242,27 @@ describe('shards', () => {
     const right = new Worker(other);
     await world.advance(5_000);
     expect(await wrong.ended).toMatchObject({ code: 'CONFLICT' });
-    expect([eldest.owned.length, right.owned.length]).toEqual([4, 4]);
-    await Promise.all([eldest.stop(), right.stop()]);
+    expect([oldest.owned.length, right.owned.length]).toEqual([4, 4]);
+    await Promise.all([oldest.stop(), right.stop()]);
   });
 
   it('are reacquired if they are assigned back while their handler is still stopping #membership-8', async () => {
-    const eldest = new Worker(one);
+    const oldest = new Worker(one);
     await world.advance(1_000);
-    eldest.obeys = false;
+    oldest.honorsSignal = false;
     const second = new Worker(other);
     await world.advance(1_000);
-    expect(eldest.told).toHaveLength(4);
+    expect(oldest.abortReasons).toHaveLength(4);
     await second.stop();
     await world.advance(1_000);
-    eldest.letGo();
+    oldest.release();
     await world.advance(1_000);
-    expect(eldest.owned).toEqual([0, 1, 2, 3, 4, 5, 6, 7]);
-    await eldest.stop();
+    expect(oldest.owned).toEqual([0, 1, 2, 3, 4, 5, 6, 7]);
+    await oldest.stop();
   });
 
   it('are not planned by a former leader #membership-9', async () => {
-    const eldest = new Worker(one);
+    const oldest = new Worker(one);
     await world.advance(1_000);
     // Its plan for two workers stays in flight for longer than its lease lasts.
     world.delayRequest(one, { method: 'txn', where: isPlan, ms: 30_000, isSilent: true });
@@ -276,20 +276,20 @@ describe('shards', () => {
     expect(await planOf('g')).toEqual(planned);
     world.heal(one);
     await world.advance(20_000);
-    expect([eldest.owned.length, second.owned.length]).toEqual([4, 4]);
-    await Promise.all([eldest.stop(), second.stop()]);
+    expect([oldest.owned.length, second.owned.length]).toEqual([4, 4]);
+    await Promise.all([oldest.stop(), second.stop()]);
   });
 
   it('are replanned if another client wrote the plan concurrently #membership-10', async () => {
-    const eldest = new Worker(one);
+    const oldest = new Worker(one);
     await world.advance(1_000);
     world.delayRequest(one, { method: 'txn', where: isPlan, ms: 100, isSilent: true });
     const second = new Worker(other);
     await world.advance(50);
     await world.store.put('conclave/shards/g', 'none of ours');
     await world.advance(3_000);
-    expect([eldest.owned.length, second.owned.length]).toEqual([4, 4]);
-    await Promise.all([eldest.stop(), second.stop()]);
+    expect([oldest.owned.length, second.owned.length]).toEqual([4, 4]);
+    await Promise.all([oldest.stop(), second.stop()]);
   });
 
   it('are replanned when the members change, even if their ids look the same when joined', async () => {

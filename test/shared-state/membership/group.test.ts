@@ -95,9 +95,9 @@ describe('a member', () => {
     const watcher = new Watcher(other.group('workers'));
     world.partition(one);
     await world.advance(14_000);
-    expect(watcher.story).toEqual(['+a=x']);
+    expect(watcher.history).toEqual(['+a=x']);
     await world.advance(3_000);
-    expect(watcher.story).toEqual(['+a=x', '-a']);
+    expect(watcher.history).toEqual(['+a=x', '-a']);
     await watcher.stop();
     world.heal(one);
     await world.advance(20_000);
@@ -202,7 +202,7 @@ describe('a group watch', () => {
     await a.leave();
     await b.leave();
     await world.settle();
-    expect(watcher.story).toEqual(['+a=1', '+b=2', '~a=3', '-a', '-b']);
+    expect(watcher.history).toEqual(['+a=1', '+b=2', '~a=3', '-a', '-b']);
     expect(watcher.last?.members).toEqual([]);
     expect(await watcher.stop()).toBe('enough');
   });
@@ -215,7 +215,7 @@ describe('a group watch', () => {
     await a.leave();
     await next;
     await world.settle();
-    expect(watcher.story).toEqual(['', '+a=1', '+a=2 -a']);
+    expect(watcher.history).toEqual(['', '+a=1', '+a=2 -a']);
     await watcher.stop();
   });
 

@@ -3,78 +3,78 @@ import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { type Conclave, type Hold, prefix } from '../../../src/index.js';
 import { outcome } from '../../lock/observe.js';
-import { Stage } from '../../lock/harness.js';
+import { Harness } from '../../lock/harness.js';
 import type { Backend } from '../../store/contract.js';
 import { eventually } from '../../support/eventually.js';
 import { Watcher } from './watcher.js';
 
 /** Tests the guarantees of groups and shards, which apply on every backend. */
 export function membershipContract(start: () => Promise<Backend>): void {
-  const stage = Stage.on(start);
+  const harness = Harness.on(start);
   const until = (check: () => unknown): Promise<unknown> => eventually(check);
 
   describe('a group', () => {
     it('lists members from join until leave', async () => {
       const name = `a/${randomUUID()}`;
-      const member = await stage.one.group(name).join('here', { id: 'a/b' });
-      const second = await stage.other.group(name).join('there');
-      expect((await stage.other.group(name).members()).members).toMatchObject([
+      const member = await harness.one.group(name).join('here', { id: 'a/b' });
+      const second = await harness.other.group(name).join('there');
+      expect((await harness.other.group(name).members()).members).toMatchObject([
         { id: 'a/b', value: 'here', fencingToken: member.fencingToken },
         { id: second.id, value: 'there' },
       ]);
       await Promise.all([member.leave(), second.leave()]);
-      expect((await stage.one.group(name).members()).members).toEqual([]);
-      expect(await stage.keysBelow(`conclave/group/${encodeURIComponent(name)}/`)).toEqual([]);
+      expect((await harness.one.group(name).members()).members).toEqual([]);
+      expect(await harness.keysBelow(`conclave/group/${encodeURIComponent(name)}/`)).toEqual([]);
     });
 
     it('has at most one member per id at a time', async () => {
       const name = randomUUID();
-      const first = await stage.one.group(name).join('1', { id: 'a' });
-      const refused = stage.other.group(name).join('2', { id: 'a', timeoutMs: 0 });
+      const first = await harness.one.group(name).join('1', { id: 'a' });
+      const refused = harness.other.group(name).join('2', { id: 'a', timeoutMs: 0 });
       expect(await outcome(refused)).toMatchObject({ code: 'WAIT_TIMEOUT' });
-      const next = stage.other.group(name).join('3', { id: 'a' });
+      const next = harness.other.group(name).join('3', { id: 'a' });
       await first.leave();
       const second = await next;
       expect(second.fencingToken).toBeGreaterThan(first.fencingToken ?? 0n);
-      expect((await stage.one.group(name).members()).members.map(({ value }) => value)).toEqual(['3']);
+      expect((await harness.one.group(name).members()).members.map(({ value }) => value)).toEqual(['3']);
       await second.leave();
     });
 
     it('reports every join, update and leave to a watcher, in order', async () => {
       const name = randomUUID();
-      const watcher = new Watcher(stage.other.group(name));
-      await until(() => expect(watcher.story).toEqual(['']));
-      const a = await stage.one.group(name).join('1', { id: 'a' });
-      const b = await stage.another().group(name).join('2', { id: 'b' });
+      const watcher = new Watcher(harness.other.group(name));
+      await until(() => expect(watcher.history).toEqual(['']));
+      const a = await harness.one.group(name).join('1', { id: 'a' });
+      const b = await harness.another().group(name).join('2', { id: 'b' });
       await a.update('3');
       await b.leave();
       await a.leave();
-      await until(() => expect(watcher.story).toEqual(['', '+a=1', '+b=2', '~a=3', '-b', '-a']));
+      await until(() => expect(watcher.history).toEqual(['', '+a=1', '+b=2', '~a=3', '-b', '-a']));
       expect(await watcher.stop()).toBe('enough');
     });
 
     it('validates values against a schema', async () => {
       const name = randomUUID();
       const schema = z.object({ port: z.number() });
-      const member = await stage.one.group(name, { schema }).join({ port: 80 });
+      const member = await harness.one.group(name, { schema }).join({ port: 80 });
       const bad = member.update({ port: '80' } as never);
       expect(await outcome(bad)).toMatchObject({ code: 'INVALID_VALUE' });
       await member.update({ port: 81 });
-      const { members } = await stage.other.group(name, { schema }).members();
+      const { members } = await harness.other.group(name, { schema }).members();
       expect(members.map(({ value }) => value.port)).toEqual([81]);
       await member.leave();
     });
 
     it('registers a member again after a session loss, with a new fencing token and its latest value', async () => {
       const name = randomUUID();
-      const client = stage.another();
+      const client = harness.another();
       const member = await client.group(name).join('1', { id: 'a' });
       const token = member.fencingToken ?? 0n;
       await member.update('2');
-      const { kvs } = await stage.one.store.get(prefix(`conclave/group/${name}/`));
-      await stage.one.store.lease.revoke(kvs[0]?.lease ?? 0n);
+      const { kvs } = await harness.one.store.get(prefix(`conclave/group/${name}/`));
+      await harness.one.store.lease.revoke(kvs[0]?.lease ?? 0n);
       await until(() => expect(member.fencingToken).toBeGreaterThan(token));
-      expect((await stage.one.group(name).members()).members).toMatchObject([{ id: 'a', value: '2' }]);
+      expect((await harness.one.group(name).members()).members).toMatchObject([{ id: 'a', value: '2' }]);
       await member.leave();
     });
   });
@@ -98,26 +98,26 @@ export function membershipContract(start: () => Promise<Backend>): void {
         const ended = client.group(name).shards(7).run(work, { signal: stop.signal });
         return { owned, stop: () => (stop.abort(), ended) };
       };
-      const one = start(stage.one);
+      const one = start(harness.one);
       await until(() => expect(one.owned.size).toBe(7));
-      const two = start(stage.other);
+      const two = start(harness.other);
       await until(() => expect([one.owned.size, two.owned.size].sort()).toEqual([3, 4]));
       const kept = [...one.owned];
-      const { shards } = await stage.other.group(name).shards(7).inspect();
+      const { shards } = await harness.other.group(name).shards(7).inspect();
       expect(shards.filter(({ owner }) => owner === undefined)).toEqual([]);
       expect(kept.every((shard) => running.get(shard)?.length === 1)).toBe(true);
       await one.stop();
       await until(() => expect(two.owned.size).toBe(7));
       await two.stop();
-      expect((await stage.one.group(name).members()).members).toEqual([]);
-      expect(await stage.keysBelow(`conclave/lock/${name}`)).toEqual([]);
+      expect((await harness.one.group(name).members()).members).toEqual([]);
+      expect(await harness.keysBelow(`conclave/lock/${name}`)).toEqual([]);
     });
 
     it('reject a worker that specifies a different shard count', async () => {
       const name = randomUUID();
       const stop = new AbortController();
       let owned = 0;
-      const running = stage.one
+      const running = harness.one
         .group(name)
         .shards(2)
         .run(
@@ -128,7 +128,7 @@ export function membershipContract(start: () => Promise<Backend>): void {
           { signal: stop.signal },
         );
       await until(() => expect(owned).toBe(2));
-      const refused = stage.other
+      const refused = harness.other
         .group(name)
         .shards(3)
         .run(() => {});

@@ -28,7 +28,7 @@ const planText = async (): Promise<string | undefined> =>
 async function draining(shards: number): Promise<Worker> {
   const worker = await Worker.start(world, { shards });
   await world.advance(1_000);
-  worker.obeys = false;
+  worker.honorsSignal = false;
   void worker.stop();
   await world.advance(100);
   return worker;
@@ -44,7 +44,7 @@ describe('a new shard count', () => {
     const next = await Worker.start(world, { shards: after });
     await world.advance(30_000);
     expect([old.owned.length, next.owned.length]).toEqual([before, 0]);
-    old.letGo();
+    old.release();
     await world.advance(100);
     expect(next.owned).toHaveLength(after);
     await next.stop();
@@ -56,7 +56,7 @@ describe('a new shard count', () => {
     const next = await Worker.start(world, { shards: 4 });
     await world.advance(5_000);
     expect(next.owned).toEqual([]);
-    old.letGo();
+    old.release();
     await world.advance(100);
     expect(next.owned).toHaveLength(4);
     await next.stop();
@@ -96,7 +96,7 @@ describe('a new shard count', () => {
     const old = await Worker.start(world, { shards: 4, pauseMs: 1_000 });
     await world.advance(1_000);
     world.lagWatches(old.client, 5_000);
-    old.letGo();
+    old.release();
     await world.store.remove(prefix('conclave/election/'));
     const next = await Worker.start(world, { shards: 2 });
     await world.advance(2_000);
@@ -110,11 +110,8 @@ describe('a new shard count', () => {
     const { runtime, name, transport } = world.peer();
     const store = new Store(transport, { runtime });
     const holder = { name, host: name, pid: 1, ns: 'conclave' };
-    const connection = new ClientContext(store, { runtime, namespace: 'conclave', ttlMs: 10_000, holder });
-    const plans = new PlanWatch(
-      connection,
-      new ShardsLayout('conclave', new GroupLayout('conclave', 'g'), 2),
-    );
+    const context = new ClientContext(store, { runtime, namespace: 'conclave', ttlMs: 10_000, holder });
+    const plans = new PlanWatch(context, new ShardsLayout('conclave', new GroupLayout('conclave', 'g'), 2));
     await world.store.put(planKey, encodePlan(['x', 'x', 'x']));
     let isConfirmed = false;
     const hold = { fencingToken: 1n, signal: new AbortController().signal };
@@ -123,17 +120,17 @@ describe('a new shard count', () => {
     expect(isConfirmed).toBe(false);
     await world.store.put(planKey, encodePlan(['x', 'x']));
     await world.run(confirming);
-    await connection.close();
+    await context.close();
     await store.close();
   });
 
-  it.each(['abort', 'close'])('stops waiting on %s, and leaves the old plan in place', async (how) => {
+  it.each(['abort', 'close'])('stops waiting on %s, and leaves the old plan in place', async (mode) => {
     const old = await draining(2);
     const planned = await planText();
     const next = await Worker.start(world, { shards: 4 });
     await world.advance(1_000);
-    await world.run<unknown>(how === 'abort' ? next.stop() : next.client.close(), { limitMs: 100 });
-    old.letGo();
+    await world.run<unknown>(mode === 'abort' ? next.stop() : next.client.close(), { limitMs: 100 });
+    old.release();
     await world.advance(1_000);
     expect(await planText()).toBe(planned);
   });
@@ -146,7 +143,7 @@ describe('an operator', () => {
     await world.advance(1_000);
     const two = await Worker.start(world);
     await world.advance(1_000);
-    one.told.length = 0;
+    one.abortReasons.length = 0;
     return [one, two];
   }
 
@@ -156,7 +153,7 @@ describe('an operator', () => {
     await world.store.remove(planKey);
     await world.advance(1_000);
     expect(await planText()).toBe(planned);
-    expect(workers.flatMap(({ told }) => told)).toEqual([]);
+    expect(workers.flatMap(({ abortReasons }) => abortReasons)).toEqual([]);
     await Promise.all(workers.map((worker) => worker.stop()));
   });
 

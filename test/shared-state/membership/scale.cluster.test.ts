@@ -12,13 +12,13 @@ const shards = Number(process.env['CONCLAVE_SCALE_SHARDS'] ?? 10_000);
  * scan. After a join, allow for replanning and acquiring.
  */
 const lossMs = 17_000;
-const comingMs = 1_000;
+const joinMs = 1_000;
 
 it(
   `${shards} shards among ${members} members are owned soon after each change, and at most one share moves`,
   { timeout: 180_000 },
   async () => {
-    const began = performance.now();
+    const startedAt = performance.now();
     await using world = await World.open();
     world.allowKeys('conclave/shards/g');
     const stop = new AbortController();
@@ -46,7 +46,7 @@ it(
       }
       [plan, plans] = [next, version];
     };
-    await change(comingMs, members);
+    await change(joinMs, members);
     // Crash the planner, then an ordinary member.
     for (const crashed of [0, 7]) {
       const client = clients[crashed]!;
@@ -54,13 +54,13 @@ it(
       running.delete(client);
       await change(lossMs, members - (crashed === 0 ? 1 : 2));
     }
-    const comer = await world.client();
-    running.set(comer, run(comer));
-    await change(comingMs, members - 1);
+    const newcomer = await world.client();
+    running.set(newcomer, run(newcomer));
+    await change(joinMs, members - 1);
 
     stop.abort();
     await world.run(Promise.all(running.values()));
     figure('most shards that moved at one change', String(most));
-    figure(`${shards} shards among ${members} members in virtual time`, performance.now() - began);
+    figure(`${shards} shards among ${members} members in virtual time`, performance.now() - startedAt);
   },
 );

@@ -17,10 +17,10 @@ const eight = [0, 1, 2, 3, 4, 5, 6, 7];
 describe('shards', () => {
   it.each(['an outage that outlasts the session', 'a time over quota'])(
     'are assigned to a run that started during %s #shards-join-retry',
-    async (trouble) => {
+    async (fault) => {
       const client = await world.client();
       await client.mutex('opens the session').run(() => {});
-      if (trouble === 'a time over quota') world.engine.noSpace = true;
+      if (fault === 'a time over quota') world.engine.noSpace = true;
       else world.partition(client);
       const stop = new AbortController();
       const worked = new Set<number>();
@@ -42,7 +42,7 @@ describe('shards', () => {
     expect(one.owned).toEqual(eight);
     expect(await one.stop()).toBeUndefined();
     expect(one.owned).toEqual([]);
-    expect(one.told).toEqual(Array.from({ length: 8 }, () => 'enough'));
+    expect(one.abortReasons).toEqual(Array.from({ length: 8 }, () => 'enough'));
     const { shards } = await one.shards.inspect();
     expect(shards.every(({ owner }) => owner === undefined)).toBe(true);
     expect((await one.client.group('g').members()).members).toEqual([]);
@@ -60,7 +60,7 @@ describe('shards', () => {
     ]);
     for (const [shard, hold] of one.held) expect(hold.fencingToken).toBe(tokens.get(shard));
     for (const [shard, hold] of two.held) expect(hold.fencingToken).toBeGreaterThan(tokens.get(shard) ?? 0n);
-    expect(one.told).toHaveLength(4);
+    expect(one.abortReasons).toHaveLength(4);
     const { shards } = await one.shards.inspect();
     const [first, second] = (await one.client.group('g').members()).members;
     expect(shards.map(({ assignedTo }) => assignedTo)).toEqual([
@@ -77,14 +77,14 @@ describe('shards', () => {
   it('are handed over only after their handlers return, however long that takes #membership-22', async () => {
     const one = await Worker.start(world);
     await world.advance(1_000);
-    one.obeys = false;
+    one.honorsSignal = false;
     const two = await Worker.start(world);
     await world.advance(60_000);
-    expect(one.told).toHaveLength(4);
+    expect(one.abortReasons).toHaveLength(4);
     expect(one.owned).toEqual(eight);
     expect([...one.held.values()].every((hold) => hold.isHeld())).toBe(true);
     expect(two.owned).toEqual([]);
-    one.letGo();
+    one.release();
     await world.advance(1_000);
     expect(two.owned).toEqual([4, 5, 6, 7]);
     await Promise.all([one.stop(), two.stop()]);
@@ -115,7 +115,7 @@ describe('shards', () => {
     await world.advance(6_000);
     expect(two.owned).toEqual(eight);
     expect(one.owned).toEqual([]);
-    expect(one.told).toHaveLength(lost.length);
+    expect(one.abortReasons).toHaveLength(lost.length);
     world.heal(one.client);
     await world.advance(20_000);
     expect(all(one, two)).toEqual(eight);
@@ -138,7 +138,7 @@ describe('shards', () => {
     const one = await Worker.start(world, { pauseMs: 500 });
     await world.advance(1_000);
     const tokens = [...one.held.values()].map(({ fencingToken }) => fencingToken);
-    one.letGo();
+    one.release();
     await world.advance(1_000);
     expect(one.owned).toEqual(eight);
     for (const { fencingToken } of one.held.values()) expect(tokens).not.toContain(fencingToken);

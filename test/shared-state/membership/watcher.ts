@@ -16,7 +16,7 @@ export class Watcher {
   }
 
   /** A short string for each change. */
-  get story(): string[] {
+  get history(): string[] {
     return this.changes.map(({ joined, updated, left }) =>
       [
         ...joined.map(({ id, value }) => `+${id}=${value}`),

@@ -9,12 +9,12 @@ export class Worker {
   readonly client: Conclave;
   readonly shards: Shards;
   readonly held: Map<number, Hold> = new Map<number, Hold>();
-  readonly told: unknown[] = [];
+  readonly abortReasons: unknown[] = [];
   readonly ended: Promise<unknown>;
   /** Whether the handler returns when its signal aborts. */
-  obeys: boolean = true;
+  honorsSignal: boolean = true;
   readonly #stop = new AbortController();
-  readonly #letGo = new Map<number, () => void>();
+  readonly #release = new Map<number, () => void>();
 
   constructor(client: Conclave, options: WorkerOptions = {}) {
     const { shards = 8, ...others } = options;
@@ -36,22 +36,22 @@ export class Worker {
     return this.ended;
   }
 
-  letGo(): void {
-    this.obeys = true;
-    for (const end of this.#letGo.values()) end();
+  release(): void {
+    this.honorsSignal = true;
+    for (const end of this.#release.values()) end();
   }
 
   readonly #work = async (shard: number, hold: Hold): Promise<void> => {
     if (this.held.has(shard)) throw new Error(`shard ${shard} runs twice`);
     this.held.set(shard, hold);
     await new Promise<void>((resolve) => {
-      this.#letGo.set(shard, resolve);
+      this.#release.set(shard, resolve);
       hold.signal.addEventListener('abort', () => {
-        this.told.push(hold.signal.reason);
-        if (this.obeys) resolve();
+        this.abortReasons.push(hold.signal.reason);
+        if (this.honorsSignal) resolve();
       });
     });
     this.held.delete(shard);
-    this.#letGo.delete(shard);
+    this.#release.delete(shard);
   };
 }

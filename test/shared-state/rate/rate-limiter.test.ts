@@ -64,13 +64,13 @@ describe('a rate limiter', () => {
     expect(writes.length).toBeLessThan(120);
   });
 
-  it.each(['closed', 'crashed'])('does not grant extra tokens after a process has %s', async (how) => {
+  it.each(['closed', 'crashed'])('does not grant extra tokens after a process has %s', async (mode) => {
     await using world = await World.open();
     const uses = new Uses(world);
     for (let start = 0; start < 5; start++) {
       const client = await world.client();
       await world.run(uses.take(client, { forMs: 300 }));
-      if (how === 'closed') await world.run(client.close());
+      if (mode === 'closed') await world.run(client.close());
       else world.crash(client);
     }
     expect(uses.most()).toBe(10);

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { Conclave, RateLimiter } from '../../../src/index.js';
 import { prefix } from '../../../src/store/model/operations.js';
 import { World } from '../../../src/testing/index.js';
-import { fates, watched } from '../../lock/wait-queues.js';
+import { networkFaults, watched } from '../../lock/wait-queues.js';
 
 const perMs = 100_000;
 const limiter = (client: Conclave): RateLimiter => client.rateLimiter('api', { max: 100, perMs });
@@ -62,14 +62,14 @@ describe('the unused tokens of a block', () => {
     expect(world.now()).toBe(0);
   });
 
-  it.each(fates)(
+  it.each(networkFaults)(
     'stay returned after a request that keeps the block %s #rate-late-keep',
-    async (_, strike) => {
+    async (_, inject) => {
       await using world = await World.open();
       const client = await world.client({ sessionTtlMs: 60_000 });
       const fast = client.rateLimiter('api', { max: 100, perMs: 60_000 });
       await fast.take();
-      const fault = strike(world, client, {
+      const fault = inject(world, client, {
         method: 'txn',
         where: (request) => request.if.some(({ target }) => target === 'lease'),
       });
@@ -83,35 +83,35 @@ describe('the unused tokens of a block', () => {
 });
 
 describe('the tokens of a process that is gone', () => {
-  const ends = [
+  const outcomes = [
     ['closed', perMs],
     ['crashed', 1.44 * perMs],
   ] as const;
 
-  async function exhaust(world: World, how: string): Promise<void> {
+  async function exhaust(world: World, mode: string): Promise<void> {
     const client = await world.client();
     await limiter(client).take({ tokens: 100 });
-    if (how === 'closed') await world.run(client.close());
+    if (mode === 'closed') await world.run(client.close());
     else world.crash(client);
   }
 
   // guarantees.md: rate-tokens-return
-  it.each(ends)(
+  it.each(outcomes)(
     'return to a waiter although elections restart leases: %s #rate-overdue',
-    async (how, dueMs) => {
+    async (mode, dueMs) => {
       await using world = await World.open();
-      await exhaust(world, how);
+      await exhaust(world, mode);
       const waiting = watched(world, limiter(await world.client()).take());
       await electUntil(world, dueMs - 1);
-      expect(waiting.isIn).toBe(false);
+      expect(waiting.isResolved).toBe(false);
       await electUntil(world, dueMs + 1_000);
-      expect(waiting.isIn).toBe(true);
+      expect(waiting.isResolved).toBe(true);
     },
   );
 
-  it.each(ends)('return to tryTake although elections restart leases: %s', async (how, dueMs) => {
+  it.each(outcomes)('return to tryTake although elections restart leases: %s', async (mode, dueMs) => {
     await using world = await World.open();
-    await exhaust(world, how);
+    await exhaust(world, mode);
     const other = limiter(await world.client());
     expect(await other.tryTake()).toBe(false);
     await electUntil(world, dueMs - 1);
@@ -128,9 +128,9 @@ describe('the tokens of a process that is gone', () => {
     await world.advance(perMs / 2);
     await world.run(client.close());
     await electUntil(world, perMs - 1);
-    expect(waiting.isIn).toBe(false);
+    expect(waiting.isResolved).toBe(false);
     await electUntil(world, perMs + 1_000);
-    expect(waiting.isIn).toBe(true);
+    expect(waiting.isResolved).toBe(true);
   });
 
   it('return on time after a close, even if no process observes them #rate-close-lease', async () => {

@@ -16,10 +16,10 @@ import { type AdminTransport, TransportError } from '../../../src/store/transpor
 import { ManualRuntime, settled } from '../manual-runtime.js';
 import { header, ScriptedTransport } from '../scripted-transport.js';
 
-type Ask = (store: Store) => Promise<unknown>;
+type AdminCall = (store: Store) => Promise<unknown>;
 
 /** Every admin method, with a valid call and, where applicable, some calls with invalid arguments. */
-const rows: readonly (readonly [name: string, right: Ask, ...wrong: Ask[]])[] = [
+const rows: readonly (readonly [name: string, right: AdminCall, ...wrong: AdminCall[]])[] = [
   [
     'cluster.list',
     (store) => store.cluster.list(),
@@ -142,7 +142,7 @@ const rows: readonly (readonly [name: string, right: Ask, ...wrong: Ask[]])[] = 
 const methods = rows.map(([name, right, ...wrong]) => ({ name, right, wrong }));
 
 /** A request that the scripted cluster received. */
-interface Asked {
+interface Request {
   readonly endpoint: string;
   readonly method: AdminMethod;
   readonly requireLeader: boolean;
@@ -150,17 +150,17 @@ interface Asked {
 
 /** A fake etcd cluster whose responses the test defines. */
 class ScriptedCluster extends ScriptedTransport {
-  readonly asked: Asked[] = [];
+  readonly requests: Request[] = [];
   readonly admitted: string[] = [];
-  answer: (asked: Asked) => unknown = () => ({ header: header(1n) });
+  respond: (requests: Request) => unknown = () => ({ header: header(1n) });
   readonly admin: AdminTransport = {
     unary: async (endpoint, method, _request, { requireLeader, signal }) => {
-      const asked = { endpoint, method, requireLeader };
-      this.asked.push(asked);
+      const requests = { endpoint, method, requireLeader };
+      this.requests.push(requests);
       const cancelled = new Promise((_, reject) =>
         whenAborted(signal, () => reject(new TransportError('cancelled', 'by the caller'))),
       );
-      return (await Promise.race([this.answer(asked), cancelled])) as never;
+      return (await Promise.race([this.respond(requests), cancelled])) as never;
     },
     snapshot: async function* () {},
     admit: (endpoint) => {
@@ -170,7 +170,7 @@ class ScriptedCluster extends ScriptedTransport {
   };
 
   endpointsOf(name: string): string[] {
-    return this.asked.filter(({ method }) => method === name).map(({ endpoint }) => endpoint);
+    return this.requests.filter(({ method }) => method === name).map(({ endpoint }) => endpoint);
   }
 }
 
@@ -208,7 +208,7 @@ describe.each(methods.filter(({ wrong }) => wrong.length > 0))('$name', ({ wrong
       const error = await failure(call(store));
       expect(error instanceof TypeError || error instanceof RangeError, String(error)).toBe(true);
     }
-    expect(cluster.asked).toEqual([]);
+    expect(cluster.requests).toEqual([]);
   });
 });
 
@@ -217,7 +217,7 @@ it.each(methods.filter(({ name }) => !/moveLeader|snapshot|defragment/.test(name
   async ({ right }) => {
     const { cluster, store } = scripted('http://a:1');
     const member = { id: 2n, name: 'a', peerUrls: [], clientUrls: ['http://a:1'], isLearner: false };
-    cluster.answer = () => statusOf(1n, { members: [{ ...member }] });
+    cluster.respond = () => statusOf(1n, { members: [{ ...member }] });
 
     const result = (await right(store)) as MembersResult;
 
@@ -233,7 +233,7 @@ describe('a mutating call', () => {
     '$name fails with OutcomeUnknownError if its response is lost, and is not resent',
     async ({ name, right }) => {
       const { cluster, store } = scripted('http://a:1', 'http://b:1');
-      cluster.answer = ({ method }) => {
+      cluster.respond = ({ method }) => {
         if (method === 'maintenance.status') return statusOf(1n);
         throw new TransportError('unavailable', 'connection lost');
       };
@@ -246,40 +246,40 @@ describe('a mutating call', () => {
 describe('defragment', () => {
   it('has no timeout and goes to one member, even if its options are explicitly undefined', async () => {
     const { cluster, store, runtime } = scripted('http://a:1', 'http://b:1');
-    let finish: (answer: unknown) => void = () => {};
-    cluster.answer = () => new Promise((resolve) => (finish = resolve));
+    let finish: (respond: unknown) => void = () => {};
+    cluster.respond = () => new Promise((resolve) => (finish = resolve));
     const done = store.maintenance.defragment({ timeoutMs: undefined, endpoint: undefined });
     await runtime.advance(3_600_000);
     finish({});
     await done;
-    expect(cluster.asked).toHaveLength(1);
+    expect(cluster.requests).toHaveLength(1);
   });
 });
 
 describe('a read-only call', () => {
   it('fails over to the next member if one is unreachable', async () => {
     const { cluster, store, runtime } = scripted('http://a:1', 'http://b:1');
-    cluster.answer = ({ endpoint }) => {
+    cluster.respond = ({ endpoint }) => {
       if (endpoint === 'http://a:1') throw new TransportError('unavailable', 'connection lost');
       return { header: header(1n), users: ['u'] };
     };
     const listing = store.auth.users.list();
     await runtime.advance(10);
     expect(await listing).toMatchObject({ users: ['u'] });
-    expect(cluster.asked.map(({ endpoint }) => endpoint)).toEqual(['http://a:1', 'http://b:1']);
+    expect(cluster.requests.map(({ endpoint }) => endpoint)).toEqual(['http://a:1', 'http://b:1']);
   });
 
   it('does not fail over if it targets one member', async () => {
     const { cluster, store, runtime } = scripted('http://a:1', 'http://b:1');
-    cluster.answer = () => {
+    cluster.respond = () => {
       throw new TransportError('unavailable', 'connection lost', { neverSent: true });
     };
-    runtime.chance = 0.9;
+    runtime.randomValue = 0.9;
     const status = failure(store.maintenance.status({ endpoint: 'http://b:1', timeoutMs: 100 }));
     await runtime.advance(200);
     expect(await status).toBeInstanceOf(UnavailableError);
     expect(String(await status)).toMatch(/http:..b:1.*\b100\b/);
-    expect(new Set(cluster.asked.map(({ endpoint }) => endpoint))).toEqual(new Set(['http://b:1']));
+    expect(new Set(cluster.requests.map(({ endpoint }) => endpoint))).toEqual(new Set(['http://b:1']));
   });
 
   it("does not require a leader if it reads a member's local state", async () => {
@@ -288,12 +288,12 @@ describe('a read-only call', () => {
     await store.maintenance.hash();
     await store.cluster.list({ linearizable: false });
     await store.cluster.list();
-    expect(cluster.asked.map(({ requireLeader }) => requireLeader)).toEqual([false, false, false, true]);
+    expect(cluster.requests.map(({ requireLeader }) => requireLeader)).toEqual([false, false, false, true]);
   });
 
   it('rejects with the abort reason when its signal aborts', async () => {
     const { cluster, store } = scripted('http://a:1');
-    cluster.answer = () => new Promise(() => {});
+    cluster.respond = () => new Promise(() => {});
     const stop = new AbortController();
     const status = failure(store.maintenance.status({ signal: stop.signal }));
     stop.abort(new Error('enough'));
@@ -308,7 +308,7 @@ describe('cluster.remove', () => {
   /** Creates a client whose calls go to `a`, the endpoint of member 1. */
   function removing(statuses: Record<string, unknown>, onRemove = (): unknown => ({ members: [] })) {
     const all = scripted(...Object.keys(statuses));
-    all.cluster.answer = ({ endpoint, method }) =>
+    all.cluster.respond = ({ endpoint, method }) =>
       method === 'maintenance.status' ? statuses[endpoint] : onRemove();
     expect(all.store.endpoint).toBe(a);
     return all;
@@ -362,7 +362,7 @@ describe('cluster.remove', () => {
   it('makes one request if there is one endpoint', async () => {
     const { cluster, store } = removing({ [a]: statusOf(1n) });
     await store.cluster.remove(1n);
-    expect(cluster.asked).toMatchObject([{ method: 'cluster.remove' }]);
+    expect(cluster.requests).toMatchObject([{ method: 'cluster.remove' }]);
   });
 
   it('removes nothing if it is aborted during the search', async () => {
@@ -380,7 +380,7 @@ describe('moveLeader', () => {
   it('calls the leader, and finds it again if leadership changed concurrently', async () => {
     const { cluster, store, runtime } = scripted('http://a:1', 'http://b:1');
     let leader = 'http://a:1';
-    cluster.answer = ({ endpoint, method }) => {
+    cluster.respond = ({ endpoint, method }) => {
       if (method === 'maintenance.status')
         return { header: { ...header(1n), memberId: endpoint === leader ? 1n : 2n }, leader: 1n };
       if (endpoint === leader && leader === 'http://b:1') return {};
@@ -390,7 +390,7 @@ describe('moveLeader', () => {
     const moved = store.maintenance.moveLeader(2n);
     await runtime.advance(500);
     await moved;
-    const moves = cluster.asked.filter(({ method }) => method === 'maintenance.moveLeader');
+    const moves = cluster.requests.filter(({ method }) => method === 'maintenance.moveLeader');
     expect(moves.map(({ endpoint }) => endpoint)).toEqual(['http://a:1', 'http://b:1']);
   });
 });
@@ -405,7 +405,7 @@ describe('sync', () => {
     silent: readonly string[] = [],
   ): ReturnType<typeof scripted> {
     const all = scripted('http://a:1');
-    all.cluster.answer = ({ endpoint, method }) => {
+    all.cluster.respond = ({ endpoint, method }) => {
       if (method === 'cluster.list') return { header: header(0n), members };
       if (silent.includes(endpoint)) return new Promise(() => {});
       return { header: header(1n) };
@@ -448,14 +448,16 @@ describe('sync', () => {
 
   it('does not adopt the revision or raft term of another cluster that responds #store-1', async () => {
     const { cluster, store } = synced([member(1n, 'http://a:1', 'http://b:1')]);
-    const { answer } = cluster;
-    cluster.answer = (asked) =>
-      asked.endpoint === 'http://b:1' ? { header: { ...header(900n, 9n), clusterId: 2n } } : answer(asked);
+    const { respond } = cluster;
+    cluster.respond = (requests) =>
+      requests.endpoint === 'http://b:1'
+        ? { header: { ...header(900n, 9n), clusterId: 2n } }
+        : respond(requests);
     const { ignored } = await store.cluster.sync();
     expect(ignored).toEqual([{ endpoint: 'http://b:1', reason: 'other-cluster' }]);
     const reading = store.get('k');
     await settled();
-    cluster.calls[0]?.answer({ header: header(5n), kvs: [] });
+    cluster.calls[0]?.respond({ header: header(5n), kvs: [] });
     await settled();
     expect(cluster.calls.map(({ method }) => method)).toEqual(['get']);
     await reading;

@@ -7,7 +7,7 @@ import { SnapshotCheck } from '../../../src/store/admin/snapshot-check.js';
 const database = randomBytes(3 * 512);
 const whole = Buffer.concat([database, createHash('sha256').update(database).digest()]);
 
-function complaintOf(bytes: Uint8Array, pieceBytes: number): string | undefined {
+function errorOf(bytes: Uint8Array, pieceBytes: number): string | undefined {
   const check = new SnapshotCheck();
   for (let at = 0; at < bytes.length; at += pieceBytes) check.update(bytes.subarray(at, at + pieceBytes));
   expect(check.size).toBe(bytes.length);
@@ -15,22 +15,22 @@ function complaintOf(bytes: Uint8Array, pieceBytes: number): string | undefined 
 }
 
 describe.each([1, 7, 31, 32, 33, 512, 1_550, 10_000])('in chunks of %i bytes', (pieceBytes) => {
-  it('a valid snapshot is accepted', () => expect(complaintOf(whole, pieceBytes)).toBeUndefined());
+  it('a valid snapshot is accepted', () => expect(errorOf(whole, pieceBytes)).toBeUndefined());
 
   it.each([0, 511, database.length - 1, database.length, whole.length - 1])(
     'a flipped bit in byte %i is detected',
     (at) => {
       const damaged = Buffer.from(whole);
       damaged[at]! ^= 0x10;
-      expect(complaintOf(damaged, pieceBytes)).toMatch(/checksum/);
+      expect(errorOf(damaged, pieceBytes)).toMatch(/checksum/);
     },
   );
 
   it('a truncated snapshot is detected', () => {
-    expect(complaintOf(whole.subarray(0, -32), pieceBytes)).toMatch(/\b1536\b/);
-    expect(complaintOf(whole.subarray(0, -1), pieceBytes)).toMatch(/\b1567\b/);
-    expect(complaintOf(whole.subarray(0, -512), pieceBytes)).toMatch(/checksum/);
+    expect(errorOf(whole.subarray(0, -32), pieceBytes)).toMatch(/\b1536\b/);
+    expect(errorOf(whole.subarray(0, -1), pieceBytes)).toMatch(/\b1567\b/);
+    expect(errorOf(whole.subarray(0, -512), pieceBytes)).toMatch(/checksum/);
   });
 });
 
-it('an empty snapshot is rejected', () => expect(complaintOf(new Uint8Array(), 1)).toMatch(/\b0\b/));
+it('an empty snapshot is rejected', () => expect(errorOf(new Uint8Array(), 1)).toMatch(/\b0\b/));

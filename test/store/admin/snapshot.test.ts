@@ -89,9 +89,9 @@ describe('a snapshot', () => {
   });
 
   it('restarts on the next member after a lost connection, unless an endpoint was specified', async () => {
-    const asked: string[] = [];
+    const contacted: string[] = [];
     const source: Source = async function* (endpoint) {
-      asked.push(endpoint);
+      contacted.push(endpoint);
       for await (const piece of pieces(whole)) {
         yield piece;
         if (endpoint === 'a') throw broken();
@@ -101,7 +101,7 @@ describe('a snapshot', () => {
     const saved = await storeOver(source, 'a', 'b').maintenance.snapshot(path, {
       onProgress: ({ receivedBytes }) => received.push(receivedBytes),
     });
-    expect([saved, asked]).toEqual([{ endpoint: 'b', sizeBytes: whole.length }, ['a', 'b']]);
+    expect([saved, contacted]).toEqual([{ endpoint: 'b', sizeBytes: whole.length }, ['a', 'b']]);
     expect(received.slice(0, 2)).toEqual([512, 512]);
 
     const chosen = storeOver(source, 'a', 'b').maintenance.snapshot(path, { endpoint: 'a', overwrite: true });

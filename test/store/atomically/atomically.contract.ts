@@ -146,8 +146,8 @@ export function atomicallyContract(start: () => Promise<Backend>): void {
       let met = 0;
       let open = (): void => {};
       const both = new Promise<void>((resolve) => (open = resolve));
-      const leave = (who: Store, name: string): Promise<void> =>
-        atomically(who, async (txn) => {
+      const leave = (client: Store, name: string): Promise<void> =>
+        atomically(client, async (txn) => {
           const onCall = (await txn.getAll(prefix(root))).filter(({ value }) => toText(value) === 'on call');
           if (++met === 2) open();
           await both;
@@ -245,19 +245,19 @@ export function atomicallyContract(start: () => Promise<Backend>): void {
   it('transfers between accounts preserve the total, as seen by every read of all accounts', async () => {
     const accounts = Array.from({ length: 5 }, (_, i) => `account/${i}`);
     for (const account of accounts) await store.put(at(account), '100');
-    const sumOf = (who: Store): Promise<number> =>
-      atomically(who, async (txn) => {
+    const sumOf = (client: Store): Promise<number> =>
+      atomically(client, async (txn) => {
         const pairs = await txn.getAll(prefix(at('account/')));
         return pairs.reduce((sum, { value }) => sum + Number(toText(value)), 0);
       });
-    const transfers = stores.map(async (who, i) => {
+    const transfers = stores.map(async (client, i) => {
       for (let n = 0; n < 8; n++) {
         const [from, to] = [accounts[(i + n) % 5] ?? '', accounts[(i + 2 * n + 1) % 5] ?? ''];
-        await atomically(who, async (txn) => {
+        await atomically(client, async (txn) => {
           await add(txn, from, -7);
           await add(txn, to, 7);
         });
-        expect(await sumOf(who)).toBe(500);
+        expect(await sumOf(client)).toBe(500);
       }
     });
     await Promise.all(transfers);

@@ -8,7 +8,7 @@ import {
   type Transaction,
 } from '../../../src/index.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
-import { fates } from '../../lock/wait-queues.js';
+import { networkFaults } from '../../lock/wait-queues.js';
 import { outcome } from '../../lock/observe.js';
 
 /** A commit writes in its `then` branch, whereas a fence writes only in its `else` branch. */
@@ -16,7 +16,7 @@ const isCommit = ({ then }: RequestTo<'txn'>): boolean =>
   then.some((op) => op.kind === 'put' && isData(op.key));
 const isData = (key: Uint8Array): boolean => Buffer.from(key).toString().startsWith('n/');
 
-async function stage(world: World): Promise<Conclave> {
+async function harness(world: World): Promise<Conclave> {
   world.allowKeys('n/');
   return world.client();
 }
@@ -38,32 +38,32 @@ async function count(world: World): Promise<number> {
 describe('atomically on a store', () => {
   it('batches concurrent reads into one round trip and writes in a second one', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     await atomically(client.store, increment);
     expect(world.calls(client)).toHaveLength(2);
   });
 
   it('sends no commit for a read-only transaction', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     await atomically(client.store, (txn) => txn.get('n/count'));
     expect(world.calls(client)).toHaveLength(1);
   });
 
-  it.each(fates)(
+  it.each(networkFaults)(
     'a commit %s is never applied twice, and the reported outcome is accurate',
-    async (_, strike) => {
+    async (_, inject) => {
       await using world = await World.open();
-      const client = await stage(world);
+      const client = await harness(world);
       await world.store.put('n/count', '5');
-      const fault = strike(world, client, { method: 'txn', where: isCommit });
+      const fault = inject(world, client, { method: 'txn', where: isCommit });
 
-      const told = await world.run(outcome(atomically(client.store, increment)));
+      const result = await world.run(outcome(atomically(client.store, increment)));
 
       expect(fault.hasFired).toBe(true);
       const settled = await count(world);
-      if (told === undefined) expect(settled).toBe(6);
-      else expect(told).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+      if (result === undefined) expect(settled).toBe(6);
+      else expect(result).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
       await world.advance(60_000);
       expect(await count(world)).toBe(settled);
     },
@@ -71,7 +71,7 @@ describe('atomically on a store', () => {
 
   it('resends a lost commit, which is then applied', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     await world.store.put('n/count', '5');
     world.dropRequest(client, { method: 'txn', where: isCommit });
     await world.run(atomically(client.store, increment));
@@ -80,7 +80,7 @@ describe('atomically on a store', () => {
 
   it.each([64, 126])('resends a lost commit of %d keys, which is then applied', async (keys) => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     const names = Array.from({ length: keys }, (_, i) => `n/${i}`);
     for (const name of names) await world.store.put(name, '5');
     world.dropRequest(client, { method: 'txn', where: isCommit });
@@ -95,7 +95,7 @@ describe('atomically on a store', () => {
 
   it("retries if another client's write proves that a lost commit was not applied #store-5", async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     await world.store.put('n/count', '5');
     world.dropRequest(client, { method: 'txn', where: isCommit, isSilent: true });
     const running = atomically(client.store, increment);
@@ -108,7 +108,7 @@ describe('atomically on a store', () => {
   // guarantees.md: sessionless-at-most-once
   it('fences off an in-flight commit before retrying, when another client changed a key that it only read #store-6', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     await world.store.put('n/count', '5');
     const fault = world.delayRequest(client, { method: 'txn', where: isCommit, ms: 20_000, isSilent: true });
     const running = atomically(client.store, async (txn) => {
@@ -128,17 +128,17 @@ describe('atomically on a store', () => {
 
   it('reports OUTCOME_UNKNOWN and does not resend a commit that only creates keys #store-7', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     world.dropReply(client, { method: 'txn', where: isCommit });
-    const told = await world.run(outcome(atomically(client.store, increment)));
-    expect(told).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+    const result = await world.run(outcome(atomically(client.store, increment)));
+    expect(result).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
     expect(world.calls(client)).toHaveLength(2);
     expect(await count(world)).toBe(1);
   });
 
   it('retries if a lagging member has not reached the revision of its first read', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     const { store } = client;
     let requests = 0;
     const txn = async (parts: Parameters<typeof store.txn>[0]): Promise<unknown> => {
@@ -158,7 +158,7 @@ describe('atomically on a store', () => {
 
   it('rejects with the abort reason while its body is waiting, and writes nothing', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     const reason = new Error('enough');
     const abort = new AbortController();
     let seen: unknown;
@@ -171,15 +171,15 @@ describe('atomically on a store', () => {
       },
       { signal: abort.signal },
     );
-    const told = outcome(running);
+    const result = outcome(running);
     await world.settle();
     abort.abort(reason);
-    expect([await told, seen, await count(world)]).toEqual([reason, 'Error: enough', 0]);
+    expect([await result, seen, await count(world)]).toEqual([reason, 'Error: enough', 0]);
   });
 
   it('leaves no unhandled rejection when the first of several concurrent reads fails', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     const unhandled: unknown[] = [];
     const onUnhandled = (error: unknown): void => void unhandled.push(error);
     process.on('unhandledRejection', onUnhandled);
@@ -201,7 +201,7 @@ describe('atomically on a store', () => {
 
   it('times out and names the conflicting keys', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     const losing = atomically(
       client.store,
       async (txn) => {
@@ -210,14 +210,14 @@ describe('atomically on a store', () => {
       },
       { timeoutMs: 3_000 },
     );
-    const told = await world.run(outcome(losing));
-    expect(told).toMatchObject({ code: 'WAIT_TIMEOUT', waitedMs: 3_000 });
-    expect(String(told)).toContain('"n/count"');
+    const result = await world.run(outcome(losing));
+    expect(result).toMatchObject({ code: 'WAIT_TIMEOUT', waitedMs: 3_000 });
+    expect(String(result)).toContain('"n/count"');
   });
 
   it('makes exactly one attempt with a timeout of 0', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     let runs = 0;
     const losing = atomically(
       client.store,
@@ -237,17 +237,17 @@ describe('atomically on a store', () => {
     [{ timeoutMs: -1 }, RangeError],
   ])('rejects the options %j before sending a request', async (options, type) => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     await expect(atomically(client.store, increment, options as object)).rejects.toThrow(type);
     expect(world.calls(client)).toEqual([]);
   });
 });
 
 describe('conclave.atomically', () => {
-  it.each(fates)('a commit %s is applied exactly once', async (_, strike) => {
+  it.each(networkFaults)('a commit %s is applied exactly once', async (_, inject) => {
     await using world = await World.open();
-    const client = await stage(world);
-    const fault = strike(world, client, { method: 'txn', where: isCommit });
+    const client = await harness(world);
+    const fault = inject(world, client, { method: 'txn', where: isCommit });
 
     await world.run(client.atomically(increment));
 
@@ -260,7 +260,7 @@ describe('conclave.atomically', () => {
   // guarantees.md: transaction-once
   it('does not apply a duplicate commit after another client deleted everything that it wrote', async () => {
     await using world = await World.open();
-    const client = await stage(world);
+    const client = await harness(world);
     world.repeatRequest(client, { method: 'txn', where: isCommit, ms: 20_000 });
     const running = client.atomically(increment);
     await world.settle();
@@ -272,15 +272,15 @@ describe('conclave.atomically', () => {
 
   it('retries on a conflict, and names the conflicting keys when it gives up', async () => {
     await using world = await World.open();
-    const client = await stage(world);
-    const told = client.atomically(
+    const client = await harness(world);
+    const result = client.atomically(
       async (txn) => {
         await increment(txn);
         await world.store.put('n/other', 'x');
       },
       { maxAttempts: 3 },
     );
-    expect(await world.run(outcome(told))).toMatchObject({
+    expect(await world.run(outcome(result))).toMatchObject({
       code: 'CONFLICT',
       message: expect.stringMatching(/\b3\b.*"n\/other"/) as unknown,
     });

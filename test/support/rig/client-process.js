@@ -1,7 +1,7 @@
 // A Conclave client in a separate process. It uses the built package, as an application would. See
 // process-protocol.js for the protocol.
 import { connect, put } from '../../../dist/index.js';
-import { describe, say, serve, standStill } from './process-protocol.js';
+import { describe, send, serve, stall } from './process-protocol.js';
 
 /** @typedef {import('../../../dist/index.js').Conclave} Conclave */
 /** @typedef {import('../../../dist/index.js').Hold} Hold */
@@ -21,14 +21,14 @@ const commands = {
   async acquire({ place, timeoutMs }) {
     const hold = await conclave.mutex(place).acquire({ timeoutMs });
     holds.set(hold.key, hold);
-    hold.signal.addEventListener('abort', () => say({ event: 'lost', key: hold.key }));
+    hold.signal.addEventListener('abort', () => send({ event: 'lost', key: hold.key }));
     return hold.toJSON();
   },
 
   async campaign({ name, value }) {
     const leadership = await conclave.election(name).campaign(value);
     holds.set(leadership.key, leadership);
-    leadership.signal.addEventListener('abort', () => say({ event: 'lost', key: leadership.key }));
+    leadership.signal.addEventListener('abort', () => send({ event: 'lost', key: leadership.key }));
     return leadership.toJSON();
   },
 
@@ -48,11 +48,11 @@ const commands = {
    * Pauses this process with SIGSTOP. On resume, it records the state of each hold before any timer, socket
    * or promise callback runs. It then writes with guards that were created before the pause.
    */
-  async standStill({ marks }) {
+  async stall({ marks }) {
     const all = [...holds.values()];
     const guards = all.map((hold) => hold.guard());
     const before = all.map((hold) => hold.isHeld());
-    const stoodStillMs = standStill();
+    const stalledMs = stall();
     const after = all.map((hold) => ({
       abortedBefore: hold.signal.aborted,
       held: hold.isHeld(),
@@ -66,7 +66,7 @@ const commands = {
         hold.commit([put(`${marks}/commit/${i}`, 'late')]).then(() => 'accepted', describe),
       ),
     );
-    return { before, stoodStillMs, after, accepted: writes.map(({ succeeded }) => succeeded), commits };
+    return { before, stalledMs, after, accepted: writes.map(({ succeeded }) => succeeded), commits };
   },
 
   async close() {

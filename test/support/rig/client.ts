@@ -20,7 +20,7 @@ export class ClientError extends Error {
 }
 
 /** An event that a client process emits unprompted. 64-bit integers are encoded as strings. */
-export interface News {
+export interface ClientEvent {
   readonly event: string;
   readonly [field: string]: unknown;
 }
@@ -30,7 +30,7 @@ interface Waiting {
   readonly reject: (error: Error) => void;
 }
 
-interface Answer {
+interface Response {
   readonly id?: number;
   readonly result?: unknown;
   readonly error?: ConstructorParameters<typeof ClientError>[0];
@@ -42,12 +42,12 @@ export class Client implements AsyncDisposable {
   readonly #guard: ChildProcess;
   readonly #ended: Promise<{ code: number | null; signal: NodeJS.Signals | null }>;
   readonly #waiting = new Map<number, Waiting>();
-  readonly #told = new EventEmitter();
+  readonly #emitter = new EventEmitter();
   readonly #onExit = (): void => void this.#process.kill('SIGKILL');
   #lastId = 0;
   #errors = '';
   /** All events received so far. */
-  readonly news: News[] = [];
+  readonly events: ClientEvent[] = [];
 
   private constructor() {
     this.#process = spawn(process.execPath, [join(import.meta.dirname, 'client-process.js')], {
@@ -60,13 +60,13 @@ export class Client implements AsyncDisposable {
     process.once('exit', this.#onExit);
     this.#process.stdin?.on('error', () => {}); // the process was killed
     this.#process.stderr?.setEncoding('utf8').on('data', (text: string) => (this.#errors += text));
-    createInterface({ input: this.#process.stdout! }).on('line', (line) => this.#hear(line));
+    createInterface({ input: this.#process.stdout! }).on('line', (line) => this.#onLine(line));
     this.#ended = once(this.#process, 'close').then(([code, signal]) => {
       process.off('exit', this.#onExit);
       this.#guard.kill('SIGKILL');
       const error = new Error(`the client process has ended (${String(signal ?? code)})\n${this.#errors}`);
       for (const { reject } of this.#waiting.values()) reject(error);
-      this.#told.emit('news');
+      this.#emitter.emit('event');
       return { code: code as number | null, signal: signal as NodeJS.Signals | null };
     });
   }
@@ -98,10 +98,10 @@ export class Client implements AsyncDisposable {
 
   call<T = unknown>(command: string, args: object = {}): Promise<T> {
     const id = ++this.#lastId;
-    const answer = new Promise<unknown>((resolve, reject) => this.#waiting.set(id, { resolve, reject }));
-    answer.catch(() => {}); // a test may kill the process without awaiting the result
+    const response = new Promise<unknown>((resolve, reject) => this.#waiting.set(id, { resolve, reject }));
+    response.catch(() => {}); // a test may kill the process without awaiting the result
     this.#process.stdin?.write(JSON.stringify({ id, command, ...args }) + '\n');
-    return answer as Promise<T>;
+    return response as Promise<T>;
   }
 
   acquire(
@@ -112,12 +112,12 @@ export class Client implements AsyncDisposable {
   }
 
   /** Resolves with the first event of this kind, whether it has already arrived or arrives later. */
-  async told(event: string, timeoutMs = 60_000): Promise<News> {
+  async waitForEvent(event: string, timeoutMs = 60_000): Promise<ClientEvent> {
     const signal = AbortSignal.timeout(timeoutMs);
     for (;;) {
-      const found = this.news.find((each) => each.event === event);
+      const found = this.events.find((each) => each.event === event);
       if (found) return found;
-      await once(this.#told, 'news', { signal });
+      await once(this.#emitter, 'event', { signal });
     }
   }
 
@@ -144,17 +144,17 @@ export class Client implements AsyncDisposable {
     return this.kill();
   }
 
-  #hear(line: string): void {
-    const { id, result, error, ...news } = JSON.parse(line) as Answer & News;
+  #onLine(line: string): void {
+    const { id, result, error, ...events } = JSON.parse(line) as Response & ClientEvent;
     if (id === undefined) {
-      this.news.push(news);
-      this.#told.emit('news');
+      this.events.push(events);
+      this.#emitter.emit('event');
       return;
     }
-    const answer = this.#waiting.get(id);
+    const response = this.#waiting.get(id);
     this.#waiting.delete(id);
-    if (error) answer?.reject(new ClientError(error));
-    else answer?.resolve(result);
+    if (error) response?.reject(new ClientError(error));
+    else response?.resolve(result);
   }
 }
 

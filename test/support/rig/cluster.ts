@@ -127,7 +127,7 @@ export class Cluster implements AsyncDisposable {
 
   /** The panics and fatal errors that members have logged. */
   get crashes(): string[] {
-    return this.#members.flatMap(({ lastWords }, i) => lastWords.map((line) => `m${i}: ${line}`));
+    return this.#members.flatMap(({ fatalLines }, i) => fatalLines.map((line) => `m${i}: ${line}`));
   }
 
   /** Returns the data directory of a member. */
@@ -161,7 +161,7 @@ export class Cluster implements AsyncDisposable {
    * Restarts a member without its data, so that it joins as a new member (see `replaceMember`). Resolves when
    * it is serving.
    */
-  async startAnew(member: number): Promise<void> {
+  async startFresh(member: number): Promise<void> {
     await this.kill(member);
     rmSync(this.directory(member), { recursive: true, force: true });
     this.#member(member).start(['--initial-cluster-state=existing']);
@@ -296,7 +296,11 @@ function fieldsOf(output: string, name: string): string[] {
   return [...output.matchAll(new RegExp(`^"${name}" : (\\d+)$`, 'gm'))].map((match) => match[1] ?? '');
 }
 
-async function until<T>(what: string, timeoutMs: number, attempt: () => Promise<T | undefined>): Promise<T> {
+async function until<T>(
+  description: string,
+  timeoutMs: number,
+  attempt: () => Promise<T | undefined>,
+): Promise<T> {
   const end = performance.now() + timeoutMs;
   let last: unknown;
   while (performance.now() < end) {
@@ -309,5 +313,5 @@ async function until<T>(what: string, timeoutMs: number, attempt: () => Promise<
     }
     await delay(20);
   }
-  throw new Error(`not within ${timeoutMs} ms: ${what}`, { cause: last });
+  throw new Error(`not within ${timeoutMs} ms: ${description}`, { cause: last });
 }

@@ -83,7 +83,7 @@ export class EtcdctlCandidate extends EtcdctlProgram {
 }
 
 /** `etcdctl elect --listen PATH`. Prints the key and value of each leader. */
-export class EtcdctlOnlooker extends EtcdctlProgram {
+export class EtcdctlObserver extends EtcdctlProgram {
   constructor(endpoints: readonly string[], path: string) {
     super(endpoints, 'elect', '--listen', path);
   }

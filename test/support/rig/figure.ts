@@ -1,4 +1,4 @@
 /** Prints a measurement to the test output. */
-export function figure(what: string, value: number | string): void {
-  console.log(`figure: ${what}: ${typeof value === 'number' ? `${Math.round(value)} ms` : value}`);
+export function figure(description: string, value: number | string): void {
+  console.log(`figure: ${description}: ${typeof value === 'number' ? `${Math.round(value)} ms` : value}`);
 }

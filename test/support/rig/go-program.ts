@@ -28,10 +28,10 @@ export class GoBuild implements AsyncDisposable {
   static async make(): Promise<GoBuild> {
     const directory = await mkdtemp(join(tmpdir(), 'conclave-go-'));
     const go = (...args: string[]): Promise<unknown> => run('go', args, { cwd: source });
-    const has = async (what: string, attempt: Promise<unknown>): Promise<string | undefined> =>
+    const has = async (description: string, attempt: Promise<unknown>): Promise<string | undefined> =>
       attempt.then(
         () => undefined,
-        () => `needs Go${what}`,
+        () => `needs Go${description}`,
       );
     const lacks =
       (await has('', go('version'))) ?? (await has(' and its module proxy', go('mod', 'download')));
@@ -71,33 +71,34 @@ export class GoProgram implements AsyncDisposable {
   readonly #process: ChildProcess;
   readonly #ended: Promise<unknown>;
   readonly #onExit = (): void => void this.#process.kill('SIGKILL');
-  #isOver = false;
+  #hasExited = false;
   /** All output lines so far. */
-  readonly said: string[] = [];
+  readonly output: string[] = [];
 
   constructor(program: string, args: readonly string[]) {
     this.#process = spawn(program, args, { stdio: ['pipe', 'pipe', 'inherit'] });
     process.once('exit', this.#onExit);
     this.#process.stdin?.on('error', () => {}); // the process was killed
     createInterface({ input: this.#process.stdout! }).on('line', (line) => {
-      this.said.push(line);
-      this.#process.emit('said');
+      this.output.push(line);
+      this.#process.emit('line');
     });
     this.#ended = once(this.#process, 'close').then(() => {
       process.off('exit', this.#onExit);
-      this.#isOver = true;
-      this.#process.emit('said');
+      this.#hasExited = true;
+      this.#process.emit('line');
     });
   }
 
   /** Resolves with the output lines once there are at least `count`. */
   async lines(count: number, timeoutMs = 30_000): Promise<readonly string[]> {
     const signal = AbortSignal.timeout(timeoutMs);
-    while (this.said.length < count) {
-      if (this.#isOver) throw new Error(`the Go program has ended; it said ${JSON.stringify(this.said)}`);
-      await once(this.#process, 'said', { signal });
+    while (this.output.length < count) {
+      if (this.#hasExited)
+        throw new Error(`the Go program has ended; it said ${JSON.stringify(this.output)}`);
+      await once(this.#process, 'line', { signal });
     }
-    return this.said;
+    return this.output;
   }
 
   /** Resolves when the program holds the lock or is the leader. */
@@ -109,8 +110,8 @@ export class GoProgram implements AsyncDisposable {
   }
 
   /** Sends a command, and resolves with the response. */
-  async ask(command: string): Promise<string> {
-    const before = this.said.length;
+  async request(command: string): Promise<string> {
+    const before = this.output.length;
     this.#process.stdin?.write(`${command}\n`);
     return (await this.lines(before + 1))[before]!;
   }

@@ -36,9 +36,9 @@ export class LossyTransport extends RecordingTransport {
     options: UnaryOptions,
   ): Promise<Calls[M]['response']> {
     const { random, share, kindOf } = this.#loss;
-    const answer = await super.unary(endpoint, method, request, options);
+    const response = await super.unary(endpoint, method, request, options);
     const kind = method === 'txn' ? kindOf(request as TxnOp) : undefined;
-    if (kind === undefined || random.next() >= share) return answer;
+    if (kind === undefined || random.next() >= share) return response;
     this.lost[kind] = (this.lost[kind] ?? 0) + 1;
     throw new TransportError('unavailable', 'the answer was lost');
   }

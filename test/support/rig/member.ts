@@ -4,7 +4,7 @@ import { existsSync, readFileSync } from 'node:fs';
 
 const guardScript = 'read -r line; kill -9 "$0"; rm -rf "$1"; rmdir "$(dirname "$1")"';
 
-const lastWords = /^panic:|^fatal error:|"level":"(panic|fatal)"/;
+const fatalLines = /^panic:|^fatal error:|"level":"(panic|fatal)"/;
 
 /**
  * One `etcd` process. A shell holds a pipe to this process. When the pipe closes, the shell kills etcd and
@@ -19,7 +19,7 @@ export class Member {
   #process: ChildProcess | undefined;
   #guard: ChildProcess | undefined;
   #log = '';
-  readonly #lastWords: string[] = [];
+  readonly #fatalLines: string[] = [];
 
   /** @param enter a command prefix that runs etcd in its target environment; it must exec the command */
   constructor(program: string, directory: string, args: readonly string[], enter: readonly string[] = []) {
@@ -35,8 +35,8 @@ export class Member {
   }
 
   /** The log lines that report a panic or fatal error. A killed member logs none. */
-  get lastWords(): readonly string[] {
-    return this.#lastWords;
+  get fatalLines(): readonly string[] {
+    return this.#fatalLines;
   }
 
   get running(): boolean {
@@ -56,7 +56,7 @@ export class Member {
     this.#process = etcd;
     etcd.stderr.setEncoding('utf8').on('data', (text: string) => {
       this.#log = (this.#log + text).slice(-4_000);
-      this.#lastWords.push(...text.split('\n').filter((line) => lastWords.test(line)));
+      this.#fatalLines.push(...text.split('\n').filter((line) => fatalLines.test(line)));
     });
     etcd.once('error', (error) => {
       this.#log += String(error);

@@ -4,7 +4,7 @@
 import { createInterface } from 'node:readline';
 
 /** @param {object} line */
-export function say(line) {
+export function send(line) {
   process.stdout.write(
     JSON.stringify(line, (_, value) => (typeof value === 'bigint' ? String(value) : value)) + '\n',
   );
@@ -27,8 +27,8 @@ export function serve(commands, close) {
   input.on('line', (line) => {
     const { id, command, ...args } = JSON.parse(line);
     void (async () => commands[command]?.(args))().then(
-      (result) => say({ id, result: result ?? null }),
-      (error) => say({ id, error: describe(error) }),
+      (result) => send({ id, result: result ?? null }),
+      (error) => send({ id, error: describe(error) }),
     );
   });
   // The parent process is gone.
@@ -36,7 +36,7 @@ export function serve(commands, close) {
 
   process.once('SIGTERM', async () => {
     await close();
-    say({ event: 'closed', resources: process.getActiveResourcesInfo() });
+    send({ event: 'closed', resources: process.getActiveResourcesInfo() });
     // After this point, only a resource leaked by the library could keep the process alive.
     input.removeAllListeners('close');
     input.close();
@@ -45,7 +45,7 @@ export function serve(commands, close) {
 }
 
 /** Pauses this process with SIGSTOP. Returns the length of the pause after the process is resumed. */
-export function standStill() {
+export function stall() {
   const stoppedAt = performance.now();
   process.kill(process.pid, 'SIGSTOP');
   // The signal may be delivered with a short delay, so spin until it has taken effect.

@@ -102,7 +102,7 @@ export class Proxy implements AsyncDisposable {
       this.onRequest(number, bytes);
       this.#request(pair, bytes);
     });
-    upstream.on('data', (bytes) => this.#answer(pair, bytes));
+    upstream.on('data', (bytes) => this.#respond(pair, bytes));
     for (const socket of [client, upstream]) {
       socket.setNoDelay(true);
       socket.on('error', () => {}); // 'close' follows
@@ -116,7 +116,7 @@ export class Proxy implements AsyncDisposable {
     else this.#forward(pair.upstream, bytes);
   }
 
-  #answer(pair: Pair, bytes: Buffer): void {
+  #respond(pair: Pair, bytes: Buffer): void {
     const mode = this.#mode;
     const dropping = typeof mode === 'object' && mode.kind === 'drop-response';
     if (dropping && !pair.damaged) this.#later(mode.resetAfterMs, () => this.#reset(pair));

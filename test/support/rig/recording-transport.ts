@@ -22,7 +22,7 @@ export class RecordingTransport implements Transport {
   /** Called before a request is sent. If it throws, the call fails with that error. */
   onCall: (method: Method, request: object) => void = () => {};
   /** Called when a response arrives, before the caller sees it. */
-  onAnswer: (method: Method) => void = () => {};
+  onResponse: (method: Method) => void = () => {};
   /** Called when a request fails, before the caller sees the error. */
   onFailure: (method: Method, request: object, error: unknown) => void = () => {};
   /** Called before a watch command is sent. */
@@ -63,9 +63,9 @@ export class RecordingTransport implements Transport {
     this.onCall(method, request);
     this.unanswered += 1;
     try {
-      const answer = await this.#inner.unary(endpoint, method, request, options);
-      this.onAnswer(method);
-      return answer;
+      const response = await this.#inner.unary(endpoint, method, request, options);
+      this.onResponse(method);
+      return response;
     } catch (error) {
       this.onFailure(method, request, error);
       throw error;

@@ -25,7 +25,7 @@ describe('a three-member cluster', () => {
 
   it('gets no response from a member while it is paused', async () => {
     const member = 2;
-    const ask = (timeout: string): Promise<string> =>
+    const etcdctl = (timeout: string): Promise<string> =>
       cluster.etcdctl(
         'get',
         'k',
@@ -33,11 +33,11 @@ describe('a three-member cluster', () => {
         `--command-timeout=${timeout}`,
       );
     cluster.stop(member);
-    await expect(ask('500ms')).rejects.toThrow('deadline exceeded');
+    await expect(etcdctl('500ms')).rejects.toThrow('deadline exceeded');
     await expect(checkServing(cluster.endpoints[member]!)).rejects.toMatchObject({ name: 'AbortError' });
     cluster.cont(member);
     await cluster.healthy([member]);
-    expect(await ask('60s')).toBe('k\nv\n');
+    expect(await etcdctl('60s')).toBe('k\nv\n');
   });
 
   it('does not count a member as serving while it has no quorum', async () => {

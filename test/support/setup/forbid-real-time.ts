@@ -36,11 +36,11 @@ afterAll(() => {
 });
 
 /** Records each call and then lets it proceed, because the code under test could swallow an exception. */
-function forbid(owner: object, name: string, what: string): void {
+function forbid(owner: object, name: string, description: string): void {
   const original = Reflect.get(owner, name) as new (...args: unknown[]) => object;
   const record = (): void => {
     const advice = 'Use a World or useVirtualClock(), or move the test to a *.realtime.test.ts file';
-    violations.push(new Error(`a unit test uses ${what}. ${advice}`));
+    violations.push(new Error(`a unit test uses ${description}. ${advice}`));
   };
   const guarded = new Proxy(original, {
     apply: (target, self, args): unknown => (record(), Reflect.apply(target, self, args)),

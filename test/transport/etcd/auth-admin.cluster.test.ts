@@ -76,8 +76,8 @@ describe('roles', () => {
     ]);
     expect(header.clusterId).toBeGreaterThan(0n);
     // Cross-check with etcdctl.
-    const told = await cluster.etcdctl('role', 'get', 'r');
-    expect(told.replaceAll(/\s+/g, ' ')).toContain('KV Write: [p/, p0) (prefix p/)');
+    const output = await cluster.etcdctl('role', 'get', 'r');
+    expect(output.replaceAll(/\s+/g, ' ')).toContain('KV Write: [p/, p0) (prefix p/)');
 
     await roles.grantPermission('r', 'key', 'readwrite'); // replaces the earlier permission
     await roles.revokePermission('r', prefix('p/'));

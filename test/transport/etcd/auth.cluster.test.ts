@@ -76,25 +76,25 @@ describe('a login', () => {
 
   it('is repeated for each stream', async () => {
     await using client = await withInvalidToken('dave');
-    const { stream, messages, ends } = client.watch();
+    const { stream, messages, endErrors } = client.watch();
     stream.send(watchOf(1n, toRange('k'), { startRevision: 1n }));
     await vi.waitFor(
       () => expect(messages.flatMap(({ events }) => events).length).toBeGreaterThan(0),
       patience,
     );
-    expect([ends, client.logins]).toEqual([[], 2]);
+    expect([endErrors, client.logins]).toEqual([[], 2]);
   });
 
   it("fails with the server's message if the password is wrong, and marks the request as never sent", async () => {
     await using client = new Client(endpoint, { username: 'root', password: 'wrong' });
-    const refusal = {
+    const rejection = {
       status: 'invalid-argument',
       detail: 'etcdserver: authentication failed, invalid user ID or password',
       neverSent: true,
     };
-    expect(await client.failure('put', put('k', ''))).toMatchObject(refusal);
-    const { ends } = client.keepAlive();
-    await vi.waitFor(() => expect(ends).toMatchObject([refusal]), patience);
+    expect(await client.failure('put', put('k', ''))).toMatchObject(rejection);
+    const { endErrors } = client.keepAlive();
+    await vi.waitFor(() => expect(endErrors).toMatchObject([rejection]), patience);
   });
 
   it.each(['secret\n', '\ufeffsecret', 'secret\r\n'])(
@@ -191,12 +191,12 @@ describe('a password function that returns no password', () => {
 
   it('does not block a stream beyond the dial timeout', async () => {
     await using client = new Client(endpoint, { username: 'root', password: never, dialTimeoutMs: 50 });
-    const { ends } = client.watch();
+    const { endErrors } = client.watch();
     await vi.waitFor(
-      () => expect(ends).toMatchObject([{ status: 'unavailable', neverSent: true }]),
+      () => expect(endErrors).toMatchObject([{ status: 'unavailable', neverSent: true }]),
       patience,
     );
-    expect(ends[0]!.detail).toMatch(/authentication.*\b50\b/);
+    expect(endErrors[0]!.detail).toMatch(/authentication.*\b50\b/);
   });
 
   // security.md: credentials

@@ -22,7 +22,7 @@ describe('a reset', () => {
   it("fails the endpoint's calls and streams, and the next call reconnects", async () => {
     await using proxy = await Proxy.start(cluster.endpoints[0]!);
     await using client = new Client(proxy.endpoint);
-    const { stream, messages, ends } = client.watch();
+    const { stream, messages, endErrors } = client.watch();
     stream.send(watchOf(1n, toRange('k')));
     await vi.waitFor(() => expect(messages).toHaveLength(1), patience);
     await proxy.set('silent');
@@ -31,7 +31,7 @@ describe('a reset', () => {
     client.transport.reset(proxy.endpoint);
 
     expect(await failure).toMatchObject({ status: 'unavailable' });
-    expect(ends).toMatchObject([{ status: 'unavailable', neverSent: false }]);
+    expect(endErrors).toMatchObject([{ status: 'unavailable', neverSent: false }]);
     await proxy.set('pass');
     await client.call('get', get('k'));
     expect(proxy.accepted).toBe(2);
@@ -50,7 +50,7 @@ describe('a reset', () => {
     const { stream: other } = client.keepAlive();
     client.transport.reset(client.endpoint);
     await vi.waitFor(() => expect(next?.messages).toHaveLength(1), patience);
-    expect(next?.ends).toEqual([]);
+    expect(next?.endErrors).toEqual([]);
     other.close();
   });
 
@@ -62,7 +62,7 @@ describe('a reset', () => {
     const watch = other.watch();
     one.transport.reset(proxy.endpoint);
     await other.call('get', get('k'));
-    expect([watch.ends.length, proxy.accepted]).toEqual([0, 2]);
+    expect([watch.endErrors.length, proxy.accepted]).toEqual([0, 2]);
   });
 });
 
@@ -94,11 +94,11 @@ describe('a transport', () => {
     await client.transport.close();
 
     expect(await failure).toMatchObject({ status: 'cancelled' });
-    expect(watch.ends).toMatchObject([{ status: 'cancelled' }]);
+    expect(watch.endErrors).toMatchObject([{ status: 'cancelled' }]);
     expect(await client.failure('get', get('k'))).toMatchObject({ status: 'cancelled', neverSent: true });
     const late = client.keepAlive();
     await vi.waitFor(
-      () => expect(late.ends).toMatchObject([{ status: 'cancelled', neverSent: true }]),
+      () => expect(late.endErrors).toMatchObject([{ status: 'cancelled', neverSent: true }]),
       patience,
     );
     await vi.waitFor(() => expect(proxy.connections).toBe(0), patience);

@@ -12,7 +12,7 @@ import { patience } from '../../support/rig/patience.js';
 import { freePorts } from '../../support/rig/ports.js';
 import { storeOn } from './admin-fixture.js';
 
-const nobody = 42n;
+const unknownId = 42n;
 let cluster: Cluster;
 let endpoint: string;
 
@@ -83,9 +83,9 @@ describe('a member', () => {
 describe('an unknown member id', () => {
   it('is rejected with NotFoundError', async () => {
     await using store = storeOn(cluster.endpoints);
-    await expect(store.cluster.remove(nobody)).rejects.toThrow(NotFoundError);
-    await expect(store.cluster.promote(nobody)).rejects.toThrow(NotFoundError);
-    await expect(store.cluster.update(nobody, ['http://127.0.0.1:1'])).rejects.toThrow(NotFoundError);
+    await expect(store.cluster.remove(unknownId)).rejects.toThrow(NotFoundError);
+    await expect(store.cluster.promote(unknownId)).rejects.toThrow(NotFoundError);
+    await expect(store.cluster.update(unknownId, ['http://127.0.0.1:1'])).rejects.toThrow(NotFoundError);
   });
 });
 
@@ -116,10 +116,12 @@ describe('a sync', () => {
   it('ignores endpoints that belong to another cluster or use another scheme', async () => {
     const [port = 0] = await freePorts(1);
     const tls = `https://127.0.0.1:${port}`;
-    await using confused = await Cluster.start({ flags: [`--advertise-client-urls=${endpoint},${tls}`] });
-    await using store = storeOn(confused.endpoints);
+    await using misadvertised = await Cluster.start({
+      flags: [`--advertise-client-urls=${endpoint},${tls}`],
+    });
+    await using store = storeOn(misadvertised.endpoints);
     const { endpoints, ignored } = await store.cluster.sync();
-    expect(endpoints).toEqual(confused.endpoints);
+    expect(endpoints).toEqual(misadvertised.endpoints);
     expect(ignored).toEqual([
       { endpoint, reason: 'other-cluster' },
       { endpoint: tls, reason: 'other-scheme' },

@@ -193,7 +193,7 @@ const { txnResponse } = fc.letrec<{ op: object; txnResponse: object }>((tie) => 
   txnResponse: fc.record({ header, succeeded: flag, responses: some(tie('op')) }),
 }));
 
-const answers: readonly [
+const responses: readonly [
   string,
   Arbitrary<object>,
   RpcDefinition<never, unknown>,
@@ -265,8 +265,8 @@ function toText(value: unknown): unknown {
   return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, toText(each)]));
 }
 
-function encode(type: protobuf.Type, answer: object): Uint8Array {
-  return type.encode(type.fromObject(toText(answer) as Record<string, unknown>)).finish();
+function encode(type: protobuf.Type, response: object): Uint8Array {
+  return type.encode(type.fromObject(toText(response) as Record<string, unknown>)).finish();
 }
 
 it('a request that fails to encode leaves no bytes in the next request', () => {
@@ -278,7 +278,7 @@ it('a request that fails to encode leaves no bytes in the next request', () => {
 });
 
 describe('a response encoded by protobufjs is decoded correctly', () => {
-  it.each(answers)('%s #etcd-1', (name, responses, rpc, fromEtcd3) => {
+  it.each(responses)('%s #etcd-1', (name, responses, rpc, fromEtcd3) => {
     const type = typeOf(name);
     fc.assert(
       fc.property(responses, (response) => {
@@ -297,18 +297,19 @@ describe('a response encoded by protobufjs is decoded correctly', () => {
 describe('a malformed response', () => {
   /** Generates random bytes, or a valid response with some bytes changed, removed or inserted. */
   function damaged(type: protobuf.Type, responses: Arbitrary<object>): Arbitrary<Uint8Array> {
-    const change = fc.record({ at: fc.nat(), take: fc.nat(3), put: fc.uint8Array({ maxLength: 4 }) });
+    const change = fc.record({ at: fc.nat(), deleteCount: fc.nat(3), put: fc.uint8Array({ maxLength: 4 }) });
     return fc.oneof(
       bytes,
       fc.tuple(responses, fc.array(change, { minLength: 1, maxLength: 4 })).map(([response, changes]) => {
         const message = [...encode(type, response)];
-        for (const { at, take, put } of changes) message.splice(at % (message.length + 1), take, ...put);
+        for (const { at, deleteCount, put } of changes)
+          message.splice(at % (message.length + 1), deleteCount, ...put);
         return Uint8Array.from(message);
       }),
     );
   }
 
-  it.each(answers)('is either decoded or rejected with MalformedMessage: %s', (name, responses, rpc) => {
+  it.each(responses)('is either decoded or rejected with MalformedMessage: %s', (name, responses, rpc) => {
     fc.assert(
       fc.property(damaged(typeOf(name), responses), (message) => {
         try {

@@ -14,16 +14,16 @@ afterEach(() => vi.restoreAllMocks());
 describe('a request to another machine', () => {
   let proxy: HttpServer;
   let etcd: Http2Server;
-  let asked: (string | undefined)[];
+  let received: (string | undefined)[];
   let status: number;
 
   beforeEach(async () => {
-    [asked, status] = [[], 200];
+    [received, status] = [[], 200];
     etcd = createHttp2Server().on('stream', (stream) =>
       stream.respond({ 'content-type': 'application/grpc', 'grpc-status': '9' }, { endStream: true }),
     );
     proxy = createHttpServer().on('connect', ({ url, headers }, client: Socket) => {
-      asked.push(url, headers['proxy-authorization']);
+      received.push(url, headers['proxy-authorization']);
       client.on('error', () => {});
       client.write(`HTTP/1.1 ${status} said\r\n\r\n`);
       if (status !== 200) return void client.end();
@@ -47,7 +47,7 @@ describe('a request to another machine', () => {
   it('goes through the proxy', async () => {
     await using client = new Client('http://etcd.test:2379');
     expect(await client.failure('get', get('k'))).toMatchObject({ status: 'failed-precondition' });
-    expect(asked).toEqual(['etcd.test:2379', `Basic ${Buffer.from('ann:secret').toString('base64')}`]);
+    expect(received).toEqual(['etcd.test:2379', `Basic ${Buffer.from('ann:secret').toString('base64')}`]);
   });
 
   it('fails with an error that names the proxy, but not its password, if the proxy rejects it', async () => {
@@ -62,26 +62,26 @@ describe('a request to another machine', () => {
   });
 
   it('leaves no proxy tunnel open when the server behind it never responds', async () => {
-    const ways = new Set<Socket>();
-    proxy.removeAllListeners('connect').on('connect', (_, way: Socket) => {
-      ways.add(way);
-      way.on('error', () => {}).on('end', () => ways.delete(way));
-      way.resume().write('HTTP/1.1 200 said\r\n\r\n');
+    const tunnels = new Set<Socket>();
+    proxy.removeAllListeners('connect').on('connect', (_, socket: Socket) => {
+      tunnels.add(socket);
+      socket.on('error', () => {}).on('end', () => tunnels.delete(socket));
+      socket.resume().write('HTTP/1.1 200 said\r\n\r\n');
     });
     await using closed = new Client('http://etcd.test:2379');
     const failure = closed.failure('get', get('k'));
-    await vi.waitFor(() => expect(ways.size).toBe(1), patience);
+    await vi.waitFor(() => expect(tunnels.size).toBe(1), patience);
     await closed.transport.close();
     expect(await failure).toMatchObject({ neverSent: true });
-    await vi.waitFor(() => expect(ways.size).toBe(0), patience);
+    await vi.waitFor(() => expect(tunnels.size).toBe(0), patience);
 
     const { runtime, clock } = manualTimers();
-    await using hasty = new Client('http://etcd.test:2379', { runtime, dialTimeoutMs: 100 });
-    const timedOut = hasty.failure('get', get('k'));
-    await vi.waitFor(() => expect(ways.size).toBe(1), patience);
+    await using shortTimeout = new Client('http://etcd.test:2379', { runtime, dialTimeoutMs: 100 });
+    const timedOut = shortTimeout.failure('get', get('k'));
+    await vi.waitFor(() => expect(tunnels.size).toBe(1), patience);
     await clock.advance(100);
     expect(await timedOut).toMatchObject({ status: 'unavailable', neverSent: true });
-    await vi.waitFor(() => expect(ways.size).toBe(0), patience);
+    await vi.waitFor(() => expect(tunnels.size).toBe(0), patience);
   });
 
   it('bypasses the proxy for an excluded host, and so does an administration call', async () => {
@@ -91,13 +91,13 @@ describe('a request to another machine', () => {
     await using client = new Client(`http://etcd.test:${(etcd.address() as AddressInfo).port}`);
     expect(await client.failure('get', get('k'))).toMatchObject({ status: 'failed-precondition' });
     expect(await client.adminFailure()).toMatchObject({ status: 'failed-precondition' });
-    expect(asked).toEqual([]);
+    expect(received).toEqual([]);
   });
 
   it('bypasses the proxy if the options disable it', async () => {
     const etcd3 = { hosts: 'http://etcd.invalid:2379', grpcOptions: { 'grpc.enable_http_proxy': 0 } };
     await using client = new Client('http://etcd.invalid:2379', { endpoints: undefined as never, etcd3 });
     expect(await client.failure('get', get('k'))).toMatchObject({ neverSent: true });
-    expect(asked).toEqual([]);
+    expect(received).toEqual([]);
   });
 });

@@ -146,14 +146,14 @@ describe('a member without a leader', () => {
   it('rejects calls that require a leader and closes streams, both with the "no leader" message', async () => {
     await using minority = await Cluster.start({ members: 3 });
     await using client = new Client(minority.endpoints[0]!);
-    const { stream, messages, ends } = client.watch();
+    const { stream, messages, endErrors } = client.watch();
     stream.send(watchOf(1n, toRange('k')));
     await vi.waitFor(() => expect(messages).toHaveLength(1), patience);
 
     await Promise.all([minority.kill(1), minority.kill(2)]);
 
-    await vi.waitFor(() => expect(ends).toHaveLength(1), patience);
-    expect(ends[0]).toMatchObject({
+    await vi.waitFor(() => expect(endErrors).toHaveLength(1), patience);
+    expect(endErrors[0]).toMatchObject({
       status: 'unavailable',
       detail: 'etcdserver: no leader',
       neverSent: false,

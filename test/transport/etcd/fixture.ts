@@ -74,19 +74,19 @@ export class Client implements AsyncDisposable {
 export interface Recorded<Message, S> {
   readonly stream: S;
   readonly messages: Message[];
-  readonly ends: TransportError[];
+  readonly endErrors: TransportError[];
 }
 
 type Listener<Message> = { message(message: Message): void; ended(error: TransportError): void };
 
 function record<Message, S>(open: (listener: Listener<Message>) => S): Recorded<Message, S> {
   const messages: Message[] = [];
-  const ends: TransportError[] = [];
+  const endErrors: TransportError[] = [];
   const stream = open({
     message: (message) => messages.push(message),
-    ended: (error) => ends.push(error),
+    ended: (error) => endErrors.push(error),
   });
-  return { stream, messages, ends };
+  return { stream, messages, endErrors };
 }
 
 export async function errorOf(promise: Promise<unknown>): Promise<TransportError> {

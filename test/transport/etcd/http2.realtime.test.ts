@@ -66,7 +66,7 @@ const [headersFrame, resetFrame] = [1, 3];
 const grpc = { ':status': 200, 'content-type': 'application/grpc' };
 
 /** Builds a response whose header has revision 1, padded with an unknown field of `size` bytes. */
-function answer(size = 0): Buffer {
+function response(size = 0): Buffer {
   const length = [
     0x80 | (size & 0x7f),
     0x80 | ((size >> 7) & 0x7f),
@@ -81,7 +81,7 @@ function answer(size = 0): Buffer {
 
 function reply(
   stream: ServerHttp2Stream,
-  message: Buffer = answer(),
+  message: Buffer = response(),
   trailers: object = { 'grpc-status': 0 },
 ): void {
   stream.respond(grpc, { waitForTrailers: true });
@@ -94,7 +94,7 @@ describe('a request', () => {
     let received = 0;
     serve = (stream) => {
       stream.on('data', (chunk: Buffer) => (received += chunk.length));
-      stream.on('end', () => reply(stream, answer(9_000_000)));
+      stream.on('end', () => reply(stream, response(9_000_000)));
     };
     await using etcd = client();
     const { header } = await etcd.call('put', put('k', new Uint8Array(9_000_000)));
@@ -103,9 +103,9 @@ describe('a request', () => {
   });
 
   it('carries the configured authority and user agent', async () => {
-    const asked: unknown[] = [];
+    const received: unknown[] = [];
     serve = (stream) => reply(stream);
-    server.on('stream', (_, headers) => asked.push(headers[':authority'], headers['user-agent']));
+    server.on('stream', (_, headers) => received.push(headers[':authority'], headers['user-agent']));
     for (const authority of ['etcd.test', 'etcd:99999']) {
       await using etcd = client({
         'grpc.default_authority': authority,
@@ -113,7 +113,7 @@ describe('a request', () => {
       });
       await etcd.call('get', get('k'));
     }
-    expect(asked).toEqual(['etcd.test', 'billing conclave', 'etcd:99999', 'billing conclave']);
+    expect(received).toEqual(['etcd.test', 'billing conclave', 'etcd:99999', 'billing conclave']);
   });
 
   it('is not sent if it exceeds the size limit', async () => {
@@ -154,10 +154,10 @@ describe('a response that etcd would not send produces a descriptive error:', ()
     ],
     [
       'one that ends early',
-      (stream) => reply(stream, Buffer.concat([answer(), answer().subarray(0, 8)])),
+      (stream) => reply(stream, Buffer.concat([response(), response().subarray(0, 8)])),
       { status: 'internal' },
     ],
-    ['two', (stream) => reply(stream, Buffer.concat([answer(), answer()])), { status: 'internal' }],
+    ['two', (stream) => reply(stream, Buffer.concat([response(), response()])), { status: 'internal' }],
     ['none', (stream) => reply(stream, Buffer.alloc(0)), { status: 'internal' }],
     [
       'bytes without a meaning',
@@ -195,8 +195,8 @@ describe('HTTP status 413 from a proxy', () => {
 
   it('is not a permanent rejection of a stream #etcd-stream-413', async () => {
     await using etcd = client();
-    const { ends } = etcd.keepAlive();
-    await vi.waitFor(() => expect(ends.map(outcomeOf)).toEqual(['unknown']), patience);
+    const { endErrors } = etcd.keepAlive();
+    await vi.waitFor(() => expect(endErrors.map(outcomeOf)).toEqual(['unknown']), patience);
   });
 });
 
@@ -285,9 +285,9 @@ describe('a connection', () => {
     const { port } = server.address() as AddressInfo;
     let greet = (): void => {};
     const slow = createServerOfSockets((socket) => {
-      const way = dial(port, '127.0.0.1');
-      for (const end of [socket, way]) end.on('error', () => {});
-      greet = () => void socket.pipe(way).pipe(socket);
+      const upstream = dial(port, '127.0.0.1');
+      for (const end of [socket, upstream]) end.on('error', () => {});
+      greet = () => void socket.pipe(upstream).pipe(socket);
     });
     await once(slow.listen(0, '127.0.0.1'), 'listening');
     await using etcd = new Client(`http://127.0.0.1:${(slow.address() as AddressInfo).port}`);

@@ -42,8 +42,8 @@ describe('the options', () => {
   it.each([
     ['unix://run/etcd.sock', /unix:\/\/\/run\/etcd.sock.*unix:run\/etcd.sock/],
     [`unix:///${'ü'.repeat(54)}`, /\b107\b.*\b109\b/],
-  ])('reject the unix socket %s with a reason', (bad, why) => {
-    expect(() => open({ endpoints: [bad] })).toThrow(errorMatching(TypeError, why));
+  ])('reject the unix socket %s with a reason', (bad, reason) => {
+    expect(() => open({ endpoints: [bad] })).toThrow(errorMatching(TypeError, reason));
   });
 
   it('require at least one endpoint, without duplicates', () => {

@@ -11,13 +11,13 @@ import { guardMs, patience } from '../../support/rig/patience.js';
 import { Client, errorOf } from './fixture.js';
 
 /** How the server handles a connection. */
-type Manner = (socket: Socket) => void;
+type Behavior = (socket: Socket) => void;
 
 /** Accepts the connection and never responds. */
-const silent: Manner = (socket) => void socket.resume();
-const resetting: Manner = (socket) => void socket.resetAndDestroy();
+const silent: Behavior = (socket) => void socket.resume();
+const resetting: Behavior = (socket) => void socket.resetAndDestroy();
 /** Serves HTTP/2 on the connection. */
-const serving = (serve: (stream: ServerHttp2Stream) => void): Manner => {
+const serving = (serve: (stream: ServerHttp2Stream) => void): Behavior => {
   const http2 = createHttp2Server().on('stream', serve);
   return (socket) => http2.emit('connection', socket);
 };
@@ -27,18 +27,18 @@ const refuse = (stream: ServerHttp2Stream): void =>
   stream.respond({ 'content-type': 'application/grpc', 'grpc-status': '9' }, { endStream: true });
 
 let server: Server;
-let manner: Manner;
+let behavior: Behavior;
 let accepted: number;
 const open = new Set<Socket>();
 
 beforeEach(async () => {
-  [accepted, manner] = [0, silent];
+  [accepted, behavior] = [0, silent];
   server = createServer((socket) => {
     accepted += 1;
     open.add(socket);
     socket.on('error', () => {}); // 'close' follows
     socket.on('close', () => open.delete(socket));
-    manner(socket);
+    behavior(socket);
   });
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
@@ -68,12 +68,12 @@ describe('no connection is left open', () => {
 
   it('by a failed dial', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout'] });
-    manner = resetting;
+    behavior = resetting;
     await using client = clientOver('http');
     expect(await client.failure('get', get('k'))).toMatchObject({ status: 'unavailable' });
     expect(accepted).toBe(1);
 
-    manner = serving(refuse);
+    behavior = serving(refuse);
     vi.advanceTimersByTime(5_000);
     expect(await client.failure('get', get('k'))).toMatchObject({ status: 'failed-precondition' });
 
@@ -86,7 +86,7 @@ it('an abandoned dial that fails does not affect the next call', async () => {
   client.keepAlive().stream.close();
   await vi.waitFor(() => expect(accepted).toBe(1), patience);
   for (const socket of open) socket.resetAndDestroy();
-  manner = serving(refuse);
+  behavior = serving(refuse);
   for (let turns = 0; turns < 100; turns++) await turn(); // wait until the client has seen the reset
   expect(await client.failure('get', get('k'))).toMatchObject({ status: 'failed-precondition' });
 });
@@ -113,12 +113,12 @@ describe('no grpc-js admin connection is left open', () => {
 
   it('by a failed dial, which grpc-js would retry even after its channel was discarded #etcd-8', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout'] });
-    manner = resetting;
+    behavior = resetting;
     await using client = clientOver('http');
     expect(await status(client)).toMatchObject({ status: 'unavailable' });
     const dialled = accepted;
 
-    manner = serving(refuse);
+    behavior = serving(refuse);
     vi.advanceTimersByTime(5_000); // the grpc-js backoff is about one second
     expect(await status(client)).toMatchObject({ status: 'failed-precondition' });
 
@@ -127,7 +127,7 @@ describe('no grpc-js admin connection is left open', () => {
 
   it('after a call fails on it and the other in-flight calls have finished #etcd-9', async () => {
     const streams: ServerHttp2Stream[] = [];
-    manner = serving((stream) => void streams.push(stream));
+    behavior = serving((stream) => void streams.push(stream));
     await using client = clientOver('http');
     const [first, second] = [status(client), status(client)];
     await vi.waitFor(() => expect(streams).toHaveLength(2), patience);
@@ -145,7 +145,7 @@ describe('no grpc-js admin connection is left open', () => {
 
 it('an in-flight call keeps its connection when another call fails on it #etcd-10', async () => {
   const streams: ServerHttp2Stream[] = [];
-  manner = serving((stream) => void streams.push(stream));
+  behavior = serving((stream) => void streams.push(stream));
   await using client = clientOver('http');
   const first = client.failure('get', get('k'));
   const second = client.failure('get', get('k'));

@@ -152,7 +152,7 @@ describe('a keep-alive stream', () => {
 
 describe('the end of a stream', () => {
   it('is not reported when the client closes the stream', async () => {
-    const { stream, messages, ends } = client.watch();
+    const { stream, messages, endErrors } = client.watch();
     stream.send(watchOf(1n, toRange('silent')));
     await created(messages, 1n);
     const before = messages.length;
@@ -163,16 +163,16 @@ describe('the end of a stream', () => {
     const { stream: later, messages: seen } = client.watch();
     later.send(watchOf(1n, toRange('silent'), { startRevision: 1n }));
     await vi.waitFor(() => expect(seen.length).toBeGreaterThan(0), patience); // long enough for the first stream to have received the event
-    expect([messages.length, ends]).toEqual([before, []]);
+    expect([messages.length, endErrors]).toEqual([before, []]);
     later.close();
   });
 
   it('is not reported when the client closes the stream before it has opened', async () => {
-    const { stream, messages, ends } = client.watch();
+    const { stream, messages, endErrors } = client.watch();
     stream.send(watchOf(1n, toRange('k')));
     stream.close();
     await client.call('put', put('k', ''));
-    expect([messages, ends]).toEqual([[], []]);
+    expect([messages, endErrors]).toEqual([[], []]);
   });
 
   it('is reported once when the connection is lost, and later commands are discarded', async () => {
@@ -185,34 +185,37 @@ describe('the end of a stream', () => {
 
     proxy.cut();
 
-    await vi.waitFor(() => expect([watch.ends.length, keepAlive.ends.length]).toEqual([1, 1]), patience);
+    await vi.waitFor(
+      () => expect([watch.endErrors.length, keepAlive.endErrors.length]).toEqual([1, 1]),
+      patience,
+    );
     watch.stream.send(watchOf(2n, { key: toBytes('k') }));
     keepAlive.stream.send({ lease: 1n });
     await proxied.call('put', put('k', '')); // on a new connection
-    expect([watch.ends.length, keepAlive.ends.length, watch.messages.length]).toEqual([1, 1, 1]);
-    expect(watch.ends[0]).toMatchObject({ status: 'unavailable', neverSent: false });
+    expect([watch.endErrors.length, keepAlive.endErrors.length, watch.messages.length]).toEqual([1, 1, 1]);
+    expect(watch.endErrors[0]).toMatchObject({ status: 'unavailable', neverSent: false });
   });
 
   it('is reported when there is no server', async () => {
     await using proxy = await Proxy.start(cluster.endpoints[0]!);
     await proxy.set('refuse');
     await using proxied = new Client(proxy.endpoint);
-    const { ends } = proxied.watch();
-    expect(ends).toEqual([]); // never reported before the stream is returned
+    const { endErrors } = proxied.watch();
+    expect(endErrors).toEqual([]); // never reported before the stream is returned
     await vi.waitFor(
-      () => expect(ends).toMatchObject([{ status: 'unavailable', neverSent: true }]),
+      () => expect(endErrors).toMatchObject([{ status: 'unavailable', neverSent: true }]),
       patience,
     );
   });
 
   it('is reported for an endpoint that is unknown to the transport', async () => {
-    const ends: unknown[] = [];
+    const endErrors: unknown[] = [];
     client.transport.watchStream('http://127.0.0.1:1', {
       message: () => {},
-      ended: (error) => ends.push(error),
+      ended: (error) => endErrors.push(error),
     });
     await vi.waitFor(
-      () => expect(ends).toMatchObject([{ status: 'invalid-argument', neverSent: true }]),
+      () => expect(endErrors).toMatchObject([{ status: 'invalid-argument', neverSent: true }]),
       patience,
     );
   });

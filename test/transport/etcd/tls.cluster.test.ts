@@ -55,17 +55,17 @@ describe('with TLS', () => {
   });
 
   it('an environment variable can specify the CAs, and requests use the https scheme', async () => {
-    const asked: unknown[] = [];
+    const received: unknown[] = [];
     const { cert, key } = ours.server;
     const server = createSecureServer({ cert, key }).on('stream', (stream, headers) => {
-      asked.push(headers[':scheme']);
+      received.push(headers[':scheme']);
       stream.respond({ 'content-type': 'application/grpc', 'grpc-status': '9' }, { endStream: true });
     });
     await once(server.listen(0, '127.0.0.1'), 'listening');
     vi.stubEnv('GRPC_DEFAULT_SSL_ROOTS_FILE_PATH', ours.authority.certFile);
     await using client = new Client(`https://127.0.0.1:${(server.address() as AddressInfo).port}`);
     expect(await client.failure('get', get('k'))).toMatchObject({ status: 'failed-precondition' });
-    expect(asked).toEqual(['https']);
+    expect(received).toEqual(['https']);
     vi.unstubAllEnvs();
     server.close();
   });

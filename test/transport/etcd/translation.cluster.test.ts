@@ -143,8 +143,8 @@ describe('a get', () => {
   it('reads a single key without the keys after it, even inside a transaction', async () => {
     await writeKeys();
     expect((await client.call('get', get('k1'))).kvs).toHaveLength(1);
-    const answer = await client.call('txn', txn({ then: [get('k1')] }));
-    expect(answer.responses[0]).toMatchObject({ kind: 'get', count: 1 });
+    const response = await client.call('txn', txn({ then: [get('k1')] }));
+    expect(response.responses[0]).toMatchObject({ kind: 'get', count: 1 });
   });
 
   it('reads at an old revision', async () => {
@@ -217,11 +217,11 @@ describe('a transaction', () => {
       then: [put('n', '1'), txn({ else: [get('never')] })],
       else: [get('wrong')],
     });
-    const answer = await client.call(
+    const response = await client.call(
       'txn',
       txn({ then: [put('k', 'a'), get('k'), nested, remove('k2', { prevKv: true })] }),
     );
-    expect(answer).toMatchObject({
+    expect(response).toMatchObject({
       succeeded: true,
       responses: [
         { kind: 'put' },
@@ -231,12 +231,12 @@ describe('a transaction', () => {
       ],
     });
     const { kvs } = await client.call('get', get(prefix('')));
-    expect(new Set(kvs.map((kv) => kv.modRevision))).toEqual(new Set([answer.header.revision]));
+    expect(new Set(kvs.map((kv) => kv.modRevision))).toEqual(new Set([response.header.revision]));
   });
 
   it('runs the else branch if a comparison fails', async () => {
     const operation = txn({ if: [compare.version('k', '>', 0n)], then: [put('k', '')], else: [get('k')] });
-    const answer = await client.call('txn', operation);
-    expect(answer).toMatchObject({ succeeded: false, responses: [{ kind: 'get', count: 0 }] });
+    const response = await client.call('txn', operation);
+    expect(response).toMatchObject({ succeeded: false, responses: [{ kind: 'get', count: 0 }] });
   });
 });

@@ -40,7 +40,7 @@ describe.each(selectVersions(etcdVersions))('etcd (%s)', (version) => {
     await cluster[Symbol.asyncDispose]();
   });
 
-  async function answerOf<M extends Method>(
+  async function responseOf<M extends Method>(
     transport: Transport,
     method: M,
     request: Calls[M]['request'],
@@ -57,7 +57,7 @@ describe.each(selectVersions(etcdVersions))('etcd (%s)', (version) => {
   }
 
   async function expectSame<M extends Method>(method: M, request: Calls[M]['request']): Promise<void> {
-    expect(await answerOf(memory, method, request)).toBe(await answerOf(server, method, request));
+    expect(await responseOf(memory, method, request)).toBe(await responseOf(server, method, request));
   }
 
   async function status(): Promise<Calls['status']['response']> {
@@ -88,7 +88,7 @@ describe.each(selectVersions(etcdVersions))('etcd (%s)', (version) => {
     // The put is in a branch that does not run, so the revisions stay equal if the release accepts it.
     const nestedPut = txn({ then: [txn({ then: [txn({ else: [put('nested', '')] })] })] });
     if (differences.ignoresNestedPuts)
-      expect(await answerOf(server, 'txn', nestedPut)).toContain('succeeded');
+      expect(await responseOf(server, 'txn', nestedPut)).toContain('succeeded');
     else await expectSame('txn', nestedPut);
     await expectSame('txn', txn({ then: [txn({ then: [remove('a')] })] }));
     await expectSame('leaseTimeToLive', { id: 7n, keys: true });

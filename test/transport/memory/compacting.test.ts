@@ -7,7 +7,7 @@ import { get, prefix, put, remove, txn } from '../../../src/store/model/operatio
 import { Store } from '../../../src/store/store.js';
 import { ManualRuntime } from '../../support/fixtures/manual-runtime.js';
 import { useVirtualClock } from '../../support/virtual-clock.js';
-import { refusalOf, settled, TestWatch } from './support.js';
+import { rejectionOf, settled, TestWatch } from './support.js';
 
 const kept = 1_000;
 /** The engine compacts 100 revisions at a time. */
@@ -48,12 +48,14 @@ describe('an engine with keptRevisions', () => {
 
     expect(keysIn(engine)).toBeLessThanOrEqual(most / 2 + 1);
     const oldest = revisionOf(engine) - BigInt(most);
-    expect(refusalOf(() => engine.execute('get', get('config', { revision: oldest })))).toMatch(/compacted$/);
+    expect(rejectionOf(() => engine.execute('get', get('config', { revision: oldest })))).toMatch(
+      /compacted$/,
+    );
     expect(engine.execute('get', get('config')).kvs).toHaveLength(1);
-    const looks = vi.spyOn(KeyHistory.prototype, 'at');
+    const reads = vi.spyOn(KeyHistory.prototype, 'at');
     use(engine, ticket(5_000));
-    expect(looks.mock.calls.length).toBeLessThan(5);
-    looks.mockRestore();
+    expect(reads.mock.calls.length).toBeLessThan(5);
+    reads.mockRestore();
   });
 
   it('can be read at any retained revision', () => {

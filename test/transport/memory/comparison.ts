@@ -3,16 +3,16 @@ import type { Calls, Method, Transport, WatchCommand } from '../../../src/store/
 import { TransportError } from '../../../src/store/transport.js';
 import { differencesOf, type KnownDifferences } from './known-differences.js';
 import { comparable, plain } from './plain.js';
-import { Side, patienceMs } from './side.js';
+import { Side, timeoutMs } from './side.js';
 
 const maxReadsInFlight = 64;
 
 /** Counts what a run compared. A run proves nothing about an error or event that it never saw. */
 export interface Tally {
-  answers: number;
+  responses: number;
   watchEvents: number;
   /** The number of rejections, by server error message. */
-  readonly refusals: Map<string, number>;
+  readonly rejections: Map<string, number>;
 }
 
 /** The engine and the server disagreed. The message describes the difference and how to reproduce it. */
@@ -24,7 +24,7 @@ export class Difference extends Error {
 export class Comparison {
   readonly engine: Side;
   readonly server: Side;
-  readonly tally: Tally = { answers: 0, watchEvents: 0, refusals: new Map() };
+  readonly tally: Tally = { responses: 0, watchEvents: 0, rejections: new Map() };
   differences: KnownDifferences = differencesOf('');
   /** The index of the current operation, for error messages. */
   index = 0;
@@ -44,7 +44,7 @@ export class Comparison {
     const status = await this.server.call('status', {});
     if (status instanceof TransportError) throw status;
     this.differences = differencesOf(status.version);
-    if (this.differences.alwaysTellsProgress) for (const { log } of this.sides) log.leavesOutProgress = true;
+    if (this.differences.alwaysReportsProgress) for (const { log } of this.sides) log.omitsProgress = true;
   }
 
   get sides(): readonly Side[] {
@@ -111,7 +111,7 @@ export class Comparison {
     for (const side of this.sides) side.close();
   }
 
-  #compareLogs(what: string, { finished }: { finished: boolean }): void {
+  #compareLogs(description: string, { finished }: { finished: boolean }): void {
     for (const id of new Set([...this.engine.log.watchIds, ...this.server.log.watchIds])) {
       const expected = this.engine.log.lines(id);
       const actual = this.server.log.lines(id);
@@ -120,7 +120,7 @@ export class Comparison {
       if (finished) this.tally.watchEvents += expected.filter((line) => line.startsWith('event')).length;
       this.compare(
         this.index,
-        `${what}, watch ${id}`,
+        `${description}, watch ${id}`,
         expected.slice(0, length),
         finished ? actual : actual.slice(0, length),
       );
@@ -130,12 +130,12 @@ export class Comparison {
     if (finished) for (const side of this.sides) side.log.clear();
   }
 
-  async until(what: string, condition: () => boolean): Promise<void> {
-    const deadline = performance.now() + patienceMs;
+  async until(description: string, condition: () => boolean): Promise<void> {
+    const deadline = performance.now() + timeoutMs;
     for (let pause = 0; !condition(); pause = Math.min(pause + 1, 10)) {
       if (performance.now() > deadline) {
-        this.#compareLogs(what, { finished: true });
-        throw this.#difference(this.index, what, 'an answer', `none in ${patienceMs} ms`);
+        this.#compareLogs(description, { finished: true });
+        throw this.#difference(this.index, description, 'an answer', `none in ${timeoutMs} ms`);
       }
       await delay(pause);
     }
@@ -148,29 +148,29 @@ export class Comparison {
     expected: Calls[M]['response'] | TransportError,
     actual: Calls[M]['response'] | TransportError,
   ): void {
-    this.tally.answers++;
-    if (expected instanceof TransportError) increment(this.tally.refusals, expected.detail);
-    const areRefused = [expected, actual].every((answer) => answer instanceof TransportError);
-    if (method === 'txn' && areRefused && this.differences.checksInOrder) return;
-    const what = `${method} ${plain(request)}`;
+    this.tally.responses++;
+    if (expected instanceof TransportError) increment(this.tally.rejections, expected.detail);
+    const areRejected = [expected, actual].every((response) => response instanceof TransportError);
+    if (method === 'txn' && areRejected && this.differences.checksInOrder) return;
+    const description = `${method} ${plain(request)}`;
     const { differences } = this;
     this.compare(
       index,
-      what,
+      description,
       comparable(request, expected, differences),
       comparable(request, actual, differences),
     );
   }
 
-  compare(index: number, what: string, expected: unknown, actual: unknown): void {
+  compare(index: number, description: string, expected: unknown, actual: unknown): void {
     const [fromEngine, fromServer] = [plain(expected), plain(actual)];
-    if (fromEngine !== fromServer) throw this.#difference(index, what, fromEngine, fromServer);
+    if (fromEngine !== fromServer) throw this.#difference(index, description, fromEngine, fromServer);
   }
 
-  #difference(index: number, what: string, fromEngine: string, fromServer: string): Difference {
+  #difference(index: number, description: string, fromEngine: string, fromServer: string): Difference {
     return new Difference(
       [
-        `operation ${index}: ${what}`,
+        `operation ${index}: ${description}`,
         `engine: ${fromEngine}`,
         `server: ${fromServer}`,
         `replay: ${this.#replay}`,

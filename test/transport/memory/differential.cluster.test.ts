@@ -12,7 +12,7 @@ const wanted = process.env['CONCLAVE_DIFF_OPS'];
 const seed = Number(process.env['CONCLAVE_DIFF_SEED'] ?? 1);
 
 /** The errors that a full run must encounter. */
-const refusals = [
+const rejections = [
   'etcdserver: key is not provided',
   'etcdserver: key not found',
   'etcdserver: value is provided',
@@ -46,7 +46,7 @@ describe.each(selectVersions(etcdVersions))('etcd (%s)', (version) => {
       console.log(tally);
       if (operations < 20_000) return; // a short replay does not need full coverage
       expect(tally.watchEvents).toBeGreaterThan(1_000);
-      for (const text of refusals) expect(tally.refusals.get(text) ?? 0, text).toBeGreaterThan(0);
+      for (const text of rejections) expect(tally.rejections.get(text) ?? 0, text).toBeGreaterThan(0);
     } finally {
       engine.close();
       await server.close();

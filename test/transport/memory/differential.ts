@@ -86,9 +86,9 @@ class Differential {
     method: M,
     request: Calls[M]['request'],
   ): Promise<Calls[M]['response'] | TransportError> {
-    const answer = await this.#both.write(method, request);
-    if ('header' in answer) this.#operations.revision = answer.header.revision;
-    return answer;
+    const response = await this.#both.write(method, request);
+    if ('header' in response) this.#operations.revision = response.header.revision;
+    return response;
   }
 
   async #compact(): Promise<void> {
@@ -97,8 +97,8 @@ class Differential {
     const target = this.#random.chance(0.2)
       ? this.#operations.nearRevision()
       : compacted + BigInt(this.#random.below(Number(revision - compacted) + 1));
-    const answer = await this.#write('compact', { revision: target, physical: this.#random.chance(0.5) });
-    if ('header' in answer) this.#operations.compacted = target;
+    const response = await this.#write('compact', { revision: target, physical: this.#random.chance(0.5) });
+    if ('header' in response) this.#operations.compacted = target;
   }
 
   async #lease(): Promise<void> {
@@ -144,7 +144,7 @@ class Differential {
     const request = { id: 0n, ttlSeconds: this.#random.pick([-1, 0, 1, 2, 3, 60]) };
     const expected = await this.#both.engine.call('leaseGrant', request);
     const actual = await this.#both.server.call('leaseGrant', request);
-    const ids = [expected, actual].map((answer) => ('id' in answer ? answer.id : 0n));
+    const ids = [expected, actual].map((response) => ('id' in response ? response.id : 0n));
     this.#both.compareAnswers(this.#both.index, 'leaseGrant', request, expected, actual);
     const revoked = await this.#both.engine.call('leaseRevoke', { id: ids[0]! });
     const alsoRevoked = await this.#both.server.call('leaseRevoke', { id: ids[1]! });

@@ -4,7 +4,7 @@ export interface KnownDifferences {
    * The release always responds to a progress request, even while a watch on the stream waits for a future
    * revision.
    */
-  readonly alwaysTellsProgress: boolean;
+  readonly alwaysReportsProgress: boolean;
   /** The release accepts a watch with a negative start revision instead of rejecting it. */
   readonly watchesFromNegative: boolean;
   /** A watch that starts at the compacted revision misses the deletions in that revision. */
@@ -25,7 +25,7 @@ export interface KnownDifferences {
  */
 export function differencesOf(version: string): KnownDifferences {
   return {
-    alwaysTellsProgress: isBefore(version, { 3.4: 38, 3.5: 22, 3.6: 2 }),
+    alwaysReportsProgress: isBefore(version, { 3.4: 38, 3.5: 22, 3.6: 2 }),
     watchesFromNegative: isBefore(version, { 3.4: 38, 3.5: 24, 3.6: 6 }),
     losesCompactedRevision: isBefore(version, { 3.4: 36, 3.5: 18 }),
     checksInOrder: !isBefore(version, { 3.4: Infinity, 3.5: Infinity }),

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { toText } from '../../../src/base/bytes.js';
 import { get, prefix, put, remove } from '../../../src/store/model/operations.js';
 import type { KeepAliveMessage } from '../../../src/store/transport.js';
-import { Inbox, TestWatch, open, refusalOf, settled } from './support.js';
+import { Inbox, TestWatch, open, rejectionOf, settled } from './support.js';
 
 const grant = (id: bigint, ttlSeconds = 10): { id: bigint; ttlSeconds: number } => ({ id, ttlSeconds });
 
@@ -16,10 +16,10 @@ it('grants a TTL of at least two seconds, with the requested id or a generated o
 it('rejects an id that is in use and a TTL that is too large', () => {
   const { engine } = open();
   engine.execute('leaseGrant', grant(7n));
-  expect(refusalOf(() => engine.execute('leaseGrant', grant(7n)))).toBe(
+  expect(rejectionOf(() => engine.execute('leaseGrant', grant(7n)))).toBe(
     'failed-precondition: etcdserver: lease already exists',
   );
-  expect(refusalOf(() => engine.execute('leaseGrant', grant(8n, 9_000_000_001)))).toBe(
+  expect(rejectionOf(() => engine.execute('leaseGrant', grant(8n, 9_000_000_001)))).toBe(
     'out-of-range: etcdserver: too large lease TTL',
   );
 });
@@ -32,7 +32,7 @@ it('deletes the keys of a revoked lease in key order in one revision', async () 
   expect(engine.execute('leaseRevoke', { id: 7n }).header.revision).toBe(5n);
   await settled();
   expect(watch.events).toEqual([['5 delete a', '5 delete b', '5 delete c']]);
-  expect(refusalOf(() => engine.execute('leaseRevoke', { id: 7n }))).toBe(
+  expect(rejectionOf(() => engine.execute('leaseRevoke', { id: 7n }))).toBe(
     'not-found: etcdserver: requested lease not found',
   );
 });

@@ -30,19 +30,19 @@ function isBufferJson(value: unknown): value is { data: number[] } {
  */
 export function comparable(
   request: Calls[Method]['request'],
-  answer: Calls[Method]['response'] | TransportError,
+  response: Calls[Method]['response'] | TransportError,
   differences?: KnownDifferences,
 ): unknown {
-  if (answer instanceof TransportError) return { refused: answer.status, detail: answer.detail };
-  if (isOp(request) && 'kind' in answer) return canonical(request, answer, differences);
+  if (response instanceof TransportError) return { refused: response.status, detail: response.detail };
+  if (isOp(request) && 'kind' in response) return canonical(request, response, differences);
   // For leases, ignore the remaining TTL and any order that depends on it.
-  if ('keys' in answer)
-    return { ...answer, ttlSeconds: Math.sign(answer.ttlSeconds), keys: answer.keys.map(plain).sort() };
-  if ('leases' in answer) return { ...answer, leases: answer.leases.map(plain).sort() };
-  if ('version' in answer) return { header: answer.header };
-  if ('id' in answer && 'id' in request && request.id === 0n)
-    return { ...answer, id: 'chosen by the server' };
-  return answer;
+  if ('keys' in response)
+    return { ...response, ttlSeconds: Math.sign(response.ttlSeconds), keys: response.keys.map(plain).sort() };
+  if ('leases' in response) return { ...response, leases: response.leases.map(plain).sort() };
+  if ('version' in response) return { header: response.header };
+  if ('id' in response && 'id' in request && request.id === 0n)
+    return { ...response, id: 'chosen by the server' };
+  return response;
 }
 
 function isOp(request: Calls[Method]['request']): request is Op {

@@ -123,7 +123,7 @@ export class RandomOperations {
     const op = this.#random.chance(0.01) ? this.#longTxn() : this.#txn(depth);
     // An open-ended delete passes etcd's duplicate key check. If a later put tries to keep the value that was
     // just deleted, a real server crashes.
-    return keepsSomething(op) && removesFromKey(op) ? this.txn(depth) : op;
+    return keepsValueOrLease(op) && removesFromKey(op) ? this.txn(depth) : op;
   }
 
   compare(): Compare {
@@ -196,7 +196,7 @@ function allOps(op: Op): readonly Op[] {
   return op.kind === 'txn' ? [...op.then, ...op.else].flatMap(allOps) : [op];
 }
 
-function keepsSomething(op: TxnOp): boolean {
+function keepsValueOrLease(op: TxnOp): boolean {
   return allOps(op).some((inner) => inner.kind === 'put' && (inner.ignoreValue || inner.ignoreLease));
 }
 

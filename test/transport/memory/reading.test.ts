@@ -11,7 +11,7 @@ import {
   remove,
   txn,
 } from '../../../src/store/model/operations.js';
-import { open, refusalOf } from './support.js';
+import { open, rejectionOf } from './support.js';
 
 function filled(...keys: readonly string[]): Engine {
   const { engine } = open();
@@ -43,9 +43,9 @@ describe('range reads', () => {
 
   it('report in `count` the number of keys in the range, before filters and limit', () => {
     const engine = filled('a', 'b', 'c');
-    const answer = engine.execute('get', get(prefix(''), { limit: 1, minModRevision: 3n }));
-    expect(answer).toMatchObject({ count: 3, more: true });
-    expect(answer.kvs).toHaveLength(1);
+    const response = engine.execute('get', get(prefix(''), { limit: 1, minModRevision: 3n }));
+    expect(response).toMatchObject({ count: 3, more: true });
+    expect(response.kvs).toHaveLength(1);
     expect(engine.execute('get', get(prefix(''), { limit: 3 })).more).toBe(false);
     expect(engine.execute('get', get(prefix(''), { countOnly: true, limit: 1 }))).toMatchObject({
       count: 3,
@@ -74,12 +74,12 @@ describe('range reads', () => {
   });
 
   it('omit values on request, even when sorting by value', () => {
-    const answer = filled('a', 'b').execute(
+    const response = filled('a', 'b').execute(
       'get',
       get(prefix(''), { keysOnly: true, sort: ['value', 'descend'] }),
     );
-    expect(answer.kvs.map(({ value }) => value.length)).toEqual([0, 0]);
-    expect(Buffer.from(answer.kvs[0]!.key).toString()).toBe('b');
+    expect(response.kvs.map(({ value }) => value.length)).toEqual([0, 0]);
+    expect(Buffer.from(response.kvs[0]!.key).toString()).toBe('b');
   });
 
   it('share no buffers with the caller', () => {
@@ -120,17 +120,17 @@ describe('reads at old revisions', () => {
     const engine = filled('a', 'b');
     const op = { ...get('b'), revision: -2n };
     expect(engine.execute('get', op).count).toBe(1);
-    expect(refusalOf(() => engine.execute('txn', txn({ then: [op] })))).toMatch(/compacted$/);
+    expect(rejectionOf(() => engine.execute('txn', txn({ then: [op] })))).toMatch(/compacted$/);
   });
 
   it('are rejected before the compacted revision and after the current revision', () => {
     const engine = filled('a', 'b', 'c');
     engine.execute('compact', { revision: 3n, physical: true });
     expect(keysOf(engine, prefix(''), { revision: 3n })).toBe('a b');
-    expect(refusalOf(() => keysOf(engine, 'a', { revision: 2n }))).toBe(
+    expect(rejectionOf(() => keysOf(engine, 'a', { revision: 2n }))).toBe(
       'out-of-range: etcdserver: mvcc: required revision has been compacted',
     );
-    expect(refusalOf(() => keysOf(engine, 'a', { revision: 5n }))).toBe(
+    expect(rejectionOf(() => keysOf(engine, 'a', { revision: 5n }))).toBe(
       'out-of-range: etcdserver: mvcc: required revision is a future revision',
     );
   });
@@ -140,10 +140,10 @@ describe('compaction', () => {
   it('is rejected for a revision that is already compacted or in the future', () => {
     const engine = filled('a', 'b');
     engine.execute('compact', { revision: 2n, physical: false });
-    expect(refusalOf(() => engine.execute('compact', { revision: 2n, physical: false }))).toMatch(
+    expect(rejectionOf(() => engine.execute('compact', { revision: 2n, physical: false }))).toMatch(
       /compacted$/,
     );
-    expect(refusalOf(() => engine.execute('compact', { revision: 4n, physical: false }))).toMatch(
+    expect(rejectionOf(() => engine.execute('compact', { revision: 4n, physical: false }))).toMatch(
       /future revision$/,
     );
   });

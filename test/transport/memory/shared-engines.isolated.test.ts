@@ -39,8 +39,8 @@ it('two copies of the package share a named engine, including its locks, watches
   await next.release();
   await other.close();
 
-  await using anew = await first.connect('memory:shared');
-  expect((await anew.store.get('key')).kvs).toEqual([]);
+  await using fresh = await first.connect('memory:shared');
+  expect((await fresh.store.get('key')).kvs).toEqual([]);
 });
 
 it('a copy with an incompatible registry version gets UNSUPPORTED, but can still use a private engine', async () => {

@@ -11,7 +11,7 @@ import { TransportError } from '../../../src/store/transport.js';
 import { WatchLog } from './watch-log.js';
 
 /** Longer than any response or event takes. The server's internal loops run every 100 ms. */
-export const patienceMs = 10_000;
+export const timeoutMs = 10_000;
 
 /** One side of the comparison. It sends requests and records the messages from its streams. */
 export class Side {
@@ -37,7 +37,7 @@ export class Side {
     request: Calls[M]['request'],
   ): Promise<Calls[M]['response'] | TransportError> {
     try {
-      const options = { signal: AbortSignal.timeout(patienceMs), requireLeader: true };
+      const options = { signal: AbortSignal.timeout(timeoutMs), requireLeader: true };
       return await this.#transport.unary(this.#transport.endpoints[0]!, method, request, options);
     } catch (error) {
       if (error instanceof TransportError) return error;

@@ -32,7 +32,7 @@ export class Inbox<Message> implements StreamListener<Message> {
 export const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 /** Returns the status and message with which the engine rejects a request. */
-export function refusalOf(request: () => unknown): string {
+export function rejectionOf(request: () => unknown): string {
   try {
     request();
   } catch (error) {

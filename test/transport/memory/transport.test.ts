@@ -15,8 +15,8 @@ function connect(endpoints?: readonly string[]): { engine: Engine; transport: Me
 
 it('responds to a request', async () => {
   const { transport } = connect();
-  const answer = await transport.unary('memory:', 'put', put('a', '1'), options);
-  expect(answer).toEqual({
+  const response = await transport.unary('memory:', 'put', put('a', '1'), options);
+  expect(response).toEqual({
     kind: 'put',
     header: { clusterId: 1n, memberId: 1n, revision: 2n, raftTerm: 2n },
   });
@@ -46,9 +46,9 @@ it('delivers watch events after the call that caused them has returned', async (
     prevKv: false,
     exclude: [],
   });
-  const answer = transport.unary('memory:', 'put', put('a', '1'), options);
+  const response = transport.unary('memory:', 'put', put('a', '1'), options);
   expect(inbox.messages).toEqual([]);
-  await answer;
+  await response;
   await settled();
   expect(inbox.messages.map(({ created, events }) => [created, events.length])).toEqual([
     [true, 0],
@@ -69,9 +69,9 @@ it("rejects with the server's error", async () => {
 it('rejects as canceled when the signal aborts, even though the request was executed', async () => {
   const { engine, transport } = connect();
   const abort = new AbortController();
-  const answer = transport.unary('memory:', 'put', put('a', '1'), { ...options, signal: abort.signal });
+  const response = transport.unary('memory:', 'put', put('a', '1'), { ...options, signal: abort.signal });
   abort.abort();
-  await expect(answer).rejects.toMatchObject({ status: 'cancelled' });
+  await expect(response).rejects.toMatchObject({ status: 'cancelled' });
   expect(engine.execute('get', get('a')).count).toBe(1);
 });
 
@@ -79,9 +79,9 @@ it('fails calls and streams as unavailable on reset, then reconnects', async () 
   const { transport } = connect();
   const inbox = new Inbox<WatchMessage>();
   transport.watchStream('memory:', inbox);
-  const answer = transport.unary('memory:', 'remove', remove('a'), options);
+  const response = transport.unary('memory:', 'remove', remove('a'), options);
   transport.reset('memory:');
-  await expect(answer).rejects.toMatchObject({ status: 'unavailable' });
+  await expect(response).rejects.toMatchObject({ status: 'unavailable' });
   await settled();
   expect(inbox.errors.map(({ status }) => status)).toEqual(['unavailable']);
   await transport.unary('memory:', 'get', get('a'), options);

@@ -8,13 +8,13 @@ import { plain } from './plain.js';
 export class WatchLog implements StreamListener<WatchMessage> {
   /** The violations of the stream's own guarantees. */
   readonly problems: string[] = [];
-  leavesOutProgress = false;
+  omitsProgress = false;
   readonly #lines = new Map<bigint, string[]>();
   readonly #lastRevision = new Map<bigint, bigint>();
   readonly #ignored = new Map<bigint, bigint>();
 
   message({ watchId, events, header, ...control }: WatchMessage): void {
-    if (this.leavesOutProgress && watchId === -1n && !control.created) return;
+    if (this.omitsProgress && watchId === -1n && !control.created) return;
     if (events.length === 0) {
       this.#add(watchId, `control ${plain({ ...control, revision: header.revision })}`);
       return;

@@ -168,22 +168,22 @@ describe('a watch stream', () => {
     const engine = withHistory();
     engine.execute('compact', { revision: 4n, physical: true });
     const watch = new TestWatch(engine);
-    const answers = async (): Promise<number> => {
+    const responses = async (): Promise<number> => {
       watch.stream.send({ kind: 'progress' });
       await settled();
       return watch.inbox.messages.splice(0).filter(({ watchId }) => watchId === -1n).length;
     };
-    expect(await answers(), 'no watch').toBe(0);
+    expect(await responses(), 'no watch').toBe(0);
     watch.create(toRange('a'), { watchId: 1n }).create(prefix(''), { watchId: 2n, startRevision: 4n });
-    expect(await answers(), 'in step').toBe(1);
+    expect(await responses(), 'in step').toBe(1);
     watch.create(toRange('a'), { watchId: 3n, startRevision: 5n });
-    expect(await answers(), 'one waits').toBe(0);
+    expect(await responses(), 'one waits').toBe(0);
     engine.execute('put', put('b', ''));
-    expect(await answers(), 'it has waited').toBe(1);
+    expect(await responses(), 'it has waited').toBe(1);
     watch.create(toRange('a'), { watchId: 4n, startRevision: 3n });
-    expect(await answers(), 'one is gone').toBe(0);
+    expect(await responses(), 'one is gone').toBe(0);
     watch.stream.send({ kind: 'cancel', watchId: 4n });
-    expect(await answers(), 'and forgotten').toBe(1);
+    expect(await responses(), 'and forgotten').toBe(1);
   });
 
   it('delivers nothing after close(), even if it is called from a message handler', async () => {

@@ -10,7 +10,7 @@ import {
   remove,
   txn,
 } from '../../../src/store/model/operations.js';
-import { open, refusalOf } from './support.js';
+import { open, rejectionOf } from './support.js';
 
 const leaseNotFound = 'not-found: etcdserver: requested lease not found';
 const keyNotFound = 'invalid-argument: etcdserver: key not found';
@@ -38,8 +38,8 @@ describe('a put', () => {
   it('can keep the value or the lease of a key, if the key exists', () => {
     const { engine } = open();
     engine.execute('leaseGrant', { id: 7n, ttlSeconds: 60 });
-    expect(refusalOf(() => engine.execute('put', put('a', '', { ignoreValue: true })))).toBe(keyNotFound);
-    expect(refusalOf(() => engine.execute('put', put('a', '', { ignoreLease: true })))).toBe(keyNotFound);
+    expect(rejectionOf(() => engine.execute('put', put('a', '', { ignoreValue: true })))).toBe(keyNotFound);
+    expect(rejectionOf(() => engine.execute('put', put('a', '', { ignoreLease: true })))).toBe(keyNotFound);
     engine.execute('put', put('a', '1', { lease: 7n }));
     engine.execute('put', put('a', '2', { ignoreLease: true }));
     engine.execute('put', put('a', '', { ignoreValue: true, ignoreLease: true }));
@@ -49,9 +49,9 @@ describe('a put', () => {
 
   it('is rejected if its lease does not exist', () => {
     const { engine } = open();
-    expect(refusalOf(() => engine.execute('put', put('a', '', { lease: 7n })))).toBe(leaseNotFound);
+    expect(rejectionOf(() => engine.execute('put', put('a', '', { lease: 7n })))).toBe(leaseNotFound);
     const attempt = txn({ then: [put('b', ''), put('a', '', { lease: 7n })] });
-    expect(refusalOf(() => engine.execute('txn', attempt))).toBe(leaseNotFound);
+    expect(rejectionOf(() => engine.execute('txn', attempt))).toBe(leaseNotFound);
     expect(revisionOf(engine)).toBe(1n);
   });
 });
@@ -68,9 +68,9 @@ describe('a delete', () => {
   it('of a range creates one revision', () => {
     const { engine } = open();
     for (const key of ['a/1', 'a/2', 'b']) engine.execute('put', put(key, key));
-    const answer = engine.execute('remove', remove(prefix('a/'), { prevKv: true }));
-    expect(answer).toMatchObject({ deleted: 2, header: { revision: 5n } });
-    expect(answer.prevKvs.map(({ modRevision }) => modRevision)).toEqual([2n, 3n]);
+    const response = engine.execute('remove', remove(prefix('a/'), { prevKv: true }));
+    expect(response).toMatchObject({ deleted: 2, header: { revision: 5n } });
+    expect(response.prevKvs.map(({ modRevision }) => modRevision)).toEqual([2n, 3n]);
     expect(engine.execute('remove', remove('b')).prevKvs).toEqual([]);
   });
 });
@@ -78,9 +78,9 @@ describe('a delete', () => {
 describe('a transaction', () => {
   it('gives all its writes one revision, and its reads see its earlier writes', () => {
     const { engine } = open();
-    const answer = engine.execute('txn', txn({ then: [get('a'), put('a', '1'), get('a'), put('b', '2')] }));
-    expect(answer.header.revision).toBe(2n);
-    expect(answer.responses.map((result) => (result.kind === 'get' ? result.count : result.kind))).toEqual([
+    const response = engine.execute('txn', txn({ then: [get('a'), put('a', '1'), get('a'), put('b', '2')] }));
+    expect(response.header.revision).toBe(2n);
+    expect(response.responses.map((result) => (result.kind === 'get' ? result.count : result.kind))).toEqual([
       0,
       'put',
       1,
@@ -97,14 +97,14 @@ describe('a transaction', () => {
   it('evaluates all comparisons, including nested ones, against the state before it', () => {
     const { engine } = open();
     const isAbsent = [compare.version('a', '=', 0n)];
-    const answer = engine.execute(
+    const response = engine.execute(
       'txn',
       txn({
         if: isAbsent,
         then: [put('a', '1'), txn({ if: isAbsent, then: [get('a')], else: [remove('b')] })],
       }),
     );
-    expect(answer).toMatchObject({
+    expect(response).toMatchObject({
       succeeded: true,
       responses: [{ kind: 'put' }, { kind: 'txn', succeeded: true, responses: [{ kind: 'get', count: 1 }] }],
     });
@@ -119,7 +119,8 @@ describe('a transaction', () => {
       txn({ then: [txn({ then: [put('a', '')] }), txn({ then: [put('a', '')] })] }),
       txn({ then: [txn({ then: [remove('a')] }), put('a', '')] }),
     ];
-    for (const attempt of refused) expect(refusalOf(() => engine.execute('txn', attempt))).toBe(duplicateKey);
+    for (const attempt of refused)
+      expect(rejectionOf(() => engine.execute('txn', attempt))).toBe(duplicateKey);
     expect(revisionOf(engine)).toBe(1n);
   });
 
@@ -141,14 +142,16 @@ describe('a transaction', () => {
     const tooMany = 'invalid-argument: etcdserver: too many operations in txn request';
     engine.execute('txn', txn({ then: reads(128), else: reads(128) }));
     engine.execute('txn', txn({ then: [txn({ then: reads(127) })] }));
-    expect(refusalOf(() => engine.execute('txn', txn({ else: reads(129) })))).toBe(tooMany);
-    expect(refusalOf(() => engine.execute('txn', txn({ then: [txn({ then: reads(128) })] })))).toBe(tooMany);
+    expect(rejectionOf(() => engine.execute('txn', txn({ else: reads(129) })))).toBe(tooMany);
+    expect(rejectionOf(() => engine.execute('txn', txn({ then: [txn({ then: reads(128) })] })))).toBe(
+      tooMany,
+    );
   });
 
   it('validates its reads before it writes anything', () => {
     const { engine } = open();
     const attempt = txn({ then: [put('a', ''), get('a', { revision: 2n })] });
-    expect(refusalOf(() => engine.execute('txn', attempt))).toMatch(/future revision$/);
+    expect(rejectionOf(() => engine.execute('txn', attempt))).toMatch(/future revision$/);
     expect(revisionOf(engine)).toBe(1n);
   });
 });
@@ -180,9 +183,9 @@ describe('an engine that is over quota', () => {
     engine.execute('leaseGrant', { id: 7n, ttlSeconds: 60 });
     engine.execute('put', put('a', '', { lease: 7n }));
     engine.noSpace = true;
-    expect(refusalOf(() => engine.execute('put', put('b', '')))).toBe(noSpace);
-    expect(refusalOf(() => engine.execute('leaseGrant', { id: 8n, ttlSeconds: 60 }))).toBe(noSpace);
-    expect(refusalOf(() => engine.execute('txn', txn({ then: [get('a')], else: [put('b', '')] })))).toBe(
+    expect(rejectionOf(() => engine.execute('put', put('b', '')))).toBe(noSpace);
+    expect(rejectionOf(() => engine.execute('leaseGrant', { id: 8n, ttlSeconds: 60 }))).toBe(noSpace);
+    expect(rejectionOf(() => engine.execute('txn', txn({ then: [get('a')], else: [put('b', '')] })))).toBe(
       noSpace,
     );
     expect(engine.execute('txn', txn({ then: [remove('a')] })).header.revision).toBe(3n);
@@ -196,7 +199,9 @@ describe('an engine that is over quota', () => {
     engine.execute('put', put('a', ''));
     engine.noSpace = true;
     for (const nested of [txn({ then: [put('b', '')] }), txn({ then: [txn({ else: [put('b', '')] })] })])
-      expect(refusalOf(() => engine.execute('txn', txn({ then: [nested] })))).toMatch(/^resource-exhausted/);
+      expect(rejectionOf(() => engine.execute('txn', txn({ then: [nested] })))).toMatch(
+        /^resource-exhausted/,
+      );
     expect(engine.execute('txn', txn({ then: [txn({ then: [remove('a')] })] })).header.revision).toBe(3n);
   });
 });
@@ -206,9 +211,11 @@ it('counts the whole request against the 1.5 MiB limit, unless it is read-only',
   const large = new Uint8Array(1_600_000).fill(97);
   const isLarge = compare.value('a', '=', large);
   const tooLarge = 'invalid-argument: etcdserver: request is too large';
-  expect(refusalOf(() => engine.execute('put', put(large, '')))).toBe(tooLarge);
-  expect(refusalOf(() => engine.execute('remove', remove(large)))).toBe(tooLarge);
-  expect(refusalOf(() => engine.execute('txn', txn({ if: [isLarge], then: [put('a', '')] })))).toBe(tooLarge);
+  expect(rejectionOf(() => engine.execute('put', put(large, '')))).toBe(tooLarge);
+  expect(rejectionOf(() => engine.execute('remove', remove(large)))).toBe(tooLarge);
+  expect(rejectionOf(() => engine.execute('txn', txn({ if: [isLarge], then: [put('a', '')] })))).toBe(
+    tooLarge,
+  );
   expect(engine.execute('txn', txn({ if: [isLarge], then: [get('a')] })).succeeded).toBe(false);
   expect(engine.execute('get', get(large)).count).toBe(0);
 });

@@ -1,6 +1,6 @@
 import { describe } from 'vitest';
 
 import { etcdBackend } from '../../../store/backends.js';
-import { askingContract } from './contract.js';
+import { requestReleaseContract } from './contract.js';
 
-describe('requestRelease and forceRelease on etcd', () => askingContract(etcdBackend));
+describe('requestRelease and forceRelease on etcd', () => requestReleaseContract(etcdBackend));

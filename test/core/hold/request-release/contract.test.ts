@@ -2,8 +2,9 @@ import { describe } from 'vitest';
 
 import { memoryBackend } from '../../../store/backends.js';
 import { useVirtualClock } from '../../../support/virtual-clock.js';
-import { askingContract } from './contract.js';
+import { requestReleaseContract } from './contract.js';
 
 useVirtualClock();
 
-describe('requestRelease and forceRelease on the in-memory engine', () => askingContract(memoryBackend));
+describe('requestRelease and forceRelease on the in-memory engine', () =>
+  requestReleaseContract(memoryBackend));

@@ -9,10 +9,10 @@ import type { Backend } from '../../../store/contract.js';
 import { eventually } from '../../../support/eventually.js';
 
 /** Defines the tests that `requestRelease` and `forceRelease` must pass on every backend. */
-export function askingContract(start: () => Promise<Backend>): void {
+export function requestReleaseContract(start: () => Promise<Backend>): void {
   let backend: Backend;
   let holder: Conclave;
-  let asker: Conclave;
+  let requester: Conclave;
   const namespace = randomUUID();
 
   const open = (name: string): Conclave =>
@@ -24,80 +24,80 @@ export function askingContract(start: () => Promise<Backend>): void {
     });
   const aborted = (signal: AbortSignal): Promise<void> => eventually(() => expect(signal.aborted).toBe(true));
   /** Counts the release messages that are still stored under session keys. */
-  const said = async (): Promise<number> => {
-    const { kvs } = await asker.store.get(prefix(`${namespace}/session/`), { keysOnly: true });
+  const output = async (): Promise<number> => {
+    const { kvs } = await requester.store.get(prefix(`${namespace}/session/`), { keysOnly: true });
     return kvs.filter(({ key }) => /\/(ask|forced)\//.test(Buffer.from(key).toString())).length;
   };
 
   beforeAll(async () => {
     backend = await start();
     holder = open('holder');
-    asker = open('asker');
+    requester = open('requester');
   });
   afterAll(async () => {
-    await Promise.all([holder.close(), asker.close()]);
+    await Promise.all([holder.close(), requester.close()]);
     await backend[Symbol.asyncDispose]();
   });
 
   it('a holder receives a release request, and releasing removes the request', async () => {
     const hold = await holder.mutex('m').acquire();
-    const asked = await asker.requestRelease('mutex', 'm', { reason: 'deploy', deadlineMs: 5_000 });
-    expect(asked.map(({ key }) => key)).toEqual([hold.key]);
+    const requested = await requester.requestRelease('mutex', 'm', { reason: 'deploy', deadlineMs: 5_000 });
+    expect(requested.map(({ key }) => key)).toEqual([hold.key]);
     await aborted(hold.releaseRequested);
-    expect(hold.releaseRequested.reason).toMatchObject({ by: { name: 'asker' }, reason: 'deploy' });
+    expect(hold.releaseRequested.reason).toMatchObject({ by: { name: 'requester' }, reason: 'deploy' });
     expect(hold.isHeld()).toBe(true);
-    expect(await said()).toBe(1);
+    expect(await output()).toBe(1);
     await hold.release();
-    await eventually(async () => expect(await said()).toBe(0)); // removed in the background
-    expect(await asker.requestRelease('mutex', 'm', { reason: 'deploy' })).toEqual([]);
+    await eventually(async () => expect(await output()).toBe(0)); // removed in the background
+    expect(await requester.requestRelease('mutex', 'm', { reason: 'deploy' })).toEqual([]);
   });
 
   it('every reader receives a release request, and only the first one', async () => {
     const holds = [await holder.rwLock('l').read.acquire(), await holder.rwLock('l').read.acquire()];
-    await asker.requestRelease('rwLock', 'l', { reason: 'first' });
-    await asker.requestRelease('rwLock', 'l', { reason: 'second' });
+    await requester.requestRelease('rwLock', 'l', { reason: 'first' });
+    await requester.requestRelease('rwLock', 'l', { reason: 'second' });
     for (const hold of holds) {
       await aborted(hold.releaseRequested);
       expect((hold.releaseRequested.reason as ReleaseRequest).reason).toBe('first');
       await hold.release();
     }
-    await eventually(async () => expect(await said()).toBe(0)); // removed in the background
+    await eventually(async () => expect(await output()).toBe(0)); // removed in the background
   });
 
   it('a release request on a shared path reaches a Conclave holder but not another application', async () => {
     const path = `/raw/${randomUUID()}`;
     const hold = await holder.mutex({ path }).acquire();
-    await asker.requestRelease('mutex', { path }, { reason: 'deploy' });
+    await requester.requestRelease('mutex', { path }, { reason: 'deploy' });
     await aborted(hold.releaseRequested);
     await hold.release();
 
-    await asker.store.put(`${path}/694d`, '');
-    const refused = await outcome(asker.requestRelease('mutex', { path }, { reason: 'deploy' }));
+    await requester.store.put(`${path}/694d`, '');
+    const refused = await outcome(requester.requestRelease('mutex', { path }, { reason: 'deploy' }));
     expect(refused).toBeInstanceOf(UnsupportedError);
-    const hit = await asker.forceRelease('mutex', { path }, { reason: 'stuck' });
+    const hit = await requester.forceRelease('mutex', { path }, { reason: 'stuck' });
     expect(hit?.key).toBe(`${path}/694d`);
-    expect((await asker.store.get(prefix(path))).count).toBe(0);
+    expect((await requester.store.get(prefix(path))).count).toBe(0);
   });
 
   it('a force-release notifies the holder immediately and passes the lock to the next waiter', async () => {
     const hold = await holder.mutex('m').acquire();
-    const waiting = asker.mutex('m').acquire();
+    const waiting = requester.mutex('m').acquire();
     await eventually(async () => expect((await holder.mutex('m').inspect()).waiters).toHaveLength(1));
 
-    expect((await asker.forceRelease('mutex', 'm', { reason: 'stuck' }))?.key).toBe(hold.key);
+    expect((await requester.forceRelease('mutex', 'm', { reason: 'stuck' }))?.key).toBe(hold.key);
 
     const next = await waiting;
     await aborted(hold.signal);
     expect(hold.signal.reason).toBeInstanceOf(HoldLostError);
-    expect(hold.signal.reason).toMatchObject({ cause: { by: { name: 'asker' }, reason: 'stuck' } });
+    expect(hold.signal.reason).toMatchObject({ cause: { by: { name: 'requester' }, reason: 'stuck' } });
     await next.release();
-    await eventually(async () => expect(await said()).toBe(0));
-    expect(await asker.forceRelease('mutex', 'm', { reason: 'stuck' })).toBeUndefined();
+    await eventually(async () => expect(await output()).toBe(0));
+    expect(await requester.forceRelease('mutex', 'm', { reason: 'stuck' })).toBeUndefined();
   });
 
   it('a force-released waiter learns which client removed it, and the holder is unaffected', async () => {
     const hold = await holder.mutex('m').acquire();
-    const waiting = outcome(asker.mutex('m').acquire());
+    const waiting = outcome(requester.mutex('m').acquire());
     const ticket = await eventually(async () => {
       const [waiter] = (await holder.mutex('m').inspect()).waiters;
       expect(waiter).toBeDefined();
@@ -112,18 +112,18 @@ export function askingContract(start: () => Promise<Backend>): void {
     });
     expect(hold.isHeld()).toBe(true);
     await hold.release();
-    await eventually(async () => expect(await said()).toBe(0)); // removed in the background
+    await eventually(async () => expect(await output()).toBe(0)); // removed in the background
   });
 
   it('a multi-lock can be asked to release, or be force-released, through any of its locks', async () => {
     const hold = await holder.multiLock(['a', 'b']).acquire();
-    await asker.requestRelease('mutex', 'b', { reason: 'deploy' });
+    await requester.requestRelease('mutex', 'b', { reason: 'deploy' });
     await aborted(hold.releaseRequested);
-    await asker.forceRelease('mutex', 'a', { reason: 'stuck' });
+    await requester.forceRelease('mutex', 'a', { reason: 'stuck' });
     await aborted(hold.signal);
-    const next = await asker.multiLock(['b', 'a']).acquire();
+    const next = await requester.multiLock(['b', 'a']).acquire();
     await next.release();
-    await eventually(async () => expect(await said()).toBe(0)); // removed in the background
+    await eventually(async () => expect(await output()).toBe(0)); // removed in the background
   });
 
   it('health reports a responsive etcd and the session', async () => {

@@ -9,16 +9,16 @@ import {
 } from '../../../../src/index.js';
 import { World } from '../../../../src/testing/index.js';
 import { outcome, ticketsOf } from '../../../lock/observe.js';
-import { marks, tells, two } from './fixture.js';
+import { marks, sendsMessage, two } from './fixture.js';
 
-const because = { reason: 'stuck' };
+const forceOptions = { reason: 'stuck' };
 
 /** The expected cause, which names the client that forced the release and its reason. */
 const named = {
   name: 'ForcedRelease',
-  by: expect.objectContaining({ name: 'asker' }) as unknown,
+  by: expect.objectContaining({ name: 'requester' }) as unknown,
   reason: 'stuck',
-  message: expect.stringMatching(/asker.*stuck/) as unknown,
+  message: expect.stringMatching(/requester.*stuck/) as unknown,
 };
 
 describe('forceRelease', () => {
@@ -26,12 +26,12 @@ describe('forceRelease', () => {
   // runbooks.md: runbooks
   it('immediately notifies the holder of the requester and the reason, and passes the lock on #hold-13', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const hold = await holder.mutex('m').acquire();
-    const waiting = asker.mutex('m').acquire();
+    const waiting = requester.mutex('m').acquire();
     await world.settle();
 
-    const hit = await asker.forceRelease('mutex', 'm', because);
+    const hit = await requester.forceRelease('mutex', 'm', forceOptions);
     await world.settle();
 
     expect(hit).toMatchObject({ key: hold.key, fencingToken: hold.fencingToken, holder: { name: 'holder' } });
@@ -39,7 +39,7 @@ describe('forceRelease', () => {
     expect(hold.signal.reason).toBeInstanceOf(HoldLostError);
     expect(hold.signal.reason).toMatchObject({
       cause: named,
-      message: expect.stringContaining('asker') as unknown,
+      message: expect.stringContaining('requester') as unknown,
     });
     expect((hold.signal.reason as Error).cause).toBeInstanceOf(ForcedRelease);
     expect(hold.releaseRequested.aborted).toBe(false);
@@ -51,10 +51,10 @@ describe('forceRelease', () => {
 
   it("does not affect the holder's session or its other holds", async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const hold = await holder.mutex('m').acquire();
     await using other = await holder.mutex('other').acquire();
-    await asker.forceRelease('mutex', 'm', because);
+    await requester.forceRelease('mutex', 'm', forceOptions);
     await world.settle();
     expect([hold.isHeld(), other.isHeld()]).toEqual([false, true]);
     await using again = await holder.mutex('m').acquire();
@@ -63,22 +63,22 @@ describe('forceRelease', () => {
 
   it('does nothing and opens no session if the wait queue is empty', async () => {
     await using world = await World.open();
-    const asker = await world.client();
-    expect(await asker.forceRelease('mutex', 'm', because)).toBeUndefined();
-    expect(world.calls(asker).map(({ method }) => method)).toEqual(['get']);
+    const requester = await world.client();
+    expect(await requester.forceRelease('mutex', 'm', forceOptions)).toBeUndefined();
+    expect(world.calls(requester).map(({ method }) => method)).toEqual(['get']);
   });
 
   it('removes the specified ticket, even that of a waiter, and notifies its owner', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const third = await world.client();
     await using hold = await holder.mutex('m').acquire();
     const waiting = outcome(third.mutex('m').acquire());
     await world.settle();
     const [, waiter] = await ticketsOf(world, 'm');
 
-    const hit = await asker.forceRelease('mutex', 'm', { ...because, ticket: waiter!.key });
-    await asker.close(); // closing deletes the message, but the waiter still receives it
+    const hit = await requester.forceRelease('mutex', 'm', { ...forceOptions, ticket: waiter!.key });
+    await requester.close(); // closing deletes the message, but the waiter still receives it
     await world.advance(1_000);
 
     expect(hit?.key).toBe(waiter!.key);
@@ -90,30 +90,32 @@ describe('forceRelease', () => {
 
   it('does nothing if the specified ticket no longer exists', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const hold = await holder.mutex('m').acquire();
     await world.advance(1_000); // long enough for another process to have read the key
     await hold.release();
     await using next = await holder.mutex('m').acquire();
-    expect(await asker.forceRelease('mutex', 'm', { ...because, ticket: hold.key })).toBeUndefined();
+    expect(await requester.forceRelease('mutex', 'm', { ...forceOptions, ticket: hold.key })).toBeUndefined();
     await world.settle();
     expect(next.isHeld()).toBe(true);
   });
 
   it('does nothing if the specified fencing token is stale, even if the key was reused', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const { key: ticket, fencingToken } = await holder.mutex('m').run((hold) => hold);
     await using next = await holder.mutex('m').acquire();
     expect(next.key).toBe(ticket);
 
-    expect(await asker.forceRelease('mutex', 'm', { ...because, ticket, fencingToken })).toBeUndefined();
-    expect(await asker.forceRelease('mutex', 'm', { ...because, fencingToken })).toBeUndefined();
+    expect(
+      await requester.forceRelease('mutex', 'm', { ...forceOptions, ticket, fencingToken }),
+    ).toBeUndefined();
+    expect(await requester.forceRelease('mutex', 'm', { ...forceOptions, fencingToken })).toBeUndefined();
     await world.settle();
     expect(next.isHeld()).toBe(true);
 
-    const hit = await asker.forceRelease('mutex', 'm', {
-      ...because,
+    const hit = await requester.forceRelease('mutex', 'm', {
+      ...forceOptions,
       ticket,
       fencingToken: next.fencingToken,
     });
@@ -124,7 +126,7 @@ describe('forceRelease', () => {
 
   it('notifies a waiter whose wait queue watch is ahead of its session watch', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const third = await world.client({ sessionTtlMs: 60_000 });
     await using hold = await holder.mutex('m').acquire();
     const waiting = outcome(third.mutex('m').acquire());
@@ -132,7 +134,7 @@ describe('forceRelease', () => {
     const [, waiter] = await ticketsOf(world, 'm');
     // The session's watch starts first. A read recovers the events that it missed.
     world.partition(third, { refuses: true });
-    await asker.forceRelease('mutex', 'm', { ...because, ticket: waiter!.key });
+    await requester.forceRelease('mutex', 'm', { ...forceOptions, ticket: waiter!.key });
     await world.store.put('elsewhere', 'x');
     world.compact();
     world.heal(third);
@@ -143,10 +145,10 @@ describe('forceRelease', () => {
 
   it('is detected by the periodic resync if no watch reports it', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const hold = await holder.mutex('m').acquire();
     world.lagWatches(holder, 300_000);
-    await asker.forceRelease('mutex', 'm', because);
+    await requester.forceRelease('mutex', 'm', forceOptions);
     await world.advance(61_000);
     expect(hold.signal.reason).toMatchObject({ cause: named });
     expect(await marks(world, 'forced')).toEqual([]);
@@ -154,10 +156,10 @@ describe('forceRelease', () => {
 
   it('is detected by a holder whose watch was compacted', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const hold = await holder.mutex('m').acquire();
     world.partition(holder, { refuses: true });
-    await asker.forceRelease('mutex', 'm', because);
+    await requester.forceRelease('mutex', 'm', forceOptions);
     await world.store.put('elsewhere', 'x');
     world.compact();
     world.heal(holder);
@@ -167,11 +169,11 @@ describe('forceRelease', () => {
 
   it('produces a lost hold if it happens before the acquire response arrives #hold-14', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     world.delayReply(holder, { method: 'txn', ms: 500 });
     const acquiring = holder.mutex('m').acquire();
     await world.settle();
-    await asker.forceRelease('mutex', 'm', because);
+    await requester.forceRelease('mutex', 'm', forceOptions);
     await world.advance(500);
 
     const hold = await acquiring;
@@ -183,12 +185,12 @@ describe('forceRelease', () => {
 
   it("aborts a reader's callback if it happens before the upgrade response arrives", async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const running = holder.rwLock('l').read.run(async (reader) => {
       world.delayReply(holder, { method: 'txn', ms: 500 });
       const upgrading = outcome(reader.tryUpgrade());
       await world.settle();
-      await asker.forceRelease('rwLock', 'l', because);
+      await requester.forceRelease('rwLock', 'l', forceOptions);
       await world.advance(500);
 
       expect(await upgrading).toMatchObject({ code: 'HOLD_LOST', cause: named });
@@ -199,12 +201,12 @@ describe('forceRelease', () => {
 
   it('prevents a callback from starting under a lost hold', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     world.delayReply(holder, { method: 'txn', ms: 500 });
     let hasRun = false;
     const running = outcome(holder.rwLock('l').read.run(() => void (hasRun = true)));
     await world.settle();
-    await asker.forceRelease('rwLock', 'l', because);
+    await requester.forceRelease('rwLock', 'l', forceOptions);
     await world.advance(500);
     expect(await running).toMatchObject({ code: 'HOLD_LOST', cause: named });
     expect(hasRun).toBe(false);
@@ -212,10 +214,10 @@ describe('forceRelease', () => {
 
   it('is reported by a release that precedes the notification', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const hold = await holder.mutex('m').acquire();
     world.lagWatches(holder, 1_000);
-    await asker.forceRelease('mutex', 'm', because);
+    await requester.forceRelease('mutex', 'm', forceOptions);
     expect(await outcome(hold.release())).toBeInstanceOf(HoldLostError);
     await world.advance(2_000);
     expect(await marks(world, 'forced')).toEqual([]);
@@ -223,28 +225,28 @@ describe('forceRelease', () => {
 
   it('ends all holds of a reentrant lock', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const mutex = holder.mutex('m', { reentrant: true });
-    const told: unknown[] = [];
+    const observed: unknown[] = [];
     const running = mutex.run((outer) =>
       mutex.run(async (inner) => {
-        await asker.forceRelease('mutex', 'm', because);
+        await requester.forceRelease('mutex', 'm', forceOptions);
         await world.settle();
-        told.push(outer.isHeld(), inner.isHeld(), outer.signal.reason, inner.signal.reason);
+        observed.push(outer.isHeld(), inner.isHeld(), outer.signal.reason, inner.signal.reason);
       }),
     );
     expect(await outcome(running)).toMatchObject({ code: 'HOLD_LOST', cause: named });
-    expect(told.slice(0, 2)).toEqual([false, false]);
-    expect(told.slice(2)).toMatchObject([{ cause: named }, { cause: named }]);
+    expect(observed.slice(0, 2)).toEqual([false, false]);
+    expect(observed.slice(2)).toMatchObject([{ cause: named }, { cause: named }]);
     await using next = await mutex.acquire();
     expect(next.isHeld()).toBe(true);
   });
 
   it('removes all tickets of a multi-lock', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const hold = await holder.multiLock(['a', 'b', 'c']).acquire();
-    expect(await asker.forceRelease('mutex', 'b', because)).toMatchObject({ key: hold.keys[1] });
+    expect(await requester.forceRelease('mutex', 'b', forceOptions)).toMatchObject({ key: hold.keys[1] });
     await world.settle();
     expect(hold.signal.reason).toMatchObject({ cause: named });
     for (const name of ['a', 'b', 'c']) expect(await ticketsOf(world, name)).toEqual([]);
@@ -253,12 +255,12 @@ describe('forceRelease', () => {
 
   it('removes all tickets of a waiting multi-lock', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const third = await world.client();
     await using hold = await holder.mutex('a').acquire();
     const waiting = outcome(third.multiLock(['a', 'b']).acquire());
     await world.settle();
-    await asker.forceRelease('mutex', 'b', because);
+    await requester.forceRelease('mutex', 'b', forceOptions);
     await world.settle();
     expect(await waiting).toMatchObject({ code: 'CONFLICT', cause: named });
     expect(await ticketsOf(world, 'a')).toHaveLength(1);
@@ -267,13 +269,13 @@ describe('forceRelease', () => {
 
   it("lets the waiting tasks in the holder's process continue", async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const hold = await holder.mutex('m').acquire();
     const second = holder.mutex('m').acquire();
     const third = holder.mutex('m').acquire();
     await world.settle();
 
-    await asker.forceRelease('mutex', 'm', because);
+    await requester.forceRelease('mutex', 'm', forceOptions);
     await world.settle();
 
     expect(hold.isHeld()).toBe(false);
@@ -284,7 +286,7 @@ describe('forceRelease', () => {
 
   it('of a ticket reserved for the next local task rejects only that task', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const other = await world.client();
     const hold = await holder.mutex('m').acquire();
     const between = other.mutex('m').acquire();
@@ -292,14 +294,14 @@ describe('forceRelease', () => {
     const third = holder.mutex('m').acquire();
     await world.settle();
     await hold.release(); // the ticket for the next task is queued behind the other process
-    await using stranger = await between;
+    await using outsider = await between;
     await world.settle();
-    const [, baton] = await ticketsOf(world, 'm');
+    const [, requeued] = await ticketsOf(world, 'm');
 
-    await asker.forceRelease('mutex', 'm', { ...because, ticket: baton!.key });
+    await requester.forceRelease('mutex', 'm', { ...forceOptions, ticket: requeued!.key });
     await world.settle();
     expect(await second).toMatchObject({ code: 'CONFLICT', cause: named });
-    await stranger.release();
+    await outsider.release();
 
     await using last = await third;
     expect(last.isHeld()).toBe(true);
@@ -307,7 +309,7 @@ describe('forceRelease', () => {
 
   it('during a local handover gives the next task a lost hold', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const hold = await holder.mutex('m').acquire();
     const second = holder.mutex('m').acquire();
     const third = holder.mutex('m').acquire();
@@ -315,7 +317,7 @@ describe('forceRelease', () => {
     world.delayReply(holder, { method: 'txn', ms: 500 });
     const releasing = hold.release();
     await world.settle();
-    await asker.forceRelease('mutex', 'm', because); // removes the second task's ticket before that task learns of it
+    await requester.forceRelease('mutex', 'm', forceOptions); // removes the second task's ticket before that task learns of it
     await world.advance(500);
     await releasing;
 
@@ -326,7 +328,7 @@ describe('forceRelease', () => {
 
   it('aborts a wait for the lock delay', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const crashing = await world.client({ sessionTtlMs: 2_000 });
     world.allowKeys('conclave/delay/');
     const options = { lockDelayMs: 5_000 };
@@ -335,7 +337,7 @@ describe('forceRelease', () => {
     await world.settle();
     world.crash(crashing);
     await world.advance(5_000);
-    await asker.forceRelease('mutex', 'm', because);
+    await requester.forceRelease('mutex', 'm', forceOptions);
     await world.advance(10_000);
     expect(await waiting).toMatchObject({ code: 'CONFLICT', cause: named });
   });
@@ -345,22 +347,22 @@ describe('forceRelease', () => {
     ['election', (client: Conclave) => client.election('e').campaign('me'), 'e'],
     ['rwLock', (client: Conclave) => client.rwLock('l').write.acquire(), 'l'],
     ['mutex', (client: Conclave) => client.mutex({ path: '/raw' }).acquire(), { path: '/raw' }],
-  ] as const)('removes the holder of a %s', async (kind, acquire, place) => {
+  ] as const)('removes the holder of a %s', async (kind, acquire, location) => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const hold = await acquire(holder);
-    expect(await asker.forceRelease(kind, place, because)).toMatchObject({ key: hold.key });
+    expect(await requester.forceRelease(kind, location, forceOptions)).toMatchObject({ key: hold.key });
     await world.settle();
     expect(hold.signal.reason).toMatchObject({ cause: named });
   });
 
   it('removes a foreign ticket without sending a message', async () => {
     await using world = await World.open();
-    const { asker } = await two(world);
+    const { requester } = await two(world);
     await world.store.put('/raw/694d', 'x');
     await world.store.put('/raw/694e', 'x');
     world.allowKeys('/raw');
-    const hit = await asker.forceRelease('mutex', { path: '/raw' }, because);
+    const hit = await requester.forceRelease('mutex', { path: '/raw' }, forceOptions);
     expect(hit?.key).toBe('/raw/694d');
     expect(hit?.holder).toBeUndefined();
     expect((await world.store.get(prefix('/raw/'))).count).toBe(1);
@@ -369,15 +371,15 @@ describe('forceRelease', () => {
 
   it('removes a candidate by path, regardless of its value', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
-    const stranger = { name: 'x', host: 'x', pid: 1, ns: 'elsewhere' };
-    for (const value of [{ v: 2 }, { v: 1, holder: stranger }]) {
+    const { holder, requester } = await two(world);
+    const outsider = { name: 'x', host: 'x', pid: 1, ns: 'elsewhere' };
+    for (const value of [{ v: 2 }, { v: 1, holder: outsider }]) {
       const leadership = await holder.election({ path: 'p' }).campaign(JSON.stringify(value));
-      expect(await outcome(asker.requestRelease('election', { path: 'p' }))).toMatchObject({
+      expect(await outcome(requester.requestRelease('election', { path: 'p' }))).toMatchObject({
         code: 'UNSUPPORTED',
       });
 
-      const hit = await asker.forceRelease('election', { path: 'p' });
+      const hit = await requester.forceRelease('election', { path: 'p' });
 
       expect(hit).toEqual({ key: leadership.key, fencingToken: leadership.fencingToken });
       expect(await outcome(leadership.resign())).toBeInstanceOf(HoldLostError);
@@ -387,11 +389,11 @@ describe('forceRelease', () => {
 
   it('removes an ignored release request', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const hold = await holder.mutex('m').acquire();
     world.partition(holder);
-    await asker.requestRelease('mutex', 'm', because);
-    await asker.forceRelease('mutex', 'm', because);
+    await requester.requestRelease('mutex', 'm', forceOptions);
+    await requester.forceRelease('mutex', 'm', forceOptions);
     expect([await marks(world, 'ask'), (await marks(world, 'forced')).length]).toEqual([[], 1]);
     world.heal(holder);
     await world.advance(1_000);
@@ -401,10 +403,15 @@ describe('forceRelease', () => {
 
   it('does nothing if its request arrives after the lock was acquired again', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const hold = await holder.mutex('m').acquire();
-    world.delayRequest(asker, { method: 'txn', where: tells('forced'), ms: 1_000, isSilent: true });
-    const forcing = asker.forceRelease('mutex', 'm', because);
+    world.delayRequest(requester, {
+      method: 'txn',
+      where: sendsMessage('forced'),
+      ms: 1_000,
+      isSilent: true,
+    });
+    const forcing = requester.forceRelease('mutex', 'm', forceOptions);
     await world.settle();
     await hold.release();
     await using next = await holder.mutex('m').acquire();
@@ -416,10 +423,12 @@ describe('forceRelease', () => {
 
   it('reports success if its response is lost, even after its message was deleted #hold-15', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const hold = await holder.mutex('m').acquire();
-    world.dropReply(asker, { method: 'txn', where: tells('forced') });
-    expect(await world.run(asker.forceRelease('mutex', 'm', because))).toMatchObject({ key: hold.key });
+    world.dropReply(requester, { method: 'txn', where: sendsMessage('forced') });
+    expect(await world.run(requester.forceRelease('mutex', 'm', forceOptions))).toMatchObject({
+      key: hold.key,
+    });
     await world.settle();
     expect(await marks(world, 'forced')).toEqual([]);
   });
@@ -427,15 +436,17 @@ describe('forceRelease', () => {
   it('retries a lost request, and does nothing if the holder has released by then', async () => {
     await using world = await World.open();
     const { holder } = await two(world);
-    const asker = await world.client({ holder: 'asker', dialTimeoutMs: 20_000 });
+    const requester = await world.client({ holder: 'requester', dialTimeoutMs: 20_000 });
     const first = await holder.mutex('m').acquire();
-    world.dropRequest(asker, { method: 'txn', where: tells('forced') });
-    expect(await world.run(asker.forceRelease('mutex', 'm', because))).toMatchObject({ key: first.key });
+    world.dropRequest(requester, { method: 'txn', where: sendsMessage('forced') });
+    expect(await world.run(requester.forceRelease('mutex', 'm', forceOptions))).toMatchObject({
+      key: first.key,
+    });
     await world.settle();
 
     const second = await holder.mutex('m').acquire();
-    world.dropRequest(asker, { method: 'txn', where: tells('forced'), isSilent: true });
-    const forcing = asker.forceRelease('mutex', 'm', because);
+    world.dropRequest(requester, { method: 'txn', where: sendsMessage('forced'), isSilent: true });
+    const forcing = requester.forceRelease('mutex', 'm', forceOptions);
     await world.settle();
     await second.release();
     expect(await world.run(forcing)).toBeUndefined();
@@ -444,10 +455,10 @@ describe('forceRelease', () => {
   // guarantees.md: force-release
   it('does not affect a later holder if a duplicate request arrives late', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     await holder.mutex('m').acquire();
-    world.repeatRequest(asker, { method: 'txn', where: tells('forced'), ms: 5_000 });
-    expect(await world.run(asker.forceRelease('mutex', 'm', because))).toBeDefined();
+    world.repeatRequest(requester, { method: 'txn', where: sendsMessage('forced'), ms: 5_000 });
+    expect(await world.run(requester.forceRelease('mutex', 'm', forceOptions))).toBeDefined();
     await world.settle();
     await using next = await holder.mutex('m').acquire();
     await world.advance(6_000);
@@ -457,13 +468,15 @@ describe('forceRelease', () => {
 
   it("rejects and has no effect if the caller's session is lost first", async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     await using hold = await holder.mutex('m').acquire();
-    world.lagWatches(asker, 60_000); // the client has not noticed the loss yet
-    await world.expireSession(asker);
-    expect(await outcome(asker.forceRelease('mutex', 'm', because))).toMatchObject({ code: 'SESSION_LOST' });
+    world.lagWatches(requester, 60_000); // the client has not noticed the loss yet
+    await world.expireSession(requester);
+    expect(await outcome(requester.forceRelease('mutex', 'm', forceOptions))).toMatchObject({
+      code: 'SESSION_LOST',
+    });
     await world.settle();
     expect(hold.isHeld()).toBe(true);
-    expect(await asker.forceRelease('mutex', 'm', because)).toMatchObject({ key: hold.key });
+    expect(await requester.forceRelease('mutex', 'm', forceOptions)).toMatchObject({ key: hold.key });
   });
 });

@@ -3,38 +3,38 @@ import { type Conclave, prefix, put, ReleaseRequest, UnsupportedError } from '..
 import { encodeTicket } from '../../../../src/core/wait-queue/ticket-value.js';
 import { World } from '../../../../src/testing/index.js';
 import { outcome } from '../../../lock/observe.js';
-import { marks, tells, two } from './fixture.js';
+import { marks, sendsMessage, two } from './fixture.js';
 
-const please = { reason: 'deploy', deadlineMs: 10_000 };
+const releaseOptions = { reason: 'deploy', deadlineMs: 10_000 };
 
 describe('a holder that is asked to release', () => {
   it('receives the requester, reason and deadline, and keeps the lock #hold-16', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     await using hold = await holder.mutex('m').acquire();
 
-    const asked = await asker.requestRelease('mutex', 'm', please);
+    const requested = await requester.requestRelease('mutex', 'm', releaseOptions);
     await world.settle();
 
-    expect(asked).toMatchObject([
+    expect(requested).toMatchObject([
       { key: hold.key, fencingToken: hold.fencingToken, holder: { name: 'holder' } },
     ]);
     const request: unknown = hold.releaseRequested.reason;
     expect(request).toBeInstanceOf(ReleaseRequest);
     expect(request).toMatchObject({
-      by: { name: 'asker' },
+      by: { name: 'requester' },
       reason: 'deploy',
       deadlineMs: 10_000,
-      message: expect.stringMatching(/asker.*deploy.*2023-11-14T.*Z/) as unknown,
+      message: expect.stringMatching(/requester.*deploy.*2023-11-14T.*Z/) as unknown,
     });
     expect([hold.isHeld(), hold.signal.aborted]).toEqual([true, false]);
   });
 
   it('receives no deadline if none was given', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     await using hold = await holder.mutex('m').acquire();
-    await asker.requestRelease('mutex', 'm', { reason: 'deploy', deadlineMs: Infinity });
+    await requester.requestRelease('mutex', 'm', { reason: 'deploy', deadlineMs: Infinity });
     await world.settle();
     const { deadlineMs, message } = hold.releaseRequested.reason as ReleaseRequest;
     expect([deadlineMs, message]).toEqual([undefined, expect.stringMatching(/deploy\D*$/)]);
@@ -42,22 +42,22 @@ describe('a holder that is asked to release', () => {
 
   it('is notified of the first request only', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     await using hold = await holder.mutex('m').acquire();
     let times = 0;
     hold.releaseRequested.addEventListener('abort', () => times++);
-    await asker.requestRelease('mutex', 'm', { reason: 'first' });
-    await asker.requestRelease('mutex', 'm', { reason: 'second' });
+    await requester.requestRelease('mutex', 'm', { reason: 'first' });
+    await requester.requestRelease('mutex', 'm', { reason: 'second' });
     await world.settle();
     expect([times, (hold.releaseRequested.reason as ReleaseRequest).reason]).toEqual([1, 'first']);
   });
 
   it('still sees the request after the requester closes', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     await using hold = await holder.mutex('m').acquire();
-    await asker.requestRelease('mutex', 'm', please);
-    await asker.close();
+    await requester.requestRelease('mutex', 'm', releaseOptions);
+    await requester.close();
     await world.settle();
     expect(hold.releaseRequested.aborted).toBe(true);
     expect(await marks(world, 'ask')).toEqual([]);
@@ -65,9 +65,9 @@ describe('a holder that is asked to release', () => {
 
   it('deletes the request on release, still in one round trip #hold-17', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const hold = await holder.mutex('m').acquire();
-    await asker.requestRelease('mutex', 'm', please);
+    await requester.requestRelease('mutex', 'm', releaseOptions);
     await world.settle();
     expect(await marks(world, 'ask')).toHaveLength(1);
     const before = world.calls(holder).length;
@@ -85,10 +85,10 @@ describe('a holder that is asked to release', () => {
 
   it('deletes a request on release even if it has not received the request yet', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const hold = await holder.mutex('m').acquire();
     world.lagWatches(holder, 5_000);
-    await asker.requestRelease('mutex', 'm', please);
+    await requester.requestRelease('mutex', 'm', releaseOptions);
     await hold.release();
     expect(await marks(world, 'ask')).toEqual([]);
     await world.advance(10_000);
@@ -97,11 +97,11 @@ describe('a holder that is asked to release', () => {
 
   it('deletes the request on a local handover, and the next task does not see it #hold-18', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const hold = await holder.mutex('m').acquire();
     const next = holder.mutex('m').acquire();
     await world.settle();
-    await asker.requestRelease('mutex', 'm', please);
+    await requester.requestRelease('mutex', 'm', releaseOptions);
 
     await hold.release();
     await using local = await next;
@@ -113,9 +113,9 @@ describe('a holder that is asked to release', () => {
 
   it('deletes the request if its ticket is deleted manually #hold-19', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const hold = await holder.mutex('m').acquire();
-    await asker.requestRelease('mutex', 'm', please);
+    await requester.requestRelease('mutex', 'm', releaseOptions);
     await world.store.remove(hold.key);
     await world.advance(61_000);
     expect(hold.signal.aborted).toBe(true);
@@ -124,12 +124,12 @@ describe('a holder that is asked to release', () => {
 
   it('receives a request that was sent before its acquire response arrived #hold-20', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     world.delayReply(holder, { method: 'txn', ms: 500 });
     const acquiring = holder.mutex('m').acquire();
     await world.settle();
-    expect(await asker.requestRelease('mutex', 'm', please)).toHaveLength(1);
-    await asker.close(); // this also deletes the request from etcd
+    expect(await requester.requestRelease('mutex', 'm', releaseOptions)).toHaveLength(1);
+    await requester.close(); // this also deletes the request from etcd
     await world.advance(500);
 
     await using hold = await acquiring;
@@ -139,10 +139,10 @@ describe('a holder that is asked to release', () => {
 
   it('receives a request that was sent while its watch was disconnected and then compacted', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     await using hold = await holder.mutex('m').acquire();
     world.partition(holder, { refuses: true });
-    await asker.requestRelease('mutex', 'm', please);
+    await requester.requestRelease('mutex', 'm', releaseOptions);
     await world.store.put('elsewhere', 'x');
     world.compact();
 
@@ -154,36 +154,38 @@ describe('a holder that is asked to release', () => {
 
   it('receives a request through the periodic resync if its watch misses it #hold-21', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     await using hold = await holder.mutex('m').acquire();
     world.lagWatches(holder, 300_000);
-    await asker.requestRelease('mutex', 'm', please);
+    await requester.requestRelease('mutex', 'm', releaseOptions);
     await world.advance(61_000);
     expect(hold.releaseRequested.aborted).toBe(true);
   });
 
   it('receives one request on all holds of a reentrant lock', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const mutex = holder.mutex('m', { reentrant: true });
-    const told: boolean[] = [];
+    const observed: boolean[] = [];
     await mutex.run(async (outer) => {
       await mutex.run(async (inner) => {
-        await asker.requestRelease('mutex', 'm', please);
+        await requester.requestRelease('mutex', 'm', releaseOptions);
         await world.settle();
-        told.push(outer.releaseRequested.aborted, inner.releaseRequested.aborted);
+        observed.push(outer.releaseRequested.aborted, inner.releaseRequested.aborted);
       });
       expect(await marks(world, 'ask')).toHaveLength(1); // still held
     });
-    expect(told).toEqual([true, true]);
+    expect(observed).toEqual([true, true]);
     expect(await marks(world, 'ask')).toEqual([]);
   });
 
   it('receives a request sent to any lock of a multi-lock', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const hold = await holder.multiLock(['a', 'b']).acquire();
-    expect(await asker.requestRelease('mutex', 'b', please)).toMatchObject([{ key: hold.keys[1] }]);
+    expect(await requester.requestRelease('mutex', 'b', releaseOptions)).toMatchObject([
+      { key: hold.keys[1] },
+    ]);
     await world.settle();
     expect(hold.releaseRequested.aborted).toBe(true);
     await hold.release();
@@ -192,48 +194,48 @@ describe('a holder that is asked to release', () => {
 
   it('sees the request on both holds of a downgrade', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const before = await holder.rwLock('l').write.acquire();
     const writer = await before.downgrade();
-    await asker.requestRelease('rwLock', 'l', please);
+    await requester.requestRelease('rwLock', 'l', releaseOptions);
     await world.settle();
     expect([before.releaseRequested.aborted, writer.releaseRequested.aborted]).toEqual([true, true]);
     await writer.release();
 
-    const asked = await holder.rwLock('l').write.acquire();
-    await asker.requestRelease('rwLock', 'l', please);
+    const requested = await holder.rwLock('l').write.acquire();
+    await requester.requestRelease('rwLock', 'l', releaseOptions);
     await world.settle();
-    await using reader = await asked.downgrade();
+    await using reader = await requested.downgrade();
     expect(reader.releaseRequested.aborted).toBe(true);
   });
 
   it('sees a request sent after an upgrade, but the writer does not inherit one sent to the reader #hold-22', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const first = await holder.rwLock('l').read.acquire();
     const second = await first.tryUpgrade();
-    await asker.requestRelease('rwLock', 'l', please);
+    await requester.requestRelease('rwLock', 'l', releaseOptions);
     await world.settle();
     expect([first.releaseRequested.aborted, second?.releaseRequested.aborted]).toEqual([true, true]);
     await second?.release();
 
-    const asked = await holder.rwLock('l').read.acquire();
-    await asker.requestRelease('rwLock', 'l', please);
+    const requested = await holder.rwLock('l').read.acquire();
+    await requester.requestRelease('rwLock', 'l', releaseOptions);
     await world.settle();
-    const writer = await asked.tryUpgrade();
-    expect([asked.releaseRequested.aborted, writer?.releaseRequested.aborted]).toEqual([true, false]);
+    const writer = await requested.tryUpgrade();
+    expect([requested.releaseRequested.aborted, writer?.releaseRequested.aborted]).toEqual([true, false]);
     expect(await marks(world, 'ask')).toEqual([]);
     await writer?.release();
   });
 
   it('receives a request as a writer before the upgrade response arrives', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     await holder.rwLock('l').read.run(async (reader) => {
       world.delayReply(holder, { method: 'txn', ms: 500 });
       const upgrading = reader.tryUpgrade();
       await world.settle();
-      await asker.requestRelease('rwLock', 'l', please);
+      await requester.requestRelease('rwLock', 'l', releaseOptions);
       await world.advance(500);
 
       expect((await upgrading)?.releaseRequested.reason).toMatchObject({ reason: 'deploy' });
@@ -248,7 +250,7 @@ describe('a holder that is asked to release', () => {
     const [session = ''] = (await world.store.get(prefix('conclave/session/'))).kvs
       .map(({ key }) => Buffer.from(key).toString())
       .filter((key) => key.includes(hold.key.split('/').pop()!.split('-')[0]!));
-    const ask = `${session}/ask/${hold.key.split('/').pop()!}`;
+    const requestKey = `${session}/ask/${hold.key.split('/').pop()!}`;
     for (const value of [
       '',
       'please',
@@ -257,7 +259,7 @@ describe('a holder that is asked to release', () => {
       '{"v":1,"reason":"x"}',
       '{"v":1,"by":{},"reason":"x","at":0}',
     ])
-      await world.store.put(ask, value);
+      await world.store.put(requestKey, value);
     await world.settle();
     expect(hold.releaseRequested.aborted).toBe(false);
   });
@@ -266,17 +268,17 @@ describe('a holder that is asked to release', () => {
 describe('a release request', () => {
   it('reaches all readers and no waiters', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const third = await world.client({ holder: 'third' });
     await using one = await holder.rwLock('l').read.acquire();
     await using other = await third.rwLock('l').read.acquire();
-    const waiting = asker.rwLock('l').write.acquire();
+    const waiting = requester.rwLock('l').write.acquire();
     await world.settle();
 
-    const asked = await asker.requestRelease('rwLock', 'l', please);
+    const requested = await requester.requestRelease('rwLock', 'l', releaseOptions);
     await world.settle();
 
-    expect(asked.map(({ holder: who }) => who?.name)).toEqual(['holder', 'third']);
+    expect(requested.map(({ holder: identity }) => identity?.name)).toEqual(['holder', 'third']);
     expect([one, other].map((hold) => hold.releaseRequested.aborted)).toEqual([true, true]);
     await one.release();
     await other.release();
@@ -288,11 +290,11 @@ describe('a release request', () => {
     ['semaphore', (client: Conclave) => client.semaphore('s', { limit: 2 }).acquire(), 's'],
     ['election', (client: Conclave) => client.election('e').campaign('me'), 'e'],
     ['mutex', (client: Conclave) => client.mutex({ path: '/raw' }).acquire(), { path: '/raw' }],
-  ] as const)('reaches the holder of a %s', async (kind, acquire, place) => {
+  ] as const)('reaches the holder of a %s', async (kind, acquire, location) => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     await using hold = await acquire(holder);
-    expect(await asker.requestRelease(kind, place, please)).toHaveLength(1);
+    expect(await requester.requestRelease(kind, location, releaseOptions)).toHaveLength(1);
     await world.settle();
     expect(hold.releaseRequested.aborted).toBe(true);
   });
@@ -300,9 +302,9 @@ describe('a release request', () => {
   it('reaches a holder in another namespace on a shared path', async () => {
     await using world = await World.open();
     const holder = await world.client({ namespace: 'shop' });
-    const asker = await world.client({ namespace: 'ops' });
+    const requester = await world.client({ namespace: 'ops' });
     const hold = await holder.mutex({ path: '/raw' }).acquire();
-    await asker.requestRelease('mutex', { path: '/raw' }, please);
+    await requester.requestRelease('mutex', { path: '/raw' }, releaseOptions);
     await world.settle();
     expect(hold.releaseRequested.aborted).toBe(true);
     await hold.release();
@@ -311,17 +313,17 @@ describe('a release request', () => {
 
   it('opens no session if there is no holder', async () => {
     await using world = await World.open();
-    const asker = await world.client();
-    expect(await asker.requestRelease('mutex', 'm', please)).toEqual([]);
-    expect(world.calls(asker).map(({ method }) => method)).toEqual(['get']);
+    const requester = await world.client();
+    expect(await requester.requestRelease('mutex', 'm', releaseOptions)).toEqual([]);
+    expect(world.calls(requester).map(({ method }) => method)).toEqual(['get']);
   });
 
   it('rejects and notifies no holder if one of the holders is another application #hold-23', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     world.allowKeys('/raw');
     await world.store.put('/raw/694d', '');
-    const refused = await outcome(asker.requestRelease('mutex', { path: '/raw' }, please));
+    const refused = await outcome(requester.requestRelease('mutex', { path: '/raw' }, releaseOptions));
     expect(refused).toBeInstanceOf(UnsupportedError);
     expect(refused).toMatchObject({
       message: expect.stringMatching(/\/raw\/694d\b.*forceRelease/) as unknown,
@@ -332,7 +334,9 @@ describe('a release request', () => {
     const value = encodeTicket({ name: 'x', host: 'h', pid: 1, ns: 'n' }, 0, { mode: 'read' });
     const foreign = value.replace(/"holder":\{.*?\},/, '');
     await world.store.do(put('conclave/rw/l/zz', foreign, { lease: session?.lease ?? 0n }));
-    expect(await outcome(asker.requestRelease('rwLock', 'l', please))).toBeInstanceOf(UnsupportedError);
+    expect(await outcome(requester.requestRelease('rwLock', 'l', releaseOptions))).toBeInstanceOf(
+      UnsupportedError,
+    );
     await world.settle();
     expect(hold.releaseRequested.aborted).toBe(false);
     await world.store.remove('conclave/rw/l/zz');
@@ -340,55 +344,55 @@ describe('a release request', () => {
 
   it('has no effect if it arrives after another client has acquired the lock #hold-24', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const third = await world.client();
     const hold = await holder.mutex('m').acquire();
     const waiting = third.mutex('m').acquire();
     await world.settle();
-    world.delayRequest(asker, { method: 'txn', where: tells('ask'), ms: 1_000, isSilent: true });
-    const asking = asker.requestRelease('mutex', 'm', please);
+    world.delayRequest(requester, { method: 'txn', where: sendsMessage('ask'), ms: 1_000, isSilent: true });
+    const requesting = requester.requestRelease('mutex', 'm', releaseOptions);
     await world.settle();
     await hold.release();
     await using next = await waiting;
     await world.advance(2_000);
 
-    expect(await asking).toEqual([]);
+    expect(await requesting).toEqual([]);
     expect(next.releaseRequested.aborted).toBe(false);
     expect(await marks(world, 'ask')).toEqual([]);
   });
 
   it('reports success if its response is lost', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     await using hold = await holder.mutex('m').acquire();
-    world.dropReply(asker, { method: 'txn', where: tells('ask') });
-    expect(await world.run(asker.requestRelease('mutex', 'm', please))).toHaveLength(1);
+    world.dropReply(requester, { method: 'txn', where: sendsMessage('ask') });
+    expect(await world.run(requester.requestRelease('mutex', 'm', releaseOptions))).toHaveLength(1);
     expect(hold.releaseRequested.aborted).toBe(true);
   });
 
   it('is retried if it is lost', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     await using hold = await holder.mutex('m').acquire();
-    world.dropRequest(asker, { method: 'txn', where: tells('ask') });
-    expect(await world.run(asker.requestRelease('mutex', 'm', please))).toHaveLength(1);
+    world.dropRequest(requester, { method: 'txn', where: sendsMessage('ask') });
+    expect(await world.run(requester.requestRelease('mutex', 'm', releaseOptions))).toHaveLength(1);
     await world.settle();
     expect(hold.releaseRequested.aborted).toBe(true);
   });
 
   it('is not replaced by a late duplicate of an older request, and a duplicate does not reach a later holder #hold-25', async () => {
     await using world = await World.open();
-    const { holder, asker } = await two(world);
+    const { holder, requester } = await two(world);
     const hold = await holder.mutex('m').acquire();
-    world.repeatRequest(asker, { method: 'txn', where: tells('ask'), ms: 5_000 });
-    await world.run(asker.requestRelease('mutex', 'm', { reason: 'first' }));
-    await world.run(asker.requestRelease('mutex', 'm', { reason: 'second' }));
+    world.repeatRequest(requester, { method: 'txn', where: sendsMessage('ask'), ms: 5_000 });
+    await world.run(requester.requestRelease('mutex', 'm', { reason: 'first' }));
+    await world.run(requester.requestRelease('mutex', 'm', { reason: 'second' }));
     const [key = ''] = await marks(world, 'ask');
     await world.advance(6_000);
     expect(Buffer.from((await world.store.get(key)).kvs[0]!.value).toString()).toContain('"second"');
 
-    world.repeatRequest(asker, { method: 'txn', where: tells('ask'), ms: 5_000 });
-    await world.run(asker.requestRelease('mutex', 'm', { reason: 'third' }));
+    world.repeatRequest(requester, { method: 'txn', where: sendsMessage('ask'), ms: 5_000 });
+    await world.run(requester.requestRelease('mutex', 'm', { reason: 'third' }));
     await hold.release();
     await using next = await holder.mutex('m').acquire();
     await world.advance(6_000);
@@ -398,10 +402,10 @@ describe('a release request', () => {
 
   it('rejects with UNAVAILABLE within its timeout if etcd is unavailable', async () => {
     await using world = await World.open();
-    const asker = await world.client({ dialTimeoutMs: 2_000 });
-    world.partition(asker, { refuses: true });
+    const requester = await world.client({ dialTimeoutMs: 2_000 });
+    world.partition(requester, { refuses: true });
     const before = world.now();
-    expect(await world.run(outcome(asker.requestRelease('mutex', 'm', please)))).toMatchObject({
+    expect(await world.run(outcome(requester.requestRelease('mutex', 'm', releaseOptions)))).toMatchObject({
       code: 'UNAVAILABLE',
     });
     expect(world.now() - before).toBeLessThanOrEqual(2_000);
@@ -409,11 +413,15 @@ describe('a release request', () => {
 
   it('is rejected after close', async () => {
     await using world = await World.open();
-    const asker = await world.client();
-    await asker.close();
-    expect(await outcome(asker.requestRelease('mutex', 'm', please))).toMatchObject({ code: 'CLOSED' });
-    expect(await outcome(asker.forceRelease('mutex', 'm', please))).toMatchObject({ name: 'TypeError' });
-    expect(await outcome(asker.forceRelease('mutex', 'm', { reason: 'x' }))).toMatchObject({
+    const requester = await world.client();
+    await requester.close();
+    expect(await outcome(requester.requestRelease('mutex', 'm', releaseOptions))).toMatchObject({
+      code: 'CLOSED',
+    });
+    expect(await outcome(requester.forceRelease('mutex', 'm', releaseOptions))).toMatchObject({
+      name: 'TypeError',
+    });
+    expect(await outcome(requester.forceRelease('mutex', 'm', { reason: 'x' }))).toMatchObject({
       code: 'CLOSED',
     });
   });

@@ -15,7 +15,7 @@ export interface WindowOptions {
  */
 export class Chromium implements AsyncDisposable {
   /** The page errors and console messages, including Content Security Policy violations. */
-  readonly complaints: string[] = [];
+  readonly errors: string[] = [];
   readonly #browser: Browser;
   readonly #page: Page;
 
@@ -23,10 +23,10 @@ export class Chromium implements AsyncDisposable {
     this.#browser = browser;
     this.#page = page;
     page.setDefaultTimeout(guardMs);
-    page.on('pageerror', (error) => this.complaints.push(String(error)));
+    page.on('pageerror', (error) => this.errors.push(String(error)));
     page.on('console', (message) => {
       // The tests cause unreachable servers and error responses on purpose.
-      if (!message.text().startsWith('Failed to load resource')) this.complaints.push(message.text());
+      if (!message.text().startsWith('Failed to load resource')) this.errors.push(message.text());
     });
   }
 

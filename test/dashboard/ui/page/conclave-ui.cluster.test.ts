@@ -17,7 +17,7 @@ beforeAll(async () => {
   browser = await Chromium.launch();
 });
 afterAll(() => browser[Symbol.asyncDispose]());
-afterEach(() => expect(browser.complaints.splice(0)).toEqual([]));
+afterEach(() => expect(browser.errors.splice(0)).toEqual([]));
 
 async function startUi(...args: readonly string[]): Promise<{ url: string; program: ConclaveProgram }> {
   const program = cli.start('ui', '--port', '0', '--json', ...args);
@@ -152,16 +152,16 @@ it('generates a token for an address that it does not recognize as loopback', as
 });
 
 it('reports an invalid token, address, namespace or port', async () => {
-  const taken = new URL(cli.cluster.endpoints[0]!).port;
-  for (const [args, status, why] of [
+  const usedPort = new URL(cli.cluster.endpoints[0]!).port;
+  for (const [args, status, reason] of [
     [['--token-file', tokenFile('\n')], 64, '16'],
-    [['--listen', `127.0.0.1:${taken}`], 64, '--listen'],
+    [['--listen', `127.0.0.1:${usedPort}`], 64, '--listen'],
     [['--only', 'shop,'], 64, 'namespace'],
-    [['--port', taken], 69, taken],
+    [['--port', usedPort], 69, usedPort],
   ] as const)
     expect(await cli.run('ui', ...args)).toMatchObject({
       status,
-      stderr: expect.stringContaining(why) as string,
+      stderr: expect.stringContaining(reason) as string,
     });
 });
 

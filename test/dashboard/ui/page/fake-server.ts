@@ -7,7 +7,7 @@ import { contentPolicy } from '../../../../src/dashboard/ui/responses.js';
 
 const types = { 'index.html': 'text/html', 'app.js': 'text/javascript', 'style.css': 'text/css' } as const;
 
-export type Reply = View | { readonly refusal: string } | undefined;
+export type Reply = View | { readonly rejection: string } | undefined;
 
 /**
  * Serves the built dashboard under `/tools/conclave/`, with views set by the test, using the protocol of the
@@ -16,7 +16,7 @@ export type Reply = View | { readonly refusal: string } | undefined;
 export class FakeServer {
   /** The actions that the dashboard requested. */
   readonly actions: Action[] = [];
-  answerAction: (action: Action) => { readonly status: number; readonly body: unknown } = () => ({
+  respondToAction: (action: Action) => { readonly status: number; readonly body: unknown } = () => ({
     status: 200,
     body: { text: 'Done.' },
   });
@@ -77,7 +77,7 @@ export class FakeServer {
     } else if (name === 'do') {
       const action = JSON.parse(await textOf(request)) as Action;
       this.actions.push(action);
-      const { status, body } = this.answerAction(action);
+      const { status, body } = this.respondToAction(action);
       response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(body));
     } else if (name in types) {
       const type = types[name as keyof typeof types];
@@ -92,8 +92,8 @@ export class FakeServer {
   #send(stream: ServerResponse, request: ViewRequest): void {
     const reply = this.#show(request);
     if (reply === undefined) return;
-    if ('refusal' in reply)
-      stream.end(`event: problem\ndata: ${JSON.stringify({ error: reply.refusal, status: 400 })}\n\n`);
+    if ('rejection' in reply)
+      stream.end(`event: problem\ndata: ${JSON.stringify({ error: reply.rejection, status: 400 })}\n\n`);
     else stream.write(`: keep-alive\n\ndata: ${JSON.stringify(reply)}\n\n`);
   }
 }

@@ -23,7 +23,7 @@ export function dashboard(): Dashboard {
   });
   afterEach(async () => {
     await server.close();
-    expect(browser.complaints.splice(0)).toEqual([]);
+    expect(browser.errors.splice(0)).toEqual([]);
   });
   return {
     get browser() {

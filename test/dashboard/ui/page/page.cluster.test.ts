@@ -175,7 +175,7 @@ describe('an action', () => {
 
   it('targets the exact ticket and shows the response', async () => {
     ui.server.show(() => orderPage(changeable));
-    ui.server.answerAction = () => ({
+    ui.server.respondToAction = () => ({
       status: 200,
       body: { text: 'orders/42 was force-released from api-7.' },
     });
@@ -270,7 +270,7 @@ describe('the dashboard', () => {
 });
 
 it('shows why the server rejected a request', async () => {
-  ui.server.show(() => ({ refusal: 'This user may not read the namespace shop.' }));
+  ui.server.show(() => ({ rejection: 'This user may not read the namespace shop.' }));
   const page = await ui.open('#/mutex/shop/orders%2F42');
   await expect.poll(() => page.getByRole('alert').innerText()).toContain('may not read the namespace shop');
 });

@@ -235,9 +235,9 @@ describe('a problem', () => {
       text: 'a long wait',
       rootCause: deadlock,
     });
-    const line = { ...sample.lock('carts/1', []), problem };
+    const waitQueue = { ...sample.lock('carts/1', []), problem };
     const page = await openHome(
-      { view: 'line', summary: sample.summary(), line, blockedBy: [], circles: [] },
+      { view: 'line', summary: sample.summary(), line: waitQueue, blockedBy: [], circles: [] },
       '#/mutex/shop/carts%2F1',
     );
 

@@ -22,7 +22,7 @@ afterAll(async () => {
   await browser[Symbol.asyncDispose]();
   await program[Symbol.asyncDispose]();
 });
-afterEach(() => expect(browser.complaints.splice(0)).toEqual([]));
+afterEach(() => expect(browser.errors.splice(0)).toEqual([]));
 
 function openQueue(query = ''): Promise<Page> {
   return browser.open(`${url}#/queue/conclave/${cli.name}${query}`);

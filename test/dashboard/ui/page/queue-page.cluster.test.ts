@@ -315,7 +315,7 @@ describe('an action', () => {
 
   it('that failed shows the reason and can be retried', async () => {
     ui.server.show(() => queuePage(changeable));
-    ui.server.answerAction = () => ({
+    ui.server.respondToAction = () => ({
       status: 503,
       body: { error: 'etcd is unreachable.' },
     });
@@ -325,7 +325,7 @@ describe('an action', () => {
     await page.locator(confirmButton).click();
     await expect.poll(() => page.getByRole('alert').innerText()).toBe('etcd is unreachable.');
 
-    ui.server.answerAction = () => ({ status: 200, body: { text: 'Resumed mails.' } });
+    ui.server.respondToAction = () => ({ status: 200, body: { text: 'Resumed mails.' } });
     await page.locator(confirmButton).click();
     await page.getByText('Resumed mails.').waitFor();
   });

@@ -43,9 +43,9 @@ export function connectRow(surface: Surface, isEtcd: boolean): void {
     const cluster = surface.backend.cluster!;
     await store.put(surface.at('k'), 'v');
     await cluster.kill(0);
-    const meanwhile = store.get(surface.at('k'), { timeoutMs: 20_000 });
+    const concurrent = store.get(surface.at('k'), { timeoutMs: 20_000 });
     await cluster.restart(0);
-    expect((await meanwhile).kvs.map(({ value }) => toText(value))).toEqual(['v']);
+    expect((await concurrent).kvs.map(({ value }) => toText(value))).toEqual(['v']);
     await store.put(surface.at('k'), 'w');
   });
 }

@@ -89,13 +89,13 @@ export function leaseRow(surface: Surface): void {
     const { id } = await store.lease.grant({ ttlSeconds: 6 });
     await store.put(at('kept'), '', { lease: id });
     let renewals = 0;
-    const keeping = (async () => {
+    const renewing = (async () => {
       for await (const { ttlSeconds } of store.lease.keepAlive(id, { ttlSeconds: 6 })) {
         expect(ttlSeconds).toBe(6);
         if (++renewals === 2) await store.lease.revoke(id);
       }
     })();
-    await expect(keeping).rejects.toBeInstanceOf(NotFoundError);
+    await expect(renewing).rejects.toBeInstanceOf(NotFoundError);
     expect(renewals).toBe(2);
     expect((await store.get(at('kept'))).count).toBe(0);
   });
@@ -104,22 +104,22 @@ export function leaseRow(surface: Surface): void {
     const { id } = await surface.store.lease.grant({ ttlSeconds: 60 });
     const reason = new Error('enough');
     const abort = new AbortController();
-    const keeping = (async () => {
+    const renewing = (async () => {
       for await (const { ttlSeconds } of surface.store.lease.keepAlive(id, { signal: abort.signal }))
         if (ttlSeconds === 60) abort.abort(reason);
     })();
-    await expect(keeping).rejects.toBe(reason);
+    await expect(renewing).rejects.toBe(reason);
     await surface.store.lease.revoke(id);
   });
 
   it('is kept alive until the client closes, when the iterator throws ClosedError', async () => {
     const client = await surface.connect();
     const { id } = await client.store.lease.grant({ ttlSeconds: 60 });
-    const keeping = (async () => {
+    const renewing = (async () => {
       for await (const { ttlSeconds } of client.store.lease.keepAlive(id))
         if (ttlSeconds === 60) void client.close();
     })();
-    await expect(keeping).rejects.toBeInstanceOf(ClosedError);
+    await expect(renewing).rejects.toBeInstanceOf(ClosedError);
     await expect(client.store.lease.keepAliveOnce(id)).rejects.toBeInstanceOf(ClosedError);
     await surface.store.lease.revoke(id);
   });

@@ -45,12 +45,12 @@ export function txnRow(surface: Surface): void {
 
   it('creates one revision and returns a result for each operation', async () => {
     const [before] = await surface.putAll({ a: '1' });
-    const answer = await surface.store.txn({
+    const response = await surface.store.txn({
       then: [put(at('b'), '2'), get(at('b')), remove(at('a'), { prevKv: true })],
     });
-    expect(answer.header.revision).toBe(before! + 1n);
-    if (!answer.succeeded) throw new Error('the other branch ran');
-    const [, found, removed] = answer.responses;
+    expect(response.header.revision).toBe(before! + 1n);
+    if (!response.succeeded) throw new Error('the other branch ran');
+    const [, found, removed] = response.responses;
     expect(surface.pairs(found)).toEqual(['b=2']);
     expect(removed.deleted).toBe(1);
   });
@@ -89,7 +89,7 @@ export function txnRow(surface: Surface): void {
 
   it('can be nested', async () => {
     await surface.putAll({ a: '1' });
-    const answer = await surface.store.txn({
+    const response = await surface.store.txn({
       if: [compare.value(at('a'), '=', '1')],
       then: [
         put(at('outer'), ''),
@@ -100,7 +100,7 @@ export function txnRow(surface: Surface): void {
         }),
       ],
     });
-    expect(answer).toMatchObject({
+    expect(response).toMatchObject({
       succeeded: true,
       responses: [{ kind: 'put' }, { kind: 'txn', succeeded: false, responses: [{ kind: 'put' }] }],
     });

@@ -30,7 +30,7 @@ export function watchRow(surface: Surface, isEtcd: boolean): void {
     await working;
     return notices;
   };
-  const story = (notices: readonly WatchNotice[]): string[] =>
+  const summarize = (notices: readonly WatchNotice[]): string[] =>
     eventsOf(notices).map(({ type, kv }) =>
       type === 'put' ? `${surface.bare(kv.key)}=${toText(kv.value)}` : `-${surface.bare(kv.key)}`,
     );
@@ -49,7 +49,7 @@ export function watchRow(surface: Surface, isEtcd: boolean): void {
       await surface.putAll({ a: '2' });
       await surface.store.remove(at('a'));
     });
-    expect(story(notices)).toEqual(['a=1', 'a=2', '-a']);
+    expect(summarize(notices)).toEqual(['a=1', 'a=2', '-a']);
     const revisions = [1n, 3n, 4n].map((n) => before! + n);
     expect(notices.slice(1).map(({ revision }) => revision)).toEqual(revisions);
     expect(eventsOf(notices).map(({ kv }) => kv.modRevision)).toEqual(revisions);
@@ -61,13 +61,13 @@ export function watchRow(surface: Surface, isEtcd: boolean): void {
       await surface.putAll({ a: '1', b: '2' });
       await surface.store.remove(surface.all);
     });
-    expect(story(notices)).toEqual(['a=1', 'b=2', '-a', '-b']);
+    expect(summarize(notices)).toEqual(['a=1', 'b=2', '-a', '-b']);
     expect(notices.map(({ kind }) => kind)).toEqual(['created', 'events', 'events', 'events']);
   });
 
   it('starts at an old revision', async () => {
     const [, second] = await surface.putAll({ a: '1', b: '2', c: '3' });
-    expect(story(await read(surface.all, 2, { startRevision: second! }))).toEqual(['b=2', 'c=3']);
+    expect(summarize(await read(surface.all, 2, { startRevision: second! }))).toEqual(['b=2', 'c=3']);
   });
 
   it('includes the previous key-value on request', async () => {
@@ -89,7 +89,7 @@ export function watchRow(surface: Surface, isEtcd: boolean): void {
         await surface.store.remove(at(key));
       }
     });
-    expect(story(notices)).toEqual(left);
+    expect(summarize(notices)).toEqual(left);
   });
 
   it('reports progress on request', async () => {
@@ -108,7 +108,7 @@ export function watchRow(surface: Surface, isEtcd: boolean): void {
       const watching = read(surface.all, 1, { startRevision: revisions[0]! });
       await expect(watching).rejects.toBeInstanceOf(CompactedError);
       await expect(watching).rejects.toMatchObject({ compactRevision: revisions[2] });
-      expect(story(await read(surface.all, 1, { startRevision: revisions[2]! }))).toEqual(['c=3']);
+      expect(summarize(await read(surface.all, 1, { startRevision: revisions[2]! }))).toEqual(['c=3']);
     });
 
     it('the abort reason', async () => {
@@ -139,7 +139,7 @@ export function watchRow(surface: Surface, isEtcd: boolean): void {
       await cluster!.etcdctl('put', at('c'), '3');
       await cluster!.etcdctl('del', at('a'));
     });
-    expect(story(notices)).toEqual(['a=1', 'b=2', 'c=3', '-a']);
+    expect(summarize(notices)).toEqual(['a=1', 'b=2', 'c=3', '-a']);
     expect(notices.filter(({ kind }) => kind === 'created')).toHaveLength(1);
   });
 }
