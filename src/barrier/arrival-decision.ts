@@ -4,7 +4,7 @@ import { contentOf } from '../core/wait-queue/ticket-value.js';
 import { compare, put, type PutOp } from '../store/model/operations.js';
 import type { BarrierKeys } from './barrier-keys.js';
 import type { BarrierChange, BarrierState, StoredKey } from './barrier-state.js';
-import type { Decision, Proposal } from './decision.js';
+import type { Decision, OutcomeProposal } from './decision.js';
 import { encodeOutcome, type BarrierParty, indexIn, partyOf } from './outcome-value.js';
 import type { TicketId } from './ticket-list.js';
 
@@ -94,7 +94,7 @@ export class ArrivalDecision implements Decision<ArrivalResult> {
     this.#died = died.filter(({ createRevision }) => createRevision > barrier.decidedUpTo);
   }
 
-  proposalFor(barrier: BarrierState): Proposal | undefined {
+  proposalFor(barrier: BarrierState): OutcomeProposal | undefined {
     const { keys, parties, isExclusive } = this.#rules;
     const { tickets, first } = barrier.waitingFor(parties);
     const [dead] = this.#died;
@@ -136,10 +136,10 @@ export class ArrivalDecision implements Decision<ArrivalResult> {
     return died.length > 0 ? died : vanished;
   }
 
-  #propose(barrier: BarrierState, proposer: TicketId, outcome: () => PutOp): Proposal {
+  #propose(barrier: BarrierState, proposer: TicketId, outcome: () => PutOp): OutcomeProposal {
     const { keys } = this.#rules;
     const { revision, withdrawal } = barrier;
-    const build: Proposal['build'] = () => ({
+    const build: OutcomeProposal['build'] = () => ({
       if: [
         // No outcome was written since this state.
         compare.modRevision(keys.outcomes(), '<', revision + 1n),

@@ -21,7 +21,7 @@ import {
   type TrippedRound,
 } from './arrival-decision.js';
 import { type BackgroundCleanup, withBackgroundCleanup } from './background-cleanup.js';
-import { BarrierKeys, type BarrierKind } from './barrier-keys.js';
+import { BarrierKeys, type RoundBarrierKind } from './barrier-keys.js';
 import { BarrierWaitQueue } from './barrier-wait-queue.js';
 import { BarrierState } from './barrier-state.js';
 import type { ArrivalOptions } from './options.js';
@@ -67,7 +67,7 @@ export class Arrival {
   constructor(
     client: ClientContext,
     place: Place,
-    { kind, parties }: { readonly kind: BarrierKind; readonly parties: number },
+    { kind, parties }: { readonly kind: RoundBarrierKind; readonly parties: number },
   ) {
     this.client = client;
     this.abandoned = AbandonedTickets.of(client.store);
@@ -172,7 +172,7 @@ export class Arrival {
     const { call, session, wait } = attempt;
     const { id } = call;
     let owner = session;
-    let isTaken = false;
+    let isCreationSettled = false;
     const waitQueue = new BarrierWaitQueue(this.client, keys, {
       ticketPrefix: keys.arrivals,
       decision: new ArrivalDecision(rules),
@@ -184,28 +184,28 @@ export class Arrival {
         return [ticket, createWithdrawalKey(keys), ...(id ? [id.mark(ticket)] : [])];
       },
       opsToLeave: (ticketKey, ownWaitQueue) => [
-        ...(isTaken ? [] : [withdrawRejected(keys, ticketKey)]),
+        ...(isCreationSettled ? [] : [withdrawRejected(keys, ticketKey)]),
         removeAllIf(keys, ownWaitQueue.onlyTicketConditions(ticketKey)),
       ],
     });
     const options = { keys: 1, signal: wait.ended, retriesUnavailable: true };
-    const taking = withLeaseCapacity(session, options, (withSpace) => {
-      owner = withSpace;
+    const creating = withLeaseCapacity(session, options, (available) => {
+      owner = available;
       const request = waitQueue.request(owner, { parties: rules.parties }, wait);
-      return id ? id.take(request, wait) : createTicket(request, options);
-    }).finally(() => (isTaken = true));
+      return id ? id.createTicket(request, wait) : createTicket(request, options);
+    }).finally(() => (isCreationSettled = true));
     try {
       wait.waitReason = '; etcd has not responded yet';
-      const ticket = await wait.race(taking);
+      const ticket = await wait.race(creating);
       const result = await waitQueue.untilDecided(ticket, wait);
       if (result.kind !== 'refused') return { waitQueue, ticket, result };
       // An outcome that covers this party may have been written in the meantime.
       const late = await wait.race(this.#withdraw(call, ticket));
       return { waitQueue, ticket, result: late ?? { ...result, isWithdrawn: true } };
     } catch (error) {
-      const result = await this.#giveUp(attempt, taking);
+      const result = await this.#giveUp(attempt, creating);
       if (!result) throw error;
-      return { waitQueue, ticket: await taking, result };
+      return { waitQueue, ticket: await creating, result };
     } finally {
       waitQueue.end();
     }
@@ -219,9 +219,9 @@ export class Arrival {
    */
   async #giveUp(
     { call, session, wait: { signal }, cleanup }: Attempt,
-    taking: Promise<Ticket>,
+    creating: Promise<Ticket>,
   ): Promise<ArrivalResult | undefined> {
-    const withdrawing = taking.then(
+    const withdrawing = creating.then(
       (ticket) => this.#withdraw(call, ticket),
       (error: unknown) => {
         // After other errors, the ticket may exist. See `createTicket`.
@@ -233,8 +233,8 @@ export class Arrival {
     const result = await raceWithGrace(this.client.runtime, withdrawing, grace).catch(() => undefined);
     if (!result) {
       const leaving = withdrawing.then(
-        async (late) => late && leaveWaitQueue(await taking),
-        async () => leaveWaitQueue(await taking),
+        async (late) => late && leaveWaitQueue(await creating),
+        async () => leaveWaitQueue(await creating),
       );
       cleanup.add(leaving.then(() => session.isAlive() && this.abandoned.forget(call)));
     }

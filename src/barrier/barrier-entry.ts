@@ -180,15 +180,15 @@ export class BarrierEntry implements AsyncDisposable {
     const waitQueue = this.#departures();
     // This request continues even if the wait is aborted, because a party that has moved on must not remain
     // inside.
-    const taking = createTicketIf(waitQueue.request(session, { entered: ticketNameIn(this.key) }, wait), {
+    const creating = createTicketIf(waitQueue.request(session, { entered: ticketNameIn(this.key) }, wait), {
       signal: session.signal,
       retriesUnavailable: true,
       if: this.#ticket.guards(),
       then: [remove(this.key), ...unmarkIfAny(this.#call.id, this.key)],
     });
     try {
-      const outcome = await this.#untilAllLeft(waitQueue, taking, wait).catch(async (error: unknown) => {
-        const decided = await this.#giveUp(taking, wait);
+      const outcome = await this.#untilAllLeft(waitQueue, creating, wait).catch(async (error: unknown) => {
+        const decided = await this.#giveUp(creating, wait);
         if (!decided) throw error;
         return decided;
       });
@@ -199,29 +199,29 @@ export class BarrierEntry implements AsyncDisposable {
         throw new ConflictError(`${keys.title}: cannot read the outcome of the round`);
     } finally {
       waitQueue.end();
-      cleanup.add(this.#clean(waitQueue, taking));
+      cleanup.add(this.#clean(waitQueue, creating));
     }
   }
 
   async #untilAllLeft(
     waitQueue: BarrierWaitQueue<Outcome | 'gone'>,
-    taking: Promise<Ticket | NotCreated>,
+    creating: Promise<Ticket | NotCreated>,
     wait: Wait,
   ): Promise<Outcome | 'gone'> {
     wait.waitReason = '; etcd has not responded yet';
-    const taken = await wait.race(taking);
-    if (!(taken instanceof Ticket)) return 'gone';
-    return waitQueue.untilDecided(taken, wait);
+    const result = await wait.race(creating);
+    if (!(result instanceof Ticket)) return 'gone';
+    return waitQueue.untilDecided(result, wait);
   }
 
   /** @returns the outcome, or undefined if this party broke the round or the outcome is not known in time */
-  async #giveUp(taking: Promise<Ticket | NotCreated>, { signal }: Wait): Promise<Outcome | undefined> {
+  async #giveUp(creating: Promise<Ticket | NotCreated>, { signal }: Wait): Promise<Outcome | undefined> {
     const { keys, client } = this.#arrival;
     const { session } = this.#ticket;
     if (!session.isAlive()) return undefined;
     const grace = { signal, graceMs: session.requestTimeoutMs };
     return withGrace(client.runtime, grace, async (ended) => {
-      const ticket = await raceSignal(taking, ended);
+      const ticket = await raceSignal(creating, ended);
       return ticket instanceof Ticket
         ? stopLeaving({ keys, entered: this.#entered, ticket }, ended)
         : undefined;
@@ -253,13 +253,13 @@ export class BarrierEntry implements AsyncDisposable {
     });
   }
 
-  async #clean(waitQueue: BarrierWaitQueue<unknown>, taking: Promise<Ticket | NotCreated>): Promise<void> {
-    const taken = await taking.catch(() => undefined);
+  async #clean(waitQueue: BarrierWaitQueue<unknown>, creating: Promise<Ticket | NotCreated>): Promise<void> {
+    const result = await creating.catch(() => undefined);
     // The party could not leave cleanly. Its ticket is deleted, so the other parties see it as dead.
-    if (taken === undefined) return leaveWaitQueue(this.#ticket);
+    if (result === undefined) return leaveWaitQueue(this.#ticket);
     this.#arrival.abandoned.forget(this.#call);
     this.#ticket.session.messages.end(this.key);
-    if (taken instanceof Ticket) await waitQueue.remove(taken);
+    if (result instanceof Ticket) await waitQueue.remove(result);
   }
 
   async #stop(reason: Error): Promise<void> {

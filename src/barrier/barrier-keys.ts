@@ -9,9 +9,9 @@ import {
 } from '../base/keys.js';
 import { type KeyRange, prefix, prefixEnd, range } from '../store/model/operations.js';
 
-export type BarrierKind = 'double barrier' | 'cyclic barrier';
+export type RoundBarrierKind = 'double barrier' | 'cyclic barrier';
 
-const folders: Readonly<Record<BarrierKind, WaitQueueFolder>> = {
+const folders: Readonly<Record<RoundBarrierKind, WaitQueueFolder>> = {
   'double barrier': 'double-barrier',
   'cyclic barrier': 'cyclic-barrier',
 };
@@ -32,7 +32,7 @@ export class BarrierKeys {
   readonly #departures: string;
 
   /** @throws TypeError, RangeError for an invalid name or path */
-  constructor(namespace: string, kind: BarrierKind, place: Place) {
+  constructor(namespace: string, kind: RoundBarrierKind, place: Place) {
     this.prefix = waitQueuePrefix(namespace, folders[kind], place);
     this.title = `${kind} ${placeText(place)}`;
     this.arrivals = `${this.prefix}in/`;

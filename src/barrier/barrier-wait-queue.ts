@@ -95,10 +95,11 @@ export class BarrierWaitQueue<Result> {
   /** Waits until the parties have agreed on the round's outcome. See `LocalParties.until`. */
   untilDecided(ticket: Ticket, wait: Wait): Promise<Result> {
     const { key, createRevision, entries } = ticket;
-    const taken = entries[0]?.taken;
-    if (!this.#group || !taken) throw new TypeError('the ticket was not requested from this wait queue');
+    const initialState = entries[0]?.initialState;
+    if (!this.#group || !initialState)
+      throw new TypeError('the ticket was not requested from this wait queue');
     this.#ticket = ticket;
-    return this.#group.parties.until({ key, createRevision, taken }, this.#spec.decision, wait);
+    return this.#group.parties.until({ key, createRevision, initialState }, this.#spec.decision, wait);
   }
 
   /** Removes the ticket like `leaveWaitQueue`, but more cheaply if many local parties finish together. */

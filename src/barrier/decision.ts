@@ -3,7 +3,7 @@ import type { BarrierChange, BarrierState } from './barrier-state.js';
 import type { TicketId } from './ticket-list.js';
 
 /** An outcome that follows from a state of the barrier and has yet to be written. */
-export interface Proposal {
+export interface OutcomeProposal {
   /**
    * The ticket of the designated proposer, whose process writes the outcome without delay. Other processes
    * propose the outcome only if it has not appeared after a delay.
@@ -35,7 +35,7 @@ export interface Decision<Result> {
    */
   observe?(barrier: BarrierState, change: BarrierChange | undefined): void;
   /** Returns the outcome that can be proposed, if any. */
-  proposalFor(barrier: BarrierState): Proposal | undefined;
+  proposalFor(barrier: BarrierState): OutcomeProposal | undefined;
   /** Describes the progress for a timeout message, such as `2 of 3 have arrived`. */
   progressIn(barrier: BarrierState): string;
 }

@@ -2,7 +2,7 @@ import { compare, put } from '../store/model/operations.js';
 import type { TrippedRound } from './arrival-decision.js';
 import type { BarrierKeys } from './barrier-keys.js';
 import type { BarrierState } from './barrier-state.js';
-import type { Decision, Proposal } from './decision.js';
+import type { Decision, OutcomeProposal } from './decision.js';
 import { type BarrierParty, encodeOutcome, type Outcome, type WrittenOutcome } from './outcome-value.js';
 import type { TicketId } from './ticket-list.js';
 
@@ -28,7 +28,7 @@ export class DepartureDecision implements Decision<Outcome | 'gone'> {
     return outcome ?? (tickets.find(ticket) ? undefined : 'gone');
   }
 
-  proposalFor(barrier: BarrierState): Proposal | undefined {
+  proposalFor(barrier: BarrierState): OutcomeProposal | undefined {
     const { round, parties } = this.#entered;
     const { all: tickets } = barrier.departure(round).tickets;
     if (tickets.length >= parties.length) {
@@ -43,9 +43,9 @@ export class DepartureDecision implements Decision<Outcome | 'gone'> {
     return `${barrier.departure(round).tickets.all.length} of ${parties.length} have left`;
   }
 
-  #propose(outcome: WrittenOutcome, proposer: TicketId | undefined): Proposal | undefined {
+  #propose(outcome: WrittenOutcome, proposer: TicketId | undefined): OutcomeProposal | undefined {
     const key = this.#keys.departureOutcome(this.#entered.round);
-    const build: Proposal['build'] = () => ({
+    const build: OutcomeProposal['build'] = () => ({
       if: [compare.createRevision(key, '=', 0n)],
       then: put(key, encodeOutcome(outcome)),
     });

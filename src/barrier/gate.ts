@@ -125,7 +125,7 @@ export class Gate {
       {
         id: String(closure.createRevision),
         known,
-        follow: (signal) => this.#untilOpened(known, closure, signal),
+        watch: (signal) => this.#untilOpened(known, closure, signal),
         describe: () => `; closed by ${describeTicket(closure)}`,
       },
       wait,

@@ -62,7 +62,7 @@ export class LatchReader {
    * The view reports an opening without delay, but may skip revisions. Arrivals only accumulate, so a skip
    * can hide an opening only together with a reset, and the last revision before that reset reveals it.
    */
-  async follow(
+  async watch(
     known: LatchState,
     count: number,
     signal: AbortSignal,

@@ -214,7 +214,7 @@ export class CountDownLatch {
     }
   }
 
-  /** Replaces a stale generation. Concurrent arrivals take turns, so that only the first sends a request. */
+  /** Replaces a stale generation. Concurrent arrivals are serialized, so only the first sends a request. */
   #refresh(generation: Generation, stale: bigint, wait: Wait): Promise<void> {
     return this.#client.callOrder.run(this.#waitQueue.prefix, wait.ended, async () => {
       if (generation.createRevision === stale)
@@ -278,7 +278,7 @@ export class CountDownLatch {
     return {
       id: `${generationOf(known)} ${this.#count}`,
       known,
-      follow: (signal, onProgress) => this.#reader.follow(known, this.#count, signal, onProgress),
+      watch: (signal, onProgress) => this.#reader.watch(known, this.#count, signal, onProgress),
       describe: ({ arrived }) => `; ${arrived} of ${this.#count} have arrived`,
     };
   }

@@ -57,16 +57,16 @@ export class LocalParties {
   /**
    * Waits until `decision` has a result for the ticket, and proposes an outcome whenever there is one.
    *
-   * @param taken the barrier as read by the transaction that created the ticket
+   * @param initialState the barrier as read by the transaction that created the ticket
    * @throws the abort reason of `wait`; its timeout error if `wait` does not allow waiting; AuthError
    */
   async until<Result>(
-    ticket: TicketId & { readonly taken: WaitQueueState },
+    ticket: TicketId & { readonly initialState: WaitQueueState },
     decision: Decision<Result>,
     wait: Wait,
   ): Promise<Result> {
     const { barrier } = this;
-    const { key, createRevision, taken } = ticket;
+    const { key, createRevision, initialState } = ticket;
     let forget: (() => void) | undefined;
     wait.ended.throwIfAborted();
     wait.waitReason = () =>
@@ -97,7 +97,7 @@ export class LocalParties {
           party.reject(wait.ended.reason);
           this.#propose();
         });
-        this.#add(party, taken);
+        this.#add(party, initialState);
       });
     } finally {
       forget?.();
@@ -110,8 +110,8 @@ export class LocalParties {
     this.#closed.abort(undefined);
   }
 
-  #add(party: Party, taken: WaitQueueState): void {
-    this.#onListed(taken);
+  #add(party: Party, initialState: WaitQueueState): void {
+    this.#onListed(initialState);
     this.#parties.add(party);
     if (party.createRevision <= this.barrier.revision) party.tryToSettle();
     this.#propose();

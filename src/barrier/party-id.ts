@@ -46,16 +46,16 @@ export class PartyId {
   }
 
   /** Like `createTicket`, but first withdraws a waiting ticket that has this id. */
-  async take(request: TicketRequest, wait: Wait): Promise<Ticket> {
+  async createTicket(request: TicketRequest, wait: Wait): Promise<Ticket> {
     const { session } = request;
     for (;;) {
       const isUnused = compare.createRevision(prefix(this.#markers), '<', this.#passedAt(session) + 1n);
-      const taken = await createTicketIf(request, {
+      const result = await createTicketIf(request, {
         signal: wait.ended,
         retriesUnavailable: true,
         if: [isUnused],
       });
-      if (taken instanceof Ticket) return taken;
+      if (result instanceof Ticket) return result;
       await sendBeforeArrival(session.options.runtime, wait, () => this.#evictEarlier(session, wait));
     }
   }

@@ -3,7 +3,7 @@ import type { Session } from '../core/session/session.js';
 import { compare, type GetOp } from '../store/model/operations.js';
 import { type KeyValue, kvsOf } from '../store/model/results.js';
 import { backoffMs, fastBackoff, isUnavailableOrUnknown } from '../store/request/retry.js';
-import type { Proposal } from './decision.js';
+import type { OutcomeProposal } from './decision.js';
 import type { TicketId } from './ticket-list.js';
 
 /**
@@ -12,7 +12,7 @@ import type { TicketId } from './ticket-list.js';
 const proposalDelayMs = 100;
 
 /** A proposal, and the waiting local party on whose behalf it is sent. */
-export interface LocalProposal extends Proposal {
+export interface LocalProposal extends OutcomeProposal {
   readonly sender: TicketId;
 }
 

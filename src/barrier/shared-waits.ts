@@ -14,19 +14,19 @@ export interface SharedWait<State> {
   /** The state that the caller has seen. */
   readonly known: State;
   /** Waits for that next state after `known`, and reports the states before it to `onProgress`. */
-  readonly follow: (signal: AbortSignal, onProgress: (state: State) => void) => Promise<State>;
+  readonly watch: (signal: AbortSignal, onProgress: (state: State) => void) => Promise<State>;
   /** Returns the wait reason for a timeout message. */
   readonly describe: (state: State) => string;
 }
 
 /**
- * The waiters of one connection at one gate or latch. There may be thousands, so they share
+ * The waiters of one client at one gate or latch. There may be thousands, so they share
  * their reads, and a change costs the same however many of them there are.
  */
 export class SharedWaits<State extends AtRevision> {
   readonly #client: ClientContext;
   readonly #key: string;
-  readonly #followers = new Map<string, Follower<State>>();
+  readonly #watchers = new Map<string, SharedWatcher<State>>();
   /** A read that is about to be sent. */
   #pendingRead: Promise<State> | undefined;
 
@@ -49,10 +49,10 @@ export class SharedWaits<State extends AtRevision> {
   }
 
   /**
-   * Resolves with the result of `follow`, which may have been started by another caller.
+   * Resolves with the result of `watch`, which may have been started by another caller.
    *
    * @throws the timeout error of `wait` if it does not allow waiting; its abort reason; any error from
-   *   `follow`
+   *   `watch`
    */
   async next(shared: SharedWait<State>, wait: Wait): Promise<State> {
     const { known, describe } = shared;
@@ -60,11 +60,11 @@ export class SharedWaits<State extends AtRevision> {
     if (wait.immediate) throw wait.timeout();
     while (true) {
       wait.ended.throwIfAborted();
-      const follower = this.#followerFor(shared);
-      wait.waitReason = () => describe(follower.latest.revision > known.revision ? follower.latest : known);
-      const state = await follower.join(wait.ended);
-      // A follower that started earlier may end with a state that precedes this call.
-      if (follower.since === known.revision || state.revision > known.revision) return state;
+      const watcher = this.#watcherFor(shared);
+      wait.waitReason = () => describe(watcher.latest.revision > known.revision ? watcher.latest : known);
+      const state = await watcher.join(wait.ended);
+      // A watcher that started earlier may end with a state that precedes this call.
+      if (watcher.since === known.revision || state.revision > known.revision) return state;
     }
   }
 
@@ -80,32 +80,32 @@ export class SharedWaits<State extends AtRevision> {
     return this.#pendingRead;
   }
 
-  #followerFor(shared: SharedWait<State>): Follower<State> {
+  #watcherFor(shared: SharedWait<State>): SharedWatcher<State> {
     const { id, known } = shared;
-    const running = this.#followers.get(id);
-    // A follower that started later would miss the revisions in between.
+    const running = this.#watchers.get(id);
+    // A watcher that started later would miss the revisions in between.
     if (running && running.since <= known.revision) return running;
-    const follower = new Follower(shared, () => {
-      if (this.#followers.get(id) === follower) this.#followers.delete(id);
+    const watcher = new SharedWatcher(shared, () => {
+      if (this.#watchers.get(id) === watcher) this.#watchers.delete(id);
     });
-    this.#followers.set(id, follower);
-    return follower;
+    this.#watchers.set(id, watcher);
+    return watcher;
   }
 }
 
-/** One call of `follow`, which runs until it settles or its last waiter leaves. */
-class Follower<State extends AtRevision> {
+/** One call of `watch`, which runs until it settles or its last waiter leaves. */
+class SharedWatcher<State extends AtRevision> {
   readonly since: bigint;
   latest: State;
   readonly #waiters = new Set<(result: Promise<State>) => void>();
   readonly #stop = new Cancellation();
   readonly #onEnd: () => void;
 
-  constructor({ known, follow }: SharedWait<State>, onEnd: () => void) {
+  constructor({ known, watch }: SharedWait<State>, onEnd: () => void) {
     this.since = known.revision;
     this.latest = known;
     this.#onEnd = onEnd;
-    const result = follow(this.#stop.signal, (state) => (this.latest = state));
+    const result = watch(this.#stop.signal, (state) => (this.latest = state));
     const end = (): void => {
       onEnd();
       for (const resolve of this.#waiters) resolve(result);

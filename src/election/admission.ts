@@ -17,7 +17,7 @@ export function candidateAdmission(
   { mayYield }: { readonly mayYield: boolean },
 ): Admission {
   return async (ticket, wait) => {
-    // Being first is not enough, because the ticket may be first out of turn.
+    // Being first is not enough, because the ticket may be first out of order.
     const { session, request } = ticket;
     const verdict = await candidatesOf(session).use(
       waitQueue.prefix,

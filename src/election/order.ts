@@ -51,7 +51,7 @@ export interface Order {
    * yielded. This happens if the leader leaves before all candidates have moved. Unless it already leads, the
    * ticket then yields too.
    */
-  readonly isFirstOutOfTurn: boolean;
+  readonly isFirstOutOfOrder: boolean;
   /**
    * The waiting ticket of the session that should yield now. Candidates yield sequentially, best rank first,
    * so that each yields only once. A candidate waits only for its own session and for candidates ahead of it.
@@ -63,7 +63,7 @@ export interface Order {
 /** @param tickets the whole wait queue, starting with the leader */
 export function orderOf(tickets: readonly KeyValue[], leaseId: bigint): Order {
   const [first] = tickets;
-  if (!first) return { isSettled: true, isFirstOutOfTurn: false, nextToYield: undefined };
+  if (!first) return { isSettled: true, isFirstOutOfOrder: false, nextToYield: undefined };
   const transferTo = contentOf(first)?.transferTo;
   const target = transferTo && candidateId(transferTo);
   const waiting = tickets.slice(1).map(rankOf);
@@ -76,11 +76,11 @@ export function orderOf(tickets: readonly KeyValue[], leaseId: bigint): Order {
     if (rank.ticket.lease === leaseId) nextToYield = rank.ticket;
   }
   const oldest = rankOf(first);
-  const isFirstOutOfTurn = waiting.some(
+  const isFirstOutOfOrder = waiting.some(
     (rank) => rank.joined < first.createRevision && precedes(rank, oldest),
   );
-  const isSettled = outranked.length === 0 && target === undefined && !isFirstOutOfTurn;
-  return { isSettled, isFirstOutOfTurn, nextToYield };
+  const isSettled = outranked.length === 0 && target === undefined && !isFirstOutOfOrder;
+  return { isSettled, isFirstOutOfOrder, nextToYield };
 }
 
 /** Returns the ranks that have a better rank behind them, in their original order. */

@@ -8,12 +8,12 @@ import type { KeyValue } from '../store/model/results.js';
 import { type Order, orderOf } from './order.js';
 
 /** What a candidate does next. To yield, it needs its ticket and the oldest ticket, as it saw them. */
-export type Verdict = 'leads' | 'gone' | { readonly mine: KeyValue; readonly oldest: KeyValue };
+export type CandidateVerdict = 'leads' | 'gone' | { readonly mine: KeyValue; readonly oldest: KeyValue };
 
 interface Waiter {
   readonly ticket: Ticket;
   readonly mayYield: boolean;
-  readonly resolve: (verdict: Verdict) => void;
+  readonly resolve: (verdict: CandidateVerdict) => void;
   readonly reject: (error: unknown) => void;
 }
 
@@ -45,10 +45,10 @@ export class WaitingCandidates {
    *
    * @throws the signal's reason; AuthError
    */
-  async verdictOn(ticket: Ticket, options: { mayYield: boolean; signal: Signal }): Promise<Verdict> {
+  async verdictOn(ticket: Ticket, options: { mayYield: boolean; signal: Signal }): Promise<CandidateVerdict> {
     const { key, entries, session } = ticket;
-    this.#advance(entries[0]?.taken ?? unread);
-    const verdict = new Promise<Verdict>((resolve, reject) => {
+    this.#advance(entries[0]?.initialState ?? unread);
+    const verdict = new Promise<CandidateVerdict>((resolve, reject) => {
       this.#waiters.set(key, { ticket, mayYield: options.mayYield, resolve, reject });
     });
     try {
@@ -104,8 +104,8 @@ export class WaitingCandidates {
     }
     const [oldest] = tickets;
     if (!oldest) return;
-    const { isFirstOutOfTurn, nextToYield } = this.#order;
-    for (const mine of [isFirstOutOfTurn ? oldest : undefined, nextToYield])
+    const { isFirstOutOfOrder, nextToYield } = this.#order;
+    for (const mine of [isFirstOutOfOrder ? oldest : undefined, nextToYield])
       if (mine && this.#waiterOf(mine)?.mayYield) this.#wake(toText(mine.key), { mine, oldest });
     if (this.#waiterOf(oldest)) this.#wake(toText(oldest.key), 'leads');
   }
@@ -115,7 +115,7 @@ export class WaitingCandidates {
     return waiter?.ticket.createRevision === createRevision ? waiter : undefined;
   }
 
-  #wake(key: string, verdict: Verdict): void {
+  #wake(key: string, verdict: CandidateVerdict): void {
     this.#waiters.get(key)?.resolve(verdict);
     this.#waiters.delete(key);
   }

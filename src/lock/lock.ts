@@ -27,7 +27,7 @@ export class Lock<H extends Hold> {
 
   /**
    * Waits for the lock and acquires it. Takes one round trip if the lock is free. Otherwise it adds a read
-   * and a watch, and another read each time its turn may have come.
+   * and a watch, and another read each time the lock may have become available.
    *
    * If the call throws, the lock is not held. Any ticket (key in the lock's wait queue) that the call may
    * have created is removed in the background, no later than the end of the session.

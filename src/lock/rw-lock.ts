@@ -127,7 +127,7 @@ export class ReadHold extends Hold {
     this.#isUpgrading = true;
     const { ticket } = this.grant;
     const exchange = raceSignal(exchangeIfAlone(ticket), ticket.session.signal);
-    const taken = await this.grant.replacing(exchange).catch(async (error: unknown) => {
+    const result = await this.grant.replacing(exchange).catch(async (error: unknown) => {
       this.#isUpgrading = false;
       if (ticket.session.isAlive()) await ticket.session.confirm(); // the exchange may have been applied despite the error
       this.assertActive();
@@ -135,8 +135,8 @@ export class ReadHold extends Hold {
     });
     this.assertActive(); // if this hold was released or lost in the meantime, `Grant.leave` releases the new ticket
     this.#isUpgrading = false;
-    if (taken instanceof Ticket) return this.#becomeWriter(taken);
-    const exists = taken.some(([, { tickets }]) =>
+    if (result instanceof Ticket) return this.#becomeWriter(result);
+    const exists = result.some(([, { tickets }]) =>
       tickets.some(({ createRevision }) => createRevision === this.fencingToken),
     );
     if (!exists) this.keyGone(ticket.key);

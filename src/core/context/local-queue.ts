@@ -22,19 +22,19 @@ export type LocalWait = 'until released' | 'until granted';
 const maxWaitingTickets = 16;
 
 /** The right to have a ticket in the etcd wait queue on behalf of this process. */
-export interface LocalTurn {
-  /** A ticket inherited from the previous turn. */
+export interface LocalSlot {
+  /** A ticket inherited from the previous slot. */
   readonly ticket: Ticket | undefined;
   /** Checks whether a local waiter would take over this ticket. */
   hasSuccessor(ticket: Ticket): boolean;
   /** Reports that the ticket has to wait. */
   blocked(): void;
-  /** Reports that an attempt that does not wait found the lock taken. */
-  foundTaken(): void;
+  /** Reports that an attempt that does not wait found the lock held. */
+  foundHeld(): void;
   /** Reports that the ticket is being released or given up. */
   leaving(): void;
-  /** Reports that the ticket was admitted. @returns the turn to end on release */
-  granted(): LocalTurn;
+  /** Reports that the ticket was admitted. @returns the slot to end on release */
+  granted(): LocalSlot;
   /**
    * Admits the next local waiter. Never rejects.
    *
@@ -43,14 +43,14 @@ export interface LocalTurn {
   end(ticket?: Ticket): Promise<void>;
 }
 
-/** The turn of a caller that bypasses the local queue. */
-export const soloTurn: LocalTurn = {
+/** The slot of a caller that bypasses the local queue. */
+export const bypassSlot: LocalSlot = {
   ticket: undefined,
   hasSuccessor: () => false,
   blocked: () => {},
-  foundTaken: () => {},
+  foundHeld: () => {},
   leaving: () => {},
-  granted: () => soloTurn,
+  granted: () => bypassSlot,
   end: async (ticket) => ticket && leaveWaitQueue(ticket),
 };
 
@@ -59,13 +59,13 @@ type AcceptsTicket = (ticket: Ticket) => boolean;
 
 interface Contender {
   readonly accepts: AcceptsTicket;
-  readonly admit: (turn: LocalTurn) => void;
+  readonly admit: (slot: LocalSlot) => void;
 }
 
-/** A contender that waits only until there is evidence that the lock is taken. */
+/** A contender that waits only until there is evidence that the lock is held. */
 interface Attempt {
-  /** The number of turns that had started before the call. */
-  readonly turnsBefore: number;
+  /** The number of slots that had started before the call. */
+  readonly slotsBefore: number;
   readonly decline: () => void;
 }
 
@@ -73,76 +73,76 @@ interface Attempt {
  * A FIFO queue for the contenders of one process for one wait queue, so that only a few of them need tickets
  * in etcd. A contender that gives up hands its ticket to the next one, if that one has no ticket yet.
  *
- * async-mutex does not fit here, because it retains a canceled waiter until that waiter's turn, which may
- * never come.
+ * async-mutex does not fit here, because it retains a canceled waiter until that waiter is first, which may
+ * never happen.
  */
 export class LocalQueue {
   readonly #wait: LocalWait;
   readonly #onIdle: () => void;
   readonly #waiting = new LinkedList<Contender>();
-  #turns = 0;
-  readonly #maxTurns: number;
+  #slots = 0;
+  readonly #maxSlots: number;
   readonly #attempts = new Map<Link<Contender>, Attempt>();
-  /** The turns that prove the lock to be taken, because they hold it or are waiting in etcd. */
-  readonly #proofs = new Set<Turn>();
-  #startedTurns = 0;
-  /** The turn that started last. */
-  #latest: Turn | undefined;
+  /** The slots that prove the lock to be held, because they hold it or are waiting in etcd. */
+  readonly #proofs = new Set<Slot>();
+  #startedSlots = 0;
+  /** The slot that started last. */
+  #latest: Slot | undefined;
 
   constructor(wait: LocalWait, onIdle: () => void) {
     this.#wait = wait;
     this.#onIdle = onIdle;
-    this.#maxTurns = wait === 'until released' ? 1 : maxWaitingTickets;
+    this.#maxSlots = wait === 'until released' ? 1 : maxWaitingTickets;
   }
 
   /** True if a new contender has to wait locally. */
   get isBusy(): boolean {
-    return !this.#waiting.isEmpty || this.#turns >= this.#maxTurns;
+    return !this.#waiting.isEmpty || this.#slots >= this.#maxSlots;
   }
 
   /**
-   * Waits for a turn.
+   * Waits for a slot.
    *
    * @param signal must belong to this call alone
    * @throws the signal's reason, as soon as it aborts
    */
-  async enter(signal: Signal, accepts: AcceptsTicket = () => false): Promise<LocalTurn> {
+  async enter(signal: Signal, accepts: AcceptsTicket = () => false): Promise<LocalSlot> {
     if (signal.aborted) this.#notifyIfIdle();
     signal.throwIfAborted();
-    if (!this.isBusy) return this.#turn(undefined);
+    if (!this.isBusy) return this.#openSlot(undefined);
     // Not awaited, to save memory: thousands may wait here, and a suspended function is larger than the
     // waiter itself.
     return new Promise((admit, reject) => this.#add({ accepts, admit }, signal, reject));
   }
 
   /**
-   * Gets a turn without waiting for a holder. A request in flight proves nothing, because it may fail, so this
+   * Gets a slot without waiting for a holder. A request in flight proves nothing, because it may fail, so this
    * waits for its outcome.
    *
-   * @returns undefined if another task in this process holds the lock, or has found it taken
+   * @returns undefined if another task in this process holds the lock, or has found it held
    * @throws the signal's reason, as soon as it aborts
    */
-  async tryToEnter(signal: Signal): Promise<LocalTurn | undefined> {
+  async tryToEnter(signal: Signal): Promise<LocalSlot | undefined> {
     if (this.#proofs.size > 0) return undefined;
     if (this.#wait === 'until released') {
-      if (!this.isBusy) return this.#turn(undefined);
+      if (!this.isBusy) return this.#openSlot(undefined);
     } else if (this.#waiting.isEmpty) {
       // This attempt leaves no waiting ticket behind, so it only has to wait for earlier contenders that have
       // no ticket yet.
       this.#notifyIfIdle();
-      return soloTurn;
+      return bypassSlot;
     }
     signal.throwIfAborted();
     return new Promise((resolve, reject) => {
-      const admit = (turn?: LocalTurn): void => {
+      const admit = (slot?: LocalSlot): void => {
         this.#attempts.delete(link);
-        resolve(turn);
+        resolve(slot);
       };
       const link = this.#add({ accepts: () => false, admit }, signal, (reason) => {
         this.#attempts.delete(link);
         reject(reason);
       });
-      this.#attempts.set(link, { turnsBefore: this.#startedTurns, decline: admit });
+      this.#attempts.set(link, { slotsBefore: this.#startedSlots, decline: admit });
     });
   }
 
@@ -156,75 +156,75 @@ export class LocalQueue {
   }
 
   /**
-   * Checks whether the next waiter would take over the ticket of this turn. Only the latest turn can pass its
-   * ticket on, because the waiter would otherwise overtake the turns that started after it.
+   * Checks whether the next waiter would take over the ticket of this slot. Only the latest slot can pass its
+   * ticket on, because the waiter would otherwise overtake the slots that started after it.
    */
-  canHandOver(turn: Turn, ticket: Ticket): boolean {
-    return turn === this.#latest && (this.#waiting.first?.accepts(ticket) ?? false);
+  canHandOver(slot: Slot, ticket: Ticket): boolean {
+    return slot === this.#latest && (this.#waiting.first?.accepts(ticket) ?? false);
   }
 
-  /** Records that a turn holds the lock or is waiting in etcd. */
-  addProof(turn: Turn): void {
-    if (turn.isLeaving) return;
-    this.#proofs.add(turn);
+  /** Records that a slot holds the lock or is waiting in etcd. */
+  addProof(slot: Slot): void {
+    if (slot.isLeaving) return;
+    this.#proofs.add(slot);
     this.#declineAttemptsBefore(Infinity);
   }
 
-  removeProof(turn: Turn): void {
-    this.#proofs.delete(turn);
+  removeProof(slot: Slot): void {
+    this.#proofs.delete(slot);
   }
 
   /**
-   * Shares the result of an attempt with those made before its turn started. For later attempts, it may be
+   * Shares the result of an attempt with those made before its slot started. For later attempts, it may be
    * stale. With several holders, it does not apply to other modes or numbers of permits.
    */
-  foundTaken(turnNumber: number): void {
-    if (this.#wait === 'until released') this.#declineAttemptsBefore(turnNumber);
+  foundHeld(slotNumber: number): void {
+    if (this.#wait === 'until released') this.#declineAttemptsBefore(slotNumber);
   }
 
-  #declineAttemptsBefore(turnNumber: number): void {
-    for (const [link, { turnsBefore, decline }] of this.#attempts) {
-      if (turnsBefore >= turnNumber) return;
+  #declineAttemptsBefore(slotNumber: number): void {
+    for (const [link, { slotsBefore, decline }] of this.#attempts) {
+      if (slotsBefore >= slotNumber) return;
       this.#waiting.remove(link);
       decline();
     }
   }
 
-  granted(turn: Turn): LocalTurn {
+  granted(slot: Slot): LocalSlot {
     if (this.#wait === 'until released') {
-      this.addProof(turn);
-      return turn;
+      this.addProof(slot);
+      return slot;
     }
-    void turn.end();
-    return soloTurn;
+    void slot.end();
+    return bypassSlot;
   }
 
-  async end(turn: Turn, left: Ticket | undefined): Promise<void> {
-    const canHandOver = left !== undefined && this.canHandOver(turn, left);
+  async end(slot: Slot, left: Ticket | undefined): Promise<void> {
+    const canHandOver = left !== undefined && this.canHandOver(slot, left);
     // Contenders that arrive in the meantime wait until the ticket is removed.
     if (left && !canHandOver) await leaveWaitQueue(left);
-    this.#turns--;
+    this.#slots--;
     if (canHandOver) this.#admitNext(left);
-    while (this.#turns < this.#maxTurns && !this.#waiting.isEmpty) this.#admitNext(undefined);
+    while (this.#slots < this.#maxSlots && !this.#waiting.isEmpty) this.#admitNext(undefined);
     this.#notifyIfIdle();
   }
 
   #admitNext(ticket: Ticket | undefined): void {
-    this.#waiting.shift()?.admit(this.#turn(ticket));
+    this.#waiting.shift()?.admit(this.#openSlot(ticket));
   }
 
-  #turn(ticket: Ticket | undefined): LocalTurn {
-    this.#turns++;
-    this.#latest = new Turn(this, ticket, ++this.#startedTurns);
+  #openSlot(ticket: Ticket | undefined): LocalSlot {
+    this.#slots++;
+    this.#latest = new Slot(this, ticket, ++this.#startedSlots);
     return this.#latest;
   }
 
   #notifyIfIdle(): void {
-    if (this.#turns === 0 && this.#waiting.isEmpty) this.#onIdle();
+    if (this.#slots === 0 && this.#waiting.isEmpty) this.#onIdle();
   }
 }
 
-class Turn implements LocalTurn {
+class Slot implements LocalSlot {
   readonly ticket: Ticket | undefined;
   readonly #queue: LocalQueue;
   readonly #number: number;
@@ -245,8 +245,8 @@ class Turn implements LocalTurn {
     this.#queue.addProof(this);
   }
 
-  foundTaken(): void {
-    this.#queue.foundTaken(this.#number);
+  foundHeld(): void {
+    this.#queue.foundHeld(this.#number);
   }
 
   leaving(): void {
@@ -254,13 +254,13 @@ class Turn implements LocalTurn {
     this.#queue.removeProof(this);
   }
 
-  granted(): LocalTurn {
+  granted(): LocalSlot {
     return this.#queue.granted(this);
   }
 
   end(left?: Ticket): Promise<void> {
-    // A hold that is lost as it is created ends its turn before `granted` does.
-    if (this.#hasEnded) return soloTurn.end(left);
+    // A hold that is lost as it is created ends its slot before `granted` does.
+    if (this.#hasEnded) return bypassSlot.end(left);
     this.#hasEnded = true;
     this.leaving();
     return this.#queue.end(this, left);

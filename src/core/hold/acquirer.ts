@@ -11,7 +11,7 @@ import { Grant } from './grant.js';
 import type { Hold } from './hold.js';
 import type { WaitQueue, WaitQueueState } from '../wait-queue/wait-queue.js';
 import type { WaitQueueViews } from '../wait-queue/view.js';
-import { soloTurn, type LocalQueue, type LocalTurn, type LocalWait } from '../context/local-queue.js';
+import { bypassSlot, type LocalQueue, type LocalSlot, type LocalWait } from '../context/local-queue.js';
 import { describeBlockers, hintFor, inheritedContextHint, noResponse } from './wait-messages.js';
 import { untilLockDelaysPass } from './until-lock-delays-pass.js';
 import { heldInContext } from './held-in-context.js';
@@ -129,8 +129,8 @@ export class Acquirer {
         throw wait.timeout();
       }
       const session = await sessionForWait(this.client, wait);
-      const turn = await this.#turn(session, spec, wait);
-      return await this.#grant(await this.#enter(session, spec, wait, turn), turn, wait, make);
+      const slot = await this.#slot(session, spec, wait);
+      return await this.#grant(await this.#enter(session, spec, wait, slot), slot, wait, make);
     } finally {
       wait.end();
     }
@@ -152,12 +152,12 @@ export class Acquirer {
       const session = await wait.race(this.client.session());
       wait.abortOn(session.signal);
       const queue = this.#queue(session);
-      const turn = queue ? await queue.tryToEnter(wait.ended) : soloTurn;
-      if (!turn) return undefined;
-      const ticket = await this.#tryEnter(session, spec, wait, turn);
-      if (ticket) return await this.#grant(ticket, turn, wait, make);
-      turn.foundTaken();
-      void turn.end();
+      const slot = queue ? await queue.tryToEnter(wait.ended) : bypassSlot;
+      if (!slot) return undefined;
+      const ticket = await this.#tryEnter(session, spec, wait, slot);
+      if (ticket) return await this.#grant(ticket, slot, wait, make);
+      slot.foundHeld();
+      void slot.end();
       return undefined;
     } catch (error) {
       if (signal?.aborted || !(error instanceof WaitTimeoutError)) throw error;
@@ -210,9 +210,9 @@ export class Acquirer {
     return queuesLocally && waitQueue && this.client.queues.of(session, waitQueue.prefix, queuesLocally);
   }
 
-  #turn(session: Session, spec: TicketSpec, wait: Wait): LocalTurn | Promise<LocalTurn> {
+  #slot(session: Session, spec: TicketSpec, wait: Wait): LocalSlot | Promise<LocalSlot> {
     const queue = this.#queue(session);
-    if (!queue) return soloTurn;
+    if (!queue) return bypassSlot;
     wait.waitReason = '; another task in this process holds it or is waiting for it';
     return queue.enter(wait.ended, (ticket) => ticket.serves(spec, this.#options.waitQueues));
   }
@@ -224,23 +224,23 @@ export class Acquirer {
     return { waitQueues, home, title, session, spec, views, lock: this.#lock };
   }
 
-  async #enter(session: Session, spec: TicketSpec, wait: Wait, turn: LocalTurn): Promise<Ticket> {
-    const admission: Admission = this.#options.admission ?? ((ticket) => untilRuleAdmits(ticket, wait, turn));
+  async #enter(session: Session, spec: TicketSpec, wait: Wait, slot: LocalSlot): Promise<Ticket> {
+    const admission: Admission = this.#options.admission ?? ((ticket) => untilRuleAdmits(ticket, wait, slot));
     const options = { keys: this.#options.waitQueues.length, signal: wait.ended, retriesUnavailable: true };
-    let taking = turn.ticket
-      ? Promise.resolve(turn.ticket)
+    let creating = slot.ticket
+      ? Promise.resolve(slot.ticket)
       : withLeaseCapacity(session, options, (owner) => createTicket(this.#request(owner, spec), options));
     try {
       while (true) {
         wait.waitReason = noResponse;
-        const ticket = await wait.race(taking);
+        const ticket = await wait.race(creating);
         wait.waitReason = '';
         const outcome = await admission(ticket, wait);
         if (outcome === 'admitted') return ticket;
-        taking = outcome.replacement;
+        creating = outcome.replacement;
       }
     } catch (error) {
-      this.#abandon(session, leftoverTicket(taking, wait), turn);
+      this.#abandon(session, leftoverTicket(creating, wait), slot);
       throw error;
     }
   }
@@ -249,16 +249,16 @@ export class Acquirer {
     session: Session,
     spec: TicketSpec,
     wait: Wait,
-    turn: LocalTurn,
+    slot: LocalSlot,
   ): Promise<Ticket | undefined> {
-    const room = { keys: this.#options.waitQueues.length, signal: wait.ended };
-    const taking = withLeaseCapacity(session, room, (owner) =>
+    const options = { keys: this.#options.waitQueues.length, signal: wait.ended };
+    const creating = withLeaseCapacity(session, options, (owner) =>
       createUnlessDelayed(this.#request(owner, spec), wait.ended),
     );
     try {
-      return await wait.race(taking);
+      return await wait.race(creating);
     } catch (error) {
-      this.#abandon(session, leftoverTicket(taking, wait), turn);
+      this.#abandon(session, leftoverTicket(creating, wait), slot);
       throw error;
     }
   }
@@ -269,20 +269,20 @@ export class Acquirer {
    * @throws the wait's abort reason if the wait was aborted in the meantime. If `close` aborted it, `close`
    *   has already signaled all holds to stop and would miss a hold created afterward
    */
-  async #grant<H extends Hold>(ticket: Ticket, turn: LocalTurn, wait: Wait, make: MakeHold<H>): Promise<H> {
+  async #grant<H extends Hold>(ticket: Ticket, slot: LocalSlot, wait: Wait, make: MakeHold<H>): Promise<H> {
     try {
       if (ticket.entries.some(({ waitQueue }) => waitQueue.delay))
-        await wait.race(untilLockDelaysPass(ticket, wait, () => turn.blocked()));
+        await wait.race(untilLockDelaysPass(ticket, wait, () => slot.blocked()));
       if (!ticket.session.isValid()) wait.waitReason = noResponse;
       // The session check and the abort check must run in the same tick in which the hold is registered.
       while (!ticket.session.isValid()) await ticket.session.untilValid(wait.ended);
       wait.ended.throwIfAborted();
-      let holding = turn;
+      let holding = slot;
       const hold = make(new Grant(ticket, wait.waitedMs(), (held) => releaseTicket(held, holding)));
-      holding = turn.granted();
+      holding = slot.granted();
       return hold;
     } catch (error) {
-      this.#abandon(ticket.session, leftoverTicket(Promise.resolve(ticket), wait), turn);
+      this.#abandon(ticket.session, leftoverTicket(Promise.resolve(ticket), wait), slot);
       throw error;
     }
   }
@@ -305,10 +305,10 @@ export class Acquirer {
     }
   }
 
-  /** Ends the turn in the background, once it is known whether a ticket is left over. */
-  #abandon(session: Session, left: Promise<Ticket | undefined>, turn: LocalTurn): void {
-    turn.leaving();
-    session.runInBackground(left.then((ticket) => turn.end(ticket)));
+  /** Ends the slot in the background, once it is known whether a ticket is left over. */
+  #abandon(session: Session, left: Promise<Ticket | undefined>, slot: LocalSlot): void {
+    slot.leaving();
+    session.runInBackground(left.then((ticket) => slot.end(ticket)));
   }
 
   /** Finds a hold of an enclosing callback on any of these wait queues. */
@@ -358,9 +358,9 @@ export class Acquirer {
   }
 }
 
-function untilRuleAdmits(ticket: Ticket, wait: Wait, turn: LocalTurn): Promise<'admitted'> {
+function untilRuleAdmits(ticket: Ticket, wait: Wait, slot: LocalSlot): Promise<'admitted'> {
   const onBlocked = (older: Blockers, waitQueue: WaitQueue): void => {
-    turn.blocked();
+    slot.blocked();
     if (!wait.mayTimeOut) return;
     const start = ticket.entries.length > 1 ? `; ${waitQueue.title} is` : ';';
     wait.waitReason = describeBlockers(older, start, ticket.session.options.runtime.wallNow());
@@ -374,11 +374,11 @@ function untilRuleAdmits(ticket: Ticket, wait: Wait, turn: LocalTurn): Promise<'
  * ticket may be unusable and is removed instead.
  */
 async function leftoverTicket(
-  taking: Promise<Ticket | undefined>,
+  creating: Promise<Ticket | undefined>,
   { ended }: Wait,
 ): Promise<Ticket | undefined> {
   const hasGivenUp = ended.aborted;
-  const ticket = await taking.catch(() => undefined);
+  const ticket = await creating.catch(() => undefined);
   if (hasGivenUp || !ticket) return ticket;
   await leaveWaitQueue(ticket);
   return undefined;
@@ -389,17 +389,17 @@ async function leftoverTicket(
  * new one at the back of the wait queue. This is fair to other processes and cheaper than a separate release
  * and acquire.
  */
-async function releaseTicket(ticket: Ticket, turn: LocalTurn): Promise<boolean> {
+async function releaseTicket(ticket: Ticket, slot: LocalSlot): Promise<boolean> {
   let next: Ticket | undefined;
-  turn.leaving();
+  slot.leaving();
   try {
-    const removal = await (turn.hasSuccessor(ticket) ? requeueTicket(ticket) : removeTicket(ticket));
+    const removal = await (slot.hasSuccessor(ticket) ? requeueTicket(ticket) : removeTicket(ticket));
     next = removal.next;
     return removal.existed;
   } catch (error) {
     ticket.session.runInBackground(leaveWaitQueue(ticket));
     throw error;
   } finally {
-    void turn.end(next);
+    void slot.end(next);
   }
 }

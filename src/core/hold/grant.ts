@@ -90,14 +90,14 @@ export class Grant implements Note {
    * Registers a transaction that may replace this ticket. If the transaction creates a new ticket and
    * `replacedBy` is never called, `leave` releases the new ticket.
    *
-   * @returns the result of `taking`
+   * @returns the result of `creating`
    */
-  async replacing<T>(taking: Promise<Ticket | T>): Promise<Ticket | T> {
-    this.#replacing = taking.then(
-      (taken) => (taken instanceof Ticket ? taken : undefined),
+  async replacing<T>(creating: Promise<Ticket | T>): Promise<Ticket | T> {
+    this.#replacing = creating.then(
+      (result) => (result instanceof Ticket ? result : undefined),
       () => undefined,
     );
-    return taking;
+    return creating;
   }
 
   /** Creates the grant for a ticket that atomically replaced this one. */

@@ -58,18 +58,18 @@ export async function requestRelease(
   checkOptions(options, ['reason', 'deadlineMs', 'signal'], what);
   const message = messageOf(client, checkReason(options.reason, what), options.deadlineMs);
   const signal = checkSignal(options, what);
-  let isAskingSeveral = false;
-  const askHolders = async (wait: Wait): Promise<TicketInfo[]> => {
+  let hasSeveralHolders = false;
+  const notifyHolders = async (wait: Wait): Promise<TicketInfo[]> => {
     const { holders } = waitQueueKinds[kind].divide(
       await readWaitQueue(client, { waitQueue, kind, place }, wait),
     );
     const recipients = holders.map((kv) => ({ kv, at: sessionKeyOf(kv) }));
     for (const { kv, at } of recipients) if (!at) throw foreignTicketError(kv, waitQueue);
-    isAskingSeveral = holders.length > 1; // one transaction each, of which any may be applied
+    hasSeveralHolders = holders.length > 1; // one transaction each, of which any may be applied
     const delivered = await Promise.all(
       recipients.map(({ kv, at = '' }) => {
-        const ask = { key: messageKey(at, 'ask', ticketNameIn(toText(kv.key))), message };
-        return commitIfTicketExists(client, kv, [], ask, wait);
+        const request = { key: messageKey(at, 'ask', ticketNameIn(toText(kv.key))), message };
+        return commitIfTicketExists(client, kv, [], request, wait);
       }),
     );
     // Holders that released in the meantime were not asked.
@@ -77,8 +77,8 @@ export async function requestRelease(
   };
   return abortableWrites(
     { signal, what },
-    () => isAskingSeveral,
-    () => withStoreTimeout(client, what, askHolders, signal),
+    () => hasSeveralHolders,
+    () => withStoreTimeout(client, what, notifyHolders, signal),
   );
 }
 

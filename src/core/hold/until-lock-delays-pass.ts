@@ -15,9 +15,9 @@ export async function untilLockDelaysPass(ticket: Ticket, wait: Wait, onDelayed:
   };
   await withOwnSignal(wait.signal, (childSignal) =>
     Promise.all(
-      entries.map(async ({ waitQueue, key, taken }) =>
+      entries.map(async ({ waitQueue, key, initialState }) =>
         waitQueue.delay?.pass(
-          { session, key, createRevision, settings: taken.settings },
+          { session, key, createRevision, settings: initialState.settings },
           childSignal,
           onWaiting,
         ),

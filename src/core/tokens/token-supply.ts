@@ -16,7 +16,7 @@ import { TokenWaitQueue, type TokenWaitQueueSpec } from './token-wait-queue.js';
  */
 const minEstimateMs = 1_000;
 /**
- * How often `tryToTake` lets other processes' tickets invalidate its condition. Without a limit, a slow
+ * How often `tryTake` lets other processes' tickets invalidate its condition. Without a limit, a slow
  * client could lose every race.
  */
 const maxConflicts = 3;
@@ -147,7 +147,7 @@ export class TokenSupply {
    * @returns false if the rate limit is exhausted or other callers are waiting
    * @throws the abort reason of `wait`, and the same errors as `createTicket`
    */
-  async tryToTake(count: number, wanted: number, wait: Wait): Promise<boolean> {
+  async tryTake(count: number, wanted: number, wait: Wait): Promise<boolean> {
     const waitQueue = this.#waitQueue;
     for (let conflicts = 0; ;) {
       wait.ended.throwIfAborted();

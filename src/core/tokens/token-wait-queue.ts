@@ -87,11 +87,11 @@ export class TokenWaitQueue {
   async take({ weight, minWeight }: BlockSize, signal: Signal, onQueued: () => void): Promise<KeptTicket> {
     const options = { signal, retriesUnavailable: true };
     const ticket = await this.#withRequest(weight, options, (request) => createTicket(request, options));
-    const room = this.#roomFor(ticket);
+    const free = this.#freeTokensFor(ticket);
     // Under sustained demand, tokens return piece by piece, and taking each piece would fragment the blocks.
-    if (room < weight && room >= Math.max(minWeight, this.isSaturated ? weight / 2 : 0)) {
+    if (free < weight && free >= Math.max(minWeight, this.isSaturated ? weight / 2 : 0)) {
       await leaveWaitQueue(ticket);
-      return this.take({ weight: room, minWeight }, signal, onQueued);
+      return this.take({ weight: free, minWeight }, signal, onQueued);
     }
     onQueued();
     try {
@@ -122,22 +122,22 @@ export class TokenWaitQueue {
   ): Promise<KeptTicket | undefined> {
     const conditions =
       strategy === 'regardless' ? [] : [this.#waitQueue.hasNoTicketAfter(this.#known.revision)];
-    const taken = await this.#withRequest(weight, { signal }, (request) =>
+    const result = await this.#withRequest(weight, { signal }, (request) =>
       createTicketIf({ ...request, reads: 'all' }, { signal, if: conditions }),
     );
-    if (!(taken instanceof Ticket)) {
-      for (const [, state] of taken) this.#observe(state);
+    if (!(result instanceof Ticket)) {
+      for (const [, state] of result) this.#observe(state);
       return undefined;
     }
-    for (const { taken: state } of taken.entries) this.#observe(state);
-    if (!signal.aborted && isAdmittedImmediately(taken))
-      return KeptTicket.keep(this.#client, taken, {
+    for (const { initialState } of result.entries) this.#observe(initialState);
+    if (!signal.aborted && isAdmittedImmediately(result))
+      return KeptTicket.keep(this.#client, result, {
         weight,
         rate: this.#rate,
         leases: this.#leases,
         signal,
       });
-    await leaveWaitQueue(taken);
+    await leaveWaitQueue(result);
     return undefined;
   }
 
@@ -163,10 +163,11 @@ export class TokenWaitQueue {
   /**
    * Returns the tokens that older tickets leave free, or 0 if the wait queue was not read with the ticket.
    */
-  #roomFor({ entries: [entry], createRevision }: Ticket): number {
-    if (!entry || entry.taken.revision < createRevision) return 0;
+  #freeTokensFor({ entries: [entry], createRevision }: Ticket): number {
+    if (!entry || entry.initialState.revision < createRevision) return 0;
     return (
-      this.#max - totalWeight(entry.taken.tickets.filter((each) => each.createRevision < createRevision))
+      this.#max -
+      totalWeight(entry.initialState.tickets.filter((each) => each.createRevision < createRevision))
     );
   }
 

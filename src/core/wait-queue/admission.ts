@@ -17,7 +17,7 @@ const waitersOf = weakMemo<Session, Registry<SessionWaiters>>(() => new Registry
  */
 export function isAdmittedImmediately(ticket: Ticket): boolean {
   if (ticket.entries.every(({ isFirst }) => isFirst)) return true;
-  const verdict = evaluate(ticket, ticket.entries[0]?.taken, () => {});
+  const verdict = evaluate(ticket, ticket.entries[0]?.initialState, () => {});
   if (typeof verdict === 'object') throw verdict.error;
   return verdict === 'admitted';
 }
@@ -46,7 +46,7 @@ export async function untilWaitQueueAdmits(
   const [entry, ...others] = entries;
   if (!entry || others.length > 0)
     throw new TypeError('a ticket in several wait queues must watch its predecessors');
-  let verdict = evaluate(ticket, entry.taken, listener.onBlocked);
+  let verdict = evaluate(ticket, entry.initialState, listener.onBlocked);
   if (verdict === 'blocked') {
     session.options.runtime.probe('ticket.waiting');
     verdict = await waitersOf(session).use(

@@ -36,10 +36,10 @@ export interface ConditionalCreation extends CreateTicketOptions {
  *   the ticket; the signal's reason
  */
 export async function createTicket(request: TicketRequest, options: CreateTicketOptions): Promise<Ticket> {
-  const taken = await createTicketIf(request, { ...options, if: [] });
+  const result = await createTicketIf(request, { ...options, if: [] });
   // Without conditions, only the wait queue itself can reject the ticket, and that throws.
-  if (!(taken instanceof Ticket)) throw new TypeError('no ticket was created');
-  return taken;
+  if (!(result instanceof Ticket)) throw new TypeError('no ticket was created');
+  return result;
 }
 
 /**
@@ -64,7 +64,7 @@ export function createTicketIf(
   // `tryAcquire` must not wait, unordered tickets share transactions, and a mutex queues within the process.
   const isLimited = options.retriesUnavailable && !isUnordered && spec.watches !== 'predecessor';
   if (!waitQueue || !isLimited) return createWithRetries(request, options);
-  return views.takes.run(waitQueue.prefix, options.signal, () => createWithRetries(request, options));
+  return views.creations.run(waitQueue.prefix, options.signal, () => createWithRetries(request, options));
 }
 
 async function createWithRetries(
@@ -75,29 +75,29 @@ async function createWithRetries(
   const waitQueue = namePoolOf(request);
   const name = session.nextTicketName(request.title, waitQueue);
   const keys = waitQueues.map((waitQueue) => waitQueue.keyOf(name));
-  let taken: Ticket | NotCreated | undefined;
+  let result: Ticket | NotCreated | undefined;
   let attempts = 0;
   const { newestEnded } = session.messages;
   const attempt = (): Promise<Ticket | NotCreated> => {
     attempts++;
-    return tryToTake(request, keys, options);
+    return createOnce(request, keys, options);
   };
   try {
-    taken = await retry(session.options.runtime, attempt, {
+    result = await retry(session.options.runtime, attempt, {
       signal: options.signal,
       backoff: fastBackoff,
       shouldRetry: (error) =>
         Boolean(options.retriesUnavailable) && isUnavailable(error) && session.isAlive(),
     });
-    if (!(taken instanceof Ticket) || taken.createRevision > newestEnded) return taken;
+    if (!(result instanceof Ticket) || result.createRevision > newestEnded) return result;
   } finally {
-    if (!(taken instanceof Ticket)) session.messages.end(name);
+    if (!(result instanceof Ticket)) session.messages.end(name);
     // The only request that used this name failed its conditions, so the name can be reused.
-    if (waitQueue !== undefined && attempts === 1 && Array.isArray(taken))
+    if (waitQueue !== undefined && attempts === 1 && Array.isArray(result))
       session.names.recycle(waitQueue, name);
   }
   // A snapshot restore revived an earlier ticket with this name. Its token and its value are outdated.
-  await leaveWaitQueue(taken);
+  await leaveWaitQueue(result);
   return createWithRetries(request, options);
 }
 
@@ -109,14 +109,14 @@ async function createWithRetries(
 export async function createIfAdmitted(request: TicketRequest, signal: Signal): Promise<Ticket | undefined> {
   const free = request.waitQueues.flatMap((waitQueue) => waitQueue.emptyConditions());
   const listing: TicketRequest = { ...request, reads: 'all' }; // there is no time to wait for a view
-  const taken = await createTicketIf(listing, { signal, if: free });
-  if (taken instanceof Ticket) return keepIfAdmitted(taken);
+  const result = await createTicketIf(listing, { signal, if: free });
+  if (result instanceof Ticket) return keepIfAdmitted(result);
   const { rule, ticketValue, watches } = request.spec;
   if (watches === 'predecessor') return undefined; // the wait queue is not empty
-  const rejection = rejectionIn(taken);
+  const rejection = rejectionIn(result);
   if (rejection) throw rejection;
   const value = toBytes(ticketValue(request.session));
-  if (!taken.every(([waitQueue, state]) => waitQueue.wouldAdmit(rule, value, state))) return undefined;
+  if (!result.every(([waitQueue, state]) => waitQueue.wouldAdmit(rule, value, state))) return undefined;
   return keepIfAdmitted(await createTicket(listing, { signal }));
 }
 
@@ -131,7 +131,7 @@ async function keepIfAdmitted(ticket: Ticket): Promise<Ticket | undefined> {
   }
 }
 
-async function tryToTake(
+async function createOnce(
   request: TicketRequest,
   keys: readonly string[],
   { if: conditions, then = [], signal }: ConditionalCreation,
@@ -152,7 +152,7 @@ async function tryToTake(
   const [findAfterFence, settleOverQuota] =
     then.length > 0 ? [findTicket, keepOverQuota] : [findOrAbandon, undoOverQuota];
   const find = (): Promise<Ticket | undefined> => findAfterFence(request, keys);
-  const taking = commitAndSettle<Ticket | NotCreated>(session, {
+  const creating = commitAndSettle<Ticket | NotCreated>(session, {
     probes: ['ticket.take', 'ticket.taken'],
     if: [...keys.map((key) => compare.createRevision(key, '=', 0n)), ...conditions],
     then: [...then, ...entering, ...reads],
@@ -178,8 +178,8 @@ async function tryToTake(
       return settled;
     },
   });
-  if (strategy.isListing) for (const waitQueue of waitQueues) request.views.markListing(waitQueue, taking);
-  return taking;
+  if (strategy.isListing) for (const waitQueue of waitQueues) request.views.markListing(waitQueue, creating);
+  return creating;
 }
 
 /**

@@ -33,7 +33,7 @@ export class Front {
   }
 
   /** True if a session that joins now can stand by. */
-  get isCrowded(): boolean {
+  get allowsStandby(): boolean {
     return this.#standbyFrom < Infinity;
   }
 

@@ -16,7 +16,7 @@ interface Idle {
 }
 
 /**
- * Keeps the watches on recent predecessors open. Processes that take turns on a lock reuse their ticket
+ * Keeps the watches on recent predecessors open. Processes that alternate on a lock reuse their ticket
  * names, so the next ticket usually waits behind one of the same keys. A watch that is already open has no
  * gap, so it saves the read that a new watch needs.
  */

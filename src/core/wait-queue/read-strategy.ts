@@ -186,7 +186,7 @@ function entriesOf(
     return {
       waitQueue,
       key: keys[i] ?? '',
-      taken: settings.length > 0 ? { ...unread, settings } : unread,
+      initialState: settings.length > 0 ? { ...unread, settings } : unread,
       isFirst: isFirst(responses.slice(first, next)),
     };
   });

@@ -44,8 +44,8 @@ export class SessionWaiters {
   readonly #waiters = new Set<Waiter>();
   #state: WaitQueueState = unread;
   #subscription: Subscription | undefined;
-  /** The last revision at which the front was crowded. Sessions may stand by behind any ticket that old. */
-  #crowdedAt = 0n;
+  /** The last revision at which the front allowed standby. Sessions may stand by behind any ticket that old. */
+  #standbyAllowedAt = 0n;
   /** The create revisions of the tickets that this session is marking. */
   readonly #marking = new Set<bigint>();
   #stallChecks: Cancellation | undefined;
@@ -68,7 +68,7 @@ export class SessionWaiters {
     this.#waiters.add(waiter);
     ticket.messages.onForced = () => this.#update();
     try {
-      if (!this.#advance(ticket.entries[0]?.taken ?? unread)) this.#update([waiter]);
+      if (!this.#advance(ticket.entries[0]?.initialState ?? unread)) this.#update([waiter]);
       return await raceSignal(verdict, signal);
     } finally {
       ticket.messages.onForced = undefined;
@@ -98,14 +98,16 @@ export class SessionWaiters {
     const state = this.#state;
     const finished = [...aborted, ...due.filter((waiter) => this.#decide(waiter))];
     const front =
-      this.#crowdedAt > 0n || hasManySessions(state) ? new Front(this.#request.spec.rule, state) : undefined;
-    if (front?.isCrowded) this.#crowdedAt = state.revision;
+      this.#standbyAllowedAt > 0n || hasManySessions(state)
+        ? new Front(this.#request.spec.rule, state)
+        : undefined;
+    if (front?.allowsStandby) this.#standbyAllowedAt = state.revision;
     if (front) for (const waiter of finished) this.#passOn(front, waiter);
     const watched = front ? this.#standbyKeys(front) : [];
     if (front && watched.length > 0) this.#mark(front.overdueMarks());
     this.#report(watched.length > 0 ? 'standby' : 'watching');
     this.#subscribe(watched);
-    if (this.#crowdedAt > 0n && this.#waiters.size > 0 && !this.#stallChecks)
+    if (this.#standbyAllowedAt > 0n && this.#waiters.size > 0 && !this.#stallChecks)
       void this.#checkForStalls((this.#stallChecks = new Cancellation()));
   }
 
@@ -128,7 +130,7 @@ export class SessionWaiters {
         read = await views.readCurrent(this.#waitQueue).catch(() => read);
       }
       const missing = front().toMarkFrom(0);
-      this.#mark(missing.filter(({ createRevision }) => createRevision <= this.#crowdedAt));
+      this.#mark(missing.filter(({ createRevision }) => createRevision <= this.#standbyAllowedAt));
     }
   }
 
@@ -154,7 +156,7 @@ export class SessionWaiters {
   /** Wakes the next sessions in place of a waiter that has finished. */
   #passOn(front: Front, { ticket, joined }: Waiter): void {
     const position = this.#positionOf(ticket);
-    if (!joined || position < 0 || ticket.createRevision > this.#crowdedAt) return;
+    if (!joined || position < 0 || ticket.createRevision > this.#standbyAllowedAt) return;
     const ticketsPerMs = (joined.position - position) / Math.max(1, this.#now() - joined.at);
     this.#mark(front.toMarkFrom(position, ticketsPerMs));
   }

@@ -78,7 +78,7 @@ export interface TicketEntry {
    * The wait queue as read by the transaction that created the ticket. If that transaction did not read the
    * whole wait queue, this has revision 0n and no tickets.
    */
-  readonly taken: WaitQueueState;
+  readonly initialState: WaitQueueState;
   /** True if that transaction showed that no ticket is ahead. */
   readonly isFirst: boolean;
   /** The tickets ahead, if that transaction read them without listing the wait queue. */
@@ -100,7 +100,7 @@ export class Ticket {
   readonly messages: TicketMessages;
   /** True if the request that created the ticket got a response, so no duplicate of it can be in flight. */
   readonly #gotResponse: boolean;
-  readonly #takenAt: number;
+  readonly #createdAt: number;
   #isGone = false;
   /** True if the hold on this ticket was lost. Removing the ticket then leaves its lock-delay markers. */
   isLost = false;
@@ -119,8 +119,8 @@ export class Ticket {
   ): Ticket | undefined {
     const mine = kvsOf(seen.results).find(({ key }) => keys.includes(toText(key)));
     if (!mine) return undefined;
-    const entries = statesOf(request.waitQueues, seen).map(([waitQueue, taken], i): TicketEntry => {
-      return { waitQueue, taken, key: keys[i] ?? '', isFirst: false };
+    const entries = statesOf(request.waitQueues, seen).map(([waitQueue, initialState], i): TicketEntry => {
+      return { waitQueue, initialState, key: keys[i] ?? '', isFirst: false };
     });
     return new Ticket(request, entries, mine.createRevision, gotResponse);
   }
@@ -139,7 +139,7 @@ export class Ticket {
     this.messages = request.session.messages.created(this.key, createRevision, entries.length);
     for (const { key } of entries) request.session.revived.recordLocation(key);
     this.#gotResponse = gotResponse;
-    this.#takenAt = request.session.options.runtime.now();
+    this.#createdAt = request.session.options.runtime.now();
   }
 
   /** Describes the ticket's primitive in messages. */
@@ -209,7 +209,7 @@ export class Ticket {
     messages.end(this.key);
     const { waitQueues } = this.request;
     const waitQueue = namePoolOf(this.request);
-    const ageMs = this.session.options.runtime.now() - this.#takenAt;
+    const ageMs = this.session.options.runtime.now() - this.#createdAt;
     const mayHaveBeenSeen = ageMs >= nameReuseLimitMs && waitQueues.some((each) => each.isReleasableByKey);
     if (waitQueue === undefined || !isSettled || !this.#gotResponse || mayHaveBeenSeen) return;
     names.recycle(waitQueue, ticketNameIn(this.key));

@@ -10,7 +10,7 @@ import { type Predecessor, PredecessorWatch } from './predecessor-watch.js';
 import type { Blockers, OnBlocked, TicketEntry, Ticket } from './ticket.js';
 
 /**
- * The longest wait queue in which an admitted ticket keeps its watch. The next take then reads its
+ * The longest wait queue in which an admitted ticket keeps its watch. The next ticket then reads its
  * predecessor, and etcd sorts the wait queue for that while it blocks all other writes.
  */
 const maxTicketsToSort = 64;
@@ -34,8 +34,8 @@ export async function untilFirst(ticket: Ticket, signal: Signal, onBlocked: OnBl
   messages.onForced = (revision) => predecessors.recheck(revision);
   try {
     let changedAt = createRevision;
-    const taken = messages.forced ? undefined : aheadAtCreation(ticket, onBlocked);
-    if (taken) changedAt = await predecessors.untilGone([taken], createRevision);
+    const initial = messages.forced ? undefined : aheadAtCreation(ticket, onBlocked);
+    if (initial) changedAt = await predecessors.untilGone([initial], createRevision);
     while (true) {
       await untilLoopTurns(ticket, signal);
       const ahead = await checkAhead(ticket, { blocked, atLeast: changedAt, onBlocked }, signal);

@@ -270,7 +270,7 @@ export class WaitQueueView implements Resyncable {
  * Each ordered ticket needs its own request. Without a limit, the responses for 1,000 tickets arrive together
  * and block the event loop.
  */
-const maxTakesInFlight = 32;
+const maxCreationsInFlight = 32;
 
 /**
  * The watches of one client: on single tickets, and on whole wait queues for as long as they have a local
@@ -280,11 +280,11 @@ export class WaitQueueViews {
   readonly resync: PeriodicResync;
   readonly reads: ReadBatcher;
   readonly idleWatches: IdleWatches;
-  /** Limits the in-flight takes, by the prefix of their wait queue. */
-  readonly takes: ConcurrencyLimit = new ConcurrencyLimit(maxTakesInFlight);
+  /** Limits the in-flight ticket creations, by the prefix of their wait queue. */
+  readonly creations: ConcurrencyLimit = new ConcurrencyLimit(maxCreationsInFlight);
   readonly #store: Store;
   readonly #views = new Map<string, WaitQueueView>();
-  /** The wait queues that an in-flight take is listing. */
+  /** The wait queues that an in-flight ticket creation is listing. */
   readonly #listing = new Set<string>();
 
   constructor(store: Store, runtime: Runtime, options: PeriodicResyncOptions = {}) {
@@ -305,12 +305,12 @@ export class WaitQueueViews {
     return this.#views.has(id) || this.#listing.has(id);
   }
 
-  /** Records that a take is listing the wait queue, until `take` settles. */
-  markListing(waitQueue: WaitQueue, take: Promise<unknown>): void {
+  /** Records that a ticket creation is listing the wait queue, until `creating` settles. */
+  markListing(waitQueue: WaitQueue, creating: Promise<unknown>): void {
     const id = idOf(waitQueue);
     const unmark = (): boolean => this.#listing.delete(id);
     this.#listing.add(id);
-    take.then(unmark, unmark);
+    creating.then(unmark, unmark);
   }
 
   view(waitQueue: WaitQueue): WaitQueueView {

@@ -73,7 +73,7 @@ export class Codec<T> {
 const maxLevels = 500;
 
 /** Checks whether two values have the same JSON, ignoring whitespace and key order. */
-export function isSame(one: ValidValue<unknown>, other: ValidValue<unknown>): boolean {
+export function isSameValue(one: ValidValue<unknown>, other: ValidValue<unknown>): boolean {
   return one === other || isDeepStrictEqual(one.json, other.json);
 }
 

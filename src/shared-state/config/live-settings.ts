@@ -10,10 +10,10 @@ import type { RangeChange } from '../../store/read/mirror.js';
 import { prefix } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { Broadcast } from './broadcast.js';
-import { Codec, type ValidValue, isSame } from './codec.js';
+import { Codec, type ValidValue, isSameValue } from './codec.js';
 import { ConfigWatcher } from './config-watcher.js';
 import { checkConfigOptions, type ReadOptions, type SettingsOptions } from './options.js';
-import { Snapshot } from './snapshot.js';
+import { SettingsSnapshot } from './snapshot.js';
 import { type SetOptions, ConfigWriter } from './writer.js';
 
 /** A change reported by `LiveSettings.changes`. */
@@ -32,7 +32,7 @@ interface Difference {
   readonly removed: readonly string[];
 }
 
-type ValidValues<Value> = Snapshot<ValidValue<Value>>;
+type ValidValues<Value> = SettingsSnapshot<ValidValue<Value>>;
 
 /** The valid settings at one revision. */
 class TreeState<Value> implements Difference {
@@ -104,8 +104,8 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
   readonly #changes = new Broadcast<TreeState<Value>>(maxBuffered);
   readonly #problems = new Broadcast<InvalidValueError>(maxBuffered);
   readonly #entries = new Map<string, Entry<Value>>();
-  #invalid = new Snapshot<InvalidValueError>();
-  #state = new TreeState<Value>(0n, new Snapshot());
+  #invalid = new SettingsSnapshot<InvalidValueError>();
+  #state = new TreeState<Value>(0n, new SettingsSnapshot());
 
   /**
    * @internal Performs no I/O.
@@ -278,7 +278,7 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
     try {
       const valid = await this.#codec.read(kv);
       // An unchanged value keeps its object identity.
-      const value = last && isSame(last, valid) ? last.value : valid.value;
+      const value = last && isSameValue(last, valid) ? last.value : valid.value;
       return [name, { modRevision, valid: { ...valid, value }, problem: undefined }];
     } catch (error) {
       return [name, { modRevision, valid: last, problem: error as InvalidValueError }];
@@ -305,7 +305,7 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
     const removed: string[] = [];
     for (const [name, entry] of validated) {
       const [last, now] = [valid.get(name), entry?.valid];
-      if (last === now || (last && now && isSame(last, now))) continue;
+      if (last === now || (last && now && isSameValue(last, now))) continue;
       valid = valid.with(name, now);
       (now ? changed : removed).push(name);
     }
@@ -327,7 +327,7 @@ function differenceBetween<Value>(
   const latest = now.toMap((valid) => valid);
   const isChanged = (name: string): boolean => {
     const [existing, valid] = [last.get(name), latest.get(name)];
-    return !existing || !valid || !isSame(existing, valid);
+    return !existing || !valid || !isSameValue(existing, valid);
   };
   return {
     changed: [...latest.keys()].filter(isChanged),

@@ -7,7 +7,7 @@ import type { ClientContext } from '../../core/context/client-context.js';
 import type { RangeChange } from '../../store/read/mirror.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { Broadcast } from './broadcast.js';
-import { Codec, type ValidValue, isSame } from './codec.js';
+import { Codec, type ValidValue, isSameValue } from './codec.js';
 import { Fallback } from './fallback.js';
 import { ConfigWatcher } from './config-watcher.js';
 import { checkConfigOptions, type ConfigOptions, type ReadOptions } from './options.js';
@@ -137,7 +137,7 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
     let last: ValidValue<Value> | undefined;
     for await (const valid of this.#watcher.read(this.#changes, options, 'changes')) {
       // A slow reader may have missed the value between two equal values.
-      if (!last || !isSame(last, valid)) yield valid.value;
+      if (!last || !isSameValue(last, valid)) yield valid.value;
       last = valid;
     }
   }
@@ -238,7 +238,7 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
   #setCurrent(valid: ValidValue<Value>, problems: readonly ConfigProblem[]): void {
     this.#problems.initialItems = problems;
     const last = this.#lastValid;
-    if (last && isSame(last, valid)) {
+    if (last && isSameValue(last, valid)) {
       this.#lastValid = { ...last, revision: valid.revision };
       return;
     }

@@ -5,7 +5,7 @@ type Item<T> = readonly [name: string, value: T];
 type Part<T> = readonly Item<T>[];
 
 /** An immutable map, sorted by name. `with` returns a new snapshot that shares all unchanged parts. */
-export class Snapshot<T extends object> {
+export class SettingsSnapshot<T extends object> {
   /** No part is empty. */
   readonly #parts: readonly Part<T>[];
 
@@ -18,14 +18,14 @@ export class Snapshot<T extends object> {
   }
 
   /** @param value the new value, or undefined to remove the name */
-  with(name: string, value: T | undefined): Snapshot<T> {
+  with(name: string, value: T | undefined): SettingsSnapshot<T> {
     const partIndex = this.#partIndexOf(name);
     const part = this.#parts[partIndex] ?? [];
     const next = part.findIndex(([each]) => each >= name);
     const at = next < 0 ? part.length : next;
     const deleteCount = part[at]?.[0] === name ? 1 : 0;
     const changed = part.toSpliced(at, deleteCount, ...(value ? [[name, value] as const] : []));
-    return new Snapshot(this.#parts.toSpliced(partIndex, 1, ...split(changed)));
+    return new SettingsSnapshot(this.#parts.toSpliced(partIndex, 1, ...split(changed)));
   }
 
   /** Returns all entries in order. */

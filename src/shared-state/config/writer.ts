@@ -51,7 +51,7 @@ const nestedOrders = new CallbackContext<CallOrder>();
 
 /**
  * Writes configuration values. Each write is applied at most once and, by default, never overwrites a change
- * that this object has not seen. The writes of one connection to one key are applied in call order.
+ * that this object has not seen. The writes of one client to one key are applied in call order.
  */
 export class ConfigWriter {
   readonly #client: ClientContext;

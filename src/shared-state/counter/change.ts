@@ -2,7 +2,7 @@ import { isInRange, maxInt64, minInt64 } from './number-value.js';
 import type { Update } from './update.js';
 
 /** One call that changes a counter. */
-export type Change =
+export type CounterChange =
   | { readonly kind: 'add'; readonly amount: bigint }
   | { readonly kind: 'set'; readonly value: bigint }
   | { readonly kind: 'compareAndSet'; readonly expected: bigint; readonly value: bigint };
@@ -11,7 +11,7 @@ export type Change =
 export type Result = bigint | undefined;
 
 /** Applies the changes to a value in order, and returns the result of each. */
-export function resultsOf(changes: readonly Change[], before: bigint): Result[] {
+export function resultsOf(changes: readonly CounterChange[], before: bigint): Result[] {
   let value = before;
   return changes.map((change) => {
     const result = resultOf(change, value);
@@ -24,7 +24,7 @@ export function resultsOf(changes: readonly Change[], before: bigint): Result[] 
  * Returns the total effect of the changes on `before`, and a range of values on which they have the same
  * effect. Returns undefined if all changes are skipped.
  */
-export function updateOf(changes: readonly Change[], before: bigint): Update | undefined {
+export function updateOf(changes: readonly CounterChange[], before: bigint): Update | undefined {
   let [amount, min, max] = [0n, minInt64, maxInt64];
   let isChanged = false;
   for (const change of changes) {
@@ -39,7 +39,7 @@ export function updateOf(changes: readonly Change[], before: bigint): Update | u
   return isChanged ? { amount, min, max } : undefined;
 }
 
-function resultOf(change: Change, value: bigint): Result {
+function resultOf(change: CounterChange, value: bigint): Result {
   switch (change.kind) {
     case 'add':
       return isInRange(value + change.amount) ? value + change.amount : undefined;
@@ -51,7 +51,7 @@ function resultOf(change: Change, value: bigint): Result {
 }
 
 /** Returns the values around `value` to which the change adds the same amount, or for which it is also skipped. */
-function rangeOfSameEffect(change: Change, value: bigint): readonly [bigint, bigint] {
+function rangeOfSameEffect(change: CounterChange, value: bigint): readonly [bigint, bigint] {
   if (change.kind === 'set') return [value, value];
   const [low, high] =
     change.kind === 'add'

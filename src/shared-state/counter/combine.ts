@@ -18,7 +18,7 @@ export interface NumberKeys {
  *
  * @throws ConflictError if the stored value is not a number
  */
-export function combine(
+export function combineProposals(
   { namespace, key, title }: NumberKeys,
   stored: KeyValue | undefined,
   proposals: readonly KeyValue[],

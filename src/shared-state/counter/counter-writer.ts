@@ -4,16 +4,16 @@ import { whenAborted } from '../../base/when-aborted.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { withBacklogTimeout } from '../../core/context/with-store-timeout.js';
 import { withWait } from '../../core/context/with-wait.js';
-import { type Change, type Result, resultsOf, updateOf } from './change.js';
+import { type CounterChange, type Result, resultsOf, updateOf } from './change.js';
 import type { StoredNumber } from './stored-number.js';
 
-type Calls = readonly Batched<Change, Result>[];
+type Calls = readonly Batched<CounterChange, Result>[];
 
 /** Applies the changes of one counter in call order, with one transaction for all that are pending. */
 export class CounterWriter {
   readonly stored: StoredNumber;
   readonly #client: ClientContext;
-  readonly #batcher = new Batcher<Change, Result>((calls) => this.#serve(calls));
+  readonly #batcher = new Batcher<CounterChange, Result>((calls) => this.#serve(calls));
 
   constructor(client: ClientContext, stored: StoredNumber) {
     this.#client = client;
@@ -21,7 +21,7 @@ export class CounterWriter {
   }
 
   /** @returns the value after the change, or undefined if it would overflow or its comparison failed */
-  write(change: Change, signal?: AbortSignal): Promise<Result> {
+  write(change: CounterChange, signal?: AbortSignal): Promise<Result> {
     const { key, title } = this.stored;
     const call = { key, what: `${title}: ${change.kind}`, signal };
     return withBacklogTimeout(this.#client, call, (wait) => this.#batcher.add(change, wait));

@@ -5,7 +5,7 @@ import { serializable } from '../../base/serializable.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { observe } from '../../core/context/observe.js';
 import { keepRecent, type PerClient, perClient } from '../../core/context/per-client.js';
-import type { Change } from './change.js';
+import type { CounterChange } from './change.js';
 import { CounterWriter } from './counter-writer.js';
 import { readNumber, toInt64 } from './number-value.js';
 import { StoredNumber } from './stored-number.js';
@@ -37,7 +37,7 @@ export const counterWriters: PerClient<CounterWriter> = perClient(keepRecent);
  */
 export class Counter {
   readonly #client: ClientContext;
-  /** The writer that this object last used. It keeps the cached value if the connection forgets the name. */
+  /** The writer that this object last used. It keeps the cached value if the client forgets the name. */
   #writer: CounterWriter;
 
   /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name */
@@ -137,7 +137,7 @@ export class Counter {
     }
   }
 
-  #write(change: Change, signal: AbortSignal | undefined): Promise<bigint | undefined> {
+  #write(change: CounterChange, signal: AbortSignal | undefined): Promise<bigint | undefined> {
     return this.#withWriter((writer) => writer.write(change, signal));
   }
 

@@ -17,7 +17,7 @@ import {
   tryAgain,
   whileUnavailable,
 } from '../../store/request/retry.js';
-import { combine, type NumberKeys } from './combine.js';
+import { combineProposals, type NumberKeys } from './combine.js';
 import { decodeResult, encodeProposal } from './proposal-value.js';
 import type { Update } from './update.js';
 
@@ -36,7 +36,7 @@ export interface ProposalOptions {
 }
 
 /** The final state of a proposal. */
-export interface Outcome {
+export interface ProposalResult {
   /** The value to which the update was applied, or undefined if it was not applied and never will be. */
   readonly before: bigint | undefined;
   /** The mod revision of the receipt. */
@@ -80,7 +80,7 @@ export class Proposal {
    * @throws the same errors as `commitExactlyOnce`. After OutcomeUnknownError, the proposal may still be
    *   applied until it is withdrawn.
    */
-  async run(signal: AbortSignal): Promise<Outcome> {
+  async run(signal: AbortSignal): Promise<ProposalResult> {
     const { revision, responses } = await this.#post(signal);
     try {
       return this.#outcomeOf(
@@ -143,7 +143,7 @@ export class Proposal {
     const attempt = async (): Promise<KeyValue | undefined> => {
       const seen = fresh.pop() ?? (await this.#read(signal));
       const { isPending, receipt } = seen.isPending
-        ? await store.txnLimit.adapt(() => this.#combine(seen, signal))
+        ? await store.txnLimit.adapt(() => this.#combineProposals(seen, signal))
         : seen;
       if (isPending) throw tryAgain;
       return receipt;
@@ -156,10 +156,14 @@ export class Proposal {
     return this.#snapshotOf(responses);
   }
 
-  async #combine({ stored, oldest }: Snapshot, signal: AbortSignal): Promise<Snapshot> {
+  async #combineProposals({ stored, oldest }: Snapshot, signal: AbortSignal): Promise<Snapshot> {
     const { store, requestTimeoutMs: timeoutMs } = this.#session;
     this.#session.assertAlive(); // if the cluster was replaced, the revisions mean nothing
-    const parts = combine(this.#options.keys, stored, oldest.slice(0, store.txnLimit.scale(maxCombined)));
+    const parts = combineProposals(
+      this.#options.keys,
+      stored,
+      oldest.slice(0, store.txnLimit.scale(maxCombined)),
+    );
     const reads = this.#reads();
     const { responses } = await store.commitAlone(
       { if: parts.if, then: [...parts.then, ...reads], else: reads },
@@ -255,7 +259,7 @@ export class Proposal {
   }
 
   /** @throws if the final receipt proves neither outcome */
-  #outcomeOf(receipt: KeyValue | undefined): Outcome {
+  #outcomeOf(receipt: KeyValue | undefined): ProposalResult {
     const { key, value: id } = this.#options.receipt;
     const before = receipt && decodeResult(receipt, id);
     if (!receipt || (before === undefined && toText(receipt.value) !== id))

@@ -11,7 +11,7 @@ import { type KeyValue, kvsOf } from '../../store/model/results.js';
 import { retry, tryAgain } from '../../store/request/retry.js';
 import type { NumberKeys } from './combine.js';
 import { parseNumber, readNumber } from './number-value.js';
-import { type Outcome, Proposal, updateBackoff } from './proposal.js';
+import { type ProposalResult, Proposal, updateBackoff } from './proposal.js';
 import type { Plan, Update } from './update.js';
 
 /** Proposals reuse a few key names, because etcd walks deleted keys too. Fewer names collide more often. */
@@ -183,7 +183,7 @@ export class StoredNumber implements NumberKeys {
     }
   }
 
-  #proposeIn(session: Session, update: Update, signal: AbortSignal): Promise<Outcome> {
+  #proposeIn(session: Session, update: Update, signal: AbortSignal): Promise<ProposalResult> {
     const slot = Math.floor(this.#client.runtime.random() * (minSlots + slotsPerProposal * this.#proposals));
     const onRead = (stored: KeyValue | undefined, proposals: number): void => {
       const value = parseNumber(stored);

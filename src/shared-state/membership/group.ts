@@ -14,7 +14,7 @@ import type { GroupChange, MemberList } from './member-list.js';
 import { MemberListReader } from './member-list-reader.js';
 import { Shards } from './shards.js';
 import { ShardsLayout } from './shards-layout.js';
-import { Values } from './values.js';
+import { MemberCodec } from './values.js';
 
 const maxShards = 100_000;
 
@@ -60,7 +60,7 @@ export interface JoinOptions extends WaitOptions {
 export class Group<T = StandardSchema<string>> {
   readonly #client: ClientContext;
   readonly #layout: GroupLayout;
-  readonly #values: Values;
+  readonly #values: MemberCodec;
 
   /**
    * @internal Performs no I/O.
@@ -71,7 +71,7 @@ export class Group<T = StandardSchema<string>> {
     this.#layout = new GroupLayout(client.namespace, name);
     checkOptions(options, ['schema'], this.#layout.title);
     const { schema } = options;
-    this.#values = new Values(schema && checkSchema(schema, `${this.#layout.title}: schema`));
+    this.#values = new MemberCodec(schema && checkSchema(schema, `${this.#layout.title}: schema`));
   }
 
   /**

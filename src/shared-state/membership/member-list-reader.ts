@@ -6,7 +6,7 @@ import { readContent, readTicket } from '../../core/wait-queue/ticket-value.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
 import type { GroupLayout } from './group-layout.js';
 import type { GroupChange, Member, UnreadableMember } from './member-list.js';
-import type { Values } from './values.js';
+import type { MemberCodec } from './values.js';
 
 /** The oldest ticket of an id, decoded. It has either `member` or `unreadable`. */
 interface Entry<Value> {
@@ -21,14 +21,14 @@ interface Entry<Value> {
  */
 export class MemberListReader<Value> {
   readonly #layout: GroupLayout;
-  readonly #values: Values;
+  readonly #values: MemberCodec;
   /** The tickets of each id, by key. The oldest is the member, and the others are waiting for that id. */
   readonly #tickets = new Map<string, Map<string, KeyValue>>();
   readonly #entries = new Map<string, Entry<Value>>();
   /** The values of `#entries`, oldest first. */
   #sorted: readonly Entry<Value>[] = [];
 
-  constructor(layout: GroupLayout, values: Values) {
+  constructor(layout: GroupLayout, values: MemberCodec) {
     this.#layout = layout;
     this.#values = values;
   }

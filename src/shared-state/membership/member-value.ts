@@ -5,13 +5,13 @@ import type { TicketSpec } from '../../core/wait-queue/ticket-spec.js';
 import { encodeTicket } from '../../core/wait-queue/ticket-value.js';
 
 /** A value of a member. */
-export interface Update {
+export interface MemberUpdate {
   /** The position in call order. It is assigned before validation, which may be asynchronous. */
   readonly sequence: number;
   readonly text: string;
 }
 
-interface PendingUpdate extends Update {
+interface PendingUpdate extends MemberUpdate {
   /** Aborts when the caller stops waiting. */
   readonly signal: Signal;
   readonly resolve: () => void;
@@ -25,10 +25,10 @@ interface PendingUpdate extends Update {
 export class MemberValue {
   readonly #client: ClientContext;
   readonly #since: number;
-  #confirmed: Update;
+  #confirmed: MemberUpdate;
   /** In call order, and all later than `#confirmed`. */
   #pending: readonly PendingUpdate[] = [];
-  #offered: Update | undefined;
+  #offered: MemberUpdate | undefined;
   #lastSequence = 0;
   #onUpdate: (() => void) | undefined;
 
@@ -51,12 +51,12 @@ export class MemberValue {
   };
 
   /** The latest update that etcd has not confirmed yet. */
-  get latest(): Update | undefined {
+  get latest(): MemberUpdate | undefined {
     return this.#pending.at(-1);
   }
 
   /** The unconfirmed update that the last request for a ticket carried. */
-  get offered(): Update | undefined {
+  get offered(): MemberUpdate | undefined {
     return this.#offered;
   }
 
@@ -70,7 +70,7 @@ export class MemberValue {
    * @param signal aborts when the caller stops waiting. The update stays pending until a later one is added
    * @throws the error passed to `discard`
    */
-  async update(update: Update, signal: Signal): Promise<void> {
+  async update(update: MemberUpdate, signal: Signal): Promise<void> {
     if (update.sequence < this.#confirmed.sequence) return;
     await new Promise<void>((resolve, reject) => {
       const earlier = this.#pending.filter((each) => each.sequence < update.sequence && !each.signal.aborted);
@@ -86,23 +86,23 @@ export class MemberValue {
   }
 
   /** Records that etcd has stored an update, which supersedes the earlier ones. */
-  confirm(update: Update): void {
+  confirm(update: MemberUpdate): void {
     if (update.sequence < this.#confirmed.sequence) return;
     this.#confirmed = update;
     for (const { resolve } of this.#remove(({ sequence }) => sequence <= update.sequence)) resolve();
   }
 
   /** Drops an update that etcd has rejected. Earlier updates stay pending. */
-  discard(update: Update, error: unknown): void {
+  discard(update: MemberUpdate, error: unknown): void {
     this.#offered = undefined;
     for (const { reject } of this.#remove((each) => each === update)) reject(error);
   }
 
-  encode({ text }: Update): string {
+  encode({ text }: MemberUpdate): string {
     return encodeTicket(this.#client.options.holder, this.#since, { value: text });
   }
 
-  #remove(matches: (update: Update) => boolean): readonly PendingUpdate[] {
+  #remove(matches: (update: MemberUpdate) => boolean): readonly PendingUpdate[] {
     const removed = this.#pending.filter(matches);
     this.#pending = this.#pending.filter((each) => !matches(each));
     return removed;

@@ -8,14 +8,14 @@ import type { ClientContext } from '../../core/context/client-context.js';
 import { wheneverHeld } from '../../core/hold/whenever-held.js';
 import type { MemberValue } from './member-value.js';
 import type { Registration } from './registration.js';
-import type { Values } from './values.js';
+import type { MemberCodec } from './values.js';
 
 export interface MembershipParts {
   readonly client: ClientContext;
   readonly id: string;
   /** The name used in messages. */
   readonly title: string;
-  readonly values: Values;
+  readonly values: MemberCodec;
   readonly memberValue: MemberValue;
   readonly acquire: (wait: WaitOptions) => Promise<Registration>;
 }

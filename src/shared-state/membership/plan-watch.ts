@@ -10,7 +10,7 @@ import { retry, whileUnavailable } from '../../store/request/retry.js';
 import { shardCountOf } from './plan.js';
 import type { ShardsLayout } from './shards-layout.js';
 
-/** Watches the plan of a group's shards. All members on one connection share one watch. */
+/** Watches the plan of a group's shards. All members on one client share one watch. */
 export class PlanWatch {
   readonly #client: ClientContext;
   readonly #layout: ShardsLayout;

@@ -44,7 +44,7 @@ export function oldestWithSameCount({ shards, title }: Pick<ShardsLayout, 'shard
  *
  * @param id the member id
  */
-export function candidateSpec(layout: ShardsLayout, id: string): TicketSpec {
+export function plannerSpec(layout: ShardsLayout, id: string): TicketSpec {
   return ticketSpec(oldestWithSameCount(layout), { value: id, parties: layout.shards });
 }
 

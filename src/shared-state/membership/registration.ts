@@ -3,7 +3,7 @@ import { raceSignal } from '../../base/wait.js';
 import type { Grant } from '../../core/hold/grant.js';
 import { Hold } from '../../core/hold/hold.js';
 import { TicketWriter } from '../../core/wait-queue/ticket-writer.js';
-import type { MemberValue, Update } from './member-value.js';
+import type { MemberValue, MemberUpdate } from './member-value.js';
 
 /** The registration of a member under one session, which is a hold on the member id. */
 export class Registration extends Hold {
@@ -30,7 +30,7 @@ export class Registration extends Hold {
   }
 
   /** If the registration is lost, the update stays pending for the next one. */
-  async #write(update: Update): Promise<void> {
+  async #write(update: MemberUpdate): Promise<void> {
     try {
       const value = this.#value.encode(update);
       // The ticket may have been created with this update. Watchers would report a second write as a change.

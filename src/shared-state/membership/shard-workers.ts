@@ -18,9 +18,9 @@ export interface ShardWorkersOptions extends Omit<WheneverHeldOptions, 'signal'>
 }
 
 /** The maximum number of mutexes being requested concurrently. */
-const maxTurns = 64;
+const maxRequestSlots = 64;
 /** A request stops counting toward that limit when its mutex is acquired, or after this time. */
-const turnMs = 100;
+const requestSlotMs = 100;
 
 /**
  * Runs the work for one member's shards. Work on a shard runs while the shard is assigned to the member and
@@ -31,7 +31,7 @@ export class ShardWorkers {
   readonly #layout: ShardsLayout;
   readonly #options: ShardWorkersOptions;
   readonly #spec: TicketSpec;
-  readonly #turns = new asyncMutex.Semaphore(maxTurns);
+  readonly #requestSlots = new asyncMutex.Semaphore(maxRequestSlots);
   readonly #running = new Map<number, { readonly stop: AbortController; readonly ended: Promise<void> }>();
   #wanted: ReadonlySet<number> = new Set();
 
@@ -83,11 +83,11 @@ export class ShardWorkers {
       queuesLocally: 'until released',
     });
     const acquire = async (acquireSignal: AbortSignal): Promise<Hold> => {
-      const release = await this.#turn();
+      const release = await this.#requestSlot();
       const acquiring = acquirer.acquire(this.#spec, { signal: acquireSignal }, (grant) => new Hold(grant));
-      // Free the request slot after at most `turnMs`. Otherwise, shards that other members are slow to
+      // Free the request slot after at most `requestSlotMs`. Otherwise, shards that other members are slow to
       // release would delay the requests for free shards.
-      void settledWithin(this.#client.runtime, acquiring, turnMs).then(release);
+      void settledWithin(this.#client.runtime, acquiring, requestSlotMs).then(release);
       return acquiring;
     };
     await wheneverHeld(
@@ -98,8 +98,8 @@ export class ShardWorkers {
     );
   }
 
-  async #turn(): Promise<() => void> {
-    const [, release] = await this.#turns.acquire();
+  async #requestSlot(): Promise<() => void> {
+    const [, release] = await this.#requestSlots.acquire();
     return release;
   }
 }

@@ -15,7 +15,7 @@ import { checkWheneverHeld, wheneverHeld, type WheneverHeldOptions } from '../..
 import { get, prefix } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { restartBackoff, retry } from '../../store/request/retry.js';
-import { candidateSpec, ShardCountMismatchError, plan } from './planner.js';
+import { plannerSpec, ShardCountMismatchError, plan } from './planner.js';
 import { readPlan, shardsOf } from './plan.js';
 import { PlanWatch } from './plan-watch.js';
 import { type ShardWork, ShardWorkers } from './shard-workers.js';
@@ -247,7 +247,7 @@ export class Shards<Membership extends ShardMember = ShardMember> {
     const { candidates, title } = this.#layout;
     const client = this.#client;
     const acquirer = new Acquirer(client, { waitQueues: [candidates], title });
-    const spec = candidateSpec(this.#layout, id);
+    const spec = plannerSpec(this.#layout, id);
     await wheneverHeld(
       client,
       {

@@ -4,7 +4,7 @@ import { warnOfJsonLoss } from '../../base/json-loss.js';
 import { type StandardSchema, validate } from '../../base/schema.js';
 
 /** Encodes member values: as plain strings, or as JSON if there is a schema. */
-export class Values {
+export class MemberCodec {
   readonly #schema: StandardSchema | undefined;
 
   constructor(schema: StandardSchema | undefined) {

@@ -42,7 +42,7 @@ export class RateLimiter {
   readonly #title: string;
   readonly #max: number;
   readonly #sourceName: string;
-  /** The source that this object last used. It keeps its tokens if the connection forgets the name. */
+  /** The source that this object last used. It keeps its tokens if the client forgets the name. */
   #source: TokenSource;
 
   /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name or rate */

@@ -52,7 +52,7 @@ export class TokenSource {
       const isTaken =
         tokens < tooMany &&
         !wait.ended.aborted &&
-        (this.supply.takeReserved(tokens) || (await this.#tryToTake(input, wanted)));
+        (this.supply.takeReserved(tokens) || (await this.#requestTokens(input, wanted)));
       if (!isTaken && !wait.ended.aborted) tooMany = Math.min(tooMany, tokens);
       wanted -= tokens;
       resolve(isTaken);
@@ -60,12 +60,12 @@ export class TokenSource {
   }
 
   /** Has a timeout of its own, because after an outage under load, the oldest call is always about to expire. */
-  async #tryToTake({ tokens, signal }: Attempt, wanted: number): Promise<boolean> {
+  async #requestTokens({ tokens, signal }: Attempt, wanted: number): Promise<boolean> {
     const client = this.#client;
     try {
       return await withStoreTimeout(client, this.#waitQueue.title, (wait) => {
         if (signal) wait.abortOn(signal);
-        return retry(client.runtime, () => this.supply.tryToTake(tokens, wanted, wait), {
+        return retry(client.runtime, () => this.supply.tryTake(tokens, wanted, wait), {
           signal: wait.ended,
           // A lost session, lease, ticket or response spoils only one attempt.
           shouldRetry: (error) =>

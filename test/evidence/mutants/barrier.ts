@@ -145,7 +145,7 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'barrier: the arrival that exceeds the quota looks like a crash',
     file: 'src/barrier/arrival.ts',
-    find: 'isTaken ? [] : [withdrawRejected(keys, ticketKey)]',
+    find: 'isCreationSettled ? [] : [withdrawRejected(keys, ticketKey)]',
     replace: '[]',
     test: 'barrier-quota-arrival',
   },
@@ -201,7 +201,7 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'barrier: a party that stops waiting to leave only deletes its ticket',
     file: 'src/barrier/barrier-entry.ts',
-    find: 'await this.#giveUp(taking, wait);',
+    find: 'await this.#giveUp(creating, wait);',
     replace: 'undefined;',
     test: 'barrier-last-closes',
     simulation: { workload: 'double-barrier', size: 'micro', rule: 'I6' },
@@ -230,8 +230,8 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'barrier: a party that cannot leave normally keeps its ticket',
     file: 'src/barrier/barrier-entry.ts',
-    find: 'if (taken === undefined) return leaveWaitQueue(this.#ticket);',
-    replace: 'if (taken === undefined) return;',
+    find: 'if (result === undefined) return leaveWaitQueue(this.#ticket);',
+    replace: 'if (result === undefined) return;',
     test: 'barrier-16',
   },
   {
@@ -470,7 +470,7 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'latch: a waiter takes a result that precedes its call',
     file: 'src/barrier/shared-waits.ts',
-    find: 'if (follower.since === known.revision || state.revision > known.revision) return state;',
+    find: 'if (watcher.since === known.revision || state.revision > known.revision) return state;',
     replace: 'return state;',
     test: 'latch-earlier-opening',
   },

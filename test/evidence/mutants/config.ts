@@ -40,7 +40,7 @@ export const configMutants: readonly Mutant[] = [
   {
     name: 'config: the same value is delivered twice after skipped changes',
     file: 'src/shared-state/config/live-value.ts',
-    find: 'if (!last || !isSame(last, valid)) yield valid.value;',
+    find: 'if (!last || !isSameValue(last, valid)) yield valid.value;',
     replace: 'yield valid.value;',
     test: 'config-9',
   },

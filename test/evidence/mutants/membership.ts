@@ -313,7 +313,7 @@ export const membershipMutants: readonly Mutant[] = [
   {
     name: 'shards: a turn to acquire a shard has no time limit',
     file: 'src/shared-state/membership/shard-workers.ts',
-    find: 'acquiring, turnMs).then(release);',
+    find: 'acquiring, requestSlotMs).then(release);',
     replace: 'acquiring, Infinity).then(release);',
     test: 'membership-5',
   },

@@ -437,7 +437,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'restore: a new call adopts a revived ticket',
     file: 'src/core/wait-queue/create-ticket.ts',
-    find: 'taken.createRevision > newestEnded',
+    find: 'result.createRevision > newestEnded',
     replace: 'newestEnded >= 0n',
     test: 'revived-not-adopted',
   },

@@ -83,8 +83,8 @@ export const waitQueueMutants: readonly Mutant[] = [
   {
     name: 'all takes for a wait queue are in flight together',
     file: 'src/core/wait-queue/view.ts',
-    find: 'const maxTakesInFlight = 32;',
-    replace: 'const maxTakesInFlight = 1_000;',
+    find: 'const maxCreationsInFlight = 32;',
+    replace: 'const maxCreationsInFlight = 1_000;',
     test: 'line-takes-in-flight',
   },
   {
@@ -193,16 +193,16 @@ export const waitQueueMutants: readonly Mutant[] = [
   {
     name: 'a waiter is admitted by the deletion of the predecessor that its take read',
     file: 'src/core/wait-queue/until-first.ts',
-    find: 'if (taken) changedAt = await predecessors.untilGone([taken], createRevision);',
+    find: 'if (initial) changedAt = await predecessors.untilGone([initial], createRevision);',
     replace:
-      "if (taken) return await predecessors.untilGone([taken], createRevision).then(() => 'admitted' as const);",
+      "if (initial) return await predecessors.untilGone([initial], createRevision).then(() => 'admitted' as const);",
     test: 'turns-ticket-gone',
   },
   {
     name: 'the deletion of an earlier ticket with the same key wakes a waiter',
     file: 'src/core/wait-queue/until-first.ts',
-    find: 'untilGone([taken], createRevision)',
-    replace: 'untilGone([taken], 0n)',
+    find: 'untilGone([initial], createRevision)',
+    replace: 'untilGone([initial], 0n)',
     test: 'turns-reused-name',
   },
   {
@@ -567,9 +567,9 @@ export const waitQueueMutants: readonly Mutant[] = [
   {
     name: 'a retry after an unknown outcome creates a second ticket',
     file: 'src/core/wait-queue/create-ticket.ts',
-    find: 'return tryToTake(request, keys, options);',
+    find: 'return createOnce(request, keys, options);',
     replace:
-      'return tryToTake(request, waitQueues.map((each) => each.keyOf(session.nextTicketName(request.title))), options);',
+      'return createOnce(request, waitQueues.map((each) => each.keyOf(session.nextTicketName(request.title))), options);',
     also: {
       file: 'src/core/wait-queue/create-ticket.ts',
       find: 'const settled = await (isSpaceExceeded(error) ? settleOverQuota(request, keys, error) : find());',
@@ -587,7 +587,7 @@ export const waitQueueMutants: readonly Mutant[] = [
   {
     name: 'tryAcquire does not check the existing tickets before it writes',
     file: 'src/core/wait-queue/create-ticket.ts',
-    find: 'if (!taken.every(([waitQueue, state]) => waitQueue.wouldAdmit(rule, value, state))) return undefined;',
+    find: 'if (!result.every(([waitQueue, state]) => waitQueue.wouldAdmit(rule, value, state))) return undefined;',
     replace: '',
     test: 'lock-97',
   },
@@ -774,7 +774,7 @@ export const waitQueueMutants: readonly Mutant[] = [
   {
     name: 'standby: a short wait queue is marked',
     file: 'src/core/wait-queue/session-waiters.ts',
-    find: '|| ticket.createRevision > this.#crowdedAt',
+    find: '|| ticket.createRevision > this.#standbyAllowedAt',
     replace: '',
     test: 'standby-short',
   },

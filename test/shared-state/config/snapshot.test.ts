@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
-import { Snapshot } from '../../../src/shared-state/config/snapshot.js';
+import { SettingsSnapshot } from '../../../src/shared-state/config/snapshot.js';
 
 it('a snapshot is sorted and does not change when new snapshots are derived from it', () => {
-  let snapshot = new Snapshot<{ readonly value: number }>();
+  let snapshot = new SettingsSnapshot<{ readonly value: number }>();
   const model = new Map<string, { readonly value: number }>();
-  const kept: (readonly [Snapshot<{ readonly value: number }>, string])[] = [];
+  const kept: (readonly [SettingsSnapshot<{ readonly value: number }>, string])[] = [];
   const textOf = (entries: Iterable<readonly [string, { readonly value: number }]>): string =>
     JSON.stringify([...entries].sort(([one], [other]) => (one < other ? -1 : 1)));
 

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
-import { type Change, resultsOf, updateOf } from '../../../src/shared-state/counter/change.js';
+import { type CounterChange, resultsOf, updateOf } from '../../../src/shared-state/counter/change.js';
 import { maxInt64, minInt64 } from '../../../src/shared-state/counter/number-value.js';
 
 const values = [minInt64, -2n, maxInt64 - 4n].flatMap((first) => [0n, 1n, 2n, 3n, 4n].map((i) => first + i));
-const changes: Change[] = [
+const changes: CounterChange[] = [
   ...[2n, -1n, maxInt64].map((amount) => ({ kind: 'add', amount }) as const),
   { kind: 'compareAndSet', expected: 1n, value: -1n },
   { kind: 'set', value: 1n },
