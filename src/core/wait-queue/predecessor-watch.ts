@@ -5,7 +5,7 @@ import { whenAborted } from '../../base/when-aborted.js';
 import { get } from '../../store/model/operations.js';
 import { type DeletionListener, DeletionWatch } from './deletion-watch.js';
 import type { WaitQueue } from './wait-queue.js';
-import type { ResyncRead, PeriodicResync, Resyncable } from './resync.js';
+import type { ResyncRead, PeriodicResync, Resyncable } from '../../store/watch/resync.js';
 import type { Ticket } from './ticket.js';
 
 /** Identifies the ticket ahead. The key alone is not enough, because a later ticket may reuse it. */

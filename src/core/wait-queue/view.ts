@@ -19,7 +19,12 @@ import { ConcurrencyLimit } from './concurrency-limit.js';
 import { IdleWatches } from './idle-watches.js';
 import { type WaitQueue, type WaitQueueState, maxShortQueueKeys, unread } from './wait-queue.js';
 import { WaitQueueReplica } from './replica.js';
-import { type ResyncRead, PeriodicResync, type PeriodicResyncOptions, type Resyncable } from './resync.js';
+import {
+  type ResyncRead,
+  PeriodicResync,
+  type PeriodicResyncOptions,
+  type Resyncable,
+} from '../../store/watch/resync.js';
 
 interface Waiter {
   readonly predicate: (state: WaitQueueState) => boolean;

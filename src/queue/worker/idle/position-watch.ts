@@ -1,6 +1,6 @@
 import { toText } from '../../../base/bytes.js';
 import type { Link } from '../../../base/linked-list.js';
-import type { Resyncable, ResyncRead } from '../../../core/wait-queue/resync.js';
+import type { Resyncable, ResyncRead } from '../../../store/watch/resync.js';
 import type { Ticket } from '../../../core/wait-queue/ticket.js';
 import { get, prefix } from '../../../store/model/operations.js';
 import type { GetResult, KeyValue, StoreEvent } from '../../../store/model/results.js';

@@ -1,10 +1,10 @@
 import { isConclaveError } from '../../base/errors.js';
 import { type Link, LinkedList } from '../../base/linked-list.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
-import type { GetOp } from '../../store/model/operations.js';
-import { readTogether } from '../../store/read/read-together.js';
-import type { GetResult } from '../../store/model/results.js';
-import type { Store } from '../../store/store.js';
+import type { GetOp } from '../model/operations.js';
+import { readTogether } from '../read/read-together.js';
+import type { GetResult } from '../model/results.js';
+import type { Store } from '../store.js';
 
 /**
  * How often to re-read the watched keys even if no event has arrived. Some etcd versions drop watch events.
