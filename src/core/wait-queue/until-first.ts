@@ -1,9 +1,8 @@
 import type { Signal } from '../../base/cancellation.js';
-import { UnavailableError } from '../../base/errors.js';
 import { raceSignal } from '../../base/wait.js';
-import { get, type GetOp } from '../../store/model/operations.js';
+import { get } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
-import type { Reading } from '../../store/read/read-batcher.js';
+import { readAtLeast } from '../../store/read/read-at-least.js';
 import { fastBackoff, isUnavailable, retry } from '../../store/request/retry.js';
 import type { WaitQueue } from './wait-queue.js';
 import { type Predecessor, PredecessorWatch } from './predecessor-watch.js';
@@ -111,13 +110,17 @@ async function checkAhead(
   { blocked, atLeast, onBlocked }: CheckOptions,
   signal: Signal,
 ): Promise<Ahead | undefined> {
-  const { createRevision, entries } = ticket;
+  const { createRevision, entries, session, request } = ticket;
   const reads = [
     ...entries.map(({ key }) => get(key, { keysOnly: true })),
     ...blocked.map(({ waitQueue }) => waitQueue.predecessorQuery(createRevision)),
     ...blocked.slice(0, 1).map(({ waitQueue }) => waitQueue.oldestQuery()),
   ];
-  const { revision, results } = await readAtLeast(ticket, reads, atLeast, signal);
+  const { revision, results } = await retry(
+    session.options.runtime,
+    () => readAtLeast(atLeast, raceSignal(request.views.reads.read(reads), signal)),
+    { signal, backoff: fastBackoff, shouldRetry: isUnavailable },
+  );
   const found = results.map(({ kvs }) => kvs[0]);
   if (!entries.every((_, i) => found[i]?.createRevision === createRevision)) return undefined;
   const before = found.slice(entries.length, -1);
@@ -133,32 +136,4 @@ async function checkAhead(
     ticketCount: results.at(-1)?.count ?? 0,
     isReported,
   };
-}
-
-/**
- * Runs the reads at one revision. Retries until that revision is at least
- * `atLeast` or the signal aborts.
- *
- * @throws AuthError
- */
-async function readAtLeast(
-  { session, request }: Ticket,
-  reads: readonly GetOp[],
-  atLeast: bigint,
-  signal: Signal,
-): Promise<Reading> {
-  const attempt = async (): Promise<Reading> => {
-    const { revision, results } = await raceSignal(request.views.reads.read(reads), signal);
-    // Some etcd versions serve stale reads (3.4.20 to 3.4.41).
-    if (revision < atLeast)
-      throw new UnavailableError(
-        `stale read: etcd responded at revision ${revision}, expected at least ${atLeast}`,
-      );
-    return { revision, results };
-  };
-  return retry(session.options.runtime, attempt, {
-    signal,
-    backoff: fastBackoff,
-    shouldRetry: isUnavailable,
-  });
 }

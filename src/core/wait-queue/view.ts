@@ -1,10 +1,6 @@
 import type { Signal } from '../../base/cancellation.js';
-import {
-  CompactedError,
-  type ConclaveError,
-  FutureRevisionError,
-  UnavailableError,
-} from '../../base/errors.js';
+import { CompactedError, type ConclaveError, FutureRevisionError } from '../../base/errors.js';
+import { readAtLeast } from '../../store/read/read-at-least.js';
 import { ReadBatcher } from '../../store/read/read-batcher.js';
 import { isUnavailable, retry } from '../../store/request/retry.js';
 import type { Link } from '../../base/linked-list.js';
@@ -203,25 +199,17 @@ export class WaitQueueView implements Resyncable {
     try {
       // A serializable read is enough. An etcd member either returns exactly this revision or rejects the
       // request.
-      const { kvs } = await this.#store.get(this.#waitQueue.range, { revision, serializable: true });
-      return this.#waitQueue.stateOf(revision, kvs);
+      return await this.#read({ revision, serializable: true });
     } catch (error) {
-      if (error instanceof FutureRevisionError) {
-        const { kvs } = await this.#store.get(this.#waitQueue.range, { revision });
-        return this.#waitQueue.stateOf(revision, kvs);
-      }
-      if (!(error instanceof CompactedError)) throw error;
-      const state = await this.#read();
-      if (state.revision >= revision) return state;
-      throw new UnavailableError(
-        `stale read: a member responded at revision ${state.revision}, expected at least ${revision}`,
-      );
+      if (error instanceof FutureRevisionError) return this.#read({ revision });
+      if (error instanceof CompactedError) return readAtLeast(revision, this.#read());
+      throw error;
     }
   }
 
-  async #read(): Promise<WaitQueueState> {
-    const { header, kvs } = await this.#store.get(this.#waitQueue.range);
-    return this.#waitQueue.stateOf(header.revision, kvs);
+  async #read(options: { revision?: bigint; serializable?: boolean } = {}): Promise<WaitQueueState> {
+    const { header, kvs } = await this.#store.get(this.#waitQueue.range, options);
+    return this.#waitQueue.stateOf(options.revision ?? header.revision, kvs);
   }
 
   resyncRead(): ResyncRead {

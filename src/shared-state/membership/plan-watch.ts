@@ -1,4 +1,3 @@
-import { UnavailableError } from '../../base/errors.js';
 import { Pipe } from '../../base/pipe.js';
 import { raceSignal } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
@@ -6,6 +5,7 @@ import type { Hold } from '../../core/hold/hold.js';
 import { WaitQueue } from '../../core/wait-queue/wait-queue.js';
 import { get } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
+import { readAtLeast } from '../../store/read/read-at-least.js';
 import { retry, whileUnavailable } from '../../store/request/retry.js';
 import { shardCountOf } from './plan.js';
 import type { ShardsLayout } from './shards-layout.js';
@@ -61,19 +61,13 @@ export class PlanWatch {
   async confirmCount({ fencingToken, signal }: Pick<Hold, 'fencingToken' | 'signal'>): Promise<void> {
     const { runtime, views } = this.#client;
     const { planKey, shards } = this.#layout;
-    const read = async (): Promise<bigint> => {
-      const { revision, results } = await raceSignal(
-        views.reads.read([get(planKey, { keysOnly: true })]),
-        signal,
-      );
-      // Some etcd versions serve stale reads (3.4.20 to 3.4.41).
-      if (revision < fencingToken)
-        throw new UnavailableError(
-          `stale read: etcd responded at revision ${revision}, expected at least ${fencingToken}`,
-        );
-      return results[0]?.kvs[0]?.modRevision ?? revision;
-    };
-    const current = await retry(runtime, read, whileUnavailable(signal));
+    const reads = [get(planKey, { keysOnly: true })];
+    const { revision, results } = await retry(
+      runtime,
+      () => readAtLeast(fencingToken, raceSignal(views.reads.read(reads), signal)),
+      whileUnavailable(signal),
+    );
+    const current = results[0]?.kvs[0]?.modRevision ?? revision;
     await this.#until(
       (plan) => plan !== undefined && plan.modRevision >= current && shardCountOf(plan) === shards,
       signal,

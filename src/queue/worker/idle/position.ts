@@ -1,8 +1,8 @@
-import { UnavailableError } from '../../../base/errors.js';
 import type { WaitQueue } from '../../../core/wait-queue/wait-queue.js';
 import type { Ticket } from '../../../core/wait-queue/ticket.js';
 import { get } from '../../../store/model/operations.js';
 import type { KeyValue } from '../../../store/model/results.js';
+import { readAtLeast } from '../../../store/read/read-at-least.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Search, WaitingJob } from '../../model/search.js';
 import { maxSpares } from '../claim.js';
@@ -52,10 +52,8 @@ export async function readPosition(
   signal: AbortSignal,
 ): Promise<IdlePosition> {
   const reads = [get(layout.paused), ...waitQueue.neighborQueries(ticket.createRevision, maxNeighbors)];
-  const { revision, jobs, others } = await search.first(maxSharedJobs, signal, reads);
-  // Some etcd versions serve stale reads (3.4.20 to 3.4.41).
-  if (revision < ticket.createRevision)
-    throw new UnavailableError(`stale read: etcd responded at the old revision ${revision}`);
+  const reading = search.first(maxSharedJobs, signal, reads);
+  const { revision, jobs, others } = await readAtLeast(ticket.createRevision, reading);
   const [[pause] = [], [self, ...ahead] = [], behind = []] = others.map(({ kvs }) => kvs);
   if (self?.createRevision !== ticket.createRevision) return ticket.explainGone(signal);
   const tickets = others[1]?.count ?? 1;
