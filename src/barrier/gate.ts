@@ -6,7 +6,6 @@ import { perClient } from '../core/context/per-client.js';
 import { writeInOrder } from '../core/commit/write-in-order.js';
 import { withWait } from '../core/context/with-wait.js';
 import type { ClientContext } from '../core/context/client-context.js';
-import { WaitQueue, type WaitQueueState } from '../core/wait-queue/wait-queue.js';
 import {
   commitExactlyOnce,
   commitExactlyOnceAcrossSessions,
@@ -16,6 +15,7 @@ import { describeTicket, encodeTicket } from '../core/wait-queue/ticket-value.js
 import { compare, get, type Op, put, remove } from '../store/model/operations.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';
 import type { KeyValue, OpResult } from '../store/model/results.js';
+import type { KeySnapshot } from '../store/watch/key-source.js';
 import { commitIdempotent } from './commit-idempotent.js';
 import { SharedWaits } from './shared-waits.js';
 
@@ -30,7 +30,7 @@ export interface CloseGateOptions extends AbortOptions {
   readonly whileAlive?: boolean;
 }
 
-const gateWaits = perClient<SharedWaits<WaitQueueState>>();
+const gateWaits = perClient<SharedWaits<KeySnapshot>>();
 
 /**
  * A gate shared by all processes that use the same name. Processes wait while it is closed, and all of them
@@ -54,7 +54,7 @@ export class Gate {
   readonly #client: ClientContext;
   readonly #key: string;
   readonly #isShared: boolean;
-  readonly #waitQueue: WaitQueue;
+  readonly #title: string;
 
   /**
    * @internal Performs no I/O.
@@ -64,7 +64,7 @@ export class Gate {
     this.#client = client;
     this.#key = gateKey(client.namespace, place);
     this.#isShared = typeof place !== 'string';
-    this.#waitQueue = new WaitQueue({ prefix: this.#key, isOneKey: true, title: `gate ${placeText(place)}` });
+    this.#title = `gate ${placeText(place)}`;
   }
 
   /**
@@ -76,7 +76,7 @@ export class Gate {
    *   may not have been closed); AuthError
    */
   async close(options: CloseGateOptions = {}): Promise<void> {
-    const what = `${this.#waitQueue.title}: close`;
+    const what = `${this.#title}: close`;
     checkOptions(options, ['whileAlive', 'signal'], what);
     const { whileAlive = false } = options;
     if (typeof whileAlive !== 'boolean') throw new TypeError(`${what}: whileAlive must be true or false`);
@@ -96,7 +96,7 @@ export class Gate {
   /** The signature without options, for use as a callback. @hidden */
   open(): Promise<void>;
   async open(options?: AbortOptions): Promise<void> {
-    const what = `${this.#waitQueue.title}: open`;
+    const what = `${this.#title}: open`;
     return this.#inOrder(what, signalOf(options, 'gate.open'), async (wait) => {
       const { kvs } = await this.#client.store.get(this.#key, { signal: wait.signal });
       if (kvs[0]) await this.#openIfUnchanged(kvs[0], wait);
@@ -111,15 +111,15 @@ export class Gate {
    *   ClosedError; AuthError; TypeError, RangeError for invalid options, before any request is sent
    */
   async wait(options: WaitOptions = {}): Promise<void> {
-    const create = (): SharedWaits<WaitQueueState> => new SharedWaits(this.#client, this.#key);
-    await withWait(this.#client, options, this.#waitQueue.title, (wait) =>
+    const create = (): SharedWaits<KeySnapshot> => new SharedWaits(this.#client, this.#key);
+    await withWait(this.#client, options, this.#title, (wait) =>
       gateWaits(this.#client).use(this.#key, create, (waits) => this.#wait(waits, wait)),
     );
   }
 
-  async #wait(waits: SharedWaits<WaitQueueState>, wait: Wait): Promise<void> {
+  async #wait(waits: SharedWaits<KeySnapshot>, wait: Wait): Promise<void> {
     const known = await waits.read(() => this.#read(), wait);
-    const [closure] = known.settings;
+    const closure = known.kv;
     if (!closure) return;
     await waits.next(
       {
@@ -132,20 +132,20 @@ export class Gate {
     );
   }
 
-  async #read(): Promise<WaitQueueState> {
+  async #read(): Promise<KeySnapshot> {
     const { header, kvs } = await this.#client.store.get(this.#key);
-    return this.#waitQueue.stateOf(header.revision, kvs);
+    return { revision: header.revision, kv: kvs[0] };
   }
 
-  async #untilOpened(known: WaitQueueState, closure: KeyValue, signal: AbortSignal): Promise<WaitQueueState> {
+  async #untilOpened(known: KeySnapshot, closure: KeyValue, signal: AbortSignal): Promise<KeySnapshot> {
     let now = known;
-    const wasOpened = (state: WaitQueueState): boolean => {
+    const wasOpened = (state: KeySnapshot): boolean => {
       now = state;
-      const [kv] = state.settings;
+      const { kv } = state;
       // If the key was re-created since it was first seen, the gate was open in between.
       return kv === undefined || kv.createRevision !== closure.createRevision;
     };
-    await this.#client.views.view(this.#waitQueue).until(known, wasOpened, signal);
+    await this.#client.views.keyView(this.#key).until(known, wasOpened, signal);
     return now;
   }
 
@@ -189,6 +189,6 @@ export class Gate {
 
   #alreadyClosedError([read]: readonly OpResult[]): AlreadyExistsError {
     const by = read?.kind === 'get' && read.kvs[0] ? ` (closed by ${describeTicket(read.kvs[0])})` : '';
-    return new AlreadyExistsError(`${this.#waitQueue.title} (${this.#key}) is already closed${by}`);
+    return new AlreadyExistsError(`${this.#title} (${this.#key}) is already closed${by}`);
   }
 }

@@ -125,13 +125,9 @@ export class LocalParties {
     if (oldest.wait.immediate) return this.#rejectAll(oldest.wait.timeout());
     this.#isWatching = true;
     session.options.runtime.probe('barrier.waiting');
-    const onState = (state: WaitQueueState): boolean => {
-      this.#onState(state);
-      return false;
-    };
     views
       .view(waitQueue)
-      .until(this.#listed, onState, this.#closed)
+      .subscribe(this.#listed, (state) => this.#onState(state), this.#closed)
       .catch((error: unknown) => {
         this.#isWatching = false;
         this.#rejectAll(error);

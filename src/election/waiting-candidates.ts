@@ -1,10 +1,10 @@
 import { toText } from '../base/bytes.js';
 import { Cancellation, type Signal } from '../base/cancellation.js';
 import { raceSignal } from '../base/wait.js';
-import type { WaitQueueView } from '../core/wait-queue/view.js';
 import { type WaitQueueState, positionOf, unread } from '../core/wait-queue/wait-queue.js';
 import type { Ticket } from '../core/wait-queue/ticket.js';
 import type { KeyValue } from '../store/model/results.js';
+import type { RangeView } from '../store/watch/range-view.js';
 import { type Order, orderOf } from './order.js';
 
 /** What a candidate does next. To yield, it needs its ticket and the oldest ticket, as it saw them. */
@@ -22,7 +22,7 @@ interface Waiter {
  * those that have something to do are woken.
  */
 export class WaitingCandidates {
-  readonly #view: () => WaitQueueView;
+  readonly #view: () => RangeView<WaitQueueState>;
   readonly #leaseId: bigint;
   /** The waiters, by the keys of their tickets. */
   readonly #waiters = new Map<string, Waiter>();
@@ -30,7 +30,7 @@ export class WaitingCandidates {
   #state: WaitQueueState = unread;
   #order: Order = orderOf([], 0n);
 
-  constructor(view: () => WaitQueueView, leaseId: bigint) {
+  constructor(view: () => RangeView<WaitQueueState>, leaseId: bigint) {
     this.#view = view;
     this.#leaseId = leaseId;
   }
@@ -66,12 +66,8 @@ export class WaitingCandidates {
 
   async #watch(): Promise<void> {
     const watching = (this.#watching = new Cancellation());
-    const onState = (state: WaitQueueState): boolean => {
-      this.#advance(state);
-      return false;
-    };
     try {
-      await this.#view().until(this.#state, onState, watching);
+      await this.#view().subscribe(this.#state, (state) => this.#advance(state), watching);
     } catch (error) {
       if (watching.aborted) return;
       this.#stopWatching();

@@ -4,7 +4,7 @@ import { type Place, placeName } from '../base/keys.js';
 import { checkIntegerRange } from '../base/numbers.js';
 import { serializable } from '../base/serializable.js';
 import { checkOptions, type WaitOptions } from '../base/wait.js';
-import { compare, type Op, prefix, put, type PutOp, txn } from '../store/model/operations.js';
+import { compare, type Op, put, type PutOp, txn } from '../store/model/operations.js';
 import { Acquirer, type TryOptions } from '../core/hold/acquirer.js';
 import { writeInOrder } from '../core/commit/write-in-order.js';
 import type { ClientContext } from '../core/context/client-context.js';
@@ -191,8 +191,7 @@ export class Semaphore {
 
   /** @returns false if another client changed the limit concurrently */
   async #tryResize(limit: number, signal: AbortSignal): Promise<boolean> {
-    const { header, kvs } = await this.#client.store.get(prefix(this.#waitQueue.prefix), { signal });
-    const state = this.#waitQueue.stateOf(header.revision, kvs);
+    const state = await this.#client.views.readCurrent(this.#waitQueue, signal);
     const before = limitIn(state.settings);
     const limitKey = compare.modRevision(this.#limitKey, '=', limitRevisionIn(state.settings));
     // Record for `inspect` how many permits may be in use beyond the new limit.

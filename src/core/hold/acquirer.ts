@@ -2,7 +2,6 @@ import { Activity, type LockFacts } from '../../base/activity.js';
 import { AlreadyHeldError, UnavailableError, WaitTimeoutError } from '../../base/errors.js';
 import { checkOptions, Wait, type WaitOptions } from '../../base/wait.js';
 import { whenAborted } from '../../base/when-aborted.js';
-import { prefix } from '../../store/model/operations.js';
 import type { ClientContext } from '../context/client-context.js';
 import type { TicketSpec } from '../wait-queue/ticket-spec.js';
 import { untilAdmitted } from '../wait-queue/admission.js';
@@ -349,10 +348,7 @@ export class Acquirer {
       .some(({ grant }) => grant.ticket.isInAnyOf(client.store, waitQueues));
     if (!isHolder) client.closing.throwIfAborted();
     const [only, ...others] = waitQueues;
-    if (only && !only.delay && others.length === 0) {
-      const { header, kvs } = await client.store.get(prefix(only.prefix));
-      return [only.stateOf(header.revision, kvs)];
-    }
+    if (only && !only.delay && others.length === 0) return [await client.views.readCurrent(only)];
     const { header, responses } = await client.store.txn({ then: readsOf(waitQueues) });
     return statesOf(waitQueues, { revision: header.revision, results: responses }).map(([, state]) => state);
   }

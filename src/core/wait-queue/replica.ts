@@ -1,9 +1,19 @@
 import { type KeyText, keyText } from '../../store/model/key-text.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
+import type { Replica, ViewSource } from '../../store/watch/range-view.js';
 import { compareTickets, type WaitQueue, type WaitQueueState } from './wait-queue.js';
 
+/** Returns the source for a view of a wait queue. */
+export function waitQueueSource(waitQueue: WaitQueue): ViewSource<WaitQueueState> {
+  return {
+    range: waitQueue.range,
+    stateOf: (revision, kvs) => waitQueue.stateOf(revision, kvs),
+    replicate: (base) => new WaitQueueReplica(waitQueue, base),
+  };
+}
+
 /** The keys of a wait queue at one revision. Tickets stay sorted, so an event costs one binary search. */
-export class WaitQueueReplica {
+export class WaitQueueReplica implements Replica<WaitQueueState> {
   readonly #waitQueue: WaitQueue;
   readonly #tickets: KeyValue[];
   readonly #ticketsByKey: Map<KeyText, KeyValue>;
@@ -32,7 +42,6 @@ export class WaitQueueReplica {
     return this.#tickets.length + this.#settings.size;
   }
 
-  /** An immutable snapshot. It is the same object until the next call of `apply`. */
   get state(): WaitQueueState {
     if (this.#snapshot.revision === this.#revision) return this.#snapshot;
     this.#snapshot = {
@@ -45,7 +54,6 @@ export class WaitQueueReplica {
     return this.#snapshot;
   }
 
-  /** Applies the events of the next revision that changed the wait queue. */
   apply(revision: bigint, events: readonly StoreEvent[]): void {
     for (const event of events) {
       this.#events.push(event);

@@ -218,12 +218,8 @@ export class SessionWaiters {
 
   async #watch({ ended }: Subscription): Promise<void> {
     const view = this.#request.views.view(this.#waitQueue);
-    const onState = (state: WaitQueueState): boolean => {
-      this.#advance(state);
-      return false;
-    };
     try {
-      await view.until(this.#state, onState, ended);
+      await view.subscribe(this.#state, (state) => this.#advance(state), ended);
     } finally {
       if (!this.#mayViewLinger()) view.closeIfIdle();
     }

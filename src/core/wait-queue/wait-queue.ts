@@ -9,9 +9,9 @@ import {
   prefix,
   prefixEnd,
   type PutOp,
-  toRange,
 } from '../../store/model/operations.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
+import { maxSmallRangeKeys } from '../../store/watch/range-view.js';
 import type { LockDelay } from './lock-delay.js';
 import { isAdmitted, type Rule, type RuleBySettings } from './rules.js';
 
@@ -27,7 +27,7 @@ export interface WaitQueueState {
 }
 
 /** A wait queue with at most this many keys is cheap enough for every participant to list. */
-export const maxShortQueueKeys = 16;
+export const maxShortQueueKeys: number = maxSmallRangeKeys;
 
 /** Stands in for a wait queue that has not been read. It is older than every real state. */
 export const unread: WaitQueueState = { revision: 0n, tickets: [], settings: [] };
@@ -47,11 +47,6 @@ export interface WaitQueueSpec {
    * @default none
    */
   readonly opsToLeave?: (ticketKey: string) => readonly Op[];
-  /**
-   * If true, the prefix is the only key of the wait queue, and longer keys that start with it are unrelated.
-   * @default false
-   */
-  readonly isOneKey?: boolean;
   /**
    * Explains why no ticket was created even though the transaction succeeded. @default a ticket is always
    * created
@@ -94,7 +89,6 @@ export class WaitQueue {
   readonly isReleasableByKey: boolean;
   readonly recordsHeldSince: boolean;
   readonly #ticketPrefix: string;
-  readonly #isOneKey: boolean;
   readonly #opsToEnter: WaitQueueSpec['opsToEnter'];
   readonly #opsToLeave: WaitQueueSpec['opsToLeave'];
   readonly #rejection: WaitQueueSpec['rejection'];
@@ -107,7 +101,6 @@ export class WaitQueue {
     this.isReleasableByKey = spec.isReleasableByKey ?? false;
     this.recordsHeldSince = spec.recordsHeldSince ?? false;
     this.#ticketPrefix = spec.ticketPrefix ?? spec.prefix;
-    this.#isOneKey = spec.isOneKey ?? false;
     this.#opsToEnter = spec.opsToEnter;
     this.#opsToLeave = spec.opsToLeave;
     this.#rejection = spec.rejection;
@@ -118,7 +111,7 @@ export class WaitQueue {
    * memory, because thousands of waiters may each have their own `WaitQueue`.
    */
   get range(): KeyRange {
-    return this.#isOneKey ? toRange(this.prefix) : prefix(this.prefix);
+    return prefix(this.prefix);
   }
 
   /** The range of the tickets. It excludes the prefix itself, which may be the key of a gate. */

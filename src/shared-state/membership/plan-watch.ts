@@ -2,25 +2,26 @@ import { Pipe } from '../../base/pipe.js';
 import { raceSignal } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import type { Hold } from '../../core/hold/hold.js';
-import { WaitQueue } from '../../core/wait-queue/wait-queue.js';
 import { get } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { readAtLeast } from '../../store/read/read-at-least.js';
 import { retry, whileUnavailable } from '../../store/request/retry.js';
+import type { KeySnapshot } from '../../store/watch/key-source.js';
+import type { RangeView } from '../../store/watch/range-view.js';
 import { shardCountOf } from './plan.js';
 import type { ShardsLayout } from './shards-layout.js';
+
+const unread: KeySnapshot = { revision: 0n, kv: undefined };
 
 /** Watches the plan of a group's shards. All members on one client share one watch. */
 export class PlanWatch {
   readonly #client: ClientContext;
   readonly #layout: ShardsLayout;
-  readonly #waitQueue: WaitQueue;
 
   /** Performs no I/O. */
   constructor(client: ClientContext, layout: ShardsLayout) {
     this.#client = client;
     this.#layout = layout;
-    this.#waitQueue = new WaitQueue({ prefix: layout.planKey, title: layout.title, isOneKey: true });
   }
 
   /**
@@ -31,11 +32,9 @@ export class PlanWatch {
    */
   plans(signal: AbortSignal): AsyncIterable<KeyValue> {
     const plans = new Pipe<KeyValue>(signal, 1);
-    const push = (plan: KeyValue | undefined): boolean => {
-      if (plan) plans.push(plan);
-      return false;
-    };
-    this.#until(push, signal).catch((error: unknown) => plans.fail(error));
+    this.#view()
+      .subscribe(unread, ({ kv }) => kv && plans.push(kv), signal)
+      .catch((error: unknown) => plans.fail(error));
     return plans;
   }
 
@@ -45,8 +44,9 @@ export class PlanWatch {
    * @throws the same errors as `plans`
    */
   untilReplaced(modRevision: bigint, signal: AbortSignal): Promise<void> {
-    return this.#until(
-      (plan, revision) => revision >= modRevision && plan?.modRevision !== modRevision,
+    return this.#view().until(
+      unread,
+      ({ kv: plan, revision }) => revision >= modRevision && plan?.modRevision !== modRevision,
       signal,
     );
   }
@@ -68,20 +68,14 @@ export class PlanWatch {
       whileUnavailable(signal),
     );
     const current = results[0]?.kvs[0]?.modRevision ?? revision;
-    await this.#until(
-      (plan) => plan !== undefined && plan.modRevision >= current && shardCountOf(plan) === shards,
+    await this.#view().until(
+      unread,
+      ({ kv: plan }) => plan !== undefined && plan.modRevision >= current && shardCountOf(plan) === shards,
       signal,
     );
   }
 
-  #until(
-    predicate: (plan: KeyValue | undefined, revision: bigint) => boolean,
-    signal: AbortSignal,
-  ): Promise<void> {
-    const waitQueue = this.#waitQueue;
-    const unread = waitQueue.stateOf(0n, []);
-    return this.#client.views
-      .view(waitQueue)
-      .until(unread, ({ settings, revision }) => predicate(settings[0], revision), signal);
+  #view(): RangeView<KeySnapshot> {
+    return this.#client.views.keyView(this.#layout.planKey);
   }
 }

@@ -6,12 +6,7 @@ import type { RangeLike } from '../model/operations.js';
 import type { KeyValue, StoreEvent } from '../model/results.js';
 import { retry, whileUnavailable } from '../request/retry.js';
 import type { Store } from '../store.js';
-
-/**
- * The interval of the periodic resync, which is needed because some etcd versions drop watch events (3.4.23,
- * during compactions).
- */
-const resyncIntervalMs = 15_000;
+import { resyncIntervalMs } from '../watch/resync.js';
 
 /** The keys and values of a range at one revision. */
 export interface RangeState {

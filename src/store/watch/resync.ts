@@ -10,7 +10,7 @@ import type { Store } from '../store.js';
  * How often to re-read the watched keys even if no event has arrived. Some etcd versions drop watch events.
  * For example, 3.4.23 drops them around compactions.
  */
-const resyncIntervalMs = 15_000;
+export const resyncIntervalMs = 15_000;
 /**
  * The maximum number of keys that one batch reads. Each key may need its own operation, so this stays just
  * below etcd's limit of 128 operations per transaction. It also keeps responses small, because a response

@@ -1,10 +1,11 @@
 import { describe, expect, it, vi } from 'vitest';
 import { type Conclave, toText } from '../../../src/index.js';
 import { WaitQueue, type WaitQueueState, unread } from '../../../src/core/wait-queue/wait-queue.js';
-import { WaitQueueView, WaitQueueViews } from '../../../src/core/wait-queue/view.js';
+import { WaitQueueViews } from '../../../src/core/wait-queue/view.js';
 import { SessionWaiters } from '../../../src/core/wait-queue/session-waiters.js';
 import { prefix, put, remove } from '../../../src/store/model/operations.js';
 import { kvsOf, type OpResult } from '../../../src/store/model/results.js';
+import { RangeView } from '../../../src/store/watch/range-view.js';
 import { World } from '../../../src/testing/index.js';
 import { opened, permitPrefix, storedTickets } from '../../lock/wait-queues.js';
 import { outcome } from '../../lock/observe.js';
@@ -27,9 +28,10 @@ async function costOf(count: number, addWaiters: AddWaiters): Promise<{ keys: nu
     cost.keys += kvs.length + kvsOf(responses).length;
     return response;
   }) satisfies typeof execute;
-  const until = Reflect.get(WaitQueueView.prototype, 'until');
-  const spy = vi.spyOn(WaitQueueView.prototype, 'until').mockImplementation(function (
-    this: WaitQueueView,
+  const prototype = RangeView.prototype as RangeView<WaitQueueState>;
+  const until = Reflect.get(prototype, 'until');
+  const spy = vi.spyOn(prototype, 'until').mockImplementation(function (
+    this: typeof prototype,
     base,
     predicate,
     signal,

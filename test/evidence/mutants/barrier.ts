@@ -406,9 +406,9 @@ export const barrierMutants: readonly Mutant[] = [
   },
   {
     name: 'gate: a neighboring key blocks the gate',
-    file: 'src/barrier/gate.ts',
-    find: 'isOneKey: true, ',
-    replace: '',
+    file: 'src/store/watch/key-source.ts',
+    find: 'toRange(key)',
+    replace: '{ ...toRange(key), end: toRange(`${key}~`).key }',
     test: 'barrier-22',
   },
   {

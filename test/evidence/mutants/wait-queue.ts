@@ -38,14 +38,14 @@ export const waitQueueMutants: readonly Mutant[] = [
   },
   {
     name: 'buffered events are dropped when the gap is filled',
-    file: 'src/core/wait-queue/view.ts',
+    file: 'src/store/watch/range-view.ts',
     find: '    this.#changed();\n    this.#applyBuffered();\n  }',
     replace: '    this.#buffered = [];\n    this.#changed();\n  }',
     test: 'lock-12',
   },
   {
     name: 'the gap between a read and the start of the watch is not filled',
-    file: 'src/core/wait-queue/view.ts',
+    file: 'src/store/watch/range-view.ts',
     find: 'if (this.#revision < revision) void this.#fillGap(watch, revision);\n          else this.#applyBuffered();',
     replace:
       'if (this.#revision < revision) this.#replica.apply(revision, []);\n          this.#applyBuffered();',
@@ -54,7 +54,7 @@ export const waitQueueMutants: readonly Mutant[] = [
   },
   {
     name: 'events are applied to a view that has a gap',
-    file: 'src/core/wait-queue/view.ts',
+    file: 'src/store/watch/range-view.ts',
     find: 'if (this.#completeAfter === undefined || this.#revision < this.#completeAfter) return;',
     replace: 'if (this.#completeAfter === undefined) return;',
     test: 'lock-12',
@@ -68,8 +68,8 @@ export const waitQueueMutants: readonly Mutant[] = [
   },
   {
     name: 'the view of a long wait queue closes between two waves of tickets',
-    file: 'src/core/wait-queue/view.ts',
-    find: 'if (!this.#watch || this.#replica.keyCount <= maxShortQueueKeys) return',
+    file: 'src/store/watch/range-view.ts',
+    find: 'if (!this.#watch || this.#replica.keyCount <= maxSmallRangeKeys) return',
     replace: 'return',
     test: 'line-linear',
   },
@@ -96,7 +96,7 @@ export const waitQueueMutants: readonly Mutant[] = [
   },
   {
     name: 'a view reports every event separately',
-    file: 'src/core/wait-queue/view.ts',
+    file: 'src/store/watch/range-view.ts',
     find: 'if (!this.#runtime.afterArrivals) return',
     replace: 'return',
     test: 'line-one-report',
@@ -110,7 +110,7 @@ export const waitQueueMutants: readonly Mutant[] = [
   },
   {
     name: 'a view does not restart its watch after a compaction',
-    file: 'src/core/wait-queue/view.ts',
+    file: 'src/store/watch/range-view.ts',
     find: "this.#runtime.probe('line.compacted');\n    this.#watch = this.#open();",
     replace: '',
     test: 'lock-102',
@@ -119,8 +119,8 @@ export const waitQueueMutants: readonly Mutant[] = [
   {
     name: 'gate: a gate shares the view of a wait queue with the same prefix',
     file: 'src/core/wait-queue/view.ts',
-    find: 'return `${keyText(range.key)} ${keyText(range.end ?? new Uint8Array())}`;',
-    replace: 'return keyText(range.key);',
+    find: 'new Map<string, RangeView<KeySnapshot>>()',
+    replace: 'this.#views',
     test: 'barrier-23',
   },
   {
@@ -731,14 +731,14 @@ export const waitQueueMutants: readonly Mutant[] = [
   },
   {
     name: 'a wait queue is not re-read from a replaced cluster at the same revision',
-    file: 'src/core/wait-queue/view.ts',
+    file: 'src/store/watch/range-view.ts',
     find: 'error.compactRevision <= this.#revision',
     replace: 'error.compactRevision < this.#revision',
     test: 'store-40',
   },
   {
     name: 'a view has no periodic resync',
-    file: 'src/core/wait-queue/view.ts',
+    file: 'src/store/watch/range-view.ts',
     find: 'this.#link ??= this.#resync.add(this);',
     replace: '',
     test: 'line-1',

@@ -1,8 +1,9 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { WaitQueueReplica } from '../../../src/core/wait-queue/replica.js';
-import { WaitQueueView } from '../../../src/core/wait-queue/view.js';
+import type { WaitQueueState } from '../../../src/core/wait-queue/wait-queue.js';
 import { ReadBatcher } from '../../../src/store/read/read-batcher.js';
 import { Store } from '../../../src/store/store.js';
+import { RangeView } from '../../../src/store/watch/range-view.js';
 import { Random, World } from '../../../src/testing/index.js';
 import { drawFor, type Plan } from './plan.js';
 import { ProcessRuntime } from './process-runtime.js';
@@ -35,10 +36,11 @@ describe.each([
   it('a waiter that is notified once of several changes', async () => {
     const applied = vi.spyOn(WaitQueueReplica.prototype, 'apply').mock;
     const states = vi.spyOn(WaitQueueReplica.prototype, 'state', 'get').mock;
-    const until = Reflect.get(WaitQueueView.prototype, 'until');
+    const prototype = RangeView.prototype as RangeView<WaitQueueState>;
+    const until = Reflect.get(prototype, 'until');
     let hasSkipped = false;
-    vi.spyOn(WaitQueueView.prototype, 'until').mockImplementation(function (
-      this: WaitQueueView,
+    vi.spyOn(prototype, 'until').mockImplementation(function (
+      this: typeof prototype,
       base,
       predicate,
       signal,
