@@ -1,6 +1,6 @@
 import { ResourceExhaustedError } from '../base/errors.js';
 import { ticketNameIn } from '../base/keys.js';
-import { readStrategyOf } from '../core/wait-queue/read-strategy.js';
+import { shortRead } from '../core/wait-queue/read-strategy.js';
 import { contentOf, withFields } from '../core/wait-queue/ticket-value.js';
 import { readsOf, Ticket } from '../core/wait-queue/ticket.js';
 import { compare, put, remove, txn } from '../store/model/operations.js';
@@ -50,7 +50,6 @@ export async function yieldTicket(ticket: Ticket, seen: Seen): Promise<Ticket> {
 /** @returns undefined if neither ticket exists */
 async function exchange(ticket: Ticket, nextKey: string, seen: Seen): Promise<Ticket | undefined> {
   const { session, request, key } = ticket;
-  const strategy = readStrategyOf({ ...request, reads: 'all if short' });
   const writes = [
     remove(key),
     ticket.removeRequest(),
@@ -59,7 +58,7 @@ async function exchange(ticket: Ticket, nextKey: string, seen: Seen): Promise<Ti
   const { succeeded, header, responses } = await session.store.commit(
     txn({
       if: [compare.modRevision(key, '=', seen.mine.modRevision)],
-      then: [...writes, ...strategy.readsOnCreate(request.waitQueues, [nextKey])],
+      then: [...writes, ...shortRead.readsOnCreate(request.waitQueues, [nextKey])],
       else: readsOf(request.waitQueues),
     }),
     {
@@ -71,7 +70,7 @@ async function exchange(ticket: Ticket, nextKey: string, seen: Seen): Promise<Ti
   );
   session.options.runtime.probe('ticket.requeued');
   const reads = { revision: header.revision, results: responses.slice(succeeded ? writes.length : 0) };
-  if (succeeded) return strategy.ticketFromCreate(reads, request, [nextKey]);
+  if (succeeded) return shortRead.ticketFromCreate(reads, request, [nextKey]);
   // Either an earlier attempt was applied, or another client changed or removed the ticket.
   return Ticket.fromReads(reads, request, [nextKey]) ?? Ticket.fromReads(reads, request, [key]);
 }

@@ -169,8 +169,10 @@ async function createOnce(
     },
     doneBefore: ({ revision, responses }) =>
       strategy.ticketFromFind({ revision, results: responses }, request, keys),
-    refused: ({ revision, responses }) =>
-      isTry ? strategy.waitQueuesIn({ revision, results: responses }, waitQueues) : find(),
+    refused: ({ revision, responses }) => {
+      if (!isTry) return find();
+      return strategy.isListing ? statesOf(waitQueues, { revision, results: responses }) : [];
+    },
     settle: async (error) => {
       session.assertAlive();
       const settled = await (isSpaceExceeded(error) ? settleOverQuota(request, keys, error) : find());

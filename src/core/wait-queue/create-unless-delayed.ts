@@ -19,10 +19,7 @@ export async function createUnlessDelayed(
 
 /** @returns true if all wait queues are now free */
 async function endElapsedDelays({ waitQueues, session }: TicketRequest): Promise<boolean> {
-  const reads = waitQueues.flatMap((waitQueue) => [
-    waitQueue.oldestQuery(),
-    ...(waitQueue.delay ? [waitQueue.delay.read()] : []),
-  ]);
+  const reads = waitQueues.flatMap((waitQueue) => [waitQueue.oldestQuery(), ...waitQueue.markerQueries()]);
   const { header, responses } = await session.store.txn({ then: reads });
   const kvs = kvsOf(responses);
   const areFree = await Promise.all(

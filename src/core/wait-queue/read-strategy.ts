@@ -2,40 +2,26 @@ import { toText } from '../../base/bytes.js';
 import { get, type GetOp } from '../../store/model/operations.js';
 import { type GetResult, kvsOf } from '../../store/model/results.js';
 import { type WaitQueue, maxShortQueueKeys, unread } from './wait-queue.js';
-import {
-  type WaitQueueReads,
-  readsOf,
-  type TicketEntry,
-  statesOf,
-  Ticket,
-  type TicketRequest,
-} from './ticket.js';
+import { type WaitQueueReads, readsOf, type TicketEntry, Ticket, type TicketRequest } from './ticket.js';
 
-/**
- * Defines what a take (the transaction that creates a ticket) reads from its wait queues, and how the
- * ticket's position is derived from the results.
- */
+type Reads = (waitQueues: readonly WaitQueue[], keys: readonly string[]) => readonly GetOp[];
+type Decoder = (seen: WaitQueueReads, request: TicketRequest, keys: readonly string[]) => Ticket | undefined;
+
+/** What the transaction that creates a ticket reads, and how the ticket's position follows from the results. */
 export interface ReadStrategy {
   /** True if the reads list the whole wait queue, however long it is. */
   readonly isListing: boolean;
-  /** Returns the reads for the transaction that creates the ticket. */
-  readsOnCreate(waitQueues: readonly WaitQueue[], keys: readonly string[]): readonly GetOp[];
-  /**
-   * Builds the ticket from the results of `readsOnCreate`. @returns undefined if a wait queue rejected the
-   * ticket
-   */
-  ticketFromCreate(seen: WaitQueueReads, request: TicketRequest, keys: readonly string[]): Ticket | undefined;
+  readonly readsOnCreate: Reads;
+  /** Decodes the results of `readsOnCreate`. Returns undefined if a wait queue rejected the ticket. */
+  readonly ticketFromCreate: Decoder;
   /** Returns the reads that find a ticket that may have been created by a request whose response was lost. */
-  readsToFind(waitQueues: readonly WaitQueue[], keys: readonly string[]): readonly GetOp[];
-  /** Builds the ticket from the results of `readsToFind`. @returns undefined if it was not created */
-  ticketFromFind(seen: WaitQueueReads, request: TicketRequest, keys: readonly string[]): Ticket | undefined;
-  /** Returns the wait queue states from the results of `readsToFind`, if this strategy reads them. */
-  waitQueuesIn(seen: WaitQueueReads, waitQueues: readonly WaitQueue[]): ReturnType<typeof statesOf>;
+  readonly readsToFind: Reads;
+  /** Decodes the results of `readsToFind`. Returns undefined if the ticket was not created. */
+  readonly ticketFromFind: Decoder;
 }
 
 /** The result can change between calls, so use one result for both a request and its response. */
 export function readStrategyOf({ spec, reads, waitQueues, views }: TicketRequest): ReadStrategy {
-  if (reads === 'all if short') return shortRead;
   if (reads === 'nothing') return noRead;
   if (reads === 'predecessor') return predecessorRead;
   if (spec.watches === 'predecessor') {
@@ -44,10 +30,9 @@ export function readStrategyOf({ spec, reads, waitQueues, views }: TicketRequest
       ? predecessorRead
       : positionRead;
   }
-  if (reads === 'position') return positionRead;
   const canShare =
     reads === undefined && waitQueues.every((waitQueue) => !waitQueue.delay && views.isKnown(waitQueue));
-  return canShare ? sharedRead : fullRead;
+  return canShare ? shortRead : fullRead;
 }
 
 const fullRead: ReadStrategy = {
@@ -56,33 +41,19 @@ const fullRead: ReadStrategy = {
   ticketFromCreate: (...args) => Ticket.fromReads(...args, true),
   readsToFind: readsOf,
   ticketFromFind: (...args) => Ticket.fromReads(...args),
-  waitQueuesIn: (seen, waitQueues) => statesOf(waitQueues, seen),
 };
 
 /** Reads only whether the ticket is first. A count is cheap no matter how long the wait queue is. */
 const positionRead: ReadStrategy = {
   isListing: false,
   readsOnCreate: (waitQueues) => waitQueues.flatMap((waitQueue) => waitQueue.countQueries()),
-
-  ticketFromCreate(seen, request, keys) {
-    const entries = entriesOf(request, keys, seen, 1, ([count]) => count?.count === 1);
-    return new Ticket(request, entries, seen.revision, true);
-  },
-
+  ticketFromCreate: createdTicket(1, ([count]) => count?.count === 1),
   readsToFind: (waitQueues, keys) =>
     waitQueues.flatMap((waitQueue, i) => waitQueue.ticketQueries(keys[i] ?? '')),
-
-  ticketFromFind(seen, request, keys) {
-    const mine = kvsOf(seen.results).find(({ key }) => keys.includes(toText(key)));
-    if (!mine) return undefined;
-    const entries = entriesOf(request, keys, seen, 2, ([self, oldest]) => {
-      const { createRevision } = self?.kvs[0] ?? {};
-      return createRevision !== undefined && oldest?.kvs[0]?.createRevision === createRevision;
-    });
-    return new Ticket(request, entries, mine.createRevision, false);
-  },
-
-  waitQueuesIn: () => [],
+  ticketFromFind: foundTicket(2, ([self, oldest]) => {
+    const { createRevision } = self?.kvs[0] ?? {};
+    return createRevision !== undefined && oldest?.kvs[0]?.createRevision === createRevision;
+  }),
 };
 
 /**
@@ -92,11 +63,7 @@ const positionRead: ReadStrategy = {
 const predecessorRead: ReadStrategy = {
   ...positionRead,
   readsOnCreate: (waitQueues) =>
-    waitQueues.flatMap((waitQueue) => [
-      waitQueue.newestQuery(2),
-      waitQueue.oldestQuery(),
-      ...(waitQueue.delay ? [waitQueue.delay.read()] : []),
-    ]),
+    waitQueues.flatMap((each) => [each.newestQuery(2), each.oldestQuery(), ...each.markerQueries()]),
 
   ticketFromCreate(seen, request, keys) {
     const [newest, first] = seen.results as readonly GetResult[];
@@ -110,64 +77,49 @@ const predecessorRead: ReadStrategy = {
 
 /** Reads no range, so the transaction does not conflict with the creation of other tickets. */
 const noRead: ReadStrategy = {
-  ...positionRead,
+  isListing: false,
   readsOnCreate: () => [],
-
-  ticketFromCreate: (seen, request, keys) =>
-    new Ticket(
-      request,
-      entriesOf(request, keys, seen, 0, () => false),
-      seen.revision,
-      true,
-    ),
-
+  ticketFromCreate: createdTicket(0),
   readsToFind: (_, keys) => keys.map((key) => get(key)),
-
-  ticketFromFind(seen, request, keys) {
-    const [mine] = kvsOf(seen.results);
-    return (
-      mine &&
-      new Ticket(
-        request,
-        entriesOf(request, keys, seen, 1, () => false),
-        mine.createRevision,
-        false,
-      )
-    );
-  },
-};
-
-/** Reads a short wait queue like `fullRead`, and leaves a longer one unread. */
-const shortRead: ReadStrategy = {
-  ...positionRead,
-  readsOnCreate: (waitQueues) =>
-    waitQueues.map((waitQueue) => get(waitQueue.range, { limit: maxShortQueueKeys })),
-
-  ticketFromCreate(seen, request, keys) {
-    const isWhole = (seen.results as readonly GetResult[]).every(({ count }) => count <= maxShortQueueKeys);
-    if (isWhole) return fullRead.ticketFromCreate(seen, request, keys);
-    const entries = entriesOf(request, keys, seen, 1, () => false);
-    return new Ticket(request, entries, seen.revision, true);
-  },
+  ticketFromFind: foundTicket(1),
 };
 
 /**
- * Like `shortRead`, for a ticket that can get a long wait queue from the client's view. If every ticket
+ * Reads a short wait queue like `fullRead`, and leaves a longer one to the client's view. If every ticket
  * listed it, 1,000 tickets of one process would read 500,000 keys. It also reads the ticket itself, because
- * the wait queue may have rejected it.
+ * the wait queue may have rejected it. The wait queue must not have a lock delay.
  */
-const sharedRead: ReadStrategy = {
-  ...shortRead,
+export const shortRead: ReadStrategy = {
+  ...positionRead,
   readsOnCreate: (waitQueues, keys) => [
-    ...shortRead.readsOnCreate(waitQueues, keys),
+    ...waitQueues.map((waitQueue) => get(waitQueue.range, { limit: maxShortQueueKeys })),
     ...keys.map((key) => get(key, { keysOnly: true })),
   ],
 
   ticketFromCreate(seen, request, keys) {
     const isCreated = kvsOf(seen.results.slice(-keys.length)).length === keys.length;
-    return isCreated ? shortRead.ticketFromCreate(seen, request, keys) : undefined;
+    const isWhole = (seen.results as readonly GetResult[]).every(({ count }) => count <= maxShortQueueKeys);
+    const decode = isWhole ? fullRead.ticketFromCreate : createdTicket(1);
+    return isCreated ? decode(seen, request, keys) : undefined;
   },
 };
+
+/** Checks whether the results for one wait queue show that no ticket is ahead. */
+type IsFirst = (results: readonly GetResult[]) => boolean;
+
+function createdTicket(readsPerWaitQueue: number, isFirst?: IsFirst): Decoder {
+  return (seen, request, keys) =>
+    new Ticket(request, entriesOf(request, keys, seen, readsPerWaitQueue, isFirst), seen.revision, true);
+}
+
+function foundTicket(readsPerWaitQueue: number, isFirst?: IsFirst): Decoder {
+  return (seen, request, keys) => {
+    const mine = kvsOf(seen.results).find(({ key }) => keys.includes(toText(key)));
+    if (!mine) return undefined;
+    const entries = entriesOf(request, keys, seen, readsPerWaitQueue, isFirst);
+    return new Ticket(request, entries, mine.createRevision, false);
+  };
+}
 
 /** @param readsPerWaitQueue the number of results per wait queue, excluding the read of its lock-delay marker */
 function entriesOf(
@@ -175,7 +127,7 @@ function entriesOf(
   keys: readonly string[],
   { results }: WaitQueueReads,
   readsPerWaitQueue: number,
-  isFirst: (results: readonly GetResult[]) => boolean,
+  isFirst: IsFirst = () => false,
 ): readonly TicketEntry[] {
   const responses = results as readonly GetResult[];
   let next = 0;

@@ -32,14 +32,12 @@ export interface TicketRequest {
   readonly session: Session;
   readonly views: WaitQueueViews;
   /**
-   * What to read when the ticket is created. `position` reads only whether the ticket is first, and leaves the
-   * rest to a view. `all if short` reads the wait queue only if it has few keys, and requires a single wait
-   * queue without a lock-delay. `predecessor` reads the ticket ahead. `nothing` leaves everything to a view.
+   * What to read when the ticket is created: the whole wait queue, the ticket ahead, or nothing, which leaves
+   * everything to a view.
    *
-   * @default `position` if the spec watches its predecessor. Otherwise `all`, or `all if short` if the client
-   *   already has a view of the wait queue or is listing it
+   * @default chosen by `readStrategyOf`, from what the spec watches and what the client already knows
    */
-  readonly reads?: 'all' | 'all if short' | 'position' | 'predecessor' | 'nothing';
+  readonly reads?: 'all' | 'predecessor' | 'nothing';
   /**
    * If true, the order of the tickets does not matter, so several may be created in one batch and share a
    * create revision. Such a ticket has no fencing token. @default false

@@ -129,17 +129,22 @@ export class WaitQueue {
    * position.
    */
   reads(): readonly GetOp[] {
-    return [get(this.range), ...(this.delay ? [this.delay.read()] : [])];
+    return [get(this.range), ...this.markerQueries()];
   }
 
   /** Returns reads that count the tickets, which is much cheaper than listing them. */
   countQueries(): readonly GetOp[] {
-    return [{ ...counting, range: this.#tickets }, ...(this.delay ? [this.delay.read()] : [])];
+    return [{ ...counting, range: this.#tickets }, ...this.markerQueries()];
   }
 
   /** Returns reads that fetch this ticket and the oldest ticket. */
   ticketQueries(ticketKey: string): readonly GetOp[] {
-    return [get(ticketKey), this.oldestQuery(), ...(this.delay ? [this.delay.read()] : [])];
+    return [get(ticketKey), this.oldestQuery(), ...this.markerQueries()];
+  }
+
+  /** Returns the read of the lock-delay marker, if the wait queue has a lock delay. */
+  markerQueries(): readonly GetOp[] {
+    return this.delay ? [this.delay.read()] : [];
   }
 
   oldestQuery(): GetOp {

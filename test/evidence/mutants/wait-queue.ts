@@ -62,7 +62,7 @@ export const waitQueueMutants: readonly Mutant[] = [
   {
     name: 'every ticket lists the whole wait queue',
     file: 'src/core/wait-queue/read-strategy.ts',
-    find: 'canShare ? sharedRead : fullRead',
+    find: 'canShare ? shortRead : fullRead',
     replace: 'fullRead',
     test: 'line-linear',
   },
@@ -76,8 +76,8 @@ export const waitQueueMutants: readonly Mutant[] = [
   {
     name: 'a rejected ticket counts as created in a long wait queue',
     file: 'src/core/wait-queue/read-strategy.ts',
-    find: 'isCreated ? shortRead',
-    replace: 'true ? shortRead',
+    find: 'isCreated ? decode',
+    replace: 'true ? decode',
     test: 'line-shared-rejection',
   },
   {
@@ -147,8 +147,8 @@ export const waitQueueMutants: readonly Mutant[] = [
   {
     name: 'a take does not check for a ticket that an earlier duplicate created',
     file: 'src/core/wait-queue/create-ticket.ts',
-    find: ': find(),',
-    replace: ': undefined,',
+    find: 'return find();',
+    replace: 'return undefined;',
     test: 'lock-13',
   },
   {
