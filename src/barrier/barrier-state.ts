@@ -1,10 +1,11 @@
 import { toText } from '../base/bytes.js';
+import { countWhile } from '../base/count-while.js';
 import { compareTickets } from '../core/wait-queue/wait-queue.js';
 import { contentOf } from '../core/wait-queue/ticket-value.js';
 import type { KeyValue, StoreEvent } from '../store/model/results.js';
 import type { BarrierKeys } from './barrier-keys.js';
 import { type BarrierParty, type Outcome, readOutcome } from './outcome-value.js';
-import { countWhile, type TicketId, TicketList } from './ticket-list.js';
+import { type TicketId, TicketList } from './ticket-list.js';
 
 /** The outcome of a round. See `BarrierKeys.outcome`. */
 export type RoundOutcome = Outcome & { readonly round: bigint; readonly writtenAt: bigint };

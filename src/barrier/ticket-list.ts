@@ -1,3 +1,5 @@
+import { countWhile } from '../base/count-while.js';
+
 /** The identity of a ticket. */
 export interface TicketId {
   readonly key: string;
@@ -44,16 +46,4 @@ export class TicketList<T extends TicketId> {
       other.createRevision === createRevision ? other.key < key : other.createRevision < createRevision,
     );
   }
-}
-
-/** Counts the items that pass `test` by binary search. They must precede all items that fail it. */
-export function countWhile<T>(items: readonly T[], test: (item: T) => boolean): number {
-  let count = 0;
-  for (let end = items.length; count < end;) {
-    const middle = (count + end) >>> 1;
-    const item = items[middle];
-    if (item !== undefined && test(item)) count = middle + 1;
-    else end = middle;
-  }
-  return count;
 }

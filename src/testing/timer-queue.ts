@@ -1,3 +1,5 @@
+import { countWhile } from '../base/count-while.js';
+
 export interface QueuedTimer {
   readonly at: number;
   readonly sequence: number;
@@ -36,15 +38,7 @@ export class TimerQueue {
    * it.
    */
   #indexOf(timer: QueuedTimer): number {
-    let low = 0;
-    let high = this.#timers.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const other = this.#timers[middle];
-      if (other !== undefined && firesAfter(other, timer)) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return countWhile(this.#timers, (other) => firesAfter(other, timer));
   }
 }
 

@@ -1,3 +1,4 @@
+import { countWhile } from '../../base/count-while.js';
 import type { KeyValue } from '../../store/model/results.js';
 import type { WaitQueueState } from './wait-queue.js';
 import { isAdmittedNow, type Rule, type RuleBySettings } from './rules.js';
@@ -98,12 +99,5 @@ function isMarked({ version }: KeyValue): boolean {
 
 /** Uses binary search, because a rule with an id admits tickets in order. */
 function countAdmitted(rule: Rule | RuleBySettings, { tickets, settings }: WaitQueueState): number {
-  let [count, end] = [0, tickets.length];
-  while (count < end) {
-    const middle = (count + end) >>> 1;
-    const ticket = tickets[middle];
-    if (ticket && isAdmittedNow(rule, tickets.slice(0, middle), ticket, settings)) count = middle + 1;
-    else end = middle;
-  }
-  return count;
+  return countWhile(tickets, (ticket, i) => isAdmittedNow(rule, tickets.slice(0, i), ticket, settings));
 }

@@ -1,3 +1,4 @@
+import { countWhile } from '../../base/count-while.js';
 import { type KeyText, keyText } from '../../store/model/key-text.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
 import type { Replica, ViewSource } from '../../store/watch/range-view.js';
@@ -75,14 +76,7 @@ export class WaitQueueReplica implements Replica<WaitQueueState> {
   }
 
   #countOlder(ticket: KeyValue): number {
-    let [count, end] = [0, this.#tickets.length];
-    while (count < end) {
-      const middle = (count + end) >>> 1;
-      const found = this.#tickets[middle];
-      if (found && compareTickets(found, ticket) < 0) count = middle + 1;
-      else end = middle;
-    }
-    return count;
+    return countWhile(this.#tickets, (other) => compareTickets(other, ticket) < 0);
   }
 }
 

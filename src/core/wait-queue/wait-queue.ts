@@ -1,4 +1,5 @@
 import { compareBytes, toBytes, toText } from '../../base/bytes.js';
+import { countWhile } from '../../base/count-while.js';
 import {
   compare,
   type Compare,
@@ -270,13 +271,7 @@ export function compareTickets(a: KeyValue, b: KeyValue): number {
  * @param tickets must be sorted
  */
 export function positionOf(tickets: readonly KeyValue[], key: string, createRevision: bigint): number {
-  let [position, end] = [0, tickets.length];
-  while (position < end) {
-    const middle = (position + end) >>> 1;
-    const found = tickets[middle];
-    if (found && found.createRevision < createRevision) position = middle + 1;
-    else end = middle;
-  }
+  let position = countWhile(tickets, (ticket) => ticket.createRevision < createRevision);
   for (; tickets[position]?.createRevision === createRevision; position++) {
     const ticket = tickets[position];
     if (ticket && toText(ticket.key) === key) return position;

@@ -1,3 +1,4 @@
+import { countWhile } from '../../base/count-while.js';
 import { contains, keyText, type KeyText, type Span, spanOf } from '../model/key-text.js';
 import type { KeyRange, Op, TxnOp } from '../model/operations.js';
 
@@ -62,14 +63,7 @@ class KeySet {
 
   /** Returns the index of the first span that ends after this key. */
   #indexOf(key: KeyText): number {
-    let index = 0;
-    for (let after = this.#spans.length; index < after;) {
-      const middle = (index + after) >>> 1;
-      const end = this.#spans[middle]?.end;
-      if (end !== undefined && end <= key) index = middle + 1;
-      else after = middle;
-    }
-    return index;
+    return countWhile(this.#spans, ({ end }) => end !== undefined && end <= key);
   }
 }
 

@@ -1,6 +1,6 @@
+import { countWhile } from '../../base/count-while.js';
 import type { KeyValue } from '../../store/model/results.js';
 import type { KeyText } from '../../store/model/key-text.js';
-import { firstIndex } from './sorted-map.js';
 
 /** The effect of one put or delete on one key. For a delete, `kv` has only the key and `modRevision`. */
 export interface KeyChange {
@@ -40,6 +40,6 @@ export class KeyHistory {
   }
 
   #countUpTo(revision: bigint): number {
-    return firstIndex(this.#changes, (change) => change.kv.modRevision > revision);
+    return countWhile(this.#changes, (change) => change.kv.modRevision <= revision);
   }
 }

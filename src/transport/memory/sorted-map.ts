@@ -1,3 +1,5 @@
+import { countWhile } from '../../base/count-while.js';
+
 /**
  * A chunk is split when it exceeds this length, which balances the number of chunks against the cost of an
  * insertion.
@@ -86,26 +88,10 @@ export class SortedMap<Value> {
    * the key.
    */
   #chunkFor(key: string): number {
-    return firstIndex(this.#chunks, (chunk) => (chunk.at(-1)?.key ?? '') >= key);
+    return countWhile(this.#chunks, (chunk) => (chunk.at(-1)?.key ?? '') < key);
   }
 }
 
 function positionIn(chunk: readonly Entry<unknown>[], key: string): number {
-  return firstIndex(chunk, (entry) => entry.key >= key);
-}
-
-/**
- * Finds the first index whose item satisfies `reached`, by binary search. All later items must satisfy it
- * too.
- */
-export function firstIndex<Item>(items: readonly Item[], reached: (item: Item) => boolean): number {
-  let low = 0;
-  let high = items.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    const item = items[middle];
-    if (item === undefined || reached(item)) high = middle;
-    else low = middle + 1;
-  }
-  return low;
+  return countWhile(chunk, (entry) => entry.key < key);
 }

@@ -1,4 +1,4 @@
-import { countWhile } from '../../../barrier/ticket-list.js';
+import { countWhile } from '../../../base/count-while.js';
 import type { Holder } from '../../../core/session/holder.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { processKey } from '../resource-id.js';
