@@ -150,8 +150,7 @@ export class CountDownLatch {
     });
     const [counted, arrived] = responses;
     const latch = counted?.kvs[0];
-    const conflict = this.#countMismatch(latch);
-    if (conflict) throw conflict;
+    this.#checkCount(latch);
     return Math.max(0, this.#count - (latch && arrived ? arrived.count : 0));
   }
 
@@ -169,8 +168,7 @@ export class CountDownLatch {
     let last = -1;
     for await (const { revision, kvs } of observe(this.#client, range, options, `${title}: observe`)) {
       const { latch, arrived } = this.#reader.stateOf(this.#waitQueue.stateOf(revision, kvs));
-      const conflict = this.#countMismatch(latch);
-      if (conflict) throw conflict;
+      this.#checkCount(latch);
       if (arrived === last) continue;
       last = arrived;
       yield serializable({ arrived, count: this.#count, revision });
@@ -241,8 +239,7 @@ export class CountDownLatch {
     );
     if (result.isDone) return result.revision;
     const [latch] = kvsOf(result.responses);
-    const conflict = this.#countMismatch(latch);
-    if (conflict) throw conflict;
+    this.#checkCount(latch);
     return latch?.createRevision ?? 0n;
   }
 
@@ -285,15 +282,14 @@ export class CountDownLatch {
 
   /** @throws ConflictError if the latch was created with a different count */
   #isOpen({ latch, arrived }: LatchState): boolean {
-    const conflict = this.#countMismatch(latch);
-    if (conflict) throw conflict;
+    this.#checkCount(latch);
     return arrived >= this.#count;
   }
 
-  #countMismatch(latch: KeyValue | undefined): ConflictError | undefined {
+  #checkCount(latch: KeyValue | undefined): void {
     const stored = latch && toText(latch.value);
-    if (stored === undefined || stored === String(this.#count)) return undefined;
-    return new ConflictError(
+    if (stored === undefined || stored === String(this.#count)) return;
+    throw new ConflictError(
       `${this.#waitQueue.title} was created with count ${stored}, but this client specifies ${this.#count}. Use the same count in every client`,
     );
   }

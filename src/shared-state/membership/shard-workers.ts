@@ -83,7 +83,7 @@ export class ShardWorkers {
       queuesLocally: 'until released',
     });
     const acquire = async (acquireSignal: AbortSignal): Promise<Hold> => {
-      const release = await this.#requestSlot();
+      const [, release] = await this.#requestSlots.acquire();
       const acquiring = acquirer.acquire(this.#spec, { signal: acquireSignal }, (grant) => new Hold(grant));
       // Free the request slot after at most `requestSlotMs`. Otherwise, shards that other members are slow to
       // release would delay the requests for free shards.
@@ -96,10 +96,5 @@ export class ShardWorkers {
       { title, acquire, work: (hold) => work(shard, hold), awaitsCallback: true },
       { ...this.#options, signal },
     );
-  }
-
-  async #requestSlot(): Promise<() => void> {
-    const [, release] = await this.#requestSlots.acquire();
-    return release;
   }
 }
