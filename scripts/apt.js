@@ -62,16 +62,16 @@ function aptGet(...args) {
  */
 function withoutStartingServices(install) {
   const policy = '/usr/sbin/policy-rc.d';
-  const aside = `${policy}.before-conclave`;
+  const backup = `${policy}.before-conclave`;
   const finishFirst = () => {}; // An interrupt stops only apt-get, so that the `finally` block still runs.
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, finishFirst);
-  if (existsSync(policy)) renameSync(policy, aside);
+  if (existsSync(policy)) renameSync(policy, backup);
   try {
     writeFileSync(policy, '#!/bin/sh\nexit 101\n', { mode: 0o755 });
     return install();
   } finally {
     rmSync(policy, { force: true });
-    if (existsSync(aside)) renameSync(aside, policy);
+    if (existsSync(backup)) renameSync(backup, policy);
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.off(signal, finishFirst);
   }
 }

@@ -60,25 +60,25 @@ function moduleOf(program) {
  * Moves the binaries into the cache. Each rename is atomic, so no other process sees a partial file.
  *
  * @param {string} folder
- * @param {string} place
+ * @param {string} target
  */
-function keep(folder, place) {
-  mkdirSync(place, { recursive: true });
-  for (const program of programs) renameSync(join(folder, program), join(place, program));
+function keep(folder, target) {
+  mkdirSync(target, { recursive: true });
+  for (const program of programs) renameSync(join(folder, program), join(target, program));
 }
 
-/** @param {import('./etcd-versions.js').Line} line @returns {string} the outcome to print */
-function make(line) {
-  if (isBuilt(line)) return `found in ${cache}`;
+/** @param {import('./etcd-versions.js').MinorVersion} version @returns {string} the outcome to print */
+function make(version) {
+  if (isBuilt(version)) return `found in ${cache}`;
   if (spawnSync('go', ['version'], { stdio: 'ignore' }).status !== 0) return 'not built: needs Go';
   const started = Date.now();
   try {
-    build(releases[line]);
+    build(releases[version]);
     return `built in ${Math.round((Date.now() - started) / 1_000)} s`;
   } catch (error) {
     return `not built: ${error instanceof Error ? error.message : String(error)}`;
   }
 }
 
-const lines = /** @type {import('./etcd-versions.js').Line[]} */ (Object.keys(releases));
-for (const line of lines) console.log(`etcd ${releases[line]}: ${make(line)}`);
+const versions = /** @type {import('./etcd-versions.js').MinorVersion[]} */ (Object.keys(releases));
+for (const version of versions) console.log(`etcd ${releases[version]}: ${make(version)}`);

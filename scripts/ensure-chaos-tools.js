@@ -16,8 +16,8 @@ const packageOf = {
 };
 
 /** @param {string} what */
-const isThere = (what) => (what.startsWith('/') ? existsSync(what) : isOnPath(what));
-const missing = () => Object.entries(packageOf).filter(([what]) => !isThere(what));
+const isInstalled = (what) => (what.startsWith('/') ? existsSync(what) : isOnPath(what));
+const missing = () => Object.entries(packageOf).filter(([what]) => !isInstalled(what));
 const packages = () => missing().map(([, name]) => name);
 
 if (missing().length > 0 && canInstall()) {

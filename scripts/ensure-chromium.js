@@ -2,10 +2,10 @@
 // otherwise prints instructions. Set CHROMIUM to use an executable that is not on the PATH.
 import { canInstall, install, isOnPath } from './apt.js';
 
-const isThere = () => Boolean(process.env['CHROMIUM']) || isOnPath('chromium');
+const isInstalled = () => Boolean(process.env['CHROMIUM']) || isOnPath('chromium');
 
-if (!isThere() && canInstall()) install(['chromium']);
-if (!isThere()) {
+if (!isInstalled() && canInstall()) install(['chromium']);
+if (!isInstalled()) {
   console.error(
     'The browser tests need Chromium. Install it, and set CHROMIUM to its path if it is not on the PATH.',
   );

@@ -3,10 +3,10 @@
 import { existsSync } from 'node:fs';
 import { canInstall, install, isOnPath } from './apt.js';
 
-const isThere = () => isOnPath('postgres') || existsSync('/usr/lib/postgresql');
+const isInstalled = () => isOnPath('postgres') || existsSync('/usr/lib/postgresql');
 
-if (!isThere() && canInstall()) install(['postgresql']);
-if (!isThere())
+if (!isInstalled() && canInstall()) install(['postgresql']);
+if (!isInstalled())
   console.error(
     'Skipping the PostgreSQL recipe. Install PostgreSQL, or run this script as root on Debian or Ubuntu.',
   );

@@ -7,7 +7,7 @@ import { join } from 'node:path';
  * The latest release of each series. These releases fix the known data loss, stale read and security bugs of
  * earlier ones.
  *
- * @type {Readonly<Record<import('./etcd-versions.js').Line, string>>}
+ * @type {Readonly<Record<import('./etcd-versions.js').MinorVersion, string>>}
  */
 export const releases = Object.freeze({ 3.5: '3.5.35', 3.6: '3.6.16', 3.7: '3.7.5' });
 
@@ -17,14 +17,14 @@ export const cache = join(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cac
 export const programs = ['etcd', 'etcdctl', 'etcdutl'];
 
 /**
- * @param {import('./etcd-versions.js').Line} line
+ * @param {import('./etcd-versions.js').MinorVersion} version
  * @param {import('./etcd-versions.js').Program} program
  */
-export function pathOf(line, program) {
-  return join(cache, releases[line], program);
+export function pathOf(version, program) {
+  return join(cache, releases[version], program);
 }
 
-/** @param {import('./etcd-versions.js').Line} line */
-export function isBuilt(line) {
-  return programs.every((program) => existsSync(pathOf(line, program)));
+/** @param {import('./etcd-versions.js').MinorVersion} version */
+export function isBuilt(version) {
+  return programs.every((program) => existsSync(pathOf(version, program)));
 }

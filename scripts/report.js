@@ -56,7 +56,7 @@ export function add(a, b) {
  * @param {Tally} sum
  * @param {boolean} exitedWell
  */
-export function objection(sum, exitedWell) {
+export function failureReason(sum, exitedWell) {
   if (sum.failed > 0) return undefined;
   if (!exitedWell) return 'an error occurred outside the tests (see above)';
   if (sum.passed === 0) return 'no tests ran';

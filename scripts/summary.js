@@ -3,7 +3,7 @@
 // Prints one summary line for several test runs. N is their exit status. If it is nonzero and no report
 // contains a failure, it counts as one failure.
 import { parseArgs } from 'node:util';
-import { add, lastLine, objection, readReport, tally } from './report.js';
+import { add, lastLine, failureReason, readReport, tally } from './report.js';
 
 const { values, positionals } = parseArgs({
   options: { status: { type: 'string', default: '0' } },
@@ -12,9 +12,9 @@ const { values, positionals } = parseArgs({
 let sum = positionals
   .map((path) => tally(readReport(path)))
   .reduce(add, { passed: 0, failed: 0, skipped: 0 });
-const why = objection(sum, values.status === '0');
-if (why !== undefined) {
-  console.log(`failed: ${why}`);
+const reason = failureReason(sum, values.status === '0');
+if (reason !== undefined) {
+  console.log(`failed: ${reason}`);
   sum = add(sum, { passed: 0, failed: 1, skipped: 0 });
 }
 console.log(lastLine(sum));

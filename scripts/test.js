@@ -7,7 +7,7 @@ import { delimiter, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { changedFiles, testFoldersOf } from './changed-tests.js';
 import { ensureEtcd } from './installed-etcd.js';
-import { add, failedRun, isCi, lastLine, objection, printSkips, readReport, tally } from './report.js';
+import { add, failedRun, isCi, lastLine, failureReason, printSkips, readReport, tally } from './report.js';
 
 const withoutEtcd = ['unit', 'isolated', 'realtime'];
 
@@ -101,11 +101,11 @@ let sum = tally(report);
 printSkips(report);
 if (usesDevServer) reportDevServer(report);
 if (missingEtcd !== undefined) console.log(missingEtcd);
-const why = ending.hung
+const reason = ending.hung
   ? `still running after ${suite.limitMinutes} minutes`
-  : objection(sum, ending.exitedWell);
-if (why !== undefined) {
-  console.log(`failed: ${why}`);
+  : failureReason(sum, ending.exitedWell);
+if (reason !== undefined) {
+  console.log(`failed: ${reason}`);
   sum = add(sum, { passed: 0, failed: sum.failed > 0 ? 0 : 1, skipped: 0 });
 }
 console.log(lastLine(sum));

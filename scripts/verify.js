@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { add, lastLine, objection, printSkips, readReport, tally } from './report.js';
+import { add, lastLine, failureReason, printSkips, readReport, tally } from './report.js';
 
 const etcd = 'node scripts/ensure-etcd.js';
 const newerEtcd = 'node scripts/build-etcd.js';
@@ -66,7 +66,7 @@ function runPart(name, { setup, command = `node scripts/test.js ${name}`, report
   const exitedWell = setup.every((step) => succeeds(step)) && succeeds(command, filters);
   const tests = readReport(reportPath);
   const counted = tally(tests);
-  const sum = objection(counted, exitedWell) === undefined ? counted : { ...counted, failed: 1 };
+  const sum = failureReason(counted, exitedWell) === undefined ? counted : { ...counted, failed: 1 };
   return { name, tests, sum, seconds: Math.round((Date.now() - started) / 1_000) };
 }
 

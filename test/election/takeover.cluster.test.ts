@@ -7,7 +7,7 @@ import type { Election } from '../../src/election/election.js';
 import type { Leadership } from '../../src/election/leadership.js';
 import { put } from '../../src/store/model/operations.js';
 import { Recorder } from '../evidence/chaos/recorder.js';
-import { livesOf } from '../evidence/history/lives.js';
+import { lifetimesOf } from '../evidence/history/lives.js';
 import { outcome } from '../lock/fixture.js';
 import { Client } from '../support/rig/client.js';
 import { Cluster } from '../support/rig/cluster.js';
@@ -65,7 +65,7 @@ async function expectTakeover(
   expect(succeeded).toBe(true);
   expect(next.fencingToken).toBeGreaterThan(BigInt(fencingToken));
   await recorder.catchUp();
-  const lifetimes = livesOf(recorder.changes);
+  const lifetimes = lifetimesOf(recorder.changes);
   const old = lifetimes.find((lifetime) => lifetime.key === key)!;
   expect(old.createRevision).toBe(Number(fencingToken));
   expect(old.deleteRevision).toBeLessThanOrEqual(Number(header.revision));

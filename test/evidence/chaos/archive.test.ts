@@ -2,19 +2,19 @@ import { writeFileSync } from 'node:fs';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { Change } from '../history/record.js';
 import { Archive } from './archive.js';
-import type { Aim } from './client/orders.js';
+import type { Trigger } from './client/orders.js';
 import { Probes } from './client/probes.js';
-import { judge } from './judge.js';
+import { checkRun } from './judge.js';
 import { workloadNamed } from './loads.js';
 import { register } from './loads/register.js';
 import { maySoonReadStale } from './run.js';
 
 describe('probe triggers', () => {
   it('fire once, on the nth pass after they were armed', () => {
-    const hits: Aim[] = [];
-    const probes = new Probes((aim) => hits.push(aim));
+    const hits: Trigger[] = [];
+    const probes = new Probes((trigger) => hits.push(trigger));
     probes.pass('hold.granted');
-    probes.aim({ probe: 'hold.granted', nth: 2, act: 'stop' });
+    probes.arm({ probe: 'hold.granted', nth: 2, act: 'stop' });
     probes.pass('hold.granted');
     probes.pass('hold.release');
     expect(hits).toEqual([]);
@@ -26,10 +26,10 @@ describe('probe triggers', () => {
   it('are removed by disarm, except those that only report', () => {
     const hits: string[] = [];
     const probes = new Probes(({ act }) => hits.push(act));
-    for (const act of ['stop', 'kill', 'tell'] as const) probes.aim({ probe: 'use.write', nth: 1, act });
+    for (const act of ['stop', 'kill', 'report'] as const) probes.arm({ probe: 'use.write', nth: 1, act });
     probes.disarm();
     probes.pass('use.write');
-    expect(hits).toEqual(['tell']);
+    expect(hits).toEqual(['report']);
   });
 });
 
@@ -68,7 +68,7 @@ describe('an archive', () => {
       ...{ createRevision: 2, version: revision - 1, lease: '0' },
     });
     const facts = { workload: 'register', namespace: 'conclave', ttlMs: 2_000, options: {}, schedule: [] };
-    const rulesOf = (): string[] => judge(register, archive.read().evidence).map(({ rule }) => rule);
+    const rulesOf = (): string[] => checkRun(register, archive.read().evidence).map(({ rule }) => rule);
     archive.write(facts, [put(2), put(3)], [], '');
     expect(rulesOf()).toEqual([]);
     archive.write(facts, [put(2), put(4)], [], '');
@@ -85,7 +85,7 @@ describe('an archive', () => {
   it('keeps the original violations, because a recheck cannot reproduce all of them', () => {
     const archive = created();
     const facts = { workload: 'register', namespace: 'conclave', ttlMs: 2_000, options: {}, schedule: [] };
-    const found = [{ rule: 'liveness', what: 'c0.0 has not ended a round' }];
+    const found = [{ rule: 'liveness', what: 'c0.0 did not complete a round' }];
     archive.write(facts, [], found, '');
     expect(archive.read().violations).toEqual(found);
   });

@@ -13,11 +13,11 @@ export interface Facts {
   readonly stallMs?: number;
   readonly options: Json;
   /** The injected faults and their times. */
-  readonly schedule: readonly Struck[];
+  readonly schedule: readonly InjectedFault[];
 }
 
 /** An injected fault. Its times use the same clock as the history. */
-export interface Struck {
+export interface InjectedFault {
   readonly nemesis: string;
   readonly from: number;
   readonly to: number;

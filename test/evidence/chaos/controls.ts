@@ -1,12 +1,12 @@
 import type { Violation } from '../history/record.js';
 import { guardedRegister, lockKey } from './loads/etcd3-lock.js';
-import { judge } from './judge.js';
+import { checkRun } from './judge.js';
 import { stopHolders } from './scenarios/stopped-holders.js';
 import type { Scenario } from './scenarios/scenario.js';
 import { until } from './scenarios/until.js';
 import { phantomOf } from './server-locks.js';
-import { Stage } from './stage.js';
-import { toldEarly } from './told-early.js';
+import { Testbed } from './stage.js';
+import { earlyGrant } from './told-early.js';
 
 /** A positive control: a known bug that the checkers must detect. */
 interface Control {
@@ -28,9 +28,9 @@ const controls: readonly Control[] = [
         .violations,
   },
   {
-    name: 'a holder that is told before its turn, by less than the dump may be late',
+    name: 'a grant that is early by less than the recorder may lag',
     rules: ['I1', 'I4'],
-    run: toldEarly,
+    run: earlyGrant,
   },
   { name: 'the server’s own Lock, a lease that ends while it waits', rules: ['I4'], run: phantom('v3lock') },
   {
@@ -47,7 +47,7 @@ function phantom(kind: Parameters<typeof phantomOf>[0]): Control['run'] {
 
 async function stopEtcd3(seed: number): Promise<readonly Violation[]> {
   const workload = 'etcd3-lock';
-  await using stage = await Stage.start({
+  await using testbed = await Testbed.start({
     workload,
     tier: 'loopback',
     members: 1,
@@ -55,26 +55,26 @@ async function stopEtcd3(seed: number): Promise<readonly Violation[]> {
     ttlMs: 2_000,
     seed,
   });
-  const { recorder } = stage;
-  const standing = (key: string): { readonly createRevision: number; readonly value: string } | undefined =>
-    recorder.standing.find((each) => each.key === key);
-  const player = stage.player(0);
-  player.aim({ probe: 'use.write', nth: 1, act: 'stop' });
-  await until('the holder stops', () => player.isStopped());
+  const { recorder } = testbed;
+  const liveKey = (key: string): { readonly createRevision: number; readonly value: string } | undefined =>
+    recorder.liveKeys.find((each) => each.key === key);
+  const child = testbed.child(0);
+  child.arm({ probe: 'use.write', nth: 1, act: 'stop' });
+  await until('the holder stops', () => child.isStopped());
   await recorder.catchUp();
-  const token = standing(lockKey)?.createRevision ?? Infinity;
+  const token = liveKey(lockKey)?.createRevision ?? Infinity;
   const tokenOf = (value: string): number => (JSON.parse(value) as { token: number }).token;
   await until(
-    'the next one writes',
-    () => tokenOf(standing(guardedRegister)?.value ?? '{"token":0}') > token,
+    'the next holder writes',
+    () => tokenOf(liveKey(guardedRegister)?.value ?? '{"token":0}') > token,
   );
-  const { rounds } = player;
-  player.resume();
-  await until('it goes on', () => player.rounds > rounds);
-  await stage.end();
-  const evidence = await stage.evidence();
-  stage.conclude(evidence, []); // violations are expected, so do not keep the archive
-  return judge(stage.workload, evidence).filter(({ rule }) => rule !== 'error');
+  const { rounds } = child;
+  child.resume();
+  await until('the holder resumes', () => child.rounds > rounds);
+  await testbed.end();
+  const evidence = await testbed.evidence();
+  testbed.conclude(evidence, []); // violations are expected, so do not keep the archive
+  return checkRun(testbed.workload, evidence).filter(({ rule }) => rule !== 'error');
 }
 
 // guarantees.md: guarded-writes
@@ -82,18 +82,18 @@ export const positiveControls: Scenario = {
   number: 32,
   title:
     'The checkers detect known bugs: no fencing, an early grant, the server-side locks of etcd, the lock of npm etcd3',
-  tier: 'P',
+  suite: 'standard',
   needs: [],
   repetitions: { full: 1, tenth: 1 },
-  async run(stand) {
-    const found = await Promise.all(controls.map(({ run }) => run(stand.seed)));
+  async run(report) {
+    const found = await Promise.all(controls.map(({ run }) => run(report.seed)));
     for (const [i, { name, rules }] of controls.entries()) {
       const violations = (found[i] ?? []).filter(({ rule }) => rules.includes(rule));
-      stand.figure(name, `${violations.length} violations; ${violations[0]?.what ?? ''}`);
+      report.figure(name, `${violations.length} violations; ${violations[0]?.what ?? ''}`);
       for (const rule of rules)
-        stand.expect(
+        report.expect(
           violations.some((each) => each.rule === rule),
-          `${name}: nothing was found by ${rule}, and it is wrong`,
+          `${name}: ${rule} did not detect the bug`,
         );
     }
   },

@@ -1,8 +1,8 @@
 import { readdirSync } from 'node:fs';
-import type { Desk, Workload } from '../workload/workload.js';
+import type { WorkloadContext, Workload } from '../workload/workload.js';
 
 /** The additional operations available to a workload on a real cluster. */
-export interface RealDesk extends Desk {
+export interface ClusterContext extends WorkloadContext {
   /** Passes a probe point of the workload, which a fault can target. */
   probe(name: string): void;
 }
@@ -20,7 +20,7 @@ export async function workloadNamed(name: string): Promise<Workload> {
     const found = await find(folder, name);
     if (found) return found;
   }
-  throw new RangeError(`there is no workload '${name}'; there are ${(await names()).join(', ')}`);
+  throw new RangeError(`unknown workload '${name}'; expected one of ${(await names()).join(', ')}`);
 }
 
 async function find(folder: string, name: string): Promise<Workload | undefined> {
@@ -52,5 +52,5 @@ async function modulesOf(path: string): Promise<object> {
 }
 
 function isWorkload(value: unknown): value is Workload {
-  return typeof value === 'object' && value !== null && 'turn' in value && 'judge' in value;
+  return typeof value === 'object' && value !== null && 'runRound' in value && 'check' in value;
 }

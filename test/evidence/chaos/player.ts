@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Aim, ClientOptions, Order, Report } from './client/orders.js';
-import type { Launched } from './rig/launched.js';
+import type { Trigger, ClientOptions, Command, Report } from './client/orders.js';
+import type { Subprocess } from './rig/launched.js';
 import type { Rig } from './rig/rig.js';
 
 const program = join(import.meta.dirname, 'client/main.js');
@@ -13,16 +13,16 @@ export interface Footprint {
   readonly megabytes: number;
   /** The minimum number of open sockets. */
   readonly sockets: number;
-  readonly mostSockets: number;
+  readonly maxSockets: number;
 }
 
 /** The parent's handle to a client process. */
-export class Player {
+export class ClientProcess {
   readonly name: string;
-  readonly place: number;
+  readonly slot: number;
   readonly options: ClientOptions;
-  readonly launched: Launched;
-  /** The number of successful rounds per desk. */
+  readonly subprocess: Subprocess;
+  /** The number of successful rounds per client. */
   readonly #rounds: number[];
   readonly #passed: string[] = [];
   readonly #reports = new Set<Report['report']>();
@@ -31,23 +31,23 @@ export class Player {
   #collections = 0;
   #timersLeft: number | undefined;
 
-  private constructor(place: number, options: ClientOptions, launched: Launched) {
+  private constructor(slot: number, options: ClientOptions, subprocess: Subprocess) {
     this.name = options.name;
-    this.place = place;
+    this.slot = slot;
     this.options = options;
-    this.launched = launched;
-    this.#rounds = Array.from({ length: options.desks }, () => 0);
-    launched.process.stderr?.setEncoding('utf8').on('data', (text: string) => (this.#errors += text));
-    launched.process.on('message', (report: Report) => this.#hear(report));
+    this.subprocess = subprocess;
+    this.#rounds = Array.from({ length: options.clientsPerProcess }, () => 0);
+    subprocess.process.stderr?.setEncoding('utf8').on('data', (text: string) => (this.#errors += text));
+    subprocess.process.on('message', (report: Report) => this.#onReport(report));
   }
 
-  static async start(rig: Rig, place: number, options: ClientOptions): Promise<Player> {
+  static async start(rig: Rig, slot: number, options: ClientOptions): Promise<ClientProcess> {
     const stdio = ['ignore', 'inherit', 'pipe', 'ipc'] as const;
-    const launched = await rig.launch(place, program, [JSON.stringify(options)], { stdio: [...stdio] });
-    return new Player(place, options, launched);
+    const subprocess = await rig.launch(slot, program, [JSON.stringify(options)], { stdio: [...stdio] });
+    return new ClientProcess(slot, options, subprocess);
   }
 
-  /** The number of rounds that the slowest desk has completed. */
+  /** The number of rounds that the slowest client has completed. */
   get rounds(): number {
     return Math.min(...this.#rounds);
   }
@@ -57,13 +57,13 @@ export class Player {
     return this.#errors;
   }
 
-  /** Returns how often a `tell` trigger has fired at this probe point. */
+  /** Returns how often a `report` trigger has fired at this probe point. */
   passed(probe: string): number {
     return this.#passed.filter((each) => each === probe).length;
   }
 
-  aim(aim: Aim): void {
-    this.#order({ order: 'aim', aim });
+  arm(trigger: Trigger): void {
+    this.#command({ command: 'arm', trigger });
   }
 
   /**
@@ -72,8 +72,8 @@ export class Player {
    */
   async disarm(): Promise<void> {
     const before = this.#disarmed;
-    this.#order({ order: 'disarm' });
-    while (this.#disarmed === before && this.launched.isRunning) {
+    this.#command({ command: 'disarm' });
+    while (this.#disarmed === before && this.subprocess.isRunning) {
       this.resume();
       await delay(5);
     }
@@ -82,7 +82,7 @@ export class Player {
   /** Whether the process is paused by SIGSTOP. */
   isStopped(): boolean {
     try {
-      const stat = readFileSync(`/proc/${this.launched.pid}/stat`, 'utf8');
+      const stat = readFileSync(`/proc/${this.subprocess.pid}/stat`, 'utf8');
       return stat.split(') ')[1]?.startsWith('T') ?? false;
     } catch {
       return false; // the process has exited
@@ -90,7 +90,7 @@ export class Player {
   }
 
   jump(aheadMs: number): void {
-    this.#order({ order: 'jump', aheadMs });
+    this.#command({ command: 'jump', aheadMs });
   }
 
   /** Measures the minimum resource usage over several samples, each taken after a garbage collection. */
@@ -98,18 +98,18 @@ export class Player {
     const samples: Pick<Footprint, 'megabytes' | 'sockets'>[] = [];
     for (let times = 0; times < 6; times++) {
       const before = this.#collections;
-      this.#order({ order: 'collect' });
-      while (this.#collections === before && this.launched.isRunning) await delay(10);
+      this.#command({ command: 'collect' });
+      while (this.#collections === before && this.subprocess.isRunning) await delay(10);
       await delay(300);
       samples.push(this.#footprintNow);
     }
     const all = (of: 'megabytes' | 'sockets'): number[] => samples.map((each) => each[of]);
     const sockets = Math.min(...all('sockets'));
-    return { megabytes: Math.min(...all('megabytes')), sockets, mostSockets: Math.max(...all('sockets')) };
+    return { megabytes: Math.min(...all('megabytes')), sockets, maxSockets: Math.max(...all('sockets')) };
   }
 
   get #footprintNow(): Pick<Footprint, 'megabytes' | 'sockets'> {
-    const { pid } = this.launched;
+    const { pid } = this.subprocess;
     const pages = Number(readFileSync(`/proc/${pid}/statm`, 'utf8').split(' ')[1]);
     const files = readdirSync(`/proc/${pid}/fd`).map((file) => linkOf(`/proc/${pid}/fd/${file}`));
     return {
@@ -130,7 +130,7 @@ export class Player {
   }
 
   resume(): void {
-    this.launched.cont();
+    this.subprocess.cont();
   }
 
   /**
@@ -138,8 +138,8 @@ export class Player {
    *
    * @returns a description of the failure, if any
    */
-  rest(limitMs: number): Promise<string | undefined> {
-    return this.#obeys('rest', 'rested', limitMs);
+  drain(limitMs: number): Promise<string | undefined> {
+    return this.#request('drain', 'drained', limitMs);
   }
 
   /**
@@ -148,7 +148,7 @@ export class Player {
    * @returns a description of the failure, if any
    */
   finish(limitMs: number): Promise<string | undefined> {
-    return this.#obeys('finish', 'finished', limitMs);
+    return this.#request('finish', 'finished', limitMs);
   }
 
   /**
@@ -157,43 +157,45 @@ export class Player {
    * @returns a description of the failure, if any
    */
   async end(limitMs: number): Promise<string | undefined> {
-    this.#order({ order: 'end' });
-    const ended = await Promise.race([this.launched.ended, delay(limitMs, undefined, { ref: false })]);
-    if (ended === undefined)
-      return `${this.name} has not ended ${limitMs} ms after it was told to${this.#said()}`;
+    this.#command({ command: 'end' });
+    const ended = await Promise.race([this.subprocess.ended, delay(limitMs, undefined, { ref: false })]);
+    if (ended === undefined) return `${this.name} did not exit within ${limitMs} ms${this.#stderrSuffix()}`;
     const { code, signal } = ended;
     if (this.#timersLeft !== 0 && code === 0)
-      return `${this.name} has closed all, and ${String(this.#timersLeft)} timers still run`;
-    return code === 0 ? undefined : `${this.name} has ended with ${String(signal ?? code)}${this.#said()}`;
+      return `${this.name} closed its clients, but ${String(this.#timersLeft)} timers are still pending`;
+    return code === 0
+      ? undefined
+      : `${this.name} exited with ${String(signal ?? code)}${this.#stderrSuffix()}`;
   }
 
-  async #obeys(
-    order: 'rest' | 'finish',
+  async #request(
+    command: 'drain' | 'finish',
     report: Report['report'],
     limitMs: number,
   ): Promise<string | undefined> {
-    this.#order({ order });
+    this.#command({ command });
     const end = performance.now() + limitMs;
-    while (!this.#reports.has(report) && this.launched.isRunning && performance.now() < end) await delay(10);
+    while (!this.#reports.has(report) && this.subprocess.isRunning && performance.now() < end)
+      await delay(10);
     if (this.#reports.has(report)) return undefined;
-    return `${this.name} has not ${report} ${limitMs} ms after it was told to${this.#said()}`;
+    return `${this.name} has not ${report} within ${limitMs} ms${this.#stderrSuffix()}`;
   }
 
-  #said(): string {
+  #stderrSuffix(): string {
     return this.#errors === '' ? '' : `: ${this.#errors.slice(-2_000)}`;
   }
 
-  #order(order: Order): void {
-    const { process } = this.launched;
-    if (process.connected) process.send(order);
+  #command(command: Command): void {
+    const { process } = this.subprocess;
+    if (process.connected) process.send(command);
   }
 
-  #hear(report: Report): void {
+  #onReport(report: Report): void {
     this.#reports.add(report.report);
     if (report.report === 'disarmed') this.#disarmed++;
     if (report.report === 'collected') this.#collections++;
     if (report.report === 'closed') this.#timersLeft = report.timers;
-    if (report.report === 'round') this.#rounds[report.desk] = (this.#rounds[report.desk] ?? 0) + 1;
+    if (report.report === 'round') this.#rounds[report.client] = (this.#rounds[report.client] ?? 0) + 1;
     if (report.report === 'passed') this.#passed.push(report.probe);
   }
 }

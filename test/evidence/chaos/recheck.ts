@@ -2,29 +2,30 @@
 import { existsSync } from 'node:fs';
 import { argumentsOf, orUsage } from '../../project/arguments.js';
 import { Archive } from './archive.js';
-import { holdsJudged, judge } from './judge.js';
+import { holdCoverage, checkRun } from './judge.js';
 import { workloadNamed } from './loads.js';
 
 const { positionals } = argumentsOf({ allowPositionals: true });
 orUsage(() => {
-  if (positionals.length === 0) throw new TypeError('which run? recheck.js DIR...');
+  if (positionals.length === 0) throw new TypeError('usage: recheck.js DIR...');
   const missing = positionals.find((directory) => !existsSync(directory));
   if (missing !== undefined) throw new TypeError(`there is no directory ${missing}`);
 });
 /** The rules that only the live run can check, because the archived evidence does not cover them. */
-const ofTheRun: ReadonlySet<string> = new Set(['liveness', 'end', 'crash', 'member', 'I8']);
+const liveOnlyRules: ReadonlySet<string> = new Set(['liveness', 'end', 'crash', 'member', 'I8']);
 
 for (const directory of positionals) {
   const { facts, evidence, violations: then } = new Archive(directory).read();
-  const violations = judge(await workloadNamed(facts.workload), evidence);
+  const violations = checkRun(await workloadNamed(facts.workload), evidence);
   const { entries, changes } = evidence;
   console.log(`${directory}: ${facts.workload}, ${entries.length} entries, ${changes.length} changes`);
-  const holds = holdsJudged(evidence);
-  if (holds.told > 0) console.log(`holds judged by I1: ${holds.judged} of ${holds.told}`);
+  const holds = holdCoverage(evidence);
+  if (holds.granted > 0) console.log(`holds checked by I1: ${holds.checked} of ${holds.granted}`);
   for (const { rule, what } of violations) console.log(`VIOLATION ${rule}: ${what}`);
   const found = new Set(violations.map(({ rule, what }) => `${rule}: ${what}`));
   const others = then.filter(({ rule, what }) => !found.has(`${rule}: ${what}`));
-  for (const { rule, what } of others) console.log(`found by the run, and not now: ${rule}: ${what}`);
+  for (const { rule, what } of others)
+    console.log(`found by the run but not by the recheck: ${rule}: ${what}`);
   // Any other violation that is not reproduced came from a checker that has since changed.
-  if (violations.length > 0 || others.some(({ rule }) => ofTheRun.has(rule))) process.exitCode = 1;
+  if (violations.length > 0 || others.some(({ rule }) => liveOnlyRules.has(rule))) process.exitCode = 1;
 }

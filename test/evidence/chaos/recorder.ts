@@ -19,9 +19,9 @@ export class Recorder implements AsyncDisposable {
   readonly #feeds: readonly Conclave[];
   readonly #byRevision = new Map<number, readonly Change[]>();
   /** The latest change to each existing key. */
-  readonly #standing = new Map<string, Change>();
+  readonly #liveKeys = new Map<string, Change>();
   readonly #stop = new AbortController();
-  readonly #told = new EventEmitter();
+  readonly #events = new EventEmitter();
   readonly #ended: Promise<unknown>;
   readonly #loopDelay = monitorEventLoopDelay({ resolution: 20 });
   /** All revisions up to this one are recorded. */
@@ -29,7 +29,7 @@ export class Recorder implements AsyncDisposable {
 
   /** @param endpoints member endpoints that no network fault affects */
   constructor(endpoints: readonly string[], login?: Login) {
-    this.#told.setMaxListeners(0);
+    this.#events.setMaxListeners(0);
     this.#loopDelay.enable();
     this.#feeds = endpoints.map((endpoint) => opened(endpoint, login));
     this.#ended = Promise.all(this.#feeds.map((feed) => this.#read(feed)));
@@ -46,8 +46,8 @@ export class Recorder implements AsyncDisposable {
   }
 
   /** The keys that exist as of the last recorded revision. */
-  get standing(): readonly Change[] {
-    return [...this.#standing.values()];
+  get liveKeys(): readonly Change[] {
+    return [...this.#liveKeys.values()];
   }
 
   /**
@@ -56,8 +56,8 @@ export class Recorder implements AsyncDisposable {
    * @returns a function that unsubscribes
    */
   onChange(listener: (change: Change) => void): () => void {
-    this.#told.on('change', listener);
-    return () => this.#told.off('change', listener);
+    this.#events.on('change', listener);
+    return () => this.#events.off('change', listener);
   }
 
   /**
@@ -70,7 +70,7 @@ export class Recorder implements AsyncDisposable {
     const end = performance.now() + limitMs;
     while (this.#upTo < revision && performance.now() < end) await delay(10);
     if (this.#upTo < revision)
-      throw new Error(`nobody has told what happened at revision ${this.#upTo + 1} of ${revision}`);
+      throw new Error(`no member delivered revision ${this.#upTo + 1} of ${revision}`);
     return revision;
   }
 
@@ -95,7 +95,7 @@ export class Recorder implements AsyncDisposable {
       }
       await delay(50);
     }
-    throw new AggregateError(errors.slice(-3), 'no member takes a write');
+    throw new AggregateError(errors.slice(-3), 'no member accepts a write');
   }
 
   async #read({ store }: Conclave): Promise<void> {
@@ -130,9 +130,9 @@ export class Recorder implements AsyncDisposable {
   }
 
   #apply(change: Change): void {
-    if (change.type === 'put') this.#standing.set(change.key, change);
-    else this.#standing.delete(change.key);
-    this.#told.emit('change', change);
+    if (change.type === 'put') this.#liveKeys.set(change.key, change);
+    else this.#liveKeys.delete(change.key);
+    this.#events.emit('change', change);
   }
 }
 

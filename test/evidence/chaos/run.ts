@@ -1,17 +1,17 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Violation } from '../history/record.js';
 import { Random } from '../../../src/testing/random.js';
-import { aimedNames, aimedNemeses, aimedNemesis, isAimed } from './aimed.js';
-import type { Struck } from './archive.js';
+import { targetedNames, targetedNemeses, targetedNemesis, isTargeted } from './aimed.js';
+import type { InjectedFault } from './archive.js';
 import { monotonicMs } from './client/paper.js';
-import { judge } from './judge.js';
+import { checkRun } from './judge.js';
 import { nemeses as allNemeses } from './nemesis/nemeses.js';
-import { lackOf, MissedError, type Nemesis } from './nemesis/nemesis.js';
+import { skipReasonOf, MissedError, type Nemesis } from './nemesis/nemesis.js';
 import { pick } from './nemesis/targets.js';
-import { Stage, type StageOptions } from './stage.js';
+import { Testbed, type TestbedOptions } from './stage.js';
 import type { Evidence } from '../workload/workload.js';
 
-export interface RunOptions extends StageOptions {
+export interface RunOptions extends TestbedOptions {
   /**
    * The names of the faults, which are drawn by seed and injected one at a time. If empty, no faults are
    * injected.
@@ -36,7 +36,7 @@ export interface RunOptions extends StageOptions {
 export interface RunResult {
   readonly violations: readonly Violation[];
   readonly evidence: Evidence;
-  readonly schedule: readonly Struck[];
+  readonly schedule: readonly InjectedFault[];
   /** The time from the last fault until every client had completed a round. */
   readonly settledMs: number;
   /** The number of etcd leader elections after the cluster first became healthy. */
@@ -50,19 +50,19 @@ export interface RunResult {
  * location and a command that repeats the run.
  */
 export async function run(options: RunOptions): Promise<RunResult> {
-  await using stage = await Stage.start(options);
+  await using testbed = await Testbed.start(options);
   try {
-    const term = await stage.rig.term();
-    const schedule = await suffer(stage, options);
-    const calm = await stage.settle();
-    const elections = (await stage.rig.term()) - term;
-    const ended = await stage.end();
-    const evidence = await stage.evidence();
-    const violations = [...calm.violations, ...ended, ...judge(stage.workload, evidence)];
+    const term = await testbed.rig.term();
+    const schedule = await injectFaults(testbed, options);
+    const recovery = await testbed.settle();
+    const elections = (await testbed.rig.term()) - term;
+    const ended = await testbed.end();
+    const evidence = await testbed.evidence();
+    const violations = [...recovery.violations, ...ended, ...checkRun(testbed.workload, evidence)];
     const kept = { schedule, ...(options.keep !== undefined && { keep: options.keep }) };
-    const directory = stage.conclude(evidence, violations, kept);
+    const directory = testbed.conclude(evidence, violations, kept);
     if (violations.length > 0) console.log(`to repeat: ${commandOf(options)}`);
-    return { violations, evidence, schedule, settledMs: calm.tookMs, elections, directory };
+    return { violations, evidence, schedule, settledMs: recovery.tookMs, elections, directory };
   } catch (error) {
     console.log(`to repeat: ${commandOf(options)}`);
     throw error;
@@ -72,17 +72,17 @@ export async function run(options: RunOptions): Promise<RunResult> {
 const maxMisses = 20;
 
 /** Injects faults sequentially until the time has elapsed. All faults are undone before it returns. */
-export async function suffer(stage: Stage, options: RunOptions): Promise<Struck[]> {
+export async function injectFaults(testbed: Testbed, options: RunOptions): Promise<InjectedFault[]> {
   const random = new Random(options.seed).split(0);
-  const possible = named(stage, options.nemeses);
-  const lasting = named(stage, options.throughout ?? []);
-  for (const each of lasting) stage.tell(each.name);
-  const undos = await Promise.all(lasting.map((each, i) => each.begin(stage, random.split(-1 - i))));
+  const possible = named(testbed, options.nemeses);
+  const permanent = named(testbed, options.throughout ?? []);
+  for (const each of permanent) testbed.record(each.name);
+  const undos = await Promise.all(permanent.map((each, i) => each.inject(testbed, random.split(-1 - i))));
   const { lengthMs = [300, 3_500], pauseMs = [100, 1_000], limit = Infinity } = options;
-  const schedule: Struck[] = [];
+  const schedule: InjectedFault[] = [];
   for (const nemesis of options.eachFirst === true ? possible : []) {
     const length = random.between(...lengthMs);
-    schedule.push(await strike(stage, nemesis, { random: random.split(schedule.length), length }));
+    schedule.push(await injectFault(testbed, nemesis, { random: random.split(schedule.length), length }));
     await delay(random.between(...pauseMs));
   }
   const end = performance.now() + options.seconds * 1_000;
@@ -95,9 +95,10 @@ export async function suffer(stage: Stage, options: RunOptions): Promise<Struck[
     await passed(random.between(...pauseMs));
     // Always draw these values, so that later draws do not depend on whether a fault was injected.
     const length = random.between(...lengthMs);
-    const chance = random.split(schedule.length);
+    const faultRandom = random.split(schedule.length);
     if (possible.length === 0) await passed(length);
-    else schedule.push(await strike(stage, pick(chance, possible), { random: chance, length }));
+    else
+      schedule.push(await injectFault(testbed, pick(faultRandom, possible), { random: faultRandom, length }));
   }
   for (const undo of undos) await undo();
   return schedule;
@@ -115,17 +116,17 @@ export function maySoonReadStale(nemesis: string): boolean {
   return /^(a member|the leader) (stopped|frozen)|stalled/.test(nemesis);
 }
 
-async function strike(
-  stage: Stage,
+async function injectFault(
+  testbed: Testbed,
   nemesis: Nemesis,
   { random, length }: { readonly random: Random; readonly length: number },
-): Promise<Struck> {
+): Promise<InjectedFault> {
   const from = monotonicMs();
   const { name } = nemesis;
-  stage.tell(name, { readsStale: maySoonReadStale(name) });
-  for (const kind of kindsOf[name] ?? []) stage.tell(kind);
+  testbed.record(name, { readsStale: maySoonReadStale(name) });
+  for (const kind of kindsOf[name] ?? []) testbed.record(kind);
   try {
-    const undo = await nemesis.begin(stage, random);
+    const undo = await nemesis.inject(testbed, random);
     await delay(length);
     await undo();
     return { nemesis: nemesis.name, from, to: monotonicMs() };
@@ -142,23 +143,23 @@ async function strike(
  */
 export function checkNemeses(names: readonly string[]): void {
   const known = allNemeses.map(({ name }) => name);
-  const unknown = names.find((name) => !known.includes(name) && !isAimed(name));
+  const unknown = names.find((name) => !known.includes(name) && !isTargeted(name));
   if (unknown === undefined) return;
-  const all = [...known, ...aimedNames];
+  const all = [...known, ...targetedNames];
   throw new RangeError(
-    `there is no nemesis '${unknown}'; there are\n${all.map((name) => `  ${name}`).join('\n')}`,
+    `unknown nemesis '${unknown}'; expected one of\n${all.map((name) => `  ${name}`).join('\n')}`,
   );
 }
 
 /** @throws RangeError for an unknown name, or a fault that this rig does not support */
-function named(stage: Stage, names: readonly string[]): Nemesis[] {
+function named(testbed: Testbed, names: readonly string[]): Nemesis[] {
   checkNemeses(names);
-  const known = [...allNemeses, ...aimedNemeses(stage)];
+  const known = [...allNemeses, ...targetedNemeses(testbed)];
   return names.map((name) => {
-    const found = known.find((each) => each.name === name) ?? aimedNemesis(stage, name);
-    if (!found) throw new RangeError(`there is no nemesis '${name}'`);
-    const lack = lackOf(found, stage.rig);
-    if (lack !== undefined) throw new RangeError(`the nemesis '${name}' ${lack}`);
+    const found = known.find((each) => each.name === name) ?? targetedNemesis(testbed, name);
+    if (!found) throw new RangeError(`unknown nemesis '${name}'`);
+    const skipReason = skipReasonOf(found, testbed.rig);
+    if (skipReason !== undefined) throw new RangeError(`the nemesis '${name}' ${skipReason}`);
     return found;
   });
 }

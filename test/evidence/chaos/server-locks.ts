@@ -1,10 +1,10 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { textOf } from '../history/facts.js';
-import { judgeTurns } from '../history/invariants/turns.js';
-import { livesOf } from '../history/lives.js';
+import { checkGrantOrder } from '../history/invariants/turns.js';
+import { lifetimesOf } from '../history/lives.js';
 import { election, mutex } from '../history/lock-kinds.js';
 import { type Entry, type Facts, operationsOf, type Violation } from '../history/record.js';
-import { Scribe } from '../workload/scribe.js';
+import { HistoryWriter } from '../workload/scribe.js';
 import { monotonicMs } from './client/paper.js';
 import { Recorder } from './recorder.js';
 import { callGateway } from './rig/gateway.js';
@@ -30,47 +30,55 @@ const base64 = (text: string): string => Buffer.from(text).toString('base64');
  *
  * @returns the lock checker's violations, and the response that the waiter received
  */
-export async function phantomOf(kind: Kind): Promise<{ violations: Violation[]; told: string }> {
+export async function phantomOf(kind: Kind): Promise<{ violations: Violation[]; response: string }> {
   await using rig = await Rig.start({ tier: 'loopback', members: 1, clients: 1 });
   await using recorder = new Recorder(rig.endpoints);
   const entries: Entry[] = [];
-  const paper = { now: monotonicMs, write: (entry: Entry): void => void entries.push(entry) };
+  const sink = { now: monotonicMs, write: (entry: Entry): void => void entries.push(entry) };
   const [endpoint = ''] = rig.endpoints;
-  const take = async (client: string, ttlSeconds: number): Promise<Facts> => {
+  const acquire = async (client: string, ttlSeconds: number): Promise<Facts> => {
     const { ID: lease } = await callGateway(endpoint, 'lease/grant', { TTL: ttlSeconds });
     const body = { name: base64(name), lease, value: base64(client) };
     const call = (): Promise<Facts> =>
-      taken(callGateway(endpoint, kinds[kind].take, body, guardMs), recorder);
-    return new Scribe(client, paper).call('acquire', name, {}, call, (facts) => facts);
+      acquired(callGateway(endpoint, kinds[kind].take, body, guardMs), recorder);
+    return new HistoryWriter(client, sink).call('acquire', name, {}, call, (facts) => facts);
   };
-  const first = await take('first', 60);
-  const waiting = take('second', waiterTtlSeconds).then(
-    () => 'that it holds',
+  const first = await acquire('first', 60);
+  const waiting = acquire('second', waiterTtlSeconds).then(
+    () => 'granted',
     (error: unknown) => String(error),
   );
   await until('the lease of the waiter expires', () =>
     recorder.changes.some(({ type, key }) => type === 'delete' && key.startsWith(`${name}/`)),
   );
   await delay(1.5 * lagMs); // the checker tolerates a grant within `lagMs` of the deletion
-  await callGateway(endpoint, kinds[kind].giveBack, giveBackBody(kind, first));
-  const told = await waiting;
+  await callGateway(endpoint, kinds[kind].giveBack, releaseBody(kind, first));
+  const response = await waiting;
   await recorder.catchUp();
   const { changes } = recorder;
   const operations = operationsOf(entries);
-  const evidence = { kind: kinds[kind].kind, line: `${name}/`, operations, changes, lives: livesOf(changes) };
-  return { violations: judgeTurns({ ...evidence, lagMs }), told };
+  const evidence = {
+    kind: kinds[kind].kind,
+    ticketPrefix: `${name}/`,
+    operations,
+    changes,
+    lifetimes: lifetimesOf(changes),
+  };
+  return { violations: checkGrantOrder({ ...evidence, lagMs }), response };
 }
 
 /** Returns the granted key, and the create revision that it had before the response. */
-async function taken(answer: Promise<Record<string, unknown>>, recorder: Recorder): Promise<Facts> {
-  const { key, leader } = (await answer) as { key?: string; leader?: { key: string } };
+async function acquired(response: Promise<Record<string, unknown>>, recorder: Recorder): Promise<Facts> {
+  const { key, leader } = (await response) as { key?: string; leader?: { key: string } };
   const text = Buffer.from(key ?? leader?.key ?? '', 'base64').toString();
   await recorder.catchUp();
   const token = recorder.changes.findLast((each) => each.key === text && each.type === 'put')?.createRevision;
   return { key: text, token };
 }
 
-function giveBackBody(kind: Kind, taken: Facts): object {
-  const key = base64(textOf(taken, 'key'));
-  return kind === 'v3lock' ? { key } : { leader: { name: base64(name), key, rev: textOf(taken, 'token') } };
+function releaseBody(kind: Kind, acquired: Facts): object {
+  const key = base64(textOf(acquired, 'key'));
+  return kind === 'v3lock'
+    ? { key }
+    : { leader: { name: base64(name), key, rev: textOf(acquired, 'token') } };
 }

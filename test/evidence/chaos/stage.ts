@@ -2,26 +2,26 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Facts, Json, Violation } from '../history/record.js';
 import { Random } from '../../../src/testing/random.js';
 import { type Evidence, nemesis, type Workload } from '../workload/workload.js';
-import { Archive, evidenceOf, type Struck } from './archive.js';
-import type { Aim, ClientOptions } from './client/orders.js';
-import { PaperFile } from './client/paper.js';
+import { Archive, evidenceOf, type InjectedFault } from './archive.js';
+import type { Trigger, ClientOptions } from './client/orders.js';
+import { HistoryFile } from './client/paper.js';
 import { workloadNamed } from './loads.js';
-import type { Scene } from './nemesis/nemesis.js';
-import { Player } from './player.js';
+import type { FaultContext } from './nemesis/nemesis.js';
+import { ClientProcess } from './player.js';
 import { Recorder } from './recorder.js';
-import type { Ending } from './rig/launched.js';
+import type { ExitStatus } from './rig/launched.js';
 import { type Tier, Rig } from './rig/rig.js';
 import { addClientUser, clientUser, rootUser } from './role.js';
 import { until } from './scenarios/until.js';
 
-export interface StageOptions {
+export interface TestbedOptions {
   /** The name of a workload. */
   readonly workload: string;
   readonly tier: Tier;
   /** The number of client processes. @default 3 */
   readonly clients?: number;
   /** The number of clients per process, each with its own connection. @default 1 */
-  readonly desks?: number;
+  readonly clientsPerProcess?: number;
   /** The TTL of all sessions. @default 3000 */
   readonly ttlMs?: number;
   readonly seed: number;
@@ -40,7 +40,7 @@ export interface StageOptions {
    */
   readonly auth?: boolean;
   /** Triggers that are armed in every process at startup. */
-  readonly aims?: readonly Aim[];
+  readonly triggers?: readonly Trigger[];
 }
 
 export const namespace = 'conclave';
@@ -48,23 +48,23 @@ export const namespace = 'conclave';
 const hangMs = 60_000;
 
 /** A real cluster, client processes that run a workload on it, and a recorder of all changes in etcd. */
-export class Stage implements Scene, AsyncDisposable {
+export class Testbed implements FaultContext, AsyncDisposable {
   readonly rig: Rig;
   readonly recorder: Recorder;
   readonly archive: Archive;
   readonly workload: Workload;
   readonly ttlMs: number;
-  readonly #options: StageOptions;
+  readonly #options: TestbedOptions;
   readonly #random: Random;
-  readonly #paper: PaperFile;
+  readonly #sink: HistoryFile;
   /** All client processes, including those that have exited. */
-  readonly #players: Player[] = [];
+  readonly #children: ClientProcess[] = [];
   readonly #crashes: Violation[] = [];
   #isEnding = false;
   #isConcluded = false;
   readonly #onExit = (): void => this.#keepUnlessConcluded();
 
-  private constructor(options: StageOptions, workload: Workload, rig: Rig) {
+  private constructor(options: TestbedOptions, workload: Workload, rig: Rig) {
     this.#options = options;
     this.#random = new Random(options.seed).split(1);
     this.workload = workload;
@@ -72,87 +72,88 @@ export class Stage implements Scene, AsyncDisposable {
     this.rig = rig;
     this.recorder = new Recorder(rig.endpoints, options.auth ? rootUser : undefined);
     this.archive = Archive.create();
-    this.#paper = new PaperFile(this.archive.historyOf(nemesis));
+    this.#sink = new HistoryFile(this.archive.historyOf(nemesis));
     process.once('exit', this.#onExit);
   }
 
   /** Resolves when all client processes have started. */
-  static async start(options: StageOptions): Promise<Stage> {
+  static async start(options: TestbedOptions): Promise<Testbed> {
     const workload = await workloadNamed(options.workload);
     const { tier, clients = 3, flags = [], fsync = false, members = 3, enter = [], seed } = options;
     const auth = options.auth ? { rootPassword: rootUser.password } : {};
     const rig = await Rig.start({ tier, clients, flags, fsync, members, enter, seed, ...auth });
-    const stage = new Stage({ ...options, clients }, workload, rig);
+    const testbed = new Testbed({ ...options, clients }, workload, rig);
     try {
       if (options.auth) await addClientUser(rig.cluster, namespace);
-      for (let place = 0; place < clients; place++) await stage.revive(place);
-      return stage;
+      for (let slot = 0; slot < clients; slot++) await testbed.respawn(slot);
+      return testbed;
     } catch (error) {
-      await stage[Symbol.asyncDispose]();
+      await testbed[Symbol.asyncDispose]();
       throw error;
     }
   }
 
   /** Starts a client in a slot, unless one is running there. */
-  async revive(place: number): Promise<void> {
-    if (this.rig.client(place)) return;
-    const { workload, desks = 1, aims = [], clockRates = [] } = this.#options;
-    const generation = this.#players.filter((each) => each.place === place).length;
-    const name = `c${place}.${generation}`;
+  async respawn(slot: number): Promise<void> {
+    if (this.rig.client(slot)) return;
+    const { workload, clientsPerProcess = 1, triggers = [], clockRates = [] } = this.#options;
+    const generation = this.#children.filter((each) => each.slot === slot).length;
+    const name = `c${slot}.${generation}`;
     const options: ClientOptions = {
       name,
       workload,
-      desks,
-      endpoints: this.rig.endpointsFor(place),
+      clientsPerProcess,
+      endpoints: this.rig.endpointsFor(slot),
       ...(this.#options.auth && { login: clientUser }),
       namespace,
       ttlMs: this.ttlMs,
       dialTimeoutMs: 5_000,
-      seed: this.#random.split(100 * place + generation).uint32(),
+      seed: this.#random.split(100 * slot + generation).uint32(),
       history: this.archive.historyOf(name),
-      aims,
-      clockRate: clockRates[place] ?? 1,
+      triggers,
+      clockRate: clockRates[slot] ?? 1,
     };
-    const player = await Player.start(this.rig, place, options);
-    this.#players.push(player);
-    void player.launched.ended.then((end) => this.#bury(player, end));
+    const child = await ClientProcess.start(this.rig, slot, options);
+    this.#children.push(child);
+    void child.subprocess.ended.then((end) => this.#recordExit(child, end));
   }
 
   /** Returns the most recent client of a slot. */
-  player(place: number): Player {
-    const player = this.#players.findLast((each) => each.place === place);
-    if (!player) throw new RangeError(`nobody was ever at place ${place}`);
-    return player;
+  child(slot: number): ClientProcess {
+    const child = this.#children.findLast((each) => each.slot === slot);
+    if (!child) throw new RangeError(`slot ${slot} never had a client`);
+    return child;
   }
 
   /** The most recent client of each slot. */
-  get players(): readonly Player[] {
-    return Array.from({ length: this.rig.clients }, (_, place) => this.player(place));
+  get children(): readonly ClientProcess[] {
+    return Array.from({ length: this.rig.clients }, (_, slot) => this.child(slot));
   }
 
   /** Returns the slot of the most recent holder. */
   holder(): number | undefined {
-    const oldest = new Map<string, { readonly place: number; readonly createRevision: number }>();
-    for (const { key, value, createRevision } of this.recorder.standing) {
-      const [, line] = /^(.*\/)[0-9a-f]+-\d+$/.exec(key) ?? [];
-      const place = placeOf(value);
-      if (line === undefined || place === undefined) continue;
-      const before = oldest.get(line);
-      if (!before || before.createRevision > createRevision) oldest.set(line, { place, createRevision });
+    const oldest = new Map<string, { readonly slot: number; readonly createRevision: number }>();
+    for (const { key, value, createRevision } of this.recorder.liveKeys) {
+      const [, ticketPrefix] = /^(.*\/)[0-9a-f]+-\d+$/.exec(key) ?? [];
+      const slot = slotOf(value);
+      if (ticketPrefix === undefined || slot === undefined) continue;
+      const before = oldest.get(ticketPrefix);
+      if (!before || before.createRevision > createRevision)
+        oldest.set(ticketPrefix, { slot, createRevision });
     }
-    return [...oldest.values()].sort((a, b) => b.createRevision - a.createRevision)[0]?.place;
+    return [...oldest.values()].sort((a, b) => b.createRevision - a.createRevision)[0]?.slot;
   }
 
   /** Whether a key in etcd names the client in this slot as its holder. */
-  hasTicket(place: number): boolean {
-    return this.recorder.standing.some(({ value, lease }) => lease !== '0' && placeOf(value) === place);
+  hasTicket(slot: number): boolean {
+    return this.recorder.liveKeys.some(({ value, lease }) => lease !== '0' && slotOf(value) === slot);
   }
 
   /** Resolves when a client of the workload `register` next starts to use its lock. */
   async nextGrant(): Promise<void> {
-    const grants = (): number => this.players.reduce((sum, each) => sum + each.passed('use.begin'), 0);
+    const grants = (): number => this.children.reduce((sum, each) => sum + each.passed('use.begin'), 0);
     const before = grants();
-    for (const player of this.players) player.aim({ probe: 'use.begin', nth: 1, act: 'tell' });
+    for (const child of this.children) child.arm({ probe: 'use.begin', nth: 1, act: 'report' });
     await until('a client acquires its lock', () => grants() > before);
   }
 
@@ -163,41 +164,41 @@ export class Stage implements Scene, AsyncDisposable {
   async settle(): Promise<{ readonly violations: Violation[]; readonly tookMs: number }> {
     const { rig } = this;
     await rig.heal();
-    for (const place of this.players.keys()) {
-      rig.client(place)?.cont();
-      await this.revive(place);
+    for (const slot of this.children.keys()) {
+      rig.client(slot)?.cont();
+      await this.respawn(slot);
     }
     await rig.cluster.healthy();
-    this.tell('healed');
+    this.record('healed');
     const healedAt = performance.now();
-    const before = this.players.map(({ rounds }) => rounds);
-    const late = (): Player[] => this.players.filter(({ rounds }, i) => rounds <= (before[i] ?? 0));
+    const before = this.children.map(({ rounds }) => rounds);
+    const late = (): ClientProcess[] => this.children.filter(({ rounds }, i) => rounds <= (before[i] ?? 0));
     while (late().length > 0 && performance.now() < healedAt + hangMs) await delay(20);
     const violations = late().map(({ name, errors }) => ({
       rule: 'liveness',
-      what: `${name} has not ended a round within ${hangMs} ms of the last fault. ${errors}`,
+      what: `${name} did not complete a round within ${hangMs} ms of the last fault. ${errors}`,
     }));
     return { violations, tookMs: performance.now() - healedAt };
   }
 
   /** Records a fault or another event in the history. */
-  tell(what: string, facts: Facts = {}): void {
-    this.#paper.write({ kind: 'note', at: this.#paper.now(), client: nemesis, what, on: '', facts });
+  record(what: string, facts: Facts = {}): void {
+    this.#sink.write({ kind: 'note', at: this.#sink.now(), client: nemesis, what, on: '', facts });
   }
 
   /** Shuts down all clients, and checks that they exit on their own and leave no session keys behind. */
   async end(): Promise<Violation[]> {
-    const { players } = this;
+    const { children } = this;
     this.#isEnding = true;
-    const rests = await Promise.all(players.map((player) => player.rest(hangMs)));
-    const finish = await this.player(0).finish(2 * hangMs);
-    const ends = await Promise.all(players.map((player) => player.end(hangMs)));
-    const wrong = [...rests, finish, ...ends].filter((what) => what !== undefined);
+    const drains = await Promise.all(children.map((child) => child.drain(hangMs)));
+    const finish = await this.child(0).finish(2 * hangMs);
+    const ends = await Promise.all(children.map((child) => child.end(hangMs)));
+    const problems = [...drains, finish, ...ends].filter((what) => what !== undefined);
     const members = this.rig.cluster.crashes.map((what) => ({ rule: 'member', what }));
     return [
       ...this.#crashes,
       ...members,
-      ...wrong.map((what) => ({ rule: 'end', what })),
+      ...problems.map((what) => ({ rule: 'end', what })),
       ...(await this.#leftovers()),
     ];
   }
@@ -217,7 +218,10 @@ export class Stage implements Scene, AsyncDisposable {
   conclude(
     { changes }: Evidence,
     violations: readonly Violation[],
-    { schedule = [], keep = false }: { readonly schedule?: readonly Struck[]; readonly keep?: boolean } = {},
+    {
+      schedule = [],
+      keep = false,
+    }: { readonly schedule?: readonly InjectedFault[]; readonly keep?: boolean } = {},
   ): string | undefined {
     this.#isConcluded = true;
     if (violations.length > 0 || keep) return this.#keep(changes, violations, schedule);
@@ -238,10 +242,14 @@ export class Stage implements Scene, AsyncDisposable {
   /** Keeps the partial archive of a run that threw or hung. */
   #keepUnlessConcluded(): void {
     if (this.#isConcluded) return;
-    this.#keep(this.recorder.changes, [{ rule: 'end', what: 'the run did not come to an end' }], []);
+    this.#keep(this.recorder.changes, [{ rule: 'end', what: 'the run did not finish' }], []);
   }
 
-  #keep(changes: Evidence['changes'], violations: readonly Violation[], schedule: readonly Struck[]): string {
+  #keep(
+    changes: Evidence['changes'],
+    violations: readonly Violation[],
+    schedule: readonly InjectedFault[],
+  ): string {
     const { archive, ttlMs } = this;
     const { stallMs } = this.recorder;
     const options = this.#options as unknown as Json;
@@ -252,20 +260,20 @@ export class Stage implements Scene, AsyncDisposable {
   }
 
   /** Records a killed client. Any other failure before the end of the run is a violation. */
-  #bury({ name, errors }: Player, { code, signal }: Ending): void {
+  #recordExit({ name, errors }: ClientProcess, { code, signal }: ExitStatus): void {
     if (this.#isEnding) return;
-    if (signal === 'SIGKILL') this.tell('died', { process: name });
+    if (signal === 'SIGKILL') this.record('died', { process: name });
     else if (code !== 0)
       this.#crashes.push({
         rule: 'crash',
-        what: `${name} has ended with ${String(signal ?? code)}: ${errors}`,
+        what: `${name} exited with ${String(signal ?? code)}: ${errors}`,
       });
   }
 
   async #leftovers(): Promise<Violation[]> {
     const limitMs = 2 * this.ttlMs + hangMs;
     const left = (): string[] =>
-      this.recorder.standing.filter((each) => isOfSession(each.key, each.lease)).map(({ key }) => key);
+      this.recorder.liveKeys.filter((each) => isOfSession(each.key, each.lease)).map(({ key }) => key);
     await this.recorder.catchUp();
     for (const end = performance.now() + limitMs; left().length > 0 && performance.now() < end;)
       await delay(50);
@@ -281,7 +289,7 @@ function isOfSession(key: string, lease: string): boolean {
 }
 
 /** Returns the slot of the client that created a ticket. */
-function placeOf(ticket: string): number | undefined {
-  const [, place] = /"holder":\{"name":"c(\d+)\./.exec(ticket) ?? [];
-  return place === undefined ? undefined : Number(place);
+function slotOf(ticket: string): number | undefined {
+  const [, slot] = /"holder":\{"name":"c(\d+)\./.exec(ticket) ?? [];
+  return slot === undefined ? undefined : Number(slot);
 }

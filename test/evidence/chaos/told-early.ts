@@ -1,11 +1,11 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, put } from '../../../src/index.js';
 import type { Entry, Facts, Violation } from '../history/record.js';
-import { told } from '../workload/locking.js';
-import { Scribe } from '../workload/scribe.js';
+import { holdFacts } from '../workload/locking.js';
+import { HistoryWriter } from '../workload/scribe.js';
 import { evidenceOf } from './archive.js';
 import { monotonicMs } from './client/paper.js';
-import { judge } from './judge.js';
+import { checkRun } from './judge.js';
 import { register, registerOf } from './loads/register.js';
 import { Recorder } from './recorder.js';
 import { Rig } from './rig/rig.js';
@@ -21,24 +21,24 @@ const overlapMs = 300;
  *
  * @returns the lock checker's violations
  */
-export async function toldEarly(): Promise<readonly Violation[]> {
+export async function earlyGrant(): Promise<readonly Violation[]> {
   await using rig = await Rig.start({ tier: 'loopback', members: 1, clients: 1 });
   await using recorder = new Recorder(rig.endpoints);
   await using first = await connect({ endpoints: rig.endpoints, namespace });
   await using second = await connect({ endpoints: rig.endpoints, namespace });
   const entries: Entry[] = [];
-  const paper = { now: monotonicMs, write: (entry: Entry): void => void entries.push(entry) };
-  const [one, other] = [new Scribe('first', paper), new Scribe('second', paper)];
-  const write = (scribe: Scribe, held: Facts, n: number): Promise<unknown> => {
-    const value = JSON.stringify({ token: held['token'], client: scribe.name, n });
+  const sink = { now: monotonicMs, write: (entry: Entry): void => void entries.push(entry) };
+  const [one, other] = [new HistoryWriter('first', sink), new HistoryWriter('second', sink)];
+  const write = (writer: HistoryWriter, held: Facts, n: number): Promise<unknown> => {
+    const value = JSON.stringify({ token: held['token'], client: writer.name, n });
     const writing = () => first.store.txn({ then: [put(registerOf(lock), value)] });
-    return scribe.call('write', lock, held, writing, ({ header }) => ({ revision: Number(header.revision) }));
+    return writer.call('write', lock, held, writing, ({ header }) => ({ revision: Number(header.revision) }));
   };
-  const hold = await one.call('acquire', lock, {}, () => first.mutex(lock).acquire(), told);
-  await write(one, told(hold), 1);
+  const hold = await one.call('acquire', lock, {}, () => first.mutex(lock).acquire(), holdFacts);
+  await write(one, holdFacts(hold), 1);
   const waiting = second.mutex(lock).acquire();
-  const ticket = await until('the next one stands in line', () =>
-    recorder.standing.find(({ key }) => key.startsWith(`${namespace}/lock/${lock}/`) && key !== hold.key),
+  const ticket = await until('the second client is queued', () =>
+    recorder.liveKeys.find(({ key }) => key.startsWith(`${namespace}/lock/${lock}/`) && key !== hold.key),
   );
   const early = { key: ticket.key, token: ticket.createRevision };
   await other.call(
@@ -50,9 +50,9 @@ export async function toldEarly(): Promise<readonly Violation[]> {
   );
   await write(other, early, 2);
   await delay(overlapMs);
-  await one.call('release', lock, told(hold), () => hold.release());
+  await one.call('release', lock, holdFacts(hold), () => hold.release());
   const next = await waiting;
   await other.call('release', lock, early, () => next.release());
   await recorder.catchUp();
-  return judge(register, evidenceOf(entries, recorder.changes, { namespace, ttlMs: 10_000 }));
+  return checkRun(register, evidenceOf(entries, recorder.changes, { namespace, ttlMs: 10_000 }));
 }

@@ -9,7 +9,7 @@ import { Proxy } from '../../support/rig/proxy.js';
 import { collectGarbage } from '../chaos/client/memory.js';
 import { range } from '../chaos/nemesis/targets.js';
 import { until } from '../chaos/scenarios/until.js';
-import type { Endurance } from './endurance.js';
+import type { EnduranceTest } from './endurance.js';
 import { renewed } from './renewals.js';
 
 const password = 'breaks';
@@ -19,22 +19,22 @@ const batches = 20;
 const warmUp = 5;
 
 /** Repeatedly resets connections that each carry requests, a watch and a lease. */
-export const breaks: Endurance = {
+export const breaks: EnduranceTest = {
   title:
     'Connections with requests, a watch and a lease are reset repeatedly: all of them recover, and nothing leaks',
-  lack: () => undefined,
-  async run(stand, isLong) {
+  skipReason: () => undefined,
+  async run(report, isLong) {
     const times = isLong ? 500 : 2;
     await using cluster = await Cluster.start({ rootPassword: password });
     const timers = new Set<object>();
     const { signal } = new AbortController();
     setMaxListeners(0, signal);
-    const connecting = range(clients).map(() => Sufferer.start(cluster, impatient(timers), signal));
-    const sufferers = await Promise.all(connecting);
+    const connecting = range(clients).map(() => ResetClient.start(cluster, withoutBackoff(timers), signal));
+    const subjects = await Promise.all(connecting);
 
     const footprints: Footprint[] = [];
     while (footprints.length < batches) {
-      await Promise.all(sufferers.map((each) => each.suffer(times)));
+      await Promise.all(subjects.map((each) => each.resetRepeatedly(times)));
       await delay(100); // lets background cleanup finish
       footprints.push({
         timers: timers.size,
@@ -46,20 +46,20 @@ export const breaks: Endurance = {
     }
 
     const broken = clients * times;
-    stand.figure('broken connections', batches * broken);
-    stand.expect(
-      sufferers.every(({ isHeld }) => isHeld),
+    report.figure('broken connections', batches * broken);
+    report.expect(
+      subjects.every(({ isHeld }) => isHeld),
       'a lease was lost',
     );
-    for (const [what, most] of Object.entries(mostLeft) as [keyof Footprint, number][]) {
+    for (const [what, most] of Object.entries(maxLeaked) as [keyof Footprint, number][]) {
       const all = footprints.map((each) => each[what]);
       const left = slopeOf(all.slice(warmUp)) / broken;
-      stand.figure(`${what} left by each`, left.toFixed(3));
+      report.figure(`${what} left by each`, left.toFixed(3));
       // A short run is too noisy for the heap size, so it checks only the counts.
       if (isLong || what !== 'bytes')
-        stand.expect(left < most, `${what} after each batch: ${all.join(', ')}`);
+        report.expect(left < most, `${what} after each batch: ${all.join(', ')}`);
     }
-    await Promise.all(sufferers.map((each) => each[Symbol.asyncDispose]()));
+    await Promise.all(subjects.map((each) => each[Symbol.asyncDispose]()));
   },
 };
 
@@ -77,10 +77,10 @@ interface Footprint {
  * The leak thresholds per reset. A leak adds at least one item per reset; `bytes` catches non-objects such as
  * map entries.
  */
-const mostLeft: Footprint = { timers: 0.5, listeners: 0.5, resources: 0.5, objects: 0.5, bytes: 16 };
+const maxLeaked: Footprint = { timers: 0.5, listeners: 0.5, resources: 0.5, objects: 0.5, bytes: 16 };
 
 /** A client whose connection can be reset. */
-class Sufferer implements AsyncDisposable {
+class ResetClient implements AsyncDisposable {
   readonly #proxy: Proxy;
   readonly #client: Conclave;
   readonly #signal: AbortSignal;
@@ -96,20 +96,20 @@ class Sufferer implements AsyncDisposable {
   }
 
   /** @param signal the signal for all of the client's calls */
-  static async start(cluster: Cluster, runtime: Runtime, signal: AbortSignal): Promise<Sufferer> {
+  static async start(cluster: Cluster, runtime: Runtime, signal: AbortSignal): Promise<ResetClient> {
     const proxy = await Proxy.start(cluster.endpoints[0]!);
     const client = await connect({ endpoints: [proxy.endpoint], username: 'root', password, runtime });
     const hold = await client.mutex(proxy.endpoint).acquire();
-    const sufferer = new Sufferer(proxy, client, signal, hold);
-    await sufferer.#changes.next();
-    return sufferer;
+    const subject = new ResetClient(proxy, client, signal, hold);
+    await subject.#changes.next();
+    return subject;
   }
 
   get isHeld(): boolean {
     return this.#hold.isHeld();
   }
 
-  async suffer(times: number): Promise<void> {
+  async resetRepeatedly(times: number): Promise<void> {
     for (let time = 0; time < times; time++) await this.#breakOnce();
     await until('only the last connection is left', () => this.#proxy.connections === 1);
   }
@@ -131,13 +131,13 @@ class Sufferer implements AsyncDisposable {
     const { header } = await store.put(this.#hold.key + '/watched', '', options);
     const { value: change } = await this.#changes.next();
     if (change?.revision !== header.revision)
-      throw new Error(`told of ${change?.revision} instead of ${header.revision}`);
+      throw new Error(`received revision ${change?.revision} instead of ${header.revision}`);
     await renewal;
   }
 }
 
 /** Returns a runtime that retries without backoff and tracks its pending timers. */
-function impatient(timers: Set<object>): Runtime {
+function withoutBackoff(timers: Set<object>): Runtime {
   return {
     ...systemRuntime,
     random: () => 0,

@@ -1,9 +1,9 @@
-import type { Stand } from '../chaos/scenarios/scenario.js';
+import type { ScenarioReport } from '../chaos/scenarios/scenario.js';
 
 /** A long-running scenario that a connection must withstand. */
-export interface Endurance {
+export interface EnduranceTest {
   readonly title: string;
   /** Returns a reason to skip if this machine cannot run the scenario. */
-  lack(): string | undefined;
-  run(stand: Stand, isLong: boolean): Promise<void>;
+  skipReason(): string | undefined;
+  run(report: ScenarioReport, isLong: boolean): Promise<void>;
 }

@@ -8,18 +8,18 @@ import { type EtcdVersion, lacks, nameOf } from '../../support/rig/etcd-version.
 import { Proxy } from '../../support/rig/proxy.js';
 import { RecordingTransport } from '../../support/rig/recording-transport.js';
 import { until } from '../chaos/scenarios/until.js';
-import type { Endurance } from './endurance.js';
+import type { EnduranceTest } from './endurance.js';
 import { makeRevisions } from './revisions.js';
 
 /**
  * A watch gets no events while other keys are written, and then reconnects. etcd must not have to rescan that
  * history.
  */
-export function farBehindOn(version: EtcdVersion): Endurance {
+export function farBehindOn(version: EtcdVersion): EnduranceTest {
   return {
     title: `A quiet watch reconnects after many unrelated revisions, on ${nameOf(version)}: it resumes immediately, the lock is kept, and other clients are not delayed`,
-    lack: () => lacks(version),
-    async run(stand, isLong) {
+    skipReason: () => lacks(version),
+    async run(report, isLong) {
       const revisions = isLong ? 5_000_000 : 20_000;
       const ttlMs = isLong ? 5_000 : 60_000;
       const flags = [`--quota-backend-bytes=${16 * 2 ** 30}`];
@@ -35,10 +35,13 @@ export function farBehindOn(version: EtcdVersion): Endurance {
       await changes.next();
 
       await makeRevisions(cluster.endpoints[0]!, revisions);
-      const made = (await other.store.get('quiet')).header.revision;
-      await until('the watch has been told of progress', () => transport.progressRevision >= made);
-      const lookMs = isLong ? 10_000 : 3_000; // the same before and after the reset
-      const before = await longestWrite(other, lookMs);
+      const latestRevision = (await other.store.get('quiet')).header.revision;
+      await until(
+        'the watch receives a progress notification',
+        () => transport.progressRevision >= latestRevision,
+      );
+      const sampleMs = isLong ? 10_000 : 3_000; // the same before and after the reset
+      const before = await longestWrite(other, sampleMs);
       const { revision } = (await other.store.get('quiet')).header;
       const starts: bigint[] = [];
       transport.onWatchCommand = (command) => {
@@ -46,23 +49,23 @@ export function farBehindOn(version: EtcdVersion): Endurance {
       };
       const brokenAt = performance.now();
       proxy.cut();
-      const looking = longestWrite(other, lookMs);
+      const sampling = longestWrite(other, sampleMs);
       await other.store.put('quiet', 'changed');
       await changes.next();
       const recoveredMs = performance.now() - brokenAt;
-      const after = await looking;
+      const after = await sampling;
       const oldest = starts.reduce((least, start) => (start < least ? start : least));
       const again = Number(revision - oldest) + 1;
 
-      stand.figure('revisions', revisions);
-      stand.figure('gone through again', again);
-      stand.figure('told after the break, ms', recoveredMs);
-      stand.figure('longest write of another client before and after it, ms', `${before}, ${after}`);
-      stand.expect(again < revisions / 10, `asked for all since revision ${oldest}`);
-      stand.expect(hold.isHeld(), 'the lock was lost');
+      report.figure('revisions', revisions);
+      report.figure('revisions replayed', again);
+      report.figure('notified after the reset, ms', recoveredMs);
+      report.figure('longest write of another client before and after it, ms', `${before}, ${after}`);
+      report.expect(again < revisions / 10, `the watch resumed from revision ${oldest}`);
+      report.expect(hold.isHeld(), 'the lock was lost');
       if (!isLong) return; // scanning so few revisions takes no measurable time
-      stand.expect(recoveredMs < ttlMs, 'the watch did not go on within a TTL');
-      stand.expect(after <= 2 * before + 500, 'others had to wait');
+      report.expect(recoveredMs < ttlMs, 'the watch did not resume within a TTL');
+      report.expect(after <= 2 * before + 500, 'other clients were delayed');
     },
   };
 }

@@ -4,8 +4,8 @@ import { type Conclave, connect } from '../../../src/index.js';
 import { Cluster } from '../../support/rig/cluster.js';
 import { type EtcdVersion, lacks, nameOf } from '../../support/rig/etcd-version.js';
 import { Proxy } from '../../support/rig/proxy.js';
-import type { Stand } from '../chaos/scenarios/scenario.js';
-import type { Endurance } from './endurance.js';
+import type { ScenarioReport } from '../chaos/scenarios/scenario.js';
+import type { EnduranceTest } from './endurance.js';
 import { FrameReader, frameTypes, preface } from './frames.js';
 import { renewed } from './renewals.js';
 
@@ -14,11 +14,11 @@ const password = 'idle';
 const smallBytes = 300;
 
 /** Runs every kind of watcher on one connection to an etcd that has no activity. */
-export function idleOn(version: EtcdVersion): Endurance {
+export function idleOn(version: EtcdVersion): EnduranceTest {
   return {
     title: `Every kind of watcher on one idle connection to ${nameOf(version)}: the connection stays open, needs no new login, and sends few requests`,
-    lack: () => lacks(version),
-    async run(stand, isLong) {
+    skipReason: () => lacks(version),
+    async run(report, isLong) {
       const seconds = isLong ? 600 : 15;
       await using cluster = await Cluster.start({ version, rootPassword: password });
       await using proxy = await Proxy.start(cluster.endpoints[0]!);
@@ -30,37 +30,40 @@ export function idleOn(version: EtcdVersion): Endurance {
       };
       await using idle = await connect({ endpoints: [proxy.endpoint], username: 'root', password: logIn });
       await using busy = await connect({ endpoints: cluster.endpoints, username: 'root', password });
-      const news = await startWaiting(idle, busy);
+      const watchers = await startWaiting(idle, busy);
       await renewed(proxy.endpoint); // the keep-alive stream is the last to open
-      const begun = { connections: proxy.accepted, logins };
+      const initial = { connections: proxy.accepted, logins };
 
-      requests.countAnew();
+      requests.reset();
       const startedAt = performance.now();
       await delay(seconds * 1_000);
-      requests.judge(stand, Math.ceil((performance.now() - startedAt) / 1_000));
-      stand.figure('connections', `${begun.connections}, then ${proxy.accepted - begun.connections} more`);
-      stand.figure('logins', `${begun.logins}, then ${logins - begun.logins} more`);
-      stand.expect(proxy.accepted === begun.connections, 'the connection was replaced');
-      stand.expect(logins === begun.logins, 'logged in again');
+      requests.check(report, Math.ceil((performance.now() - startedAt) / 1_000));
+      report.figure(
+        'connections',
+        `${initial.connections}, then ${proxy.accepted - initial.connections} more`,
+      );
+      report.figure('logins', `${initial.logins}, then ${logins - initial.logins} more`);
+      report.expect(proxy.accepted === initial.connections, 'the connection was replaced');
+      report.expect(logins === initial.logins, 'logged in again');
 
-      await news.happen();
-      stand.figure('told afterwards', `all ${(await news.told).length}`);
+      await watchers.trigger();
+      report.figure('notified afterward', `all ${(await watchers.notified).length}`);
     },
   };
 }
 
-interface News {
+interface Watchers {
   /** Causes one event for each watcher. */
-  happen(): Promise<void>;
+  trigger(): Promise<void>;
   /** Resolves when every watcher has been notified. */
-  readonly told: Promise<readonly unknown[]>;
+  readonly notified: Promise<readonly unknown[]>;
 }
 
 /**
  * Starts a live configuration value, an election observer, a group watcher, a lock waiter, a queue worker and
  * a plain watch.
  */
-async function startWaiting(idle: Conclave, busy: Conclave): Promise<News> {
+async function startWaiting(idle: Conclave, busy: Conclave): Promise<Watchers> {
   const held = await busy.mutex('lock').acquire();
   const leadership = await busy.election('election').campaign('first');
   const states = [
@@ -70,14 +73,14 @@ async function startWaiting(idle: Conclave, busy: Conclave): Promise<News> {
     idle.store.watch('key'),
   ];
   for (const each of states) await each.next();
-  const told = Promise.all([
+  const notified = Promise.all([
     ...states.map((each) => each.next()),
     idle.mutex('lock').acquire(),
     idle.queue('queue').receive(),
   ]);
-  told.catch(() => {}); // the caller awaits it later
+  notified.catch(() => {}); // the caller awaits it later
   return {
-    async happen() {
+    async trigger() {
       await busy.config('config').set('new');
       await leadership.proclaim('second');
       await busy.group('group').join('member');
@@ -85,7 +88,7 @@ async function startWaiting(idle: Conclave, busy: Conclave): Promise<News> {
       await held.release();
       await busy.queue('queue').enqueue('job');
     },
-    told,
+    notified,
   };
 }
 
@@ -99,22 +102,22 @@ class Requests {
     proxy.onRequest = (connection, bytes) => this.#count(connection, bytes);
   }
 
-  countAnew(): void {
+  reset(): void {
     this.#bytes.clear();
   }
 
   /** Checks the rate and size of the messages. A stream with a single message counts as a unary call. */
-  judge(stand: Stand, seconds: number): void {
+  check(report: ScenarioReport, seconds: number): void {
     const streams = [...this.#bytes.values()];
     const most = Math.max(...streams.map(({ length }) => length));
     const largest = Math.max(...streams.flat());
-    const lasting = streams.filter(({ length }) => length > 1);
-    stand.figure('messages on the streams', lasting.map(({ length }) => length).join(', '));
-    stand.figure('calls', streams.length - lasting.length);
-    stand.figure('largest, bytes', largest);
-    stand.expect(most <= seconds + 1, `${most} messages on one stream in ${seconds} s`);
-    stand.expect(streams.length - lasting.length <= seconds, 'more than a call a second');
-    stand.expect(largest <= smallBytes, `a message of ${largest} bytes`);
+    const longLived = streams.filter(({ length }) => length > 1);
+    report.figure('messages on the streams', longLived.map(({ length }) => length).join(', '));
+    report.figure('calls', streams.length - longLived.length);
+    report.figure('largest, bytes', largest);
+    report.expect(most <= seconds + 1, `${most} messages on one stream in ${seconds} s`);
+    report.expect(streams.length - longLived.length <= seconds, 'more than one call per second');
+    report.expect(largest <= smallBytes, `a message of ${largest} bytes`);
   }
 
   #count(connection: number, bytes: Buffer): void {

@@ -5,17 +5,17 @@ import { Cluster } from '../../support/rig/cluster.js';
 import { Proxy } from '../../support/rig/proxy.js';
 import { range } from '../chaos/nemesis/targets.js';
 import { until } from '../chaos/scenarios/until.js';
-import type { Endurance } from './endurance.js';
+import type { EnduranceTest } from './endurance.js';
 
 /** The maximum number of operations in an etcd transaction. */
-const mostPuts = 128;
+const maxPuts = 128;
 
 /** Runs many leases and watches on one connection, which is reset halfway through. */
-export const many: Endurance = {
+export const many: EnduranceTest = {
   title:
     'Thousands of leases and watches on one connection that is reset once: no lease is lost, and each watch receives each change exactly once',
-  lack: () => undefined,
-  async run(stand, isLong) {
+  skipReason: () => undefined,
+  async run(report, isLong) {
     const { leases, ttlSeconds, watches, rounds, roundMs } = isLong
       ? { leases: 1_000, ttlSeconds: 3, watches: 20_000, rounds: 30, roundMs: 20_000 }
       : { leases: 100, ttlSeconds: 10, watches: 2_000, rounds: 10, roundMs: 500 };
@@ -27,7 +27,7 @@ export const many: Endurance = {
     const end = (error: unknown): void => void errors.push(error);
     const watched = range(watches).map((i) => new WatchedKey(`watched/${i}`));
     for (const key of watched) key.watch(client).catch(end);
-    await until('all watches are there', () => watched.every(({ isWatched }) => isWatched));
+    await until('all watches are created', () => watched.every(({ isWatched }) => isWatched));
     for (const i of range(leases)) {
       const { id } = await client.store.lease.grant({ ttlSeconds });
       keep(client, id, ttlSeconds).catch(end);
@@ -39,16 +39,19 @@ export const many: Endurance = {
       if (round === rounds / 2) proxy.cut();
       await changing;
     }
-    await until('all watches are told', () => watched.every(({ isTold }) => isTold)).catch(end);
+    await until('all watches are notified', () => watched.every(({ isNotified }) => isNotified)).catch(end);
     const { count: kept } = await writer.store.get(prefix('kept/'), { countOnly: true }); // these keys are deleted with their leases
-    const wrong = watched.filter(({ isRight }) => !isRight);
+    const wrong = watched.filter(({ isCorrect }) => !isCorrect);
 
-    stand.figure('leases kept', `${kept} of ${leases}`);
-    stand.figure('watches told right', `${watches - wrong.length} of ${watches}, of ${rounds} changes each`);
-    stand.figure('connections', proxy.accepted);
-    stand.expect(kept === leases, `${leases - kept} leases were lost`);
-    stand.expect(errors.length === 0, `${errors.length} have ended, the first by ${String(errors[0])}`);
-    stand.expect(wrong.length === 0, `told wrong: ${wrong.slice(0, 3).join('; ')}`);
+    report.figure('leases kept', `${kept} of ${leases}`);
+    report.figure(
+      'watches with the correct events',
+      `${watches - wrong.length} of ${watches}, of ${rounds} changes each`,
+    );
+    report.figure('connections', proxy.accepted);
+    report.expect(kept === leases, `${leases - kept} leases were lost`);
+    report.expect(errors.length === 0, `${errors.length} have ended, the first by ${String(errors[0])}`);
+    report.expect(wrong.length === 0, `wrong events: ${wrong.slice(0, 3).join('; ')}`);
   },
 };
 
@@ -60,8 +63,8 @@ async function keep({ store }: Conclave, id: bigint, ttlSeconds: number): Promis
 
 /** Writes every key, spread over `lengthMs`, because renewals queue behind earlier writes. */
 async function changeAll({ store }: Conclave, keys: readonly WatchedKey[], lengthMs: number): Promise<void> {
-  for (let at = 0; at < keys.length; at += mostPuts) {
-    const some = keys.slice(at, at + mostPuts);
+  for (let at = 0; at < keys.length; at += maxPuts) {
+    const some = keys.slice(at, at + maxPuts);
     const { header } = await store.txn({ then: some.map(({ name }) => put(name, '')) });
     for (const key of some) key.changed(header.revision);
     await delay((lengthMs * some.length) / keys.length);
@@ -72,7 +75,7 @@ async function changeAll({ store }: Conclave, keys: readonly WatchedKey[], lengt
 class WatchedKey {
   readonly name: string;
   readonly #changes: bigint[] = [];
-  readonly #told: bigint[] = [];
+  readonly #received: bigint[] = [];
   isWatched = false;
 
   constructor(name: string) {
@@ -82,7 +85,7 @@ class WatchedKey {
   /** Never resolves. */
   async watch({ store }: Conclave): Promise<void> {
     for await (const notice of store.watch(this.name)) {
-      if (notice.kind === 'events') this.#told.push(...notice.events.map(({ kv }) => kv.modRevision));
+      if (notice.kind === 'events') this.#received.push(...notice.events.map(({ kv }) => kv.modRevision));
       else this.isWatched = true;
     }
   }
@@ -91,15 +94,15 @@ class WatchedKey {
     this.#changes.push(revision);
   }
 
-  get isTold(): boolean {
-    return this.#told.length >= this.#changes.length;
+  get isNotified(): boolean {
+    return this.#received.length >= this.#changes.length;
   }
 
-  get isRight(): boolean {
-    return this.#told.join() === this.#changes.join();
+  get isCorrect(): boolean {
+    return this.#received.join() === this.#changes.join();
   }
 
   toString(): string {
-    return `${this.name} changed at ${this.#changes.join()}, told ${this.#told.join()}`;
+    return `${this.name} changed at ${this.#changes.join()}, but its watch received ${this.#received.join()}`;
   }
 }

@@ -5,11 +5,11 @@ import type { DiagnosticEvents } from '../../../src/index.js';
 /** Resolves when an endpoint next responds to a lease renewal. */
 export function renewed(endpoint: string): Promise<void> {
   return new Promise((resolve) => {
-    const hear = (message: unknown): void => {
+    const onRenewal = (message: unknown): void => {
       if ((message as DiagnosticEvents['conclave:keep-alive']).endpoint !== endpoint) return;
-      unsubscribe('conclave:keep-alive', hear);
+      unsubscribe('conclave:keep-alive', onRenewal);
       resolve();
     };
-    subscribe('conclave:keep-alive', hear);
+    subscribe('conclave:keep-alive', onRenewal);
   });
 }

@@ -29,7 +29,7 @@ export async function makeRevisions(endpoint: string, count: number): Promise<vo
 
 function putAll(socket: Socket, count: number, done: () => void, failed: (error: Error) => void): void {
   const reader = new FrameReader();
-  let [sent, answered, ended] = [0, 0, 0];
+  let [sent, responded, ended] = [0, 0, 0];
   const sendMore = (): void => {
     const requests: Buffer[] = [];
     for (; sent < count && sent - ended < inFlight; sent++) requests.push(putOn(2 * sent + 1));
@@ -39,24 +39,24 @@ function putAll(socket: Socket, count: number, done: () => void, failed: (error:
   sendMore();
   socket.on('data', (bytes: Buffer) => {
     for (const each of reader.push(bytes)) {
-      if (each.type === frameTypes.data) answered++;
+      if (each.type === frameTypes.data) responded++;
       else if (each.type === frameTypes.headers && each.flags & endOfStream) ended++;
-      else if (asksForAnswer(each)) socket.write(toBytes(answerTo(each)));
-      else if (isRefusal(each))
-        return failed(new Error(`etcd refuses requests: ${each.payload.toString('latin1')}`));
+      else if (needsResponse(each)) socket.write(toBytes(responseTo(each)));
+      else if (isRejection(each))
+        return failed(new Error(`etcd rejects requests: ${each.payload.toString('latin1')}`));
     }
     // A rejected request ends without a data frame.
-    if (answered < ended) return failed(new Error(`etcd has refused ${ended - answered} puts`));
+    if (responded < ended) return failed(new Error(`etcd rejected ${ended - responded} puts`));
     if (ended === count) return done();
     sendMore();
   });
 }
 
-function asksForAnswer({ type, flags }: Frame): boolean {
+function needsResponse({ type, flags }: Frame): boolean {
   return (type === frameTypes.settings || type === frameTypes.ping) && !(flags & acknowledged);
 }
 
-function answerTo({ type, payload }: Frame): Frame {
+function responseTo({ type, payload }: Frame): Frame {
   return frame(type, type === frameTypes.ping ? payload : empty, acknowledged);
 }
 
@@ -64,7 +64,7 @@ function answerTo({ type, payload }: Frame): Frame {
  * Whether a frame rejects requests. A reset with error code 0 does not: etcd sends one if it responded before
  * it saw the end of the request.
  */
-function isRefusal({ type, payload }: Frame): boolean {
+function isRejection({ type, payload }: Frame): boolean {
   return type === frameTypes.goAway || (type === frameTypes.reset && payload.readUInt32BE() !== 0);
 }
 

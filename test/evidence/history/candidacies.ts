@@ -1,6 +1,6 @@
 import { numberOf, parseFacts, textOf } from './facts.js';
 import { grantsOf } from './line.js';
-import { type Life, livesOf, livesRightBelow } from './lives.js';
+import { type Lifetime, lifetimesOf, lifetimesDirectlyUnder } from './lives.js';
 import { type Change, type Entry, type Operation, operationsOf } from './record.js';
 
 /** One attempt to become the leader. It has a new ticket each time it yields. */
@@ -9,7 +9,7 @@ export interface Candidacy {
   /** The value that it campaigns with, which no other call uses. */
   readonly value: string;
   readonly priority: number;
-  readonly tickets: readonly Life[];
+  readonly tickets: readonly Lifetime[];
   /** The time at which its first ticket was created. */
   readonly joinedAt: number;
   /** The time at which its last ticket was deleted, or Infinity. */
@@ -18,10 +18,10 @@ export interface Candidacy {
   readonly gaveUpAt: number;
 }
 
-/** The leadership of a candidate that was told that it leads. */
+/** The leadership of a candidate that was notified of its election. */
 export interface Term {
   readonly candidacy: Candidacy;
-  readonly ticket: Life;
+  readonly ticket: Lifetime;
   /** The time at which `campaign` resolved or the callback started. */
   readonly electedAt: number;
   /** The time at which the callback returned. Infinity if it never did, and undefined if there is none. */
@@ -39,7 +39,7 @@ export interface Transfer extends Operation {
   readonly settledAt: number;
 }
 
-/** What the callers of one election asked for and were told. */
+/** The calls on one election, and their results. */
 export interface Succession {
   readonly candidacies: readonly Candidacy[];
   /** In the order in which they led. */
@@ -63,9 +63,9 @@ interface Recorded {
 export function successionOf({ entries, changes, namespace }: Recorded, name: string): Succession {
   const operations = operationsOf(entries);
   const settledAt = new Map(entries.flatMap((each) => (each.kind === 'return' ? [[each.id, each.at]] : [])));
-  const lives = livesOf(changes);
-  const tickets = livesRightBelow(lives, `${namespace}/election/${name}/`);
-  const sessions = livesRightBelow(lives, `${namespace}/session/`);
+  const lifetimes = lifetimesOf(changes);
+  const tickets = lifetimesDirectlyUnder(lifetimes, `${namespace}/election/${name}/`);
+  const sessions = lifetimesDirectlyUnder(lifetimes, `${namespace}/session/`);
   const sessionEnds = new Set(sessions.map(({ deleteRevision }) => deleteRevision).filter(Number.isFinite));
   const candidacies = candidaciesOf(tickets, operations, settledAt);
   const terms = grantsOf(operations).flatMap(({ token, returnedAt: electedAt }): Term[] => {
@@ -92,7 +92,7 @@ export function isWaiting({ joinedAt, leftAt, gaveUpAt }: Candidacy, from: numbe
 }
 
 function candidaciesOf(
-  all: readonly Life[],
+  all: readonly Lifetime[],
   operations: readonly Operation[],
   settledAt: ReadonlyMap<string, number>,
 ): Candidacy[] {
@@ -108,19 +108,19 @@ function candidaciesOf(
 
 interface Chain {
   readonly value: string;
-  readonly first: Life;
-  last: Life;
-  readonly tickets: Life[];
+  readonly first: Lifetime;
+  last: Lifetime;
+  readonly tickets: Lifetime[];
 }
 
 /**
  * Groups the tickets that replaced one another in a transaction. A ticket with the same value after a gap
  * starts a new chain, because `lead` campaigns again after an error.
  */
-function chainsOf(tickets: readonly Life[]): Chain[] {
+function chainsOf(tickets: readonly Lifetime[]): Chain[] {
   const chains: Chain[] = [];
   for (const ticket of tickets) {
-    const value = textOf(parseFacts(ticket.forms[0]?.value ?? ''), 'value');
+    const value = textOf(parseFacts(ticket.versions[0]?.value ?? ''), 'value');
     const chain = chains.findLast((each) => each.value === value);
     if (chain?.last.deleteRevision === ticket.createRevision) {
       chain.tickets.push(ticket);

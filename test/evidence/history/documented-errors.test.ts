@@ -36,7 +36,7 @@ export class Derived extends Base<string> {
 ]);
 
 function isAccepted(call: string, error: string, input = {}): boolean {
-  return docs.judge([{ call, error, input } as Operation]).length === 0;
+  return docs.check([{ call, error, input } as Operation]).length === 0;
 }
 
 it('finds the public asynchronous methods, and the class that declares each', () => {

@@ -72,7 +72,7 @@ export class DocumentedErrors {
    *
    * @param operations calls named `Class.method`, whose abort reason is a plain `Error`
    */
-  judge(operations: readonly Operation[]): Violation[] {
+  check(operations: readonly Operation[]): Violation[] {
     return operations.flatMap(({ call, error, input }) => {
       if (error === undefined || commonCodes.includes(error) || this.codesOf(call).includes(error)) return [];
       if (error === 'Error' && input['hasSignal'] === true) return [];

@@ -17,7 +17,7 @@ export function electionCalls(
   operations: readonly Operation[],
   changes: readonly Change[],
 ): Timed<ElectionCall>[] {
-  const ends = endsOf(operations, { begin: 'campaign', end: 'resign' }, changes);
+  const ends = endsOf(operations, { start: 'campaign', end: 'resign' }, changes);
   const calls = ends.map(({ kind, key, client, from, to, goneAt }): Timed<ElectionCall> => {
     if (kind === 'expire') return { client, from, to, call: { kind, key } };
     // `resign` also resolves when the session's deadline passes. Others then see it as the leader until its

@@ -1,7 +1,7 @@
 import type { Change } from './record.js';
 
 /** One version of a key, from a put until the next put or the deletion. */
-export interface Form {
+export interface KeyVersion {
   readonly value: string;
   readonly from: number;
   /** The first revision at which this version is no longer current. */
@@ -9,7 +9,7 @@ export interface Form {
 }
 
 /** The lifetime of a key, from creation to deletion. A ticket has only one; other keys may have several. */
-export interface Life {
+export interface Lifetime {
   readonly key: string;
   /** The lease that the key was created with. */
   readonly lease: string;
@@ -19,49 +19,56 @@ export interface Life {
   readonly deleteRevision: number;
   /** The time at which the deletion was observed, or Infinity if the key still exists. */
   readonly deletedAt: number;
-  readonly forms: readonly Form[];
+  readonly versions: readonly KeyVersion[];
 }
 
-interface Growing extends Omit<Life, 'forms'> {
-  readonly forms: { readonly value: string; readonly from: number; to: number }[];
+interface MutableLifetime extends Omit<Lifetime, 'versions'> {
+  readonly versions: { readonly value: string; readonly from: number; to: number }[];
 }
 
 /** Returns the lifetimes of all keys, in creation order. */
-export function livesOf(changes: readonly Change[]): Life[] {
-  const alive = new Map<string, Growing>();
-  const lives: Growing[] = [];
+export function lifetimesOf(changes: readonly Change[]): Lifetime[] {
+  const alive = new Map<string, MutableLifetime>();
+  const lifetimes: MutableLifetime[] = [];
   for (const { type, key, revision, at, value, lease } of changes) {
-    const life = alive.get(key);
-    const form = life?.forms.at(-1);
-    if (form) form.to = revision;
+    const lifetime = alive.get(key);
+    const version = lifetime?.versions.at(-1);
+    if (version) version.to = revision;
     if (type === 'delete') {
       alive.delete(key);
-      if (life) Object.assign(life, { deleteRevision: revision, deletedAt: at });
-    } else if (life) {
-      life.forms.push({ value, from: revision, to: Infinity });
+      if (lifetime) Object.assign(lifetime, { deleteRevision: revision, deletedAt: at });
+    } else if (lifetime) {
+      lifetime.versions.push({ value, from: revision, to: Infinity });
     } else {
-      const forms = [{ value, from: revision, to: Infinity }];
+      const versions = [{ value, from: revision, to: Infinity }];
       const end = { deleteRevision: Infinity, deletedAt: Infinity };
-      const born: Growing = { key, lease, createRevision: revision, createdAt: at, ...end, forms };
-      alive.set(key, born);
-      lives.push(born);
+      const created: MutableLifetime = {
+        key,
+        lease,
+        createRevision: revision,
+        createdAt: at,
+        ...end,
+        versions,
+      };
+      alive.set(key, created);
+      lifetimes.push(created);
     }
   }
-  return lives;
+  return lifetimes;
 }
 
 /** Selects the keys directly under a prefix, such as the tickets of a wait queue or the jobs of a queue. */
-export function livesRightBelow(lives: readonly Life[], prefix: string): Life[] {
-  return lives.filter(({ key }) => key.startsWith(prefix) && !key.includes('/', prefix.length));
+export function lifetimesDirectlyUnder(lifetimes: readonly Lifetime[], prefix: string): Lifetime[] {
+  return lifetimes.filter(({ key }) => key.startsWith(prefix) && !key.includes('/', prefix.length));
 }
 
-export function isStanding({ createRevision, deleteRevision }: Life, revision: number): boolean {
+export function existsAt({ createRevision, deleteRevision }: Lifetime, revision: number): boolean {
   return createRevision <= revision && revision < deleteRevision;
 }
 
 /** Returns the version of a key at a revision, or undefined if the key did not exist. */
-export function formAt({ forms }: Life, revision: number): Form | undefined {
-  return forms.find(({ from, to }) => from <= revision && revision < to);
+export function versionAt({ versions }: Lifetime, revision: number): KeyVersion | undefined {
+  return versions.find(({ from, to }) => from <= revision && revision < to);
 }
 
 /** Returns the revision of the last change observed by this time, or 0 before the first change. */

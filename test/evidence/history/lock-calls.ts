@@ -22,7 +22,7 @@ export function lockCalls(
   operations: readonly Operation[],
   changes: readonly Change[],
 ): Timed<LockCall>[] {
-  const ends = endsOf(operations, { begin: 'acquire', end: 'release' }, changes);
+  const ends = endsOf(operations, { start: 'acquire', end: 'release' }, changes);
   const calls: Timed<LockCall>[] = ends.map(({ kind, key, client, from, to }) => {
     return { client, from, to, call: { kind, key } };
   });
@@ -71,12 +71,12 @@ export interface HoldEnd {
  */
 export function endsOf(
   operations: readonly Operation[],
-  calls: { readonly begin: string; readonly end: string },
+  calls: { readonly start: string; readonly end: string },
   changes: readonly Change[],
 ): HoldEnd[] {
   const holds = new Map<string, Operation>();
   for (const operation of operations) {
-    if (operation.call !== calls.begin || operation.outcome !== 'ok') continue;
+    if (operation.call !== calls.start || operation.outcome !== 'ok') continue;
     const key = textOf(operation.output, 'key');
     // For a re-entrant hold, use the first grant.
     if (!holds.has(key)) holds.set(key, operation);

@@ -6,11 +6,11 @@
 export interface LockKind {
   readonly name: 'mutex' | 'read/write lock' | 'semaphore' | 'election';
   readonly capacity: number;
-  /** @param wish the input of a call, or the value of a ticket */
-  weightOf(wish: Wish): number;
+  /** @param demand the input of a call, or the value of a ticket */
+  weightOf(demand: Demand): number;
 }
 
-export interface Wish {
+export interface Demand {
   readonly mode?: unknown;
   /** The weight, as workloads record it. */
   readonly permits?: unknown;
@@ -19,7 +19,7 @@ export interface Wish {
 }
 
 /** More readers than any run has. */
-const everybody = 2 ** 30;
+const writerWeight = 2 ** 30;
 
 export const mutex: LockKind = { name: 'mutex', capacity: 1, weightOf: () => 1 };
 
@@ -27,8 +27,8 @@ export const election: LockKind = { name: 'election', capacity: 1, weightOf: () 
 
 export const rwLock: LockKind = {
   name: 'read/write lock',
-  capacity: everybody,
-  weightOf: ({ mode }) => (mode === 'read' ? 1 : everybody),
+  capacity: writerWeight,
+  weightOf: ({ mode }) => (mode === 'read' ? 1 : writerWeight),
 };
 
 export function semaphore(capacity: number): LockKind {

@@ -1,6 +1,6 @@
 import type { Change, Entry, Facts } from './record.js';
 
-export interface Told {
+export interface Histories {
   readonly entries: readonly Entry[];
   readonly changes: readonly Change[];
 }
@@ -9,9 +9,9 @@ export interface Told {
  * Gives each ticket a unique name, in both the changes and the entries, because sessions reuse ticket names.
  * The second and later tickets with the same name get their create revision as a suffix.
  */
-export function withOwnNames<Evidence extends Told>(evidence: Evidence): Evidence {
+export function withUniqueKeys<Evidence extends Histories>(evidence: Evidence): Evidence {
   const firsts = new Map<string, number>();
-  const standing = new Map<string, number>();
+  const liveKeys = new Map<string, number>();
   const nameOf = (key: string, createRevision: number | undefined): string =>
     createRevision === undefined || createRevision === firsts.get(scopedName(key))
       ? key
@@ -20,16 +20,16 @@ export function withOwnNames<Evidence extends Told>(evidence: Evidence): Evidenc
     const { type, key, value, createRevision } = change;
     // The value of a lock delay marker is the key of a ticket.
     if (!isTicket(key))
-      return isTicket(value) ? { ...change, value: nameOf(value, standing.get(value)) } : change;
+      return isTicket(value) ? { ...change, value: nameOf(value, liveKeys.get(value)) } : change;
     if (type === 'put') {
       if (!firsts.has(scopedName(key))) firsts.set(scopedName(key), createRevision);
-      standing.set(key, createRevision);
+      liveKeys.set(key, createRevision);
     }
-    return { ...change, key: nameOf(key, standing.get(key)) };
+    return { ...change, key: nameOf(key, liveKeys.get(key)) };
   });
   const rename = (facts: Facts): Facts => {
     const { key, token } = facts;
-    if (typeof key !== 'string' || typeof token !== 'number' || !standing.has(key)) return facts;
+    if (typeof key !== 'string' || typeof token !== 'number' || !liveKeys.has(key)) return facts;
     return { ...facts, key: nameOf(key, token) };
   };
   const entries = evidence.entries.map((entry): Entry => {

@@ -60,13 +60,13 @@ function itemsOf(calls: readonly Timed<QueueCall>[]): { items: Item[]; violation
     if (call.kind === 'enqueue') put.set(call.id, { from, to });
     else if (call.kind === 'take') takes.push(from);
     else if (call.kind === 'dequeue') {
-      if (taken.has(call.id)) violations.push(violation('duplicate', `${call.id} was taken twice`));
+      if (taken.has(call.id)) violations.push(violation('duplicate', `${call.id} was dequeued twice`));
       taken.set(call.id, { from, to });
     }
   }
   for (const [id, { from, to }] of taken) {
     if ((put.get(id)?.from ?? Infinity) > to)
-      violations.push(violation('phantom', `${id} was taken, but not put`));
+      violations.push(violation('phantom', `${id} was dequeued, but never enqueued`));
     if (!put.has(id)) put.set(id, { from, to });
   }
   const all = [...put].map(([id, time]) => ({ id, put: time, taken: taken.get(id) ?? never }));
@@ -96,7 +96,7 @@ function inversions(items: readonly Item[]): Violation[] {
     for (let each = byEnd[ended]; each && each.to < from; each = byEnd[++ended])
       if (!last || each.item.taken.from > last.taken.from) last = each.item;
     if (!last || item.taken.to >= last.taken.from) return [];
-    const what = `${last.id} was put before ${item.id}, and ${item.id} was taken first`;
+    const what = `${last.id} was enqueued before ${item.id}, but ${item.id} was dequeued first`;
     return [violation('order inversion', what)];
   });
 }
@@ -124,12 +124,12 @@ function falseEmpties(items: readonly Item[], empties: readonly Timed<QueueCall>
   });
 }
 
-/** Returns the last interval that starts before `begin`. */
-function lastBefore(times: readonly Time[], begin: number): Time | undefined {
+/** Returns the last interval that starts before `start`. */
+function lastBefore(times: readonly Time[], start: number): Time | undefined {
   let [low, high] = [0, times.length];
   while (low < high) {
     const middle = (low + high) >>> 1;
-    if ((times[middle]?.from ?? Infinity) < begin) low = middle + 1;
+    if ((times[middle]?.from ?? Infinity) < start) low = middle + 1;
     else high = middle;
   }
   return times[low - 1];

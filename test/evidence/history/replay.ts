@@ -4,11 +4,11 @@ import type { Change, Violation } from './record.js';
  * Checks that etcd could have produced this sequence of changes. If not, the recorder missed a change or
  * received a wrong one, and no conclusion drawn from the history is valid.
  *
- * @param isWhole whether the changes cover all keys, so that every revision must be present
+ * @param isComplete whether the changes cover all keys, so that every revision must be present
  */
-export function judgeReplay(
+export function checkReplay(
   changes: readonly Change[],
-  { isWhole = true }: { readonly isWhole?: boolean } = {},
+  { isComplete = true }: { readonly isComplete?: boolean } = {},
 ): Violation[] {
   const violations: Violation[] = [];
   const live = new Map<string, Change>();
@@ -16,15 +16,15 @@ export function judgeReplay(
   let last: Change | undefined;
   for (const change of changes) {
     const { revision, key, at } = change;
-    const complain = (what: string): void =>
+    const report = (what: string): void =>
       void violations.push({ rule: 'replay', what: `revision ${revision}, ${change.type} ${key}: ${what}` });
-    if (last && revision < last.revision) complain(`came after revision ${last.revision}`);
-    if (last && isWhole && revision > last.revision + 1)
-      complain(`nothing is known of those after ${last.revision}`);
-    if (last && at < last.at) complain(`was seen at ${at}, after one that was seen at ${last.at}`);
-    if (changedAt.get(key) === revision) complain('the second change of one key in one transaction');
-    const wrong = wrongIn(change, live.get(key));
-    if (wrong) complain(wrong);
+    if (last && revision < last.revision) report(`came after revision ${last.revision}`);
+    if (last && isComplete && revision > last.revision + 1)
+      report(`revisions are missing after ${last.revision}`);
+    if (last && at < last.at) report(`was seen at ${at}, after one that was seen at ${last.at}`);
+    if (changedAt.get(key) === revision) report('the second change of one key in one transaction');
+    const problem = problemIn(change, live.get(key));
+    if (problem) report(problem);
     if (change.type === 'put') live.set(key, change);
     else live.delete(key);
     changedAt.set(key, revision);
@@ -33,11 +33,11 @@ export function judgeReplay(
   return violations;
 }
 
-function wrongIn(change: Change, before: Change | undefined): string | undefined {
+function problemIn(change: Change, before: Change | undefined): string | undefined {
   const { type, revision, createRevision, version, value } = change;
   if (type === 'delete') {
-    if (!before) return 'it was not there';
-    if (createRevision !== 0 || version !== 0 || value !== '') return 'a delete says nothing of what it was';
+    if (!before) return 'the key did not exist';
+    if (createRevision !== 0 || version !== 0 || value !== '') return 'a delete must be empty';
     return undefined;
   }
   if (createRevision !== (before?.createRevision ?? revision))

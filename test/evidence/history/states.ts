@@ -24,17 +24,17 @@ export function statesOf(changes: readonly Change[], prefix: string): State[] {
 }
 
 /** The uncertainty of a history: whether reads may be stale, and how late changes may have been observed. */
-export interface Blur {
+export interface Uncertainty {
   readonly readsStale: boolean;
   readonly lagMs: number;
 }
 
 /** Returns the states that a call may have seen between its start and its end. */
-export function statesDuring<Its extends State>(
-  states: readonly Its[],
+export function statesDuring<S extends State>(
+  states: readonly S[],
   { invokedAt, returnedAt }: Operation,
-  { readsStale, lagMs }: Blur,
-): Its[] {
+  { readsStale, lagMs }: Uncertainty,
+): S[] {
   return states.filter(({ at }, i) => {
     const endedAt = states[i + 1]?.at ?? Infinity;
     return at <= returnedAt + lagMs && (readsStale || endedAt >= invokedAt);

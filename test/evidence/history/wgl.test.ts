@@ -1,14 +1,14 @@
 import { describe, expect, it } from 'vitest';
 import { lockCalls } from './lock-calls.js';
 import { type LockKind, mutex, rwLock, semaphore } from './lock-kinds.js';
-import { lockStory, type LockStory } from './stories/lock-story.js';
+import { lockHistory, type LockHistoryOptions } from './stories/lock-story.js';
 import { type LockCall, lockModel } from './models/lock.js';
 import { type Change, type Operation, operationsOf } from './record.js';
 import { linearize, type Timed } from './wgl.js';
 
-function callsOf(story: Omit<LockStory, 'line'>): Timed<LockCall>[] {
-  const { entries, changes } = lockStory({ ...story, line: 'conclave/lock/it/' });
-  return lockCalls(story.kind, operationsOf(entries), changes);
+function callsOf(history: Omit<LockHistoryOptions, 'ticketPrefix'>): Timed<LockCall>[] {
+  const { entries, changes } = lockHistory({ ...history, ticketPrefix: 'conclave/lock/it/' });
+  return lockCalls(history.kind, operationsOf(entries), changes);
 }
 
 /** Moves one grant to just before the previous holder's release. */
@@ -17,9 +17,9 @@ function overlapping(calls: readonly Timed<LockCall>[]): Timed<LockCall>[] {
   const early = calls
     .filter(({ call, to }) => call.kind === 'acquire' && to > calls[middle]!.to)
     .reduce((a, b) => (a.to < b.to ? a : b));
-  const told = calls[middle]!.from - 0.01;
+  const grantedAt = calls[middle]!.from - 0.01;
   return calls.map((each) =>
-    each === early ? { ...each, from: Math.min(each.from, told - 0.01), to: told } : each,
+    each === early ? { ...each, from: Math.min(each.from, grantedAt - 0.01), to: grantedAt } : each,
   );
 }
 
@@ -50,10 +50,10 @@ describe.each(kinds)('a history of a $name', (kind) => {
   it('is not linearizable if a token is smaller than an earlier one', () => {
     const calls = callsOf({ seed: 6, kind, rounds: 100 });
     const middle = calls.findIndex(({ call, from }) => call.kind === 'acquire' && from > lastOf(calls) / 2);
-    const wrong = calls.map((each, i) =>
+    const corrupted = calls.map((each, i) =>
       i === middle && each.call.kind === 'acquire' ? { ...each, call: { ...each.call, token: 3 } } : each,
     );
-    expect(linearize(lockModel(kind), wrong)).toMatchObject({ kind: 'illegal' });
+    expect(linearize(lockModel(kind), corrupted)).toMatchObject({ kind: 'illegal' });
   });
 });
 
@@ -88,11 +88,11 @@ it('lets a call with an unknown outcome take effect late or never, but not befor
   const release = (key: string, from: number, to = Infinity): Timed<LockCall> => {
     return { client: key, from, to, call: { kind: 'release', key } };
   };
-  const judge = (...calls: Timed<LockCall>[]): string => linearize(lockModel(mutex), calls).kind;
+  const check = (...calls: Timed<LockCall>[]): string => linearize(lockModel(mutex), calls).kind;
 
-  expect(judge(acquire('a', 1, 0, 1), release('a', 2), acquire('b', 2, 50, 51))).toBe('linearizable');
-  expect(judge(acquire('a', 1, 0, 1), release('a', 2))).toBe('linearizable');
-  expect(judge(acquire('a', 1, 0, 1), release('a', 5), acquire('b', 2, 3, 4))).toBe('illegal');
+  expect(check(acquire('a', 1, 0, 1), release('a', 2), acquire('b', 2, 50, 51))).toBe('linearizable');
+  expect(check(acquire('a', 1, 0, 1), release('a', 2))).toBe('linearizable');
+  expect(check(acquire('a', 1, 0, 1), release('a', 5), acquire('b', 2, 3, 4))).toBe('illegal');
 });
 
 it('a hold whose key was deleted ends between its grant and the observation of the deletion', () => {

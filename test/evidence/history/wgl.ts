@@ -64,7 +64,7 @@ export function linearize<State, Call>(
 }
 
 /** Runs `linearize` as a checker. Giving up also counts as a violation. */
-export function judgeByModel<State, Call>(
+export function checkLinearizable<State, Call>(
   model: Model<State, Call>,
   calls: readonly Timed<Call>[],
   options?: SearchOptions,
@@ -96,7 +96,7 @@ class Search<State, Call> {
   readonly #next: Int32Array;
   readonly #before: Int32Array;
   readonly #unknownHead: number;
-  readonly #nowhere: number;
+  readonly #sentinel: number;
   readonly #salt: number;
   readonly #states = new Map<string, number>();
   readonly #seen = new Set<number>();
@@ -116,28 +116,28 @@ class Search<State, Call> {
     // Node 0 is the head of the known calls. Their start and end events follow, then the head of the unknown
     // calls, then the unknown calls.
     this.#unknownHead = 2 * known.length + 1;
-    this.#nowhere = this.#unknownHead + 1 + (calls.length - known.length);
-    this.#callOf = new Int32Array(this.#nowhere + 1);
-    this.#endOf = new Int32Array(this.#nowhere + 1);
-    this.#next = Int32Array.from({ length: this.#nowhere + 1 }, (_, node) => node + 1);
-    this.#before = Int32Array.from({ length: this.#nowhere + 1 }, (_, node) => node - 1);
+    this.#sentinel = this.#unknownHead + 1 + (calls.length - known.length);
+    this.#callOf = new Int32Array(this.#sentinel + 1);
+    this.#endOf = new Int32Array(this.#sentinel + 1);
+    this.#next = Int32Array.from({ length: this.#sentinel + 1 }, (_, node) => node + 1);
+    this.#before = Int32Array.from({ length: this.#sentinel + 1 }, (_, node) => node - 1);
     this.#layOut();
   }
 
   #layOut(): void {
     const ends = Array.from({ length: this.#known }, (_, call) => call);
     ends.sort((a, b) => this.#at(a).to - this.#at(b).to);
-    const begins = new Int32Array(this.#known);
+    const starts = new Int32Array(this.#known);
     let node = 1;
-    let begun = 0;
+    let started = 0;
     for (const call of ends) {
       // A call that starts exactly when another ends may take effect before it.
-      for (; begun < this.#known && this.#at(begun).from <= this.#at(call).to; begun++) {
-        this.#callOf[node] = begun;
-        begins[begun] = node++;
+      for (; started < this.#known && this.#at(started).from <= this.#at(call).to; started++) {
+        this.#callOf[node] = started;
+        starts[started] = node++;
       }
       this.#callOf[node] = ~call;
-      this.#endOf[begins[call] ?? 0] = node++;
+      this.#endOf[starts[call] ?? 0] = node++;
     }
     for (let call = this.#known; call < this.#calls.length; call++) this.#callOf[++node] = call;
   }
@@ -157,11 +157,11 @@ class Search<State, Call> {
     let steps = 0;
     while (left > 0) {
       const call = callOf[node] ?? 0;
-      const isOver = node === this.#nowhere || (node > this.#unknownHead && this.#at(call).from > bound);
-      if (!isOver && call < 0) {
+      const isDone = node === this.#sentinel || (node > this.#unknownHead && this.#at(call).from > bound);
+      if (!isDone && call < 0) {
         bound = this.#at(~call).to;
         node = this.#first(this.#unknownHead);
-      } else if (!isOver) {
+      } else if (!isDone) {
         if (++steps > maxSteps) return { kind: 'gave up', steps };
         const after = model.step(state, this.#at(call).call);
         if (after === undefined || !this.#isNew(call, after)) {
@@ -197,9 +197,9 @@ class Search<State, Call> {
   }
 
   #lift(node: number): void {
-    this.#take(node);
+    this.#unlink(node);
     const end = this.#endOf[node] ?? 0;
-    if (end > 0) this.#take(end);
+    if (end > 0) this.#unlink(end);
   }
 
   /**
@@ -207,24 +207,24 @@ class Search<State, Call> {
    */
   #unlift(node: number): void {
     const end = this.#endOf[node] ?? 0;
-    if (end > 0) this.#putBack(end);
-    this.#putBack(node);
+    if (end > 0) this.#relink(end);
+    this.#relink(node);
   }
 
-  #take(node: number): void {
+  #unlink(node: number): void {
     const [before, after] = [this.#before[node] ?? 0, this.#next[node] ?? 0];
     this.#next[before] = after;
     this.#before[after] = before;
   }
 
-  #putBack(node: number): void {
+  #relink(node: number): void {
     this.#next[this.#before[node] ?? 0] = node;
     this.#before[this.#next[node] ?? 0] = node;
   }
 
   #toggle(call: number): void {
-    this.#high ^= scatter(2 * call, this.#salt);
-    this.#low ^= scatter(2 * call + 1, this.#salt);
+    this.#high ^= mixHash(2 * call, this.#salt);
+    this.#low ^= mixHash(2 * call + 1, this.#salt);
   }
 
   /**
@@ -235,8 +235,8 @@ class Search<State, Call> {
     const key = this.#model.keyOf(state);
     let id = this.#states.get(key);
     if (id === undefined) this.#states.set(key, (id = this.#states.size));
-    const high = this.#high ^ scatter(2 * call, this.#salt) ^ scatter(2 * id, this.#salt + 2);
-    const low = this.#low ^ scatter(2 * call + 1, this.#salt) ^ scatter(2 * id + 1, this.#salt + 2);
+    const high = this.#high ^ mixHash(2 * call, this.#salt) ^ mixHash(2 * id, this.#salt + 2);
+    const low = this.#low ^ mixHash(2 * call + 1, this.#salt) ^ mixHash(2 * id + 1, this.#salt + 2);
     const { size } = this.#seen;
     // A number holds 53 bits.
     this.#seen.add((high >>> 11) * 2 ** 32 + (low >>> 0));
@@ -267,7 +267,7 @@ class Search<State, Call> {
 }
 
 /** Hashes an index to pseudorandom bits with the finalizer of MurmurHash3. */
-function scatter(index: number, salt: number): number {
+function mixHash(index: number, salt: number): number {
   let bits = (Math.imul(index + 1, 0x9e3779b1) ^ Math.imul(salt + 1, 0x85ebca77)) | 0;
   bits = Math.imul(bits ^ (bits >>> 16), 0x85ebca6b);
   bits = Math.imul(bits ^ (bits >>> 13), 0xc2b2ae35);

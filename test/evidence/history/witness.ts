@@ -15,15 +15,15 @@ import type { Change, Operation } from './record.js';
  */
 export class Witness {
   /** The writes sorted by start time, each with the smallest revision among itself and all later writes. */
-  readonly #writes: { readonly began: number; revision: number }[];
+  readonly #writes: { readonly startedAt: number; revision: number }[];
 
   /** @param operations the operations of all clients. More operations give tighter bounds */
   constructor(operations: readonly Operation[]) {
     this.#writes = operations
       .filter(({ call, outcome }) => call === 'write' && outcome === 'ok')
-      .map(({ invokedAt, output }) => ({ began: invokedAt, revision: numberOf(output, 'revision') }))
+      .map(({ invokedAt, output }) => ({ startedAt: invokedAt, revision: numberOf(output, 'revision') }))
       .filter(({ revision }) => !Number.isNaN(revision))
-      .sort((a, b) => a.began - b.began);
+      .sort((a, b) => a.startedAt - b.startedAt);
     let smallest = Infinity;
     for (const each of this.#writes.toReversed())
       each.revision = smallest = Math.min(smallest, each.revision);
@@ -37,7 +37,7 @@ export class Witness {
     let [low, high] = [0, this.#writes.length];
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if ((this.#writes[middle]?.began ?? 0) <= time) low = middle + 1;
+      if ((this.#writes[middle]?.startedAt ?? 0) <= time) low = middle + 1;
       else high = middle;
     }
     return this.#writes[low]?.revision ?? Infinity;
@@ -45,7 +45,7 @@ export class Witness {
 }
 
 /** The data from which etcd's revision at a given time is determined. */
-export interface Sight {
+export interface RevisionEvidence {
   readonly changes: readonly Change[];
   /**
    * The maximum delay between a change and its observation.
@@ -58,6 +58,6 @@ export interface Sight {
 }
 
 /** Returns the tightest known upper bound on etcd's revision at this time. */
-export function revisionBy({ changes, lagMs = 0, witness }: Sight, time: number): number {
+export function revisionBy({ changes, lagMs = 0, witness }: RevisionEvidence, time: number): number {
   return Math.min(revisionAt(changes, time + lagMs), witness?.after(time) ?? Infinity);
 }

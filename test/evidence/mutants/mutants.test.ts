@@ -34,7 +34,7 @@ describe('a mutant', () => {
 const keywords =
   'as|async|await|break|const|continue|else|false|for|if|in|let|of|return|this|true|undefined|void';
 
-function bringsNames({ find, replace }: Edit): boolean {
+function introducesNames({ find, replace }: Edit): boolean {
   const name = new RegExp(`(?<![.\\w])(?!(?:${keywords})\\b)[a-z]\\w*`, 'g');
   const known = new Set(find.match(name));
   return (replace.match(name) ?? []).some((each) => !known.has(each));
@@ -47,7 +47,9 @@ function problemsOf(edits: readonly Edit[]): string[] {
       const program = programOf(text);
       if (program.getSyntacticDiagnostics().length > 0)
         return [`${file} does not parse after the replacement`];
-      return edits.some(bringsNames) ? unknownNames(program).map((name) => `${name} is not in scope`) : [];
+      return edits.some(introducesNames)
+        ? unknownNames(program).map((name) => `${name} is not in scope`)
+        : [];
     });
   } catch (error) {
     return [String(error)];

@@ -1,15 +1,15 @@
 import { get, prefix, toText } from '../../../src/index.js';
 import type { Peer, World } from '../../../src/testing/index.js';
 
-const folders = ['lock', 'rw', 'semaphore', 'election'];
+const keyPrefixes = ['lock', 'rw', 'semaphore', 'election'];
 
 /**
  * Returns the keys of the tickets in etcd. Call it when no task holds or waits for anything, so that each of
  * them blocks its wait queue without a reason.
  */
 export function abandonedTickets({ engine }: World, namespace: string): string[] {
-  return folders
-    .flatMap((folder) => engine.execute('get', get(prefix(`${namespace}/${folder}/`))).kvs)
+  return keyPrefixes
+    .flatMap((keyPrefix) => engine.execute('get', get(prefix(`${namespace}/${keyPrefix}/`))).kvs)
     .filter(({ lease }) => lease !== 0n)
     .map(({ key }) => toText(key));
 }

@@ -30,7 +30,10 @@ describe('the simulation finds that eed2243', () => {
   });
 
   it('abandons the ticket of a local hand-over whose retry is rejected', async () => {
-    const withoutForbiddenRequests: Workload = { ...deniedMutex, turn: (desk) => mutex.turn(desk) };
+    const withoutForbiddenRequests: Workload = {
+      ...deniedMutex,
+      runRound: (context) => mutex.runRound(context),
+    };
     const atHandOvers = only((fault) => 'afterLossAt' in fault && fault.afterLossAt === 'hold.release');
     expect(await findsOnRelease(withoutForbiddenRequests, atHandOvers)).toBe(true);
   });

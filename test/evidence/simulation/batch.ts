@@ -30,10 +30,10 @@ export class Batch {
     return { ...this.#ran, hours: this.#ms / 3_600_000, faults: this.#faults };
   }
 
-  async play(seed: number, size: Size['name']): Promise<void> {
+  async runSeed(seed: number, size: Size['name']): Promise<void> {
     if (this.failure) return;
     const plan = drawFor(this.workload, size, seed);
-    const onWorld: RunOptions['onWorld'] = (world) => this.sometimes.follow(world);
+    const onWorld: RunOptions['onWorld'] = (world) => this.sometimes.watch(world);
     const outcome = await this.run(plan, { onWorld, trace: false });
     this.sometimes.read(outcome.entries);
     for (const event of this.workload.reached?.({ ...outcome, namespace, ttlMs: plan.ttlMs }) ?? [])

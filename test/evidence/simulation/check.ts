@@ -17,7 +17,7 @@ export const output = { isVerbose: false };
 const marks = { passed: 'ok     ', failed: 'FAILED ', skipped: 'skipped' };
 
 /** Prints a check if it failed, or if the output is verbose. */
-export function tell(check: Check): Check {
+export function printCheck(check: Check): Check {
   const { name, state, figures, reason } = check;
   const parts = [`${marks[state]} ${name}`, figures, reason].filter(
     (part) => part !== undefined && part !== '',
@@ -41,9 +41,9 @@ export function summaryOf(name: string, checks: readonly Check[], seconds: numbe
   return `${mark} ${name}: ${countsOf(checks)} (${Math.round(seconds)} s)`;
 }
 
-/** @param isSo whether the check passed */
-export function check(name: string, isSo: boolean, figures?: string): Check {
-  return tell({ name, state: isSo ? 'passed' : 'failed', ...(figures !== undefined && { figures }) });
+/** @param passed whether the check passed */
+export function check(name: string, passed: boolean, figures?: string): Check {
+  return printCheck({ name, state: passed ? 'passed' : 'failed', ...(figures !== undefined && { figures }) });
 }
 
 /** Writes the checks in the format of a Vitest report, so that one tool can summarize all suites. */

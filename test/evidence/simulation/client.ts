@@ -2,13 +2,13 @@ import { type Conclave, get, isConclaveError, type Hold } from '../../../src/ind
 import type { Peer, World } from '../../../src/testing/index.js';
 import type { Random } from '../../../src/testing/random.js';
 import type { Change, Entry } from '../history/record.js';
-import { overtrust } from './lease-judge.js';
+import { checkLeaseDeadline } from './lease-judge.js';
 import type { Plan } from './plan.js';
 import { ProcessRuntime } from './process-runtime.js';
-import { overstay } from './stall-judge.js';
+import { checkStallLimit } from './stall-judge.js';
 import type { Library } from '../workload/library.js';
-import { Scribe } from '../workload/scribe.js';
-import type { Desk, Workload } from '../workload/workload.js';
+import { HistoryWriter } from '../workload/scribe.js';
+import type { WorkloadContext, Workload } from '../workload/workload.js';
 
 export interface ClientParts {
   readonly world: World;
@@ -27,7 +27,7 @@ export interface ClientParts {
    * Whether the client checks its holds during a stall. Otherwise messages from its keep-alive thread wait
    * until the stall ends.
    */
-  readonly looksInStalls: boolean;
+  readonly checksDuringStalls: boolean;
   /** Aborts at the end of the run. The client then starts no new work. */
   readonly stopping: AbortSignal;
   /** Returns the time for recorded entries, never the same value twice. */
@@ -47,7 +47,7 @@ interface Departure {
 }
 
 /** The calls that release their hold, or that mark the end of the work under it. */
-const enders: ReadonlySet<string> = new Set(['release', 'resign', 'downgrade', 'ack', 'nack', 'end']);
+const releasingCalls: ReadonlySet<string> = new Set(['release', 'resign', 'downgrade', 'ack', 'nack', 'end']);
 
 /**
  * How long an early revoke excuses two holders: the time that the client needs to receive the watch event.
@@ -70,12 +70,12 @@ export class SimulatedClient {
   readonly #gone = new Map<Hold, Departure>();
   /** The holds that are being released. The result of that call reports a loss. */
   readonly #ending = new WeakSet<Hold>();
-  #robbedAt = -Infinity;
+  #revokedEarlyAt = -Infinity;
   /** The current stall, during which only the keep-alive thread runs. */
   #stall: { readonly since: number; readonly timer: unknown } | undefined;
   /** The Raft term when the latest call started. */
   #termBefore = 0n;
-  #scribe: Scribe | undefined;
+  #writer: HistoryWriter | undefined;
 
   constructor(parts: ClientParts) {
     const { world, name, ttlMs, clockRate } = parts;
@@ -118,8 +118,8 @@ export class SimulatedClient {
   }
 
   /** Records that the client's leases end early, so its view of its holds may briefly be wrong. */
-  robbed(): void {
-    this.#robbedAt = this.#parts.world.now();
+  onEarlyRevoke(): void {
+    this.#revokedEarlyAt = this.#parts.world.now();
   }
 
   /**
@@ -129,21 +129,21 @@ export class SimulatedClient {
    *   resumes.
    * - S4: a holder is notified of a loss before its lease can expire.
    */
-  look({ key, type, revision }: Change, together: readonly Change[]): void {
+  onChange({ key, type, revision }: Change, transaction: readonly Change[]): void {
     const hold = this.#claims.get(key);
     if (hold && type === 'delete') {
       this.#claims.delete(key);
       // A ticket that is replaced in the same transaction belongs to a reader that upgraded to a writer.
       const isNext = (each: Change): boolean => each.type === 'put' && each.revision === revision;
-      if (!together.some((each) => isNext(each) && ownerOf(each.key) === ownerOf(key)))
-        this.#gone.set(hold, { revision, wasExpected: this.#isOnTime && hasEnded(together) });
+      if (!transaction.some((each) => isNext(each) && ownerOf(each.key) === ownerOf(key)))
+        this.#gone.set(hold, { revision, wasExpected: this.#isOnTime && hasEnded(transaction) });
     }
-    this.lookAgain();
+    this.recheck();
   }
 
   /** Checks S1 and S4 for all holds whose tickets were deleted. */
-  lookAgain(): void {
-    if (this.#gone.size > 0 && this.#canLook) this.#askWhoIsGone();
+  recheck(): void {
+    if (this.#gone.size > 0 && this.#canCheck) this.#checkDeletedTickets();
   }
 
   /**
@@ -151,7 +151,7 @@ export class SimulatedClient {
    * requests that a job's delivery triggers arrive between the promises of that delivery. On a real network
    * they arrive afterwards.
    */
-  #mayHaveJustHeard(hold: Hold): boolean {
+  #mayHaveJustLearned(hold: Hold): boolean {
     return 'attempt' in hold && this.#termBefore !== this.#parts.world.engine.raftTerm;
   }
 
@@ -159,8 +159,8 @@ export class SimulatedClient {
     return this.peer.activity === 'paused' && this.peer.thread?.runtime.activity === 'running';
   }
 
-  get #canLook(): boolean {
-    return this.peer.activity === 'running' || (this.#isStalled && this.#parts.looksInStalls);
+  get #canCheck(): boolean {
+    return this.peer.activity === 'running' || (this.#isStalled && this.#parts.checksDuringStalls);
   }
 
   get #isOnTime(): boolean {
@@ -173,47 +173,47 @@ export class SimulatedClient {
    */
   #expectToStand(hold: Hold): void {
     const { engine, revision } = this.#parts.world;
-    const isThere = engine.execute('get', get(hold.key, { countOnly: true })).count > 0;
-    if (isThere) return;
+    const exists = engine.execute('get', get(hold.key, { countOnly: true })).count > 0;
+    if (exists) return;
     this.#gone.set(hold, { revision: Number(revision), wasExpected: false });
-    this.#askWhoIsGone();
+    this.#checkDeletedTickets();
   }
 
-  #askWhoIsGone(): void {
+  #checkDeletedTickets(): void {
     const { world, ttlMs, report, name } = this.#parts;
     // Defer the check until the early revoke is no longer an excuse.
-    if (world.now() < this.#robbedAt + ttlMs + excuseMs) return;
+    if (world.now() < this.#revokedEarlyAt + ttlMs + excuseMs) return;
     for (const [hold, { revision, wasExpected }] of this.#gone) {
       const what = `${hold.key} (token ${hold.fencingToken}), gone by revision ${revision}`;
       if (wasExpected && !hold.signal.aborted && !this.#ending.has(hold))
-        report('S4', `${name} was not told that it loses ${what}`);
+        report('S4', `${name} was not notified of the loss of ${what}`);
       if (hold.isHeld()) report('S1', `${name} holds ${what}`);
     }
     this.#gone.clear();
   }
 
   /** Checks S3, which must hold regardless of which responses the client received and when. */
-  judgeLease(): void {
+  checkLease(): void {
     const { world, clockRate, report } = this.#parts;
-    if (this.peer.thread && !this.#canLook) return; // the check would process the thread's messages on the client's behalf
-    const wrong = overtrust(world, this.peer, this.#conclave, clockRate);
-    if (wrong !== undefined) report('S3', wrong);
+    if (this.peer.thread && !this.#canCheck) return; // the check would process the thread's messages on the client's behalf
+    const problem = checkLeaseDeadline(world, this.peer, this.#conclave, clockRate);
+    if (problem !== undefined) report('S3', problem);
   }
 
-  judgeStall(): void {
+  checkStall(): void {
     const { world, workload, report } = this.#parts;
     if (!this.#isStalled) return void (this.#stall = undefined);
     // If a different timer is first, the event loop ran between two stalls.
     const [timer] = this.peer.runtime.pendingTimers;
     if (!this.#stall || this.#stall.timer !== timer) this.#stall = { since: world.now(), timer };
-    const wrong = overstay(this.peer, this.#stall.since, workload.maxStallMs ?? 0);
-    if (wrong !== undefined) report('T2', wrong);
+    const problem = checkStallLimit(this.peer, this.#stall.since, workload.maxStallMs ?? 0);
+    if (problem !== undefined) report('T2', problem);
   }
 
   /** Runs the workload's final step, which one client performs after all clients have stopped. */
   async finish(): Promise<void> {
     const { signal } = new AbortController();
-    await this.#parts.workload.finish?.(this.#desk(signal));
+    await this.#parts.workload.finish?.(this.#context(signal));
   }
 
   close(): Promise<void> {
@@ -222,21 +222,21 @@ export class SimulatedClient {
 
   async #work(): Promise<void> {
     const { workload, stopping, random, report } = this.#parts;
-    const desk = this.#desk(stopping);
+    const context = this.#context(stopping);
     while (!stopping.aborted) {
       try {
-        await workload.turn(desk);
+        await workload.runRound(context);
         this.rounds++;
       } catch (error) {
         if (!isConclaveError(error) && error !== stopping.reason) report('error', describe(error));
       }
-      await desk.pause(random.between(0, 600));
+      await context.pause(random.between(0, 600));
     }
   }
 
-  #desk(signal: AbortSignal): Desk {
+  #context(signal: AbortSignal): WorkloadContext {
     const { name, random, now, write } = this.#parts;
-    const scribe = (this.#scribe ??= new Scribe(name, {
+    const writer = (this.#writer ??= new HistoryWriter(name, {
       now,
       write: (entry) => {
         if (this.peer.activity !== 'crashed') write(entry); // a crashed process cannot observe the end of the run
@@ -251,19 +251,19 @@ export class SimulatedClient {
       compute: (ms) => this.#compute(ms),
       call: (call, on, input, ...rest) => {
         this.#termBefore = this.#parts.world.engine.raftTerm;
-        if (enders.has(call)) {
+        if (releasingCalls.has(call)) {
           for (const hold of [...this.#claims.values(), ...this.#gone.keys()])
             if (Number(hold.fencingToken) === input['token']) this.#ending.add(hold);
         }
-        return scribe.call(call, on, input, ...rest);
+        return writer.call(call, on, input, ...rest);
       },
-      note: (...args) => scribe.note(...args),
+      note: (...args) => writer.note(...args),
       claim: (on, hold) => {
-        if (!hold.isHeld() && !hold.signal.aborted && !this.#mayHaveJustHeard(hold))
+        if (!hold.isHeld() && !hold.signal.aborted && !this.#mayHaveJustLearned(hold))
           this.#parts.report('S2', `${name} was granted ${hold.key} in doubt`);
         this.#expectToStand(hold);
         this.#claims.set(hold.key, hold);
-        return scribe.claim(on, hold);
+        return writer.claim(on, hold);
       },
     };
   }
@@ -282,8 +282,8 @@ export class SimulatedClient {
 }
 
 /** Returns whether the changes delete a session, and with it all its keys. */
-function hasEnded(together: readonly Change[]): boolean {
-  return together.some(({ type, key }) => type === 'delete' && /^conclave\/session\/[0-9a-f]+$/.test(key));
+function hasEnded(transaction: readonly Change[]): boolean {
+  return transaction.some(({ type, key }) => type === 'delete' && /^conclave\/session\/[0-9a-f]+$/.test(key));
 }
 
 /** Returns the part of a ticket's key that identifies its wait queue and session. */

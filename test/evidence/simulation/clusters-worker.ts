@@ -11,8 +11,8 @@ process.once('disconnect', () => process.exit(1));
 const [, , isLong, ...only] = process.argv;
 const results =
   isLong === 'true'
-    ? await playLong(only.map(Number))
-    : await runScenarios({ tier: 'P', size: 'tenth', seed: 1 });
+    ? await runLong(only.map(Number))
+    : await runScenarios({ suite: 'standard', size: 'tenth', seed: 1 });
 // Exit explicitly, so that nothing that hangs keeps the process alive.
 process.send?.(results.map(checkOf), () => process.exit());
 
@@ -21,18 +21,21 @@ process.send?.(results.map(checkOf), () => process.exit());
  *
  * @param chosen the numbers of the scenarios, or an empty list for all
  */
-async function playLong(chosen: readonly number[]): Promise<ScenarioResult[]> {
-  const play = async (tier: 'P' | 'L', isMeant: (number: number) => boolean): Promise<ScenarioResult[]> => {
+async function runLong(chosen: readonly number[]): Promise<ScenarioResult[]> {
+  const runTier = async (
+    suite: 'standard' | 'long',
+    isSelected: (number: number) => boolean,
+  ): Promise<ScenarioResult[]> => {
     const only = scenarios
-      .filter((each) => each.tier === tier && isMeant(each.number))
+      .filter((each) => each.suite === suite && isSelected(each.number))
       .map(({ number }) => number)
       .filter((number) => chosen.length === 0 || chosen.includes(number));
-    return only.length > 0 ? runScenarios({ tier, size: 'full', only }) : [];
+    return only.length > 0 ? runScenarios({ suite, size: 'full', only }) : [];
   };
-  const soaking = play('L', (number) => number === soak);
+  const soaking = runTier('long', (number) => number === soak);
   return [
-    ...(await play('P', () => true)),
-    ...(await play('L', (number) => number !== soak)),
+    ...(await runTier('standard', () => true)),
+    ...(await runTier('long', (number) => number !== soak)),
     ...(await soaking),
   ];
 }
@@ -47,10 +50,10 @@ function checkOf({
   skipped,
 }: ScenarioResult): Check {
   if (skipped !== undefined) return { name, state: 'skipped', reason: skipped };
-  const told = [
+  const details = [
     `${repetitions} repetitions, ${Math.round(seconds)} s`,
     ...Object.entries(figures).map(([what, value]) => `${what}: ${value}`),
     ...violations.slice(0, 5).map(({ rule, what }) => `${rule}: ${what}`),
   ];
-  return { name, state: passed ? 'passed' : 'failed', figures: told.join('; ') };
+  return { name, state: passed ? 'passed' : 'failed', figures: details.join('; ') };
 }

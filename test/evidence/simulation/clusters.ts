@@ -1,6 +1,6 @@
 import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { type Check, output, tell } from './check.js';
+import { type Check, output, printCheck } from './check.js';
 
 /** Far more than the scenarios need, because each has its own timeout. */
 const limitMinutes = { long: 150, short: 40 };
@@ -15,7 +15,7 @@ const worker = fileURLToPath(new URL('clusters-worker.js', import.meta.url));
  *   are included, with a tenth of their repetitions
  * @param only the numbers of the scenarios to run @default all
  */
-export function playScenarios(isLong: boolean, only: readonly number[] = []): Promise<readonly Check[]> {
+export function runScenarios(isLong: boolean, only: readonly number[] = []): Promise<readonly Check[]> {
   return new Promise((resolve, reject) => {
     const child = fork(worker, [String(isLong), ...only.map(String)], { silent: !output.isVerbose });
     // The log has the seed and all violations. It is printed only after a failure.
@@ -29,8 +29,8 @@ export function playScenarios(isLong: boolean, only: readonly number[] = []): Pr
     child.on('exit', (code, signal) => {
       clearTimeout(limit);
       if (checks?.some(({ state }) => state === 'failed') ?? true) process.stdout.write(Buffer.concat(log));
-      if (checks) resolve(output.isVerbose ? checks : checks.map(tell));
-      else reject(new Error(`the process of the scenarios ended with ${code ?? signal}`));
+      if (checks) resolve(output.isVerbose ? checks : checks.map(printCheck));
+      else reject(new Error(`the scenario process exited with ${code ?? signal}`));
     });
   });
 }

@@ -6,7 +6,7 @@ import { run } from './run.js';
 import { simulatedWorkloadNamed } from './workloads.js';
 
 /** A plan that once failed, with a description of the bug. */
-export interface Old {
+export interface Regression {
   /** Where the bug was found and fixed. */
   readonly bugOf: 'library' | 'checker';
   readonly what: string;
@@ -19,9 +19,9 @@ export interface Old {
  *
  * @param root the root of the checkout, with a trailing "/"
  */
-export async function playCorpus(root: string): Promise<Check[]> {
+export async function runCorpus(root: string): Promise<Check[]> {
   const path = `${root}test/evidence/simulation/corpus.json`;
-  const corpus = JSON.parse(readFileSync(path, 'utf8')) as readonly Old[];
+  const corpus = JSON.parse(readFileSync(path, 'utf8')) as readonly Regression[];
   const checks: Check[] = [];
   for (const { what, plan, bugOf } of corpus) {
     const violations: Violation[] = [];

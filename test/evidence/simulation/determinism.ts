@@ -26,7 +26,7 @@ function messages(): { readonly drain: Drain; close(): void } {
 /**
  * Runs each seed twice, and a third time with a different way of draining. All three trace hashes must match.
  */
-export async function playTwice(workloads: readonly Workload[], seeds: number): Promise<Check> {
+export async function checkDeterminism(workloads: readonly Workload[], seeds: number): Promise<Check> {
   const other = messages();
   const differing: string[] = [];
   const hashes = new Set<string>();
@@ -42,12 +42,12 @@ export async function playTwice(workloads: readonly Workload[], seeds: number): 
       differing.push(`${workload.name} ${seed}`);
   }
   other.close();
-  const isSo = differing.length === 0 && hashes.size === seeds;
+  const passed = differing.length === 0 && hashes.size === seeds;
   const details =
     differing.length > 0 ? `traces differ: ${differing.join(', ')}` : `${hashes.size} distinct traces`;
   return check(
     `${seeds} seeds produce the same trace when repeated, and with a different way of draining promises`,
-    isSo,
+    passed,
     details,
   );
 }

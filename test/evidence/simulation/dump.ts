@@ -5,7 +5,7 @@ import { type Change, changeOf } from '../history/record.js';
 /**
  * Receives each change, together with the changes that arrived with it. These always form whole transactions.
  */
-export type OnChange = (change: Change, together: readonly Change[]) => void;
+export type OnChange = (change: Change, transaction: readonly Change[]) => void;
 
 /** Records every change in a World's etcd as it happens, through a watch that faults do not affect. */
 export class Dump {
@@ -26,8 +26,8 @@ export class Dump {
   }
 
   #add(changes: readonly Change[]): void {
-    const told = changes.filter(({ key }) => !key.startsWith('\0')); // skips the key that the compaction fault writes
-    this.changes.push(...told);
-    for (const change of told) this.#onChange(change, told);
+    const reported = changes.filter(({ key }) => !key.startsWith('\0')); // skips the key that the compaction fault writes
+    this.changes.push(...reported);
+    for (const change of reported) this.#onChange(change, reported);
   }
 }

@@ -7,12 +7,12 @@ interface Timed {
   readonly at: number;
 }
 
-interface By {
-  /** The seat of the affected client. */
+interface OnClient {
+  /** The slot of the affected client. */
   readonly by: number;
 }
 
-interface Lasting {
+interface WithDuration {
   /** The time after which the fault is cleared. */
   readonly forMs: number;
 }
@@ -21,7 +21,7 @@ interface Lasting {
  * A fault that hits a client when it passes a probe in the middle of an operation, or hits its next request
  * to etcd.
  */
-export type Sudden =
+export type ProbeEffect =
   | 'crash'
   | 'pause'
   | 'stall'
@@ -34,8 +34,8 @@ export type Sudden =
 
 /** A fault after which etcd rejects a client's requests, however often the client retries them. */
 export type Rejection = Timed &
-  By &
-  Lasting & {
+  OnClient &
+  WithDuration & {
     /**
      * If set, the client first loses the response to its next transaction after this probe. The transaction
      * is applied, and only the requests that would find that out are rejected.
@@ -48,51 +48,52 @@ export type Rejection = Timed &
 /** A fault, described as data. */
 export type Fault = Timed &
   (
-    | (By & Lasting & { readonly do: 'pause' | 'suspend' | 'stall' })
-    | (By &
-        Lasting & {
+    | (OnClient & WithDuration & { readonly do: 'pause' | 'suspend' | 'stall' })
+    | (OnClient &
+        WithDuration & {
           readonly do: 'partition';
           readonly blocks: 'both' | 'requests' | 'replies';
           readonly refuses: boolean;
           /** If set, only the connection to this member is cut. */
           readonly member: number | undefined;
         })
-    | (By & Lasting & { readonly do: 'slow' | 'lagWatches'; readonly upToMs: number })
-    | (By & Lasting & { readonly do: 'staleTerms' })
-    /** A new client takes the seat after `forMs`. */
-    | (By & Lasting & { readonly do: 'crash' })
-    | (By & { readonly do: 'jumpWall'; readonly ms: number })
-    | (By & { readonly do: 'breakStreams'; readonly kind: 'watch' | 'keepAlive' })
-    | (By & { readonly do: 'expire'; readonly stalledLeader: boolean })
-    | (By & { readonly do: 'compactUnderWatches' | 'killThread' })
-    | (By & {
+    | (OnClient & WithDuration & { readonly do: 'slow' | 'lagWatches'; readonly upToMs: number })
+    | (OnClient & WithDuration & { readonly do: 'staleTerms' })
+    /** A new client takes the slot after `forMs`. */
+    | (OnClient & WithDuration & { readonly do: 'crash' })
+    | (OnClient & { readonly do: 'jumpWall'; readonly ms: number })
+    | (OnClient & { readonly do: 'breakStreams'; readonly kind: 'watch' | 'keepAlive' })
+    | (OnClient & { readonly do: 'expire'; readonly stalledLeader: boolean })
+    | (OnClient & { readonly do: 'compactUnderWatches' | 'killThread' })
+    | (OnClient & {
         readonly do: 'loseRequest' | 'loseReply' | 'repeat';
         readonly method: Method | 'keepAlive';
         readonly nth: number;
         readonly isSilent: boolean;
         readonly lateMs: number;
       })
-    | (By & {
+    | (OnClient & {
         readonly do: 'delayRequest' | 'delayReply';
         readonly method: Method | 'keepAlive';
         readonly nth: number;
         readonly isSilent: boolean;
         readonly lateMs: number;
       })
-    | (By & Lasting & { readonly do: 'ambush'; readonly probe: Probe; readonly sudden: Sudden })
-    | (Lasting & { readonly do: 'silence'; readonly member: number })
-    | (Lasting & {
+    | (OnClient &
+        WithDuration & { readonly do: 'atProbe'; readonly probe: Probe; readonly effect: ProbeEffect })
+    | (WithDuration & { readonly do: 'silence'; readonly member: number })
+    | (WithDuration & {
         readonly do: 'lagMember';
         readonly member: number;
         readonly ms: number;
         readonly readsStale: boolean;
       })
-    | (Lasting & { readonly do: 'noSpace' })
+    | (WithDuration & { readonly do: 'noSpace' })
     | { readonly do: 'compact' | 'leaderChange' }
     | Rejection
   );
 
-/** The kinds of faults that every workload suffers. */
+/** The kinds of faults that apply to every workload. */
 export type Kind = Exclude<Fault, Rejection>['do'];
 
 const kinds: readonly Kind[] = [
@@ -112,7 +113,7 @@ const kinds: readonly Kind[] = [
   'repeat',
   'delayRequest',
   'delayReply',
-  'ambush',
+  'atProbe',
   'silence',
   'lagMember',
   'noSpace',
@@ -120,7 +121,7 @@ const kinds: readonly Kind[] = [
   'leaderChange',
 ];
 
-const suddens: readonly Sudden[] = [
+const probeEffects: readonly ProbeEffect[] = [
   'crash',
   'pause',
   'pause',
@@ -140,7 +141,7 @@ const methods: readonly Method[] = ['txn', 'txn', 'txn', 'txn', 'get', 'leaseGra
 export function drawKinds(random: Random): readonly Kind[] {
   const share = random.between(0.1, 0.7);
   const some = kinds.filter(() => random.next() < share);
-  return some.length > 0 ? some : ['ambush'];
+  return some.length > 0 ? some : ['atProbe'];
 }
 
 export interface FaultScope {
@@ -153,17 +154,17 @@ export interface FaultScope {
 export function drawFault(random: Random, { kinds, probes, clients, lengthMs }: FaultScope): Fault {
   const below = (end: number): number => Math.floor(random.between(0, end));
   const pick = <T>(list: readonly [T, ...T[]] | readonly T[]): T => list[below(list.length)] as T;
-  const chance = (share: number): boolean => random.next() < share;
+  const withProbability = (share: number): boolean => random.next() < share;
   const at = below(lengthMs);
   const by = below(clients);
   /** Usually short, but sometimes longer than a lease's TTL. */
-  const forMs = chance(0.6) ? below(1_500) : below(8_000);
+  const forMs = withProbability(0.6) ? below(1_500) : below(8_000);
   const what = pick(kinds);
   const member = below(3);
   const request = {
     nth: 1 + below(3),
-    isSilent: chance(0.5),
-    lateMs: chance(0.5) ? below(500) : below(8_000),
+    isSilent: withProbability(0.5),
+    lateMs: withProbability(0.5) ? below(500) : below(8_000),
   };
   switch (what) {
     case 'pause':
@@ -180,36 +181,36 @@ export function drawFault(random: Random, { kinds, probes, clients, lengthMs }: 
         forMs,
         do: what,
         blocks,
-        refuses: chance(0.2),
-        member: chance(0.4) ? member : undefined,
+        refuses: withProbability(0.2),
+        member: withProbability(0.4) ? member : undefined,
       };
     }
     case 'slow':
     case 'lagWatches':
-      return { at, by, forMs, do: what, upToMs: chance(0.7) ? below(50) : below(2_000) };
+      return { at, by, forMs, do: what, upToMs: withProbability(0.7) ? below(50) : below(2_000) };
     case 'jumpWall':
       return { at, by, do: what, ms: below(60_000) - 30_000 };
     case 'breakStreams':
       return { at, by, do: what, kind: pick(['watch', 'keepAlive'] as const) };
     case 'expire':
-      return { at, by, do: what, stalledLeader: chance(0.5) };
+      return { at, by, do: what, stalledLeader: withProbability(0.5) };
     case 'compactUnderWatches':
     case 'killThread':
       return { at, by, do: what };
     case 'loseRequest':
     case 'loseReply':
     case 'repeat':
-      return { at, by, do: what, method: chance(0.1) ? 'keepAlive' : pick(methods), ...request };
+      return { at, by, do: what, method: withProbability(0.1) ? 'keepAlive' : pick(methods), ...request };
     case 'delayRequest':
       return { at, by, do: what, method: pick(methods), ...request };
     case 'delayReply':
-      return { at, by, do: what, method: chance(0.3) ? 'keepAlive' : pick(methods), ...request };
-    case 'ambush':
-      return { at, by, forMs, do: what, probe: pick(probes), sudden: pick(suddens) };
+      return { at, by, do: what, method: withProbability(0.3) ? 'keepAlive' : pick(methods), ...request };
+    case 'atProbe':
+      return { at, by, forMs, do: what, probe: pick(probes), effect: pick(probeEffects) };
     case 'silence':
       return { at, forMs, do: what, member };
     case 'lagMember':
-      return { at, forMs, do: what, member, ms: 1 + below(1_000), readsStale: chance(0.3) };
+      return { at, forMs, do: what, member, ms: 1 + below(1_000), readsStale: withProbability(0.3) };
     case 'noSpace':
       return { at, forMs, do: what };
     case 'compact':

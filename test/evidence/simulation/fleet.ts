@@ -14,13 +14,13 @@ import { textOf } from '../history/facts.js';
 import { type Entry, operationsOf, type Violation } from '../history/record.js';
 import { drawQueues, type FleetProcess, type QueueSpec } from '../workload/progress/process.js';
 import { runScript, runService } from '../workload/progress/programs.js';
-import { Scribe } from '../workload/scribe.js';
+import { HistoryWriter } from '../workload/scribe.js';
 import { Dump } from './dump.js';
 import type { Fault } from './faults.js';
 import type { Plan } from './plan.js';
 import { ProcessRuntime, RuntimeWithoutResyncs } from './process-runtime.js';
 import { namespace, type Outcome, strictClock } from './run.js';
-import { type Scene, strike } from './strike.js';
+import { type FaultContext, injectFault } from './strike.js';
 
 export interface FleetOptions {
   /** Whether services shut down gracefully and are replaced. */
@@ -30,8 +30,8 @@ export interface FleetOptions {
   readonly maxJobMs: number;
 }
 
-/** The first seats run one script after another, and the others run services. */
-export const scriptSeats = 2;
+/** The first slots run one script after another, and the others run services. */
+export const scriptSlots = 2;
 
 const disturbances: Partial<Record<Fault['do'], Disturbance>> = {
   breakStreams: 'failed request',
@@ -52,7 +52,7 @@ export class FleetRun {
   readonly #now: () => number;
   /** Has the timers that must outlive the processes. */
   readonly #supervisor: Peer;
-  readonly #seats: { readonly peer: Peer; readonly generation: number }[] = [];
+  readonly #slots: { readonly peer: Peer; readonly generation: number }[] = [];
   readonly #entries: Entry[] = [];
   readonly #events: ProgressEvent[] = [];
   readonly #errors: Violation[] = [];
@@ -69,7 +69,7 @@ export class FleetRun {
     this.#supervisor = world.peer({ name: 'etcd' });
   }
 
-  async play(): Promise<Outcome> {
+  async run(): Promise<Outcome> {
     const world = this.#world;
     const { clockRates, faults, lengthMs, quietMs = 0, ttlMs } = this.#plan;
     const { changes } = new Dump(world, this.#now, () => {});
@@ -77,7 +77,7 @@ export class FleetRun {
     const rejected = (error: unknown): void => this.#fail('unhandled rejection', error);
     process.on('unhandledRejection', rejected);
     try {
-      clockRates.forEach((_, seat) => this.#start(seat));
+      clockRates.forEach((_, slot) => this.#start(slot));
       for (const fault of faults) this.#later(fault.at, () => this.#inject(fault));
       this.#later(lengthMs, () => this.#quiet.abort());
       const ends = faults.map((fault) => fault.at + ('forMs' in fault ? fault.forMs : 0));
@@ -106,25 +106,25 @@ export class FleetRun {
     };
   }
 
-  /** Starts the next process of a seat. It exists before it acts, so that a fault can await its requests. */
-  #start(seat: number): void {
-    const generation = (this.#seats[seat]?.generation ?? -1) + 1;
-    const peer = this.#world.peer({ name: `c${seat}.${generation}` });
+  /** Starts the next process of a slot. It exists before it acts, so that a fault can await its requests. */
+  #start(slot: number): void {
+    const generation = (this.#slots[slot]?.generation ?? -1) + 1;
+    const peer = this.#world.peer({ name: `c${slot}.${generation}` });
     const oneWayMs = [this.#roundTripMs / 4, this.#roundTripMs / 2] as const;
     this.#world.latency(peer, { requestMs: oneWayMs, replyMs: oneWayMs });
-    this.#seats[seat] = { peer, generation };
-    this.#runProgram(seat, this.#open(seat, peer, this.#random.split(1_000 * seat + generation))).then(
-      () => this.#end(seat, peer, { what: 'exit' }),
+    this.#slots[slot] = { peer, generation };
+    this.#runProgram(slot, this.#open(slot, peer, this.#random.split(1_000 * slot + generation))).then(
+      () => this.#end(slot, peer, { what: 'exit' }),
       (error: unknown) => this.#fail('error', error),
     );
   }
 
-  async #runProgram(seat: number, process: FleetProcess): Promise<void> {
+  async #runProgram(slot: number, process: FleetProcess): Promise<void> {
     /** Never resolves once the fleet is quiet. */
     const after = (ms: number): Promise<void> =>
       process.pause(ms).then(() => (process.signal.aborted ? never() : undefined));
     const { random } = process;
-    if (seat < scriptSeats)
+    if (slot < scriptSlots)
       return after(random.between(0, this.#plan.lengthMs / 3)).then(() => runScript(process));
     await process.pause(random.between(0, 500));
     return runService(
@@ -133,11 +133,11 @@ export class FleetRun {
     );
   }
 
-  #open(seat: number, peer: Peer, random: Random): FleetProcess {
+  #open(slot: number, peer: Peer, random: Random): FleetProcess {
     const { name } = peer;
     const { hasResyncs, hasPoisonJobs, maxJobMs } = this.#options;
     const runtime = new (hasResyncs ? ProcessRuntime : RuntimeWithoutResyncs)(peer.runtime, random.split(0));
-    const scribe = new Scribe(name, { now: this.#now, write: (entry) => this.#entries.push(entry) });
+    const writer = new HistoryWriter(name, { now: this.#now, write: (entry) => this.#entries.push(entry) });
     return {
       name,
       random,
@@ -152,44 +152,44 @@ export class FleetRun {
       }),
       pause: (ms) => sleep(runtime, ms),
       sleep: (ms, signal) => sleep(runtime, ms, { signal }),
-      call: (...args) => scribe.call(...args),
-      claim: (...args) => scribe.claim(...args),
-      note: (...args) => scribe.note(...args),
+      call: (...args) => writer.call(...args),
+      claim: (...args) => writer.claim(...args),
+      note: (...args) => writer.note(...args),
       report: (event) => {
         if (peer.activity !== 'crashed') this.#record(peer, event);
       },
       poison: () => {
-        if (hasPoisonJobs) this.#end(seat, peer, { what: 'crash', forMs: 0 });
+        if (hasPoisonJobs) this.#end(slot, peer, { what: 'crash', forMs: 0 });
       },
     };
   }
 
   /** Ends a process with all its background work, and starts its successor. */
-  #end(seat: number, peer: Peer, event: ProcessEvent): void {
+  #end(slot: number, peer: Peer, event: ProcessEvent): void {
     if (peer.activity === 'crashed') return;
     this.#record(peer, event);
     this.#world.crash(peer);
-    this.#later(0, () => this.#start(seat));
+    this.#later(0, () => this.#start(slot));
   }
 
   #inject(fault: Fault): void {
-    const peerAt = (seat: number): Peer => this.#seats[seat]!.peer;
+    const peerAt = (slot: number): Peer => this.#slots[slot]!.peer;
     const peer = 'by' in fault ? peerAt(fault.by) : this.#supervisor;
     if (fault.do === 'loseRequest' || fault.do === 'loseReply') return this.#lose(peer, fault);
-    const scene: Scene = {
+    const context: FaultContext = {
       world: this.#world,
       peerAt,
-      replace: (seat, afterMs) => {
-        this.#record(peerAt(seat), { what: 'crash', forMs: 0 });
-        this.#later(afterMs, () => this.#start(seat));
+      replace: (slot, afterMs) => {
+        this.#record(peerAt(slot), { what: 'crash', forMs: 0 });
+        this.#later(afterMs, () => this.#start(slot));
       },
-      robbed: () => {},
-      tell: () => {},
+      onEarlyRevoke: () => {},
+      record: () => {},
       later: (afterMs, act) => this.#later(afterMs, act),
     };
     const what = disturbances[fault.do];
     if (what) this.#record(peer, { what, forMs: 'forMs' in fault ? fault.forMs : 0 });
-    strike(fault, scene);
+    injectFault(fault, context);
   }
 
   /** Records the loss when it happens, which can be long after it was armed. */

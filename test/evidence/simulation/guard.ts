@@ -11,7 +11,7 @@ function forbidden(name: string): () => never {
  *
  * This does not cover references that modules captured earlier, or Node's internals.
  */
-export function forbidRealTimeAndChance(): void {
+export function forbidNondeterminism(): void {
   const timers = ['setTimeout', 'setInterval', 'setImmediate', 'queueMicrotask'] as const;
   for (const name of timers) replace(globalThis, name, forbidden(name));
   replace(globalThis, 'WeakRef', forbidden('WeakRef'));
@@ -24,10 +24,10 @@ export function forbidRealTimeAndChance(): void {
   replace(crypto, 'randomUUID', forbidden('crypto.randomUUID'));
   replace(crypto, 'getRandomValues', forbidden('crypto.getRandomValues'));
   replace(Date, 'now', forbidden('Date.now'));
-  const noPresent = forbidden('new Date()');
+  const forbiddenNow = forbidden('new Date()');
   const GuardedDate = new Proxy(Date, {
     construct: (target, args: readonly unknown[]) =>
-      args.length === 0 ? noPresent() : (Reflect.construct(target, args) as Date),
+      args.length === 0 ? forbiddenNow() : (Reflect.construct(target, args) as Date),
   });
   replace(globalThis, 'Date', GuardedDate);
 }

@@ -17,9 +17,11 @@ const directions = ['both', 'requests', 'replies'] as const;
  *
  * @param stride runs only every nth case. A multiple of 2 or 3 would always skip some directions or clients
  */
-export async function playLasting(workload: Workload, stride: number): Promise<Check> {
+export async function runPermanentFaults(workload: Workload, stride: number): Promise<Check> {
   const { clients = 2, needsNoSession = false } = workload;
-  const [limit, calmLimitMs] = needsNoSession ? ['request timeout', 3 * requestLimitMs] : ['TTL', 3 * ttlMs];
+  const [limit, recoveryLimitMs] = needsNoSession
+    ? ['request timeout', 3 * requestLimitMs]
+    : ['TTL', 3 * ttlMs];
   const name = `${workload.name}: with one client permanently cut off from one member, all clients are served within 3 x ${limit}`;
   const faults = members.flatMap((member) =>
     directions.flatMap((blocks) =>
@@ -37,15 +39,15 @@ export async function playLasting(workload: Workload, stride: number): Promise<C
       clockRates: Array.from({ length: clients }, () => 1),
       lengthMs: 1_000,
       faults: [],
-      lasting: [fault],
-      calmLimitMs,
+      permanent: [fault],
+      recoveryLimitMs,
       // Losses caused by the cut occur after one TTL at the earliest.
-      quietMs: 2 * calmLimitMs,
+      quietMs: 2 * recoveryLimitMs,
     };
     const { violations } = await run(plan, workload, { trace: false });
     if (violations.length === 0) continue;
-    const why = violations.map(({ rule, what }) => `${rule}: ${what}`).join('; ');
-    return check(name, false, `${JSON.stringify(plan)}: ${why}`);
+    const reason = violations.map(({ rule, what }) => `${rule}: ${what}`).join('; ');
+    return check(name, false, `${JSON.stringify(plan)}: ${reason}`);
   }
   return check(name, true, `${chosen.length} cases`);
 }

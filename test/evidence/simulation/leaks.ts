@@ -1,8 +1,8 @@
 import { queryObjects } from 'node:v8';
 import { isConclaveError } from '../../../src/index.js';
 import { Random, World } from '../../../src/testing/index.js';
-import { Scribe } from '../workload/scribe.js';
-import type { Desk, Workload } from '../workload/workload.js';
+import { HistoryWriter } from '../workload/scribe.js';
+import type { WorkloadContext, Workload } from '../workload/workload.js';
 
 const rounds = 15;
 
@@ -16,43 +16,47 @@ const liveFunctions = (): number => queryObjects(Function, { format: 'count' });
 export async function retainedFunctions(workload: Workload): Promise<number> {
   await using world = await World.open({ trace: false });
   world.allowKeys(''); // `finish` is not called
-  const seats = Array.from({ length: workload.clients ?? 2 }, (_, seat) => seat);
-  const desks = await Promise.all(seats.map((seat) => deskOf(world, seat)));
-  await play(world, workload, desks); // creates what is created only once
+  const slots = Array.from({ length: workload.clients ?? 2 }, (_, slot) => slot);
+  const contexts = await Promise.all(slots.map((slot) => createContext(world, slot)));
+  await runRounds(world, workload, contexts); // creates what is created only once
   let [before, growth] = [liveFunctions(), Infinity];
   // A leak grows in every batch.
   for (let batch = 0; batch < 3 && growth >= leakThreshold; batch++) {
-    await play(world, workload, desks);
+    await runRounds(world, workload, contexts);
     growth = liveFunctions() - before;
     before += growth;
   }
   return growth;
 }
 
-async function deskOf(world: World, seat: number): Promise<Desk> {
-  const name = `c${seat}`;
+async function createContext(world: World, slot: number): Promise<WorkloadContext> {
+  const name = `c${slot}`;
   const conclave = await world.client({ name });
-  const scribe = new Scribe(name, { now: () => world.now(), write: () => {} });
+  const writer = new HistoryWriter(name, { now: () => world.now(), write: () => {} });
   return {
     name,
     conclave,
-    random: new Random(seat),
+    random: new Random(slot),
     signal: new AbortController().signal,
     pause: (ms) => world.sleep(conclave, ms),
-    call: (...args) => scribe.call(...args),
-    claim: (on, hold) => scribe.claim(on, hold),
+    call: (...args) => writer.call(...args),
+    claim: (on, hold) => writer.claim(on, hold),
     note: () => {},
   };
 }
 
-async function play(world: World, workload: Workload, desks: readonly Desk[]): Promise<void> {
-  const work = async (desk: Desk): Promise<void> => {
+async function runRounds(
+  world: World,
+  workload: Workload,
+  contexts: readonly WorkloadContext[],
+): Promise<void> {
+  const work = async (context: WorkloadContext): Promise<void> => {
     for (let round = 0; round < rounds; round++) {
-      await workload.turn(desk).catch((error: unknown) => {
+      await workload.runRound(context).catch((error: unknown) => {
         if (!isConclaveError(error)) throw error;
       });
     }
   };
-  await world.run(Promise.all(desks.map(work)), { limitMs: 3_600_000 });
+  await world.run(Promise.all(contexts.map(work)), { limitMs: 3_600_000 });
   await world.advance(12_000); // lets shared background work finish too
 }

@@ -11,7 +11,7 @@ const slackMs = 5;
  * @param clockRate the rate of the process's clock
  * @returns a description of the violation, if there is one
  */
-export function overtrust(
+export function checkLeaseDeadline(
   world: World,
   peer: Peer,
   conclave: Conclave,
@@ -23,5 +23,5 @@ export function overtrust(
   const trustedMs = session.remainingMs / clockRate;
   // Other checkers cover a lease that no longer exists. A session in doubt does not trust its lease.
   if (leftMs === undefined || trustedMs <= leftMs + slackMs || !session.isValid()) return undefined;
-  return `${peer.name} trusts its lease for ${trustedMs} ms, and the store keeps it for ${leftMs} ms`;
+  return `${peer.name} trusts its lease for ${trustedMs} ms, but etcd keeps it for ${leftMs} ms`;
 }

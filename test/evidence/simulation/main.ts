@@ -46,7 +46,7 @@ const root = fileURLToPath(new URL('../../../../', import.meta.url));
 const chosen = orUsage(() => values.workload?.map(simulatedWorkloadNamed)) ?? simulatedWorkloads;
 const size = orUsage(() => {
   if (values.size !== undefined && values.seed === undefined)
-    throw new RangeError('--size says how to play one seed: give --seed, too');
+    throw new RangeError('--size applies to a single seed; add --seed');
   return oneOf('size', values.size ?? 'micro', ['micro', 'full'] as const);
 });
 const [seed, firstSeed, lastSeed, seconds] = orUsage(() => [
@@ -68,11 +68,11 @@ orUsage(() => {
 const asksForSeeds = [values.workload, seconds, firstSeed].some((option) => option !== undefined);
 
 if (values.version) await surveyVersions(values.version);
-else if (seed !== undefined) await playOne(seed);
-else await playAll(values.only ?? partsAskedFor());
+else if (seed !== undefined) await runOne(seed);
+else await runAll(values.only ?? requestedParts());
 
 /** Returns the parts that the options select, or undefined for all parts. */
-function partsAskedFor(): readonly string[] | undefined {
+function requestedParts(): readonly string[] | undefined {
   const parts = [
     ...(scenarios ? ['scenarios'] : []),
     ...(values.connection === undefined ? [] : ['connections']),
@@ -89,10 +89,10 @@ function wanted(
   return text === undefined ? undefined : numberOf(option, text, kind);
 }
 
-async function playOne(seed: number): Promise<void> {
+async function runOne(seed: number): Promise<void> {
   for (const workload of chosen) {
     const batch = new Batch(workload);
-    await batch.play(seed, size);
+    await batch.runSeed(seed, size);
     console.log(batch.failure?.text ?? `${workload.name}, ${size}, seed ${seed}: no violation`);
     if (batch.failure) process.exitCode = 1;
   }
@@ -110,7 +110,7 @@ async function surveyVersions(versions: readonly string[]): Promise<void> {
   if (findings.length > 0) process.exitCode = 1;
 }
 
-async function playAll(only: readonly string[] | undefined): Promise<void> {
+async function runAll(only: readonly string[] | undefined): Promise<void> {
   const { short, long } = values;
   // Each long run explores new seeds.
   const seedsFrom = firstSeed ?? (long ? Math.floor(Date.now() / 1_000) : 1);
@@ -133,8 +133,8 @@ async function playAll(only: readonly string[] | undefined): Promise<void> {
   );
   const commit = isComplete && (long || values.write) ? orUsage(() => cleanCommit(root)) : undefined;
   const checks: Check[] = [];
-  const playPart = async ([part, run]: readonly [string, Part]): Promise<void> => {
-    const results = await play(part, run);
+  const runAndRecord = async ([part, run]: readonly [string, Part]): Promise<void> => {
+    const results = await runPart(part, run);
     checks.push(...results);
     const script = long ? 'chaos:long' : 'simulate';
     const command = `npm run ${script} -- --only ${part}${part === 'seeds' ? ` --first-seed ${seedsFrom}` : ''}`;
@@ -142,12 +142,14 @@ async function playAll(only: readonly string[] | undefined): Promise<void> {
     if (commit !== undefined) recordRun(root, { part, checks: results, commit, command });
   };
   // The parts on real clusters mostly wait, so the others run beside them at low priority.
-  const [aside, inTurn] = divide(chosenParts, ([name]) => ['scenarios', 'connections'].includes(name));
-  if (aside.length > 0) requireEtcd();
-  const playing = Promise.all(aside.map(playPart));
-  if (aside.length > 0) setPriority(constants.priority.PRIORITY_LOW);
-  for (const part of inTurn) await playPart(part);
-  await playing;
+  const [concurrent, sequential] = divide(chosenParts, ([name]) =>
+    ['scenarios', 'connections'].includes(name),
+  );
+  if (concurrent.length > 0) requireEtcd();
+  const running = Promise.all(concurrent.map(runAndRecord));
+  if (concurrent.length > 0) setPriority(constants.priority.PRIORITY_LOW);
+  for (const part of sequential) await runAndRecord(part);
+  await running;
   report(checks);
 }
 
@@ -156,12 +158,12 @@ function requireEtcd(): void {
   if (status !== 0) process.exit(1);
 }
 
-async function play(name: string, run: Part): Promise<readonly Check[]> {
+async function runPart(name: string, run: Part): Promise<readonly Check[]> {
   if (output.isVerbose) console.log(`\n-- ${name}`);
-  const began = performance.now();
+  const startedAt = performance.now();
   // A part that throws counts as a failed check, and the other parts continue.
   const checks = await run().catch((error: unknown) => [check(`${name} finishes`, false, inspect(error))]);
-  const seconds = (performance.now() - began) / 1_000;
+  const seconds = (performance.now() - startedAt) / 1_000;
   console.log(summaryOf(name, checks, seconds));
   return checks;
 }

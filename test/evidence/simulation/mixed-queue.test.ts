@@ -8,7 +8,7 @@ describe('the mixed queue workload', () => {
   it('reaches every row of the transition table without a violation', async () => {
     const batch = new Batch(mixedQueue);
     const missing = (): string[] => expectedRows.filter((row) => !batch.sometimes.counts.has(row));
-    for (let seed = 1; seed <= 100 && missing().length > 0; seed++) await batch.play(seed, 'micro');
+    for (let seed = 1; seed <= 100 && missing().length > 0; seed++) await batch.runSeed(seed, 'micro');
     expect(batch.failure?.summary).toBeUndefined();
     expect(missing()).toEqual([]);
   });

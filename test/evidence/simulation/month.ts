@@ -11,7 +11,7 @@ const schedules = [
 ] as const;
 
 interface Order {
-  readonly isShaky: boolean;
+  readonly isFlaky: boolean;
 }
 
 /** One process of the simulated service. */
@@ -25,13 +25,13 @@ interface Service {
  * Simulates a service that runs its jobs on a queue. Each day, its single process is replaced by a new one
  * with a different clock. History is compacted every five minutes, and etcd is unavailable twice.
  */
-export async function playMonth(days: number): Promise<readonly Check[]> {
+export async function runMonth(days: number): Promise<readonly Check[]> {
   const world = await World.open({ seed: days, trace: false });
   /**
    * The times at which each job was enqueued, by the producer's clock. Several times mean that it was
    * enqueued again.
    */
-  const putAt = new Map<string, Set<number>>();
+  const enqueueTimes = new Map<string, Set<number>>();
   const done = new Set<string>();
   const orders = new Set<string>();
 
@@ -49,8 +49,8 @@ export async function playMonth(days: number): Promise<readonly Check[]> {
       attempt,
       enqueuedAt,
     }: Parameters<Parameters<Queue['work']>[0]>[0]): void => {
-      putAt.set(id, (putAt.get(id) ?? new Set()).add(enqueuedAt.getTime()));
-      if ((value as Partial<Order>).isShaky === true && attempt === 1) throw new Error('not yet');
+      enqueueTimes.set(id, (enqueueTimes.get(id) ?? new Set()).add(enqueuedAt.getTime()));
+      if ((value as Partial<Order>).isFlaky === true && attempt === 1) throw new Error('not yet');
       done.add(id);
     };
     void queue.work(handle, { concurrency: 2, signal: stop.signal }).catch(() => {});
@@ -61,22 +61,22 @@ export async function playMonth(days: number): Promise<readonly Check[]> {
   let compacted = 0n;
   /** The number of keys in etcd and the number of requests, for each day. */
   const kept: number[] = [];
-  const asked: number[] = [];
+  const requestCounts: number[] = [];
   for (let day = 1; day <= days; day++) {
-    const isAwayToday = day === Math.ceil(days / 3) || day === Math.ceil((2 * days) / 3);
+    const hasOutageToday = day === Math.ceil(days / 3) || day === Math.ceil((2 * days) / 3);
     for (let at = 0; at < 24 * hour; at += 5 * minute) {
-      if (isAwayToday && at === 6 * hour) world.partition(service.client);
-      if (isAwayToday && at === 7 * hour) world.heal(service.client);
-      if (at % hour === 0 && !(isAwayToday && at === 6 * hour)) {
+      if (hasOutageToday && at === 6 * hour) world.partition(service.client);
+      if (hasOutageToday && at === 7 * hour) world.heal(service.client);
+      if (at % hour === 0 && !(hasOutageToday && at === 6 * hour)) {
         const id = `order-${orders.size}`;
         const options = { id, group: `tenant ${orders.size % 50}`, delayMs: (orders.size % 3) * minute };
-        await world.run(service.queue.enqueue({ isShaky: orders.size % 4 === 0 } satisfies Order, options));
+        await world.run(service.queue.enqueue({ isFlaky: orders.size % 4 === 0 } satisfies Order, options));
         orders.add(id);
       }
       await world.advance(5 * minute);
       if (world.revision > compacted) await world.store.compact((compacted = world.revision));
     }
-    asked.push(world.calls(service.client).length);
+    requestCounts.push(world.calls(service.client).length);
     const next = await start(day);
     if (day % 2 === 0) world.crash(service.client);
     else {
@@ -90,18 +90,18 @@ export async function playMonth(days: number): Promise<readonly Check[]> {
   }
 
   const title = `a queue that runs for ${days} days`;
-  const twice = [...putAt].filter(([, times]) => times.size > 1).map(([id]) => id);
-  const lost = [...orders, ...putAt.keys()].filter((id) => !done.has(id));
+  const twice = [...enqueueTimes].filter(([, times]) => times.size > 1).map(([id]) => id);
+  const lost = [...orders, ...enqueueTimes.keys()].filter((id) => !done.has(id));
   const gaps = schedules.flatMap(({ name, everyMs }) => {
-    const instants = [...done]
+    const occurrences = [...done]
       .filter((id) => id.startsWith(`${name}@`))
       .map((id) => Date.parse(id.slice(name.length + 1)));
-    instants.sort((a, b) => a - b);
-    const isWhole = instants.length >= Math.floor((days * 24 * hour) / everyMs);
-    const missing = instants.filter((at, i) => i > 0 && at - (instants[i - 1] ?? 0) !== everyMs);
-    return isWhole && missing.length === 0
+    occurrences.sort((a, b) => a - b);
+    const isComplete = occurrences.length >= Math.floor((days * 24 * hour) / everyMs);
+    const missing = occurrences.filter((at, i) => i > 0 && at - (occurrences[i - 1] ?? 0) !== everyMs);
+    return isComplete && missing.length === 0
       ? []
-      : [`${name}: ${instants.length} occurrences, gaps before ${missing.join()}`];
+      : [`${name}: ${occurrences.length} occurrences, gaps before ${missing.join()}`];
   });
   const checks = [
     check(
@@ -117,8 +117,8 @@ export async function playMonth(days: number): Promise<readonly Check[]> {
     ),
     check(
       `${title}: the number of requests per day grows by less than 20%`,
-      (asked.at(-1) ?? Infinity) < 1.2 * (asked[0] ?? 0),
-      `${asked[0]} requests on the first day, ${asked.at(-1)} on the last`,
+      (requestCounts.at(-1) ?? Infinity) < 1.2 * (requestCounts[0] ?? 0),
+      `${requestCounts[0]} requests on the first day, ${requestCounts.at(-1)} on the last`,
     ),
   ];
   service.stop.abort();

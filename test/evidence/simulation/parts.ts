@@ -1,16 +1,16 @@
 import { availableParallelism } from 'node:os';
 import type { Probe } from '../../../src/base/probes.js';
-import { playEndurances } from '../connections/play.js';
+import { runEnduranceTests } from '../connections/play.js';
 import type { Workload } from '../workload/workload.js';
 import { checkLeaks } from './check-leaks.js';
 import type { Check } from './check.js';
-import { playScenarios } from './clusters.js';
-import { playCorpus } from './corpus.js';
-import { playTwice } from './determinism.js';
-import { playLasting } from './lasting.js';
-import { playMonth } from './month.js';
-import { playPlacements } from './placements.js';
-import { playSeeds } from './seeds.js';
+import { runScenarios } from './clusters.js';
+import { runCorpus } from './corpus.js';
+import { checkDeterminism } from './determinism.js';
+import { runPermanentFaults } from './lasting.js';
+import { runMonth } from './month.js';
+import { runPlacements } from './placements.js';
+import { runSeeds } from './seeds.js';
 import type { SimulatedWorkload } from './simulated-workload.js';
 
 export type Part = () => Promise<readonly Check[]>;
@@ -42,7 +42,7 @@ export interface PartsOptions {
 }
 
 /** The probes at which faults are placed: all that a lock and an election pass without a compaction. */
-const places: readonly Probe[] = [
+const pairedProbes: readonly Probe[] = [
   'session.granted',
   'ticket.take',
   'ticket.taken',
@@ -57,9 +57,9 @@ const places: readonly Probe[] = [
 export function shortPartsOf({ root, workloads, firstSeed, maxSeconds }: PartsOptions): Record<string, Part> {
   const microRuns = 40;
   return {
-    corpus: () => playCorpus(root),
+    corpus: () => runCorpus(root),
     seeds: () =>
-      playSeeds({
+      runSeeds({
         workloads,
         processes: 1,
         firstSeed,
@@ -87,27 +87,28 @@ export function partsOf({
 }: PartsOptions): Record<string, Part> {
   const each = async (
     some: readonly Workload[],
-    play: (workload: Workload) => Promise<Check>,
+    run: (workload: Workload) => Promise<Check>,
   ): Promise<Check[]> => {
     const checks: Check[] = [];
-    for (const workload of some) checks.push(await play(workload));
+    for (const workload of some) checks.push(await run(workload));
     return checks;
   };
-  const withRounds = workloads.filter((workload) => 'turn' in workload);
+  const withRounds = workloads.filter((workload) => 'runRound' in workload);
   const withTwoClients = withRounds.filter(({ name }) => ['mutex', 'election'].includes(name));
   // A round of every-method waits for longer than the limit even without a fault.
   const withShortRounds = withRounds.filter(({ name }) => name !== 'every-method');
   return {
-    corpus: () => playCorpus(root),
-    determinism: async () => [await playTwice(withRounds, isLong ? 1_000 : 100)],
-    placements: () => each(withTwoClients, (workload) => playPlacements(workload, places, isLong ? 1 : 9)),
-    lasting: () => each(withShortRounds, (workload) => playLasting(workload, isLong ? 1 : 5)),
-    month: () => playMonth(isLong ? 30 : 5),
+    corpus: () => runCorpus(root),
+    determinism: async () => [await checkDeterminism(withRounds, isLong ? 1_000 : 100)],
+    placements: () =>
+      each(withTwoClients, (workload) => runPlacements(workload, pairedProbes, isLong ? 1 : 9)),
+    lasting: () => each(withShortRounds, (workload) => runPermanentFaults(workload, isLong ? 1 : 5)),
+    month: () => runMonth(isLong ? 30 : 5),
     leaks: () => checkLeaks(withRounds),
-    scenarios: () => playScenarios(isLong, scenarios),
-    connections: () => playEndurances(isLong, connection),
+    scenarios: () => runScenarios(isLong, scenarios),
+    connections: () => runEnduranceTests(isLong, connection),
     seeds: () =>
-      playSeeds({
+      runSeeds({
         workloads,
         processes: Math.min(2, availableParallelism()),
         firstSeed,

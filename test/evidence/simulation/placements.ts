@@ -3,21 +3,21 @@ import { textOf } from '../history/facts.js';
 import { notesOf } from '../history/record.js';
 import type { Workload } from '../workload/workload.js';
 import { type Check, check } from './check.js';
-import type { Fault, Sudden } from './faults.js';
+import type { Fault, ProbeEffect } from './faults.js';
 import type { Plan } from './plan.js';
 import { run } from './run.js';
 
-const suddens: readonly Sudden[] = ['crash', 'pause', 'partition', 'expire'];
+const probeEffects: readonly ProbeEffect[] = ['crash', 'pause', 'partition', 'expire'];
 const pauseMs = 4_000;
 
 /**
  * Returns every placement of one fault: each kind of fault, for each of two clients, on its first pass of
  * each probe.
  */
-function places(probes: readonly Probe[]): Fault[] {
+function faultsAt(probes: readonly Probe[]): Fault[] {
   return probes.flatMap((probe) =>
-    suddens.flatMap((sudden) =>
-      [0, 1].map((by): Fault => ({ at: 0, do: 'ambush', by, probe, sudden, forMs: pauseMs })),
+    probeEffects.flatMap((effect) =>
+      [0, 1].map((by): Fault => ({ at: 0, do: 'atProbe', by, probe, effect, forMs: pauseMs })),
     ),
   );
 }
@@ -29,12 +29,12 @@ function places(probes: readonly Probe[]): Fault[] {
  * @param stride runs only every nth pair. It must be odd, or the second fault would never hit one of the two
  *   clients
  */
-export async function playPlacements(
+export async function runPlacements(
   workload: Workload,
   probes: readonly Probe[],
   stride: number,
 ): Promise<Check> {
-  const all = places(probes);
+  const all = faultsAt(probes);
   const name = `${workload.name}: two faults at every pair of probes`;
   const never = new Set<string>(probes);
   let [runs, both] = [0, 0];
@@ -51,13 +51,13 @@ export async function playPlacements(
       faults,
     };
     const { violations, entries } = await run(plan, workload, { trace: false });
-    const struck = notesOf(entries).filter(({ what }) => what.startsWith('sudden '));
-    for (const { facts } of struck) never.delete(textOf(facts, 'probe'));
+    const injected = notesOf(entries).filter(({ what }) => what.startsWith('sudden '));
+    for (const { facts } of injected) never.delete(textOf(facts, 'probe'));
     runs++;
-    if (struck.length === 2) both++;
+    if (injected.length === 2) both++;
     if (violations.length === 0) continue;
-    const why = violations.map(({ rule, what }) => `${rule}: ${what}`).join('; ');
-    return check(name, false, `${JSON.stringify(plan)}: ${why}`);
+    const reason = violations.map(({ rule, what }) => `${rule}: ${what}`).join('; ');
+    return check(name, false, `${JSON.stringify(plan)}: ${reason}`);
   }
   const missing = never.size === 0 ? '' : `, probes never reached: ${[...never].join(', ')}`;
   return check(

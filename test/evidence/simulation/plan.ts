@@ -21,13 +21,13 @@ export interface Plan {
    *
    * @default none
    */
-  readonly lasting?: readonly Fault[];
+  readonly permanent?: readonly Fault[];
   /**
    * The time that each client may take for a round after the fault phase.
    *
    * @default 60000
    */
-  readonly calmLimitMs?: number;
+  readonly recoveryLimitMs?: number;
   /**
    * The minimum time for which the clients continue after the fault phase, because some damage shows only
    * later.
@@ -77,29 +77,31 @@ export interface PlanOptions {
 
 /** Generates the plan for a seed. */
 export function draw({ workload, clients: needed, seed, size }: PlanOptions): Plan {
-  const random = new Random(seed ^ sumOf(`${workload} ${size.name}`));
-  const whole = ([low, high]: readonly [number, number]): number => Math.floor(random.between(low, high + 1));
-  const clients = Math.max(needed, whole(size.clients));
-  const lengthMs = whole(size.lengthMs);
+  const random = new Random(seed ^ hashOf(`${workload} ${size.name}`));
+  const randomInt = ([low, high]: readonly [number, number]): number =>
+    Math.floor(random.between(low, high + 1));
+  const clients = Math.max(needed, randomInt(size.clients));
+  const lengthMs = randomInt(size.lengthMs);
   const kinds = drawKinds(random);
   const probes = probesOf(workload);
-  const faults = Array.from({ length: whole(size.faults) }, () =>
+  const faults = Array.from({ length: randomInt(size.faults) }, () =>
     drawFault(random, { kinds, probes, clients, lengthMs }),
   );
-  const hasOddClocks = random.next() < 0.3;
+  const hasClockFaults = random.next() < 0.3;
   const ttlMs = random.next() < 0.5 ? 2_000 : 3_000;
-  const clockRates = Array.from({ length: clients }, () => (hasOddClocks ? random.between(0.9, 1.1) : 1));
-  const aimed = hasOddClocks && size.name === 'full' ? [cutOff(clockRates, whole([0, lengthMs]))] : [];
+  const clockRates = Array.from({ length: clients }, () => (hasClockFaults ? random.between(0.9, 1.1) : 1));
+  const targeted =
+    hasClockFaults && size.name === 'full' ? [cutOff(clockRates, randomInt([0, lengthMs]))] : [];
   // Some plans wait for their faults to end. Otherwise no fault in a micro run would outlast a lease.
   const isPatient = random.next() < 0.2;
-  const ends = [...faults, ...aimed].map((fault) => ('forMs' in fault ? fault.at + fault.forMs : 0));
+  const ends = [...faults, ...targeted].map((fault) => ('forMs' in fault ? fault.at + fault.forMs : 0));
   return {
     workload,
     seed,
     ttlMs,
     clockRates,
     lengthMs: isPatient ? Math.max(lengthMs, ...ends) : lengthMs,
-    faults: [...faults, ...aimed].sort((a, b) => a.at - b.at),
+    faults: [...faults, ...targeted].sort((a, b) => a.at - b.at),
     quietMs: drawQuiet(random),
   };
 }
@@ -110,13 +112,13 @@ export function draw({ workload, clients: needed, seed, size }: PlanOptions): Pl
  */
 function cutOff(clockRates: readonly number[], at: number): Fault {
   const by = clockRates.indexOf(Math.min(...clockRates));
-  return { at, by, do: 'ambush', probe: 'hold.granted', sudden: 'partition', forMs: 6_000 };
+  return { at, by, do: 'atProbe', probe: 'hold.granted', effect: 'partition', forMs: 6_000 };
 }
 
 /** Draws `quietMs`: usually 0, but sometimes longer than a lease's TTL, or longer than any recovery takes. */
 function drawQuiet(random: Random): number {
-  const chance = random.next();
-  return chance < 0.94 ? 0 : chance < 0.99 ? 4_000 : 15_000;
+  const roll = random.next();
+  return roll < 0.94 ? 0 : roll < 0.99 ? 4_000 : 15_000;
 }
 
 /** Generates the plan for a workload and a seed. */
@@ -135,7 +137,7 @@ export function drawFor(workload: SimulatedWorkload, size: Size['name'], seed: n
 
 /** Cuts all clients off from etcd in half of the plans, for long enough that several calls time out. */
 function withOutage(plan: Plan): Plan {
-  const random = new Random(plan.seed ^ sumOf('outage'));
+  const random = new Random(plan.seed ^ hashOf('outage'));
   if (random.next() < 0.5) return plan;
   const at = Math.floor(random.between(0, plan.lengthMs));
   const forMs = Math.floor(random.between(2_000, 12_000));
@@ -156,7 +158,7 @@ function withOutage(plan: Plan): Plan {
 
 /** Adds denied prefixes and rotated passwords, most of them right after a lost response. */
 function withRejections(plan: Plan, prefixes: readonly string[]): Plan {
-  const random = new Random(plan.seed ^ sumOf('rejections'));
+  const random = new Random(plan.seed ^ hashOf('rejections'));
   const scope = { prefixes, clients: plan.clockRates.length, lengthMs: plan.lengthMs };
   const added = Array.from({ length: Math.ceil(plan.faults.length / 2) }, () => drawRejection(random, scope));
   // The fault phase continues, so that the last of them can take effect.
@@ -169,9 +171,9 @@ function withRejections(plan: Plan, prefixes: readonly string[]): Plan {
  * expire. Also crashes a holder, whose keys are then left to their leases.
  */
 function withElections(plan: Plan): Plan {
-  const random = new Random(plan.seed ^ sumOf('elections'));
+  const random = new Random(plan.seed ^ hashOf('elections'));
   const by = Math.floor(random.between(0, plan.clockRates.length));
-  const crash: Fault = { at: 0, by, do: 'ambush', probe: 'hold.granted', sudden: 'crash', forMs: 100 };
+  const crash: Fault = { at: 0, by, do: 'atProbe', probe: 'hold.granted', effect: 'crash', forMs: 100 };
   return {
     ...plan,
     faults: random.next() < 0.5 ? [crash, ...plan.faults] : plan.faults,
@@ -181,7 +183,7 @@ function withElections(plan: Plan): Plan {
 
 /** Slows down most clients from the start, each by a different amount. */
 function withLatency(plan: Plan, latencyMs: number): Plan {
-  const random = new Random(plan.seed ^ sumOf('latency'));
+  const random = new Random(plan.seed ^ hashOf('latency'));
   const slow = plan.clockRates.flatMap((_, by): Fault[] => {
     const upToMs = Math.ceil(random.between(0, latencyMs));
     return random.next() < 0.8 ? [{ at: 0, by, do: 'slow', upToMs, forMs: plan.lengthMs }] : [];
@@ -191,7 +193,7 @@ function withLatency(plan: Plan, latencyMs: number): Plan {
 
 /** Adds faults that block event loops, usually right after a grant, and that kill keep-alive threads. */
 function withStalls(plan: Plan, maxStallMs: number): Plan {
-  const random = new Random(plan.seed ^ sumOf('stalls'));
+  const random = new Random(plan.seed ^ hashOf('stalls'));
   const below = (end: number): number => Math.floor(random.between(0, end));
   const isHarmless = random.next() < 0.2;
   const stalls = Array.from({ length: isHarmless ? 1 : Math.ceil(plan.lengthMs / 4_000) }, () => ({
@@ -203,12 +205,12 @@ function withStalls(plan: Plan, maxStallMs: number): Plan {
     const kinds: readonly Kind[] = isHarmless
       ? ['leaderChange', 'jumpWall', 'breakStreams', 'compact']
       : ['killThread', 'partition', 'pause', 'suspend', 'slow', 'expire', 'leaderChange', 'staleTerms'];
-    const meanwhile = drawFault(random, { kinds, probes: [], clients: 1, lengthMs: stall.forMs });
+    const concurrent = drawFault(random, { kinds, probes: [], clients: 1, lengthMs: stall.forMs });
     return [
       random.next() < 0.3
         ? { ...stall, do: 'stall' }
-        : { ...stall, do: 'ambush', probe: 'hold.granted', sudden: 'stall' },
-      { ...meanwhile, at: stall.at + meanwhile.at, ...('by' in meanwhile && { by: stall.by }) },
+        : { ...stall, do: 'atProbe', probe: 'hold.granted', effect: 'stall' },
+      { ...concurrent, at: stall.at + concurrent.at, ...('by' in concurrent && { by: stall.by }) },
     ];
   });
   return {
@@ -220,6 +222,6 @@ function withStalls(plan: Plan, maxStallMs: number): Plan {
 }
 
 /** Hashes a string, so that the same seed yields a different plan for each workload and size. */
-export function sumOf(text: string): number {
+export function hashOf(text: string): number {
   return Buffer.from(text).reduce((sum, byte) => Math.imul(sum ^ byte, 0x01000193), 0x811c9dc5);
 }

@@ -8,8 +8,8 @@ import { run } from './run.js';
 
 // guarantees.md: queue-progress
 it.each(progressWorkloads)('$name passes, and repeats exactly', async (workload) => {
-  const play = () => run(workload.draw('micro', 1), workload, { trace: false });
-  const [first, again] = [await play(), await play()];
+  const runOnce = () => run(workload.draw('micro', 1), workload, { trace: false });
+  const [first, again] = [await runOnce(), await runOnce()];
   expect(first.violations).toEqual([]);
   expect(again.changes).toEqual(first.changes);
 });

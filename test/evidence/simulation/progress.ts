@@ -2,8 +2,8 @@
 import { Random } from '../../../src/testing/random.js';
 import { workerKinds } from '../workload/progress/workers.js';
 import { drawFault, type Fault, type FaultScope } from './faults.js';
-import { FleetRun, scriptSeats } from './fleet.js';
-import { sumOf } from './plan.js';
+import { FleetRun, scriptSlots } from './fleet.js';
+import { hashOf } from './plan.js';
 import { probesOf } from './probes.js';
 import type { FleetWorkload } from './simulated-workload.js';
 
@@ -42,10 +42,10 @@ function under(name: string, conditions: Conditions): FleetWorkload {
     weight: 4,
     sometimes: workerKinds.map((kind) => `${kind} start`),
     draw: (size, seed) => {
-      const random = new Random(seed ^ sumOf(`${name} ${size}`));
+      const random = new Random(seed ^ hashOf(`${name} ${size}`));
       // With more than six idle workers, some of them do not watch the jobs.
       const clients =
-        scriptSeats + Math.floor(size === 'full' ? random.between(4, 11) : random.between(1, 4));
+        scriptSlots + Math.floor(size === 'full' ? random.between(4, 11) : random.between(1, 4));
       const lengthMs = (size === 'full' ? 2 : 1) * conditions.lengthMs;
       const faults = drawFaults?.(random, { clients, lengthMs, probes: probesOf('queue') }) ?? [];
       const clockRates = Array.from({ length: clients }, () => 1);
@@ -59,8 +59,8 @@ function under(name: string, conditions: Conditions): FleetWorkload {
         faults: faults.sort((a, b) => a.at - b.at),
       };
     },
-    play: (world, plan) => {
-      const seed = plan.seed ^ sumOf(name);
+    run: (world, plan) => {
+      const seed = plan.seed ^ hashOf(name);
       const random = new Random(seed);
       const hasDeploys = random.next() < deploys;
       const hasResyncs = drawFaults !== undefined || random.next() < 0.5;
@@ -68,7 +68,7 @@ function under(name: string, conditions: Conditions): FleetWorkload {
         world,
         { ...plan, seed },
         { hasDeploys, hasResyncs, hasPoisonJobs, maxJobMs },
-      ).play();
+      ).run();
     },
   };
 }
@@ -87,8 +87,8 @@ function drawLosses(random: Random, scope: Scope): Fault[] {
 
 function drawCrashes(random: Random, scope: Scope): Fault[] {
   return Array.from({ length: 3 }, () => {
-    const fault = drawFault(random, { ...scope, kinds: ['crash', 'crash', 'ambush', 'ambush', 'pause'] });
-    return fault.do === 'ambush' ? { ...fault, sudden: 'crash' } : fault;
+    const fault = drawFault(random, { ...scope, kinds: ['crash', 'crash', 'atProbe', 'atProbe', 'pause'] });
+    return fault.do === 'atProbe' ? { ...fault, effect: 'crash' } : fault;
   });
 }
 

@@ -60,12 +60,16 @@ export function libraryOf(version: string, usable: readonly Release[] = releases
 /** The oldest release does not recognize the `TransportError` class of another copy of the library. */
 function withErrorsOf(release: Release, transport: Transport): Transport {
   if (release.isAtLeast('eed2243')) return transport;
-  const Own = release.load('./dist/store/transport.js')['TransportError'] as typeof TransportError;
+  const ReleasedTransportError = release.load('./dist/store/transport.js')[
+    'TransportError'
+  ] as typeof TransportError;
   return {
     ...transport,
     unary: (...args) =>
       transport.unary(...args).catch((error: unknown) => {
-        throw error instanceof TransportError ? new Own(error.status, error.detail, error) : error;
+        throw error instanceof TransportError
+          ? new ReleasedTransportError(error.status, error.detail, error)
+          : error;
       }),
   };
 }

@@ -3,7 +3,7 @@ import type { Timer } from '../../../src/base/runtime.js';
 import { World, type WorldOptions } from '../../../src/testing/index.js';
 import { Random } from '../../../src/testing/random.js';
 import type { Change, Entry, Facts, Violation } from '../history/record.js';
-import { judgeReplay } from '../history/replay.js';
+import { checkReplay } from '../history/replay.js';
 import { currentLibrary } from '../workload/library.js';
 import { forbiddenPath, nemesis, type Workload } from '../workload/workload.js';
 import { SimulatedClient } from './client.js';
@@ -11,8 +11,8 @@ import { Dump } from './dump.js';
 import type { Plan } from './plan.js';
 import type { SimulatedWorkload } from './simulated-workload.js';
 import { abandonedTickets, sweptTickets } from './abandoned-tickets.js';
-import { judgeHarmless } from './stall-judge.js';
-import { type Scene, strike } from './strike.js';
+import { checkHarmless } from './stall-judge.js';
+import { type FaultContext, injectFault } from './strike.js';
 
 /** The result of a run. */
 export interface Outcome {
@@ -43,7 +43,7 @@ const sliceMs = 50;
  * After the last fault, every client must complete a round within this time. It lets leases and penalties
  * expire.
  */
-const defaultCalmLimitMs = 60_000;
+const defaultRecoveryLimitMs = 60_000;
 /** A client that is asked to stop must stop within this time. */
 const endLimitMs = 60_000;
 /** After the clients have stopped, their tickets must be gone within this time. It lets leases expire. */
@@ -60,7 +60,7 @@ export async function run(
   const { drain, onWorld, trace = true } = options;
   const world = await World.open({ seed: plan.seed, trace, ...(drain && { drain }) });
   onWorld?.(world);
-  return 'play' in workload ? workload.play(world, plan) : new Run(world, plan, workload).play();
+  return 'run' in workload ? workload.run(world, plan) : new Run(world, plan, workload).run();
 }
 
 /** Returns a clock that reads the virtual time, but never the same time twice, so entries keep their order. */
@@ -77,22 +77,22 @@ class Run {
   readonly #entries: Entry[] = [];
   readonly #violations: Violation[] = [];
   readonly #stopping = new AbortController();
-  readonly #seats: SimulatedClient[] = [];
+  readonly #slots: SimulatedClient[] = [];
   readonly #all: SimulatedClient[] = [];
   readonly #dump: Dump;
-  readonly #scene: Scene;
+  readonly #context: FaultContext;
   /**
    * Whether S3 is checked. A stale etcd leader misleads a client that learns of no newer one, and so does a
    * suspend during which the wall clock is set back.
    */
-  readonly #isTrustJudged: boolean;
+  readonly #checksLeaseDeadlines: boolean;
   readonly #isAwake: boolean;
   readonly #moment: () => number;
   #mayCompute = true;
   #closedAt = Infinity;
   #nextElection: Timer | undefined;
   /** The scheduled actions, unsorted. */
-  #agenda: { readonly at: number; readonly act: () => void }[] = [];
+  #scheduled: { readonly at: number; readonly act: () => void }[] = [];
 
   constructor(world: World, plan: Plan, workload: Workload) {
     setMaxListeners(0, this.#stopping.signal);
@@ -104,42 +104,42 @@ class Run {
     this.#dump = new Dump(
       world,
       () => this.#moment(),
-      (change, together) => {
-        for (const client of this.#all) client.look(change, together);
+      (change, transaction) => {
+        for (const client of this.#all) client.onChange(change, transaction);
       },
     );
-    this.#scene = {
+    this.#context = {
       world,
-      peerAt: (seat) => this.#seat(seat).peer,
-      replace: (seat, afterMs) => this.#later(afterMs, () => this.#sit(seat)),
-      robbed: (peer) => this.#all.find((client) => client.peer === peer)?.robbed(),
-      tell: (what, facts) => this.#note(what, facts),
+      peerAt: (slot) => this.#slot(slot).peer,
+      replace: (slot, afterMs) => this.#later(afterMs, () => this.#startClient(slot)),
+      onEarlyRevoke: (peer) => this.#all.find((client) => client.peer === peer)?.onEarlyRevoke(),
+      record: (what, facts) => this.#note(what, facts),
       later: (afterMs, undo) => this.#later(afterMs, undo),
     };
     const kinds = new Set(plan.faults.map((fault) => fault.do));
     this.#isAwake = !kinds.has('suspend');
-    this.#isTrustJudged = !kinds.has('staleTerms') && !(!this.#isAwake && kinds.has('jumpWall'));
+    this.#checksLeaseDeadlines = !kinds.has('staleTerms') && !(!this.#isAwake && kinds.has('jumpWall'));
     world.allowKeys('app/');
     world.allowKeys(`${namespace}/delay/`); // a lost holder's marker stays until the next holder
     world.allowKeys(`${namespace}/shards/`); // shard plans outlive their authors
     for (const start of workload.leavesKeys ?? []) world.allowKeys(start);
   }
 
-  async play(): Promise<Outcome> {
+  async run(): Promise<Outcome> {
     const world = this.#world;
     const rejected = (reason: unknown): void => this.#report('unhandled rejection', describe(reason));
     process.on('unhandledRejection', rejected);
     try {
-      await this.#suffer();
-      await this.#calm();
+      await this.#injectFaults();
+      await this.#recover();
       await this.#end();
       const entries = this.#entries;
       const { changes } = this.#dump;
       const { ttlMs } = this.#plan;
       this.#violations.push(
-        ...judgeReplay(changes, { isWhole: false }), // the compaction fault's key is omitted
-        ...judgeHarmless(this.#plan, entries),
-        ...this.#workload.judge({ entries, changes, namespace, ttlMs, closedAt: this.#closedAt }),
+        ...checkReplay(changes, { isComplete: false }), // the compaction fault's key is omitted
+        ...checkHarmless(this.#plan, entries),
+        ...this.#workload.check({ entries, changes, namespace, ttlMs, closedAt: this.#closedAt }),
       );
     } catch (error) {
       this.#report('error', describe(error));
@@ -157,75 +157,75 @@ class Run {
   }
 
   /** Injects each fault at its time. */
-  async #suffer(): Promise<void> {
+  async #injectFaults(): Promise<void> {
     const { faults, clockRates, lengthMs } = this.#plan;
-    clockRates.forEach((_, seat) => this.#sit(seat));
+    clockRates.forEach((_, slot) => this.#startClient(slot));
     for (const fault of faults) {
       // Faults at time 0 are injected before any client runs. Otherwise the first steps would never be hit.
-      if (fault.at > 0) await this.#passUntil(fault.at);
+      if (fault.at > 0) await this.#advanceUntil(fault.at);
       this.#note(fault.do, { ...fault });
-      strike(fault, this.#scene);
+      injectFault(fault, this.#context);
     }
-    await this.#passUntil(lengthMs);
+    await this.#advanceUntil(lengthMs);
     this.#mayCompute = false;
-    while (this.#seats.some(({ isComputing }) => isComputing)) await this.#pass(sliceMs);
+    while (this.#slots.some(({ isComputing }) => isComputing)) await this.#pass(sliceMs);
   }
 
   /** Clears the faults, and checks that all clients make progress. */
-  async #calm(): Promise<void> {
+  async #recover(): Promise<void> {
     const world = this.#world;
-    const { lasting = [], quietMs = 0 } = this.#plan;
-    this.#mend();
-    for (const { act } of this.#agenda.splice(0)) act(); // this also replaces crashed clients
-    this.#mend();
-    for (const fault of lasting) strike(fault, this.#scene);
-    this.#agenda = [];
+    const { permanent = [], quietMs = 0 } = this.#plan;
+    this.#heal();
+    for (const { act } of this.#scheduled.splice(0)) act(); // this also replaces crashed clients
+    this.#heal();
+    for (const fault of permanent) injectFault(fault, this.#context);
+    this.#scheduled = [];
     this.#note('healed', {});
     this.#keepElecting();
     const end = world.now() + quietMs;
-    do await this.#makeHeadway();
+    do await this.#expectProgress();
     while (world.now() < end && this.#violations.length === 0);
   }
 
   /** Waits until each client completes a round, and reports those that take too long. */
-  async #makeHeadway(): Promise<void> {
+  async #expectProgress(): Promise<void> {
     const world = this.#world;
-    const { calmLimitMs = defaultCalmLimitMs } = this.#plan;
-    const before = this.#seats.map(({ rounds }) => rounds);
-    const isLate = (client: SimulatedClient, seat: number): boolean => client.rounds <= (before[seat] ?? 0);
-    const limit = world.now() + calmLimitMs;
-    while (this.#seats.some(isLate) && world.now() < limit) await this.#pass(sliceMs);
-    for (const { peer } of this.#seats.filter(isLate))
+    const { recoveryLimitMs = defaultRecoveryLimitMs } = this.#plan;
+    const before = this.#slots.map(({ rounds }) => rounds);
+    const isLate = (client: SimulatedClient, slot: number): boolean => client.rounds <= (before[slot] ?? 0);
+    const limit = world.now() + recoveryLimitMs;
+    while (this.#slots.some(isLate) && world.now() < limit) await this.#pass(sliceMs);
+    for (const { peer } of this.#slots.filter(isLate))
       this.#report(
         'liveness',
-        `${peer.name} has not ended a round within ${calmLimitMs} ms, though nothing is wrong`,
+        `${peer.name} did not complete a round within ${recoveryLimitMs} ms after the faults stopped`,
       );
   }
 
   async #end(): Promise<void> {
     const world = this.#world;
-    this.#mend();
+    this.#heal();
     // A failed job stores the stack, which would make the trace depend on the caller of the run.
     this.#stopping.abort(Object.assign(new Error('the run ends'), { stack: '' }));
-    await world.run(Promise.all(this.#seats.map(({ ended }) => ended)), { limitMs: endLimitMs });
-    await this.#allArrives();
+    await world.run(Promise.all(this.#slots.map(({ ended }) => ended)), { limitMs: endLimitMs });
+    await this.#drainNetwork();
     await this.#locksBecomeAvailable();
-    await world.run(this.#seat(0).finish(), { limitMs: finishLimitMs });
+    await world.run(this.#slot(0).finish(), { limitMs: finishLimitMs });
     this.#nextElection?.cancel();
     this.#closedAt = this.#moment();
-    const closed = Promise.all(this.#seats.map((client) => client.close()));
+    const closed = Promise.all(this.#slots.map((client) => client.close()));
     await world.run(closed, { limitMs: endLimitMs });
     await this.#leasesEnd();
     await world[Symbol.asyncDispose]();
   }
 
   /** Waits for the requests in flight, including those of crashed clients. */
-  async #allArrives(): Promise<void> {
+  async #drainNetwork(): Promise<void> {
     const world = this.#world;
-    const isUnderWay = ({ peer }: SimulatedClient): boolean =>
+    const isInFlight = ({ peer }: SimulatedClient): boolean =>
       peer.transport.routes.some(({ isIdle: isQuiet }) => !isQuiet);
     const limit = world.now() + endLimitMs;
-    while (this.#all.some(isUnderWay) && world.now() < limit) await world.advance(sliceMs);
+    while (this.#all.some(isInFlight) && world.now() < limit) await world.advance(sliceMs);
   }
 
   /**
@@ -244,9 +244,9 @@ class Run {
   }
 
   /** Clears the faults, but not the permission that the clients never have. */
-  #mend(): void {
+  #heal(): void {
     this.#world.mend();
-    for (const client of this.#seats) this.#restrict(client);
+    for (const client of this.#slots) this.#restrict(client);
   }
 
   #restrict({ peer }: SimulatedClient): void {
@@ -275,58 +275,58 @@ class Run {
       await world.advance(sliceMs);
   }
 
-  #sit(seat: number): void {
+  #startClient(slot: number): void {
     const { ttlMs, clockRates } = this.#plan;
-    const generation = this.#all.filter(({ peer }) => peer.name.startsWith(`c${seat}.`)).length;
+    const generation = this.#all.filter(({ peer }) => peer.name.startsWith(`c${slot}.`)).length;
     const { libraries = [] } = this.#workload;
     const client = new SimulatedClient({
       world: this.#world,
       workload: this.#workload,
-      library: libraries[(seat + generation) % libraries.length] ?? currentLibrary,
-      name: `c${seat}.${generation}`,
-      random: this.#random.split(100 * seat + generation),
+      library: libraries[(slot + generation) % libraries.length] ?? currentLibrary,
+      name: `c${slot}.${generation}`,
+      random: this.#random.split(100 * slot + generation),
       ttlMs,
-      clockRate: clockRates[seat] ?? 1,
+      clockRate: clockRates[slot] ?? 1,
       scheduling: this.#plan.scheduling,
       mayCompute: () => this.#mayCompute,
       isAwake: this.#isAwake,
-      looksInStalls: seat % 2 === 0,
+      checksDuringStalls: slot % 2 === 0,
       stopping: this.#stopping.signal,
       now: () => this.#moment(),
       write: (entry) => this.#entries.push(entry),
       report: (rule, what) => this.#report(rule, what),
     });
     this.#restrict(client);
-    this.#seats[seat] = client;
+    this.#slots[slot] = client;
     this.#all.push(client);
   }
 
-  #seat(seat: number): SimulatedClient {
-    const client = this.#seats[seat % this.#seats.length];
-    if (client === undefined) throw new Error('nobody sits there');
+  #slot(slot: number): SimulatedClient {
+    const client = this.#slots[slot % this.#slots.length];
+    if (client === undefined) throw new Error('the slot has no client');
     return client;
   }
 
   #later(afterMs: number, act: () => void): void {
-    this.#agenda.push({ at: this.#world.now() + afterMs, act });
+    this.#scheduled.push({ at: this.#world.now() + afterMs, act });
   }
 
   async #pass(ms: number): Promise<void> {
     await this.#world.advance(ms);
-    if (this.#isTrustJudged) for (const client of this.#seats) client.judgeLease();
-    for (const client of this.#seats) client.judgeStall();
-    for (const client of this.#seats) client.resumeIfComputed();
+    if (this.#checksLeaseDeadlines) for (const client of this.#slots) client.checkLease();
+    for (const client of this.#slots) client.checkStall();
+    for (const client of this.#slots) client.resumeIfComputed();
   }
 
-  async #passUntil(end: number): Promise<void> {
+  async #advanceUntil(end: number): Promise<void> {
     const world = this.#world;
     do {
       await this.#pass(Math.min(sliceMs, Math.max(0, end - world.now())));
-      const due = this.#agenda.filter(({ at }) => at <= world.now());
-      this.#agenda = this.#agenda.filter((each) => !due.includes(each));
+      const due = this.#scheduled.filter(({ at }) => at <= world.now());
+      this.#scheduled = this.#scheduled.filter((each) => !due.includes(each));
       for (const { act } of due) act();
       // Check the clients that just resumed, before any of their timers fire.
-      for (const client of this.#all) client.lookAgain();
+      for (const client of this.#all) client.recheck();
     } while (world.now() < end);
   }
 

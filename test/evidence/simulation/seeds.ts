@@ -26,7 +26,7 @@ export interface SeedsOptions {
 const worker = fileURLToPath(new URL('worker.js', import.meta.url));
 
 /** Runs seeds of all workloads on all cores for a while, and reports the results. */
-export async function playSeeds(options: SeedsOptions): Promise<Check[]> {
+export async function runSeeds(options: SeedsOptions): Promise<Check[]> {
   const { workloads, processes, firstSeed, atLeast, timesReached } = options;
   if (output.isVerbose)
     console.log(
@@ -44,8 +44,8 @@ export async function playSeeds(options: SeedsOptions): Promise<Check[]> {
     const failures = own.flatMap(({ failure }) => failure ?? []);
     for (const { text } of failures) console.log(text);
     const hours = sum(({ tally }) => tally.hours).toFixed(1);
-    const played = `${small} micro and ${large} full seeds, ${hours} virtual hours, ${sum(({ tally }) => tally.faults)} faults`;
-    const figures = [played, ...failures.map(({ summary }) => summary)].join('; ');
+    const totals = `${small} micro and ${large} full seeds, ${hours} virtual hours, ${sum(({ tally }) => tally.faults)} faults`;
+    const figures = [totals, ...failures.map(({ summary }) => summary)].join('; ');
     const counts = new Map<string, number>();
     for (const [what, count] of own.flatMap((one) => one.sometimes))
       counts.set(what, (counts.get(what) ?? 0) + count);

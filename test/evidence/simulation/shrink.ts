@@ -11,7 +11,7 @@ export async function shrink(plan: Plan, fails: (plan: Plan) => Promise<boolean>
   let parts = 2;
   while (faults.length > 0) {
     const size = Math.ceil(faults.length / parts);
-    const smaller = await firstThat(complements(faults, size), (some) => fails({ ...plan, faults: some }));
+    const smaller = await findAsync(complements(faults, size), (some) => fails({ ...plan, faults: some }));
     if (smaller) {
       faults = smaller;
       parts = Math.max(2, parts - 1);
@@ -27,7 +27,10 @@ function* complements<T>(list: readonly T[], size: number): Generator<readonly T
     yield [...list.slice(0, start), ...list.slice(start + size)];
 }
 
-async function firstThat<T>(all: Iterable<T>, isIt: (each: T) => Promise<boolean>): Promise<T | undefined> {
-  for (const each of all) if (await isIt(each)) return each;
+async function findAsync<T>(
+  all: Iterable<T>,
+  predicate: (each: T) => Promise<boolean>,
+): Promise<T | undefined> {
+  for (const each of all) if (await predicate(each)) return each;
   return undefined;
 }

@@ -6,7 +6,7 @@ import type { Outcome } from './run.js';
 /** A workload that starts and stops processes instead of repeating rounds. It runs only in the simulation. */
 export interface FleetWorkload extends Pick<Workload, 'name' | 'weight' | 'sometimes' | 'reached'> {
   draw(size: Size['name'], seed: number): Plan;
-  play(world: World, plan: Plan): Promise<Outcome>;
+  run(world: World, plan: Plan): Promise<Outcome>;
 }
 
 export type SimulatedWorkload = Workload | FleetWorkload;

@@ -63,26 +63,26 @@ describe('a run', () => {
   });
 
   it("injects faults into a client's first step, and into the client that replaces it after a crash", async () => {
-    const ambush = { do: 'ambush', by: 0, forMs: 100, sudden: 'crash' } as const;
+    const atProbe = { do: 'atProbe', by: 0, forMs: 100, effect: 'crash' } as const;
     const faults = (['session.granted', 'ticket.taken'] as const).map((probe): Fault => ({
-      ...ambush,
+      ...atProbe,
       at: 0,
       probe,
     }));
     const { entries } = await run({ ...planOf(1), lengthMs: 3_000, faults }, mutex);
-    const struck = notesOf(entries).filter(({ what }) => what === 'sudden crash');
-    expect(struck.map(({ facts }) => facts['probe'])).toEqual(['session.granted', 'ticket.taken']);
+    const injected = notesOf(entries).filter(({ what }) => what === 'sudden crash');
+    expect(injected.map(({ facts }) => facts['probe'])).toEqual(['session.granted', 'ticket.taken']);
   });
 
   it('continues for quietMs after the faults stop, and requires progress from every client', async () => {
     let rounds = 0;
     const lazy: Workload = {
       ...mutex,
-      turn: async (desk) => {
-        if (++rounds > 10) await desk.pause(Infinity);
+      runRound: async (context) => {
+        if (++rounds > 10) await context.pause(Infinity);
       },
     };
-    const plan = { ...planOf(1), faults: [], lengthMs: 100, calmLimitMs: 5_000 };
+    const plan = { ...planOf(1), faults: [], lengthMs: 100, recoveryLimitMs: 5_000 };
     expect((await run({ ...plan, quietMs: 0 }, lazy)).violations).toEqual([]);
     rounds = 0;
     const { violations } = await run({ ...plan, quietMs: 10_000 }, lazy);
@@ -112,29 +112,29 @@ describe('a failing seed', () => {
   /** A workload whose checker reports every pause as a violation. */
   const unfair: Workload = {
     ...mutex,
-    judge: ({ entries }) => {
-      const struck = entries.filter((entry) => entry.kind === 'note' && entry.what === 'pause');
-      return struck.map(({ at }) => ({ rule: 'unfair', what: `somebody stood still at ${at}` }));
+    check: ({ entries }) => {
+      const injected = entries.filter((entry) => entry.kind === 'note' && entry.what === 'pause');
+      return injected.map(({ at }) => ({ rule: 'unfair', what: `a client paused at ${at}` }));
     },
   };
 
   it('is reported with a minimal list of faults and the command that reproduces it', async () => {
     const batch = new Batch(unfair);
-    for (let seed = 1; !batch.failure; seed++) await batch.play(seed, 'micro');
+    for (let seed = 1; !batch.failure; seed++) await batch.runSeed(seed, 'micro');
     const { seed, plan, text } = batch.failure;
     expect(plan.faults.map((fault) => fault.do)).toEqual(['pause']);
     expect(text).toContain(`npm run simulate -- --workload mutex --size micro --seed ${seed}`);
-    expect(text).toContain('unfair: somebody stood still');
+    expect(text).toContain('unfair: a client paused');
   });
 
   it('is reported when a client throws an error that does not come from the library', async () => {
     const broken: Workload = {
       ...mutex,
-      turn: async () => {
+      runRound: async () => {
         throw new RangeError('not of the library');
       },
     };
-    const plan = { ...planOf(1), calmLimitMs: 1_000 };
+    const plan = { ...planOf(1), recoveryLimitMs: 1_000 };
     const { violations } = await run(plan, broken);
     const rules = new Set(violations.map(({ rule }) => rule));
     expect(rules).toEqual(new Set(['error', 'liveness']));

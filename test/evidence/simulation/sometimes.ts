@@ -10,7 +10,7 @@ import { probes } from './probes.js';
 export class Sometimes {
   readonly counts: Map<string, number> = new Map();
 
-  follow(world: World): void {
+  watch(world: World): void {
     for (const name of probes) world.onProbe(name, () => this.add(name));
   }
 

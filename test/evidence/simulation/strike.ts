@@ -2,37 +2,37 @@ import { put } from '../../../src/index.js';
 import type { Method } from '../../../src/store/transport.js';
 import type { Peer, World } from '../../../src/testing/index.js';
 import type { Facts } from '../history/record.js';
-import type { Fault, Rejection, Sudden } from './faults.js';
+import type { Fault, Rejection, ProbeEffect } from './faults.js';
 
 /** The run into which faults are injected. */
-export interface Scene {
+export interface FaultContext {
   readonly world: World;
-  /** Returns the client that currently occupies a seat. */
-  readonly peerAt: (seat: number) => Peer;
+  /** Returns the client that currently occupies a slot. */
+  readonly peerAt: (slot: number) => Peer;
   /** Replaces a crashed client with a new one after a delay. */
-  readonly replace: (seat: number, afterMs: number) => void;
+  readonly replace: (slot: number, afterMs: number) => void;
   /**
    * Records that a client's leases are about to end early, or that it cannot know how much time has passed.
    */
-  readonly robbed: (peer: Peer) => void;
+  readonly onEarlyRevoke: (peer: Peer) => void;
   /** Records an injected fault in the history. */
-  readonly tell: (what: string, facts: Facts) => void;
+  readonly record: (what: string, facts: Facts) => void;
   /** Schedules an action after a delay. */
   readonly later: (afterMs: number, undo: () => void) => void;
 }
 
 /** Injects a fault. */
-export function strike(fault: Fault, scene: Scene): void {
-  const { world, later } = scene;
-  if (!('by' in fault)) return strikeStore(fault, scene);
-  if (fault.do === 'ambush') return ambush(fault, scene);
-  const peer = scene.peerAt(fault.by);
+export function injectFault(fault: Fault, context: FaultContext): void {
+  const { world, later } = context;
+  if (!('by' in fault)) return injectStoreFault(fault, context);
+  if (fault.do === 'atProbe') return injectAtProbe(fault, context);
+  const peer = context.peerAt(fault.by);
   if (peer.activity === 'crashed') return;
   switch (fault.do) {
     case 'pause':
     case 'suspend':
     case 'stall':
-      return stop(fault.do, peer, fault.forMs, scene);
+      return stop(fault.do, peer, fault.forMs, context);
     case 'partition': {
       const { blocks, refuses, member } = fault;
       const endpoint = member === undefined ? {} : { endpoint: world.endpoints[member] ?? '' };
@@ -50,17 +50,17 @@ export function strike(fault: Fault, scene: Scene): void {
       return later(fault.forMs, () => world.heal(peer));
     case 'crash':
       world.crash(peer);
-      return scene.replace(fault.by, fault.forMs);
+      return context.replace(fault.by, fault.forMs);
     case 'killThread':
       return world.killThread(peer);
     case 'jumpWall':
       world.jumpWall(peer, fault.ms);
-      if (fault.ms < 0) jumpedBack(peer, scene);
+      if (fault.ms < 0) jumpedBack(peer, context);
       return;
     case 'breakStreams':
       return world.breakStreams(peer, fault.kind);
     case 'expire':
-      return endLeases(peer, fault.stalledLeader, scene);
+      return endLeases(peer, fault.stalledLeader, context);
     case 'compactUnderWatches':
       return void world.compactUnderWatches(peer);
     case 'loseRequest':
@@ -68,14 +68,17 @@ export function strike(fault: Fault, scene: Scene): void {
     case 'repeat':
     case 'delayRequest':
     case 'delayReply':
-      return befall(fault, peer, world);
+      return injectRequestFault(fault, peer, world);
     case 'deny':
     case 'rotatePassword':
-      return rejectAfterLoss(fault, peer, scene);
+      return rejectAfterLoss(fault, peer, context);
   }
 }
 
-function strikeStore(fault: Exclude<Fault, { readonly by: number }>, { world, later }: Scene): void {
+function injectStoreFault(
+  fault: Exclude<Fault, { readonly by: number }>,
+  { world, later }: FaultContext,
+): void {
   switch (fault.do) {
     case 'silence': {
       const endpoint = world.endpoints[fault.member] ?? '';
@@ -106,65 +109,69 @@ function compact(world: World): void {
   world.compact();
 }
 
-function stop(how: 'pause' | 'suspend' | 'stall', peer: Peer, forMs: number, scene: Scene): void {
-  const { world, later } = scene;
+function stop(how: 'pause' | 'suspend' | 'stall', peer: Peer, forMs: number, context: FaultContext): void {
+  const { world, later } = context;
   // A process can be paused during a stall.
   const { activity } = how === 'stall' ? peer : (peer.thread?.runtime ?? peer);
   if (activity !== 'running') return;
   const since = world.now() - longestTtlMs;
   world[how](peer);
-  if (how === 'stall') scene.tell('stall begins', { client: peer.name, forMs });
+  if (how === 'stall') context.record('stall begins', { client: peer.name, forMs });
   later(forMs, () => {
     world.resume(peer);
-    if ((backAt.get(peer) ?? -Infinity) >= since) scene.robbed(peer);
+    if ((resumesAt.get(peer) ?? -Infinity) >= since) context.onEarlyRevoke(peer);
   });
 }
 
 const longestTtlMs = 3_000;
 /** The time at which each client's wall clock was last set back. */
-const backAt = new WeakMap<Peer, number>();
+const resumesAt = new WeakMap<Peer, number>();
 
 /** A machine whose wall clock is set back while it sleeps cannot detect that it slept. */
-function jumpedBack(peer: Peer, { world, robbed }: Scene): void {
-  backAt.set(peer, world.now());
-  robbed(peer);
+function jumpedBack(peer: Peer, { world, onEarlyRevoke }: FaultContext): void {
+  resumesAt.set(peer, world.now());
+  onEarlyRevoke(peer);
 }
 
 /** Ends a client's leases, regardless of how recently they were renewed. */
-function endLeases(peer: Peer, isStalledLeader: boolean, { world, robbed }: Scene): void {
+function endLeases(peer: Peer, isStalledLeader: boolean, { world, onEarlyRevoke }: FaultContext): void {
   const { leases } = world.engine.execute('leaseList', {});
-  const its = leases.filter((lease) => peer.transport.leases.has(lease));
-  if (its.length === 0) return;
-  robbed(peer);
+  const own = leases.filter((lease) => peer.transport.leases.has(lease));
+  if (own.length === 0) return;
+  onEarlyRevoke(peer);
   if (isStalledLeader) return world.stalledLeaderRevokes(peer);
-  for (const lease of its) world.engine.expireLease(lease);
+  for (const lease of own) world.engine.expireLease(lease);
 }
 
-type Mishap = Extract<Fault, { readonly nth: number }>;
+type RequestFault = Extract<Fault, { readonly nth: number }>;
 
-function befall({ method, nth, isSilent, lateMs, ...fault }: Mishap, peer: Peer, world: World): void {
-  const aim = { method, nth, isSilent };
-  if (fault.do === 'loseRequest') world.dropRequest(peer, aim);
-  else if (fault.do === 'delayReply') world.delayReply(peer, { ...aim, ms: lateMs });
+function injectRequestFault(
+  { method, nth, isSilent, lateMs, ...fault }: RequestFault,
+  peer: Peer,
+  world: World,
+): void {
+  const target = { method, nth, isSilent };
+  if (fault.do === 'loseRequest') world.dropRequest(peer, target);
+  else if (fault.do === 'delayReply') world.delayReply(peer, { ...target, ms: lateMs });
   // A renewal is not a separate request, so it cannot be duplicated or reordered.
-  else if (fault.do === 'loseReply' || method === 'keepAlive') world.dropReply(peer, aim);
+  else if (fault.do === 'loseReply' || method === 'keepAlive') world.dropReply(peer, target);
   else {
-    const late = { ...aim, method: method satisfies Method, ms: lateMs };
+    const late = { ...target, method: method satisfies Method, ms: lateMs };
     if (fault.do === 'repeat') world.repeatRequest(peer, late);
     else world.delayRequest(peer, late);
   }
 }
 
-function rejectAfterLoss(fault: Rejection, peer: Peer, scene: Scene): void {
-  const { world, later } = scene;
+function rejectAfterLoss(fault: Rejection, peer: Peer, context: FaultContext): void {
+  const { world, later } = context;
   const { afterLossAt, isSilent } = fault;
-  if (afterLossAt === undefined) return reject(fault, peer, scene);
+  if (afterLossAt === undefined) return reject(fault, peer, context);
   const holdBackError = (): true => {
     // Otherwise the client would retry before the next time step.
     world.partition(peer, { blocks: 'replies' });
     later(0, () => {
-      scene.tell('rejected after a loss', { client: peer.name, probe: afterLossAt });
-      reject(fault, peer, scene);
+      context.record('rejected after a loss', { client: peer.name, probe: afterLossAt });
+      reject(fault, peer, context);
       world.heal(peer);
     });
     return true;
@@ -177,7 +184,7 @@ function rejectAfterLoss(fault: Rejection, peer: Peer, scene: Scene): void {
   later(Infinity, () => trap.cancel());
 }
 
-function reject(fault: Rejection, peer: Peer, { world, later }: Scene): void {
+function reject(fault: Rejection, peer: Peer, { world, later }: FaultContext): void {
   if (fault.do === 'deny') {
     world.deny(peer, fault.prefix);
     later(fault.forMs, () => world.allow(peer, fault.prefix));
@@ -188,39 +195,39 @@ function reject(fault: Rejection, peer: Peer, { world, later }: Scene): void {
 }
 
 /**
- * Injects a fault once, when the client in the seat next passes the probe. After a crash, that is the
+ * Injects a fault once, when the client in the slot next passes the probe. After a crash, that is the
  * replacement client.
  */
-function ambush(fault: Extract<Fault, { readonly do: 'ambush' }>, scene: Scene): void {
-  const { by, probe, sudden } = fault;
-  const trap = scene.world.onProbe(probe, (peer) => {
-    if (peer !== scene.peerAt(by) || peer.activity !== 'running') return;
+function injectAtProbe(fault: Extract<Fault, { readonly do: 'atProbe' }>, context: FaultContext): void {
+  const { by, probe, effect } = fault;
+  const trap = context.world.onProbe(probe, (peer) => {
+    if (peer !== context.peerAt(by) || peer.activity !== 'running') return;
     trap.cancel();
-    scene.tell(`sudden ${sudden}`, { by, probe });
-    surprise(sudden, fault, peer, scene);
+    context.record(`sudden ${effect}`, { by, probe });
+    applyEffect(effect, fault, peer, context);
   });
-  scene.later(Infinity, () => trap.cancel());
+  context.later(Infinity, () => trap.cancel());
 }
 
-function surprise(
-  sudden: Sudden,
+function applyEffect(
+  effect: ProbeEffect,
   { by, forMs }: { readonly by: number; readonly forMs: number },
   peer: Peer,
-  scene: Scene,
+  context: FaultContext,
 ): void {
-  const { world, later } = scene;
-  switch (sudden) {
+  const { world, later } = context;
+  switch (effect) {
     case 'crash':
       world.crash(peer);
-      return scene.replace(by, forMs);
+      return context.replace(by, forMs);
     case 'pause':
     case 'stall':
-      return stop(sudden, peer, forMs, scene);
+      return stop(effect, peer, forMs, context);
     case 'partition':
       world.partition(peer);
       return later(forMs, () => world.heal(peer));
     case 'expire':
-      return endLeases(peer, false, scene);
+      return endLeases(peer, false, context);
     case 'breakWatch':
       return world.breakStreams(peer, 'watch');
     case 'loseReply':

@@ -11,7 +11,7 @@ it('the succession workload finds known bugs of eed2243', async () => {
   const bugs = {
     'a transfer goes to another candidate': /^transfer .*is the next leader$/,
     'a callback that resigned runs beside the next leader': /^overlap .*was running$/,
-    'a callback that was told to stop cannot transfer': /^transfer .*while the caller led$/,
+    'a callback that was signaled to stop cannot transfer': /^transfer .*while the caller led$/,
     'a candidate that yielded is not found': /^transfer .*the target was waiting$/,
     'candidates lead out of order': /^order /,
   };

@@ -1,7 +1,7 @@
 /** A child process of `npm run simulate` that runs its share of the seeds until its time is up. */
 import { Batch, type Tally } from './batch.js';
 import type { Failure } from './failure.js';
-import { forbidRealTimeAndChance } from './guard.js';
+import { forbidNondeterminism } from './guard.js';
 import { simulatedWorkloadNamed } from './workloads.js';
 
 /** The task of the process, which is the only message that it receives. */
@@ -45,14 +45,14 @@ async function work(job: Job): Promise<void> {
     return (user + system) / 1_000_000;
   };
   Error.stackTraceLimit = 3; // capturing stacks costs a tenth of the time
-  forbidRealTimeAndChance();
+  forbidNondeterminism();
   const batches = workloads.map((name) => new Batch(simulatedWorkloadNamed(name)));
   const unfinished = (): Batch[] => batches.filter((batch) => used() < seconds || needsMore(batch, job));
   for (let seed = first; unfinished().length > 0 && now() < end; seed += slice * step) {
     for (const batch of unfinished()) {
       const { weight = 1 } = batch.workload;
-      for (let i = 0; i < slice / weight && now() < end; i++) await batch.play(seed + i * step, 'micro');
-      if (now() < end) await batch.play(seed, 'full');
+      for (let i = 0; i < slice / weight && now() < end; i++) await batch.runSeed(seed + i * step, 'micro');
+      if (now() < end) await batch.runSeed(seed, 'full');
     }
   }
   for (const { workload, tally, failure, sometimes } of batches) {

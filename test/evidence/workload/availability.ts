@@ -1,6 +1,6 @@
 import { type Conclave, isConclaveError } from '../../../src/index.js';
 import { type Entry, notesOf, type Violation } from '../history/record.js';
-import type { Desk } from './workload.js';
+import type { WorkloadContext } from './workload.js';
 
 const intervalMs = 700;
 /** Enough for every lease and every delay of the workloads to run out several times. */
@@ -8,7 +8,7 @@ const attempts = 40;
 
 /** Runs `work` with a client that has its own session and no local state, as a short-lived process has. */
 export async function withNewClient<T>(
-  { conclave }: Desk,
+  { conclave }: WorkloadContext,
   work: (client: Conclave) => Promise<T>,
 ): Promise<T> {
   await using client = conclave.inNamespace(conclave.namespace);
@@ -20,19 +20,19 @@ export async function withNewClient<T>(
  * `Workload.finish`, when no other task competes.
  */
 export async function expectAvailable(
-  desk: Desk,
+  context: WorkloadContext,
   on: string,
   attempt: () => Promise<boolean>,
 ): Promise<void> {
   for (let i = 0; i < attempts; i++) {
     if (await attempt().catch(falseIfFromLibrary)) return;
-    await desk.pause(intervalMs);
+    await context.pause(intervalMs);
   }
-  desk.note('unavailable', on);
+  context.note('unavailable', on);
 }
 
 /** Reports what `expectAvailable` has recorded. */
-export function judgeAvailability(entries: readonly Entry[]): Violation[] {
+export function checkAvailability(entries: readonly Entry[]): Violation[] {
   return notesOf(entries)
     .filter(({ what }) => what === 'unavailable')
     .map(({ on }) => ({

@@ -1,6 +1,6 @@
 import { type Evidence, type Workload } from './workload.js';
-import { judgeRounds } from './rounds.js';
-import { patience } from './patience.js';
+import { checkRounds } from './rounds.js';
+import { randomTimeoutMs } from './patience.js';
 import { sometimesClosing } from './sometimes-closing.js';
 
 const name = 'b';
@@ -19,17 +19,20 @@ export const barrier: Workload = {
     'barrier.proposed',
   ],
 
-  turn: (desk) =>
-    sometimesClosing(desk, name, async (conclave, facts) => {
-      const { random, signal } = desk;
-      await desk.call(
+  runRound: (context) =>
+    sometimesClosing(context, name, async (conclave, facts) => {
+      const { random, signal } = context;
+      await context.call(
         'enter',
         name,
         { size, ...facts },
-        () => conclave.cyclicBarrier(name, { parties: size }).wait({ signal, timeoutMs: patience(random) }),
+        () =>
+          conclave
+            .cyclicBarrier(name, { parties: size })
+            .wait({ signal, timeoutMs: randomTimeoutMs(random) }),
         ({ round, index }) => ({ generation: Number(round), index }),
       );
     }),
 
-  judge: (evidence: Evidence) => judgeRounds(evidence, { kind: 'cyclic', name, size }),
+  check: (evidence: Evidence) => checkRounds(evidence, { kind: 'cyclic', name, size }),
 };

@@ -1,16 +1,16 @@
 /** Workloads in which the library acquires and releases on behalf of a callback, and the caller stops it at any moment. */
 import { type Hold, isConclaveError, type Leadership } from '../../../src/index.js';
 import { textOf } from '../history/facts.js';
-import { judgeHolding } from '../history/invariants/holding.js';
-import { judgeErrors } from '../history/invariants/reasons.js';
-import { judgeRegister } from '../history/invariants/register.js';
-import { judgeRemains } from '../history/invariants/remains.js';
-import { lineOf } from '../history/judge-lock.js';
+import { checkHolding } from '../history/invariants/holding.js';
+import { checkUnexpectedErrors } from '../history/invariants/reasons.js';
+import { checkRegister } from '../history/invariants/register.js';
+import { checkLeftovers } from '../history/invariants/remains.js';
+import { ticketPrefixOf } from '../history/judge-lock.js';
 import { election, type LockKind, mutex } from '../history/lock-kinds.js';
 import { notesOf, type Violation } from '../history/record.js';
-import { caseOf } from './judge-lines.js';
-import { count, told, whole } from './locking.js';
-import type { Desk, Evidence, Workload } from './workload.js';
+import { indexEvidence } from './judge-lines.js';
+import { count, holdFacts, randomInt } from './locking.js';
+import type { WorkloadContext, Evidence, Workload } from './workload.js';
 
 const name = 'callbacks';
 const register = `app/${name}`;
@@ -20,23 +20,23 @@ const register = `app/${name}`;
 export const leadCallbacks: Workload = {
   name: 'lead-callbacks',
 
-  async turn(desk) {
-    const { random, conclave, signal } = desk;
+  async runRound(context) {
+    const { random, conclave, signal } = context;
     const stop = new AbortController();
     let [terms, running] = [0, 0];
     const work = async (leadership: Leadership): Promise<void> => {
       terms++;
-      if (++running > 1) fail(desk, 'two callbacks run concurrently');
-      await hold(desk, leadership, () => govern(desk, leadership)).finally(() => running--);
+      if (++running > 1) fail(context, 'two callbacks run concurrently');
+      await hold(context, leadership, () => actAsLeader(context, leadership)).finally(() => running--);
     };
     const onError = (error: unknown): void => {
-      desk.note('onError', name);
-      if (!isConclaveError(error) || error.code === 'HOLD_LOST') fail(desk, `onError: ${String(error)}`);
+      context.note('onError', name);
+      if (!isConclaveError(error) || error.code === 'HOLD_LOST') fail(context, `onError: ${String(error)}`);
     };
     const stopLater = async (): Promise<void> => {
       const waitsForTerm = random.next() < 0.7;
-      while (waitsForTerm && terms === 0 && !signal.aborted) await desk.pause(100);
-      await desk.pause(random.between(0, 800));
+      while (waitsForTerm && terms === 0 && !signal.aborted) await context.pause(100);
+      await context.pause(random.between(0, 800));
       stop.abort(new Error('stop leading'));
     };
     const priority = random.next() < 0.2 ? 1 : 0;
@@ -44,9 +44,9 @@ export const leadCallbacks: Workload = {
     await Promise.all([conclave.election(name).lead(work, options), stopLater()]);
   },
 
-  sometimes: ['lost', 'told to stop', 'onError', 'transfer: ok', 'session.recovered'],
+  sometimes: ['lost', 'signaled to stop', 'onError', 'transfer: ok', 'session.recovered'],
 
-  judge: (evidence) => judge(evidence, election),
+  check: (evidence) => check(evidence, election),
 };
 
 /**
@@ -58,23 +58,25 @@ export const runCallbacks: Workload = {
   name: 'run-callbacks',
   needsNoSession: true,
 
-  async turn(desk) {
-    const { random } = desk;
-    const own = await desk.conclave.withSession();
+  async runRound(context) {
+    const { random } = context;
+    const own = await context.conclave.withSession();
     const caller = new AbortController();
     let isClosing = false;
     const work = (held: Hold): Promise<void> => {
-      if (isClosing || caller.signal.aborted) fail(desk, `${held.key} was granted after the wait had ended`);
-      return hold(desk, held, () => count(desk, name, held, register));
+      if (isClosing || caller.signal.aborted)
+        fail(context, `${held.key} was granted after the wait had ended`);
+      return hold(context, held, () => count(context, name, held, register));
     };
     const run = (): Promise<void> =>
-      desk
+      context
         .call('run', name, {}, () => own.mutex(name).run(work, { signal: caller.signal }))
         .catch((error: unknown) => {
-          if (!isConclaveError(error) && error !== caller.signal.reason) fail(desk, `run: ${String(error)}`);
+          if (!isConclaveError(error) && error !== caller.signal.reason)
+            fail(context, `run: ${String(error)}`);
         });
-    const runs = Promise.all(Array.from({ length: whole(desk, 1, 2) }, run));
-    await desk.pause(random.next() < 0.2 ? 0 : random.between(0, 800));
+    const runs = Promise.all(Array.from({ length: randomInt(context, 1, 2) }, run));
+    await context.pause(random.next() < 0.2 ? 0 : random.between(0, 800));
     if (random.next() < 0.3) {
       caller.abort(new Error('stop waiting'));
       await runs;
@@ -84,9 +86,9 @@ export const runCallbacks: Workload = {
     await runs;
   },
 
-  sometimes: ['lost', 'told to stop', 'run: ok', 'run: CLOSED', 'run: Error', 'ticket.waiting'],
+  sometimes: ['lost', 'signaled to stop', 'run: ok', 'run: CLOSED', 'run: Error', 'ticket.waiting'],
 
-  judge: (evidence) => judge(evidence, mutex),
+  check: (evidence) => check(evidence, mutex),
 };
 
 /**
@@ -99,9 +101,9 @@ export const shutdownCallbacks: Workload = {
   needsNoSession: true,
   weight: 2,
 
-  async turn(desk) {
-    const { random } = desk;
-    const own = await desk.conclave.withSession();
+  async runRound(context) {
+    const { random } = context;
+    const own = await context.conclave.withSession();
     const drainTimeoutMs = random.next() < 0.2 ? random.between(0, 200) : Infinity;
     const mayInterrupt = drainTimeoutMs !== Infinity;
     let running = 0;
@@ -109,42 +111,44 @@ export const shutdownCallbacks: Workload = {
       running++;
       await work.finally(() => {
         running--;
-        if (own.stopping.aborted && !signal.aborted) desk.note('drained', name);
+        if (own.stopping.aborted && !signal.aborted) context.note('drained', name);
         if (signal.aborted && !mayInterrupt && !isConclaveError(signal.reason, 'HOLD_LOST'))
-          fail(desk, `${key} was interrupted by ${String(signal.reason)}`);
+          fail(context, `${key} was interrupted by ${String(signal.reason)}`);
       });
     };
     const work = (held: Hold): Promise<void> =>
       drained(
         held,
-        hold(desk, held, () => count(desk, name, held, register)),
+        hold(context, held, () => count(context, name, held, register)),
       );
     const poll = async ({ stopping }: Leadership): Promise<void> => {
-      while (!stopping.aborted && !desk.signal.aborted) await desk.pause(100);
+      while (!stopping.aborted && !context.signal.aborted) await context.pause(100);
     };
     const resolves = (error: unknown): void => {
       if (!isConclaveError(error, 'SESSION_LOST'))
-        fail(desk, `a long-running call rejected: ${String(error)}`);
+        fail(context, `a long-running call rejected: ${String(error)}`);
     };
     const queue = own.queue('shutdown', { keepMs: 0 });
-    const handle = (job: Hold): Promise<void> => drained(job, desk.pause(random.between(0, 400)));
-    const run = (): Promise<void> => desk.call('run', name, {}, () => own.mutex(name).run(work));
+    const handle = (job: Hold): Promise<void> => drained(job, context.pause(random.between(0, 400)));
+    const run = (): Promise<void> => context.call('run', name, {}, () => own.mutex(name).run(work));
     const calls = Promise.all([
       own
         .election('shutdown')
         .lead((held) => drained(held, poll(held)), { drain: true })
         .catch(resolves),
-      queue.work(handle, { concurrency: 2, prefetch: whole(desk, 0, 1), onError: () => {} }).catch(resolves),
+      queue
+        .work(handle, { concurrency: 2, prefetch: randomInt(context, 0, 1), onError: () => {} })
+        .catch(resolves),
       queue.enqueueAll([{ value: 1 }, { value: 2 }]).catch(() => {}),
-      ...Array.from({ length: whole(desk, 1, 2) }, () =>
+      ...Array.from({ length: randomInt(context, 1, 2) }, () =>
         run().catch((error: unknown) => {
-          if (!isConclaveError(error)) fail(desk, `run: ${String(error)}`);
+          if (!isConclaveError(error)) fail(context, `run: ${String(error)}`);
         }),
       ),
     ]);
-    await desk.pause(random.next() < 0.2 ? 0 : random.between(0, 800));
+    await context.pause(random.next() < 0.2 ? 0 : random.between(0, 800));
     await own.shutdown({ drainTimeoutMs });
-    if (running > 0 && !mayInterrupt) fail(desk, 'a callback is still running after the shutdown');
+    if (running > 0 && !mayInterrupt) fail(context, 'a callback is still running after the shutdown');
     await calls;
   },
 
@@ -155,52 +159,52 @@ export const shutdownCallbacks: Workload = {
     for (let job = await receive(); job; job = await receive()) await job.ack();
   },
 
-  sometimes: ['lost', 'drained', 'told to stop', 'run: ok', 'run: CLOSED'],
+  sometimes: ['lost', 'drained', 'signaled to stop', 'run: ok', 'run: CLOSED'],
 
-  judge: (evidence) => judge(evidence, mutex),
+  check: (evidence) => check(evidence, mutex),
 };
 
 /** Records the start and the end of a callback. */
-async function hold(desk: Desk, held: Hold, work: () => Promise<void>): Promise<void> {
-  desk.claim(name, held);
-  await desk.call('acquire', name, {}, () => Promise.resolve(held), told);
+async function hold(context: WorkloadContext, held: Hold, work: () => Promise<void>): Promise<void> {
+  context.claim(name, held);
+  await context.call('acquire', name, {}, () => Promise.resolve(held), holdFacts);
   try {
     await work();
   } finally {
-    await desk.call('end', name, told(held), () => Promise.resolve());
+    await context.call('end', name, holdFacts(held), () => Promise.resolve());
   }
 }
 
-async function govern(desk: Desk, leadership: Leadership): Promise<void> {
-  const { random, conclave } = desk;
-  await count(desk, name, leadership, register);
+async function actAsLeader(context: WorkloadContext, leadership: Leadership): Promise<void> {
+  const { random, conclave } = context;
+  await count(context, name, leadership, register);
   if (random.next() < 0.3) await leadership.proclaim(String(random.uint32()));
   if (random.next() < 0.3) {
     const candidates = await conclave.election(name).candidates();
     const next = candidates.findLast(({ key }) => key !== leadership.key);
     if (next)
-      await desk.call('transfer', name, {}, () => leadership.transferTo(next.key, { timeoutMs: 500 }));
+      await context.call('transfer', name, {}, () => leadership.transferTo(next.key, { timeoutMs: 500 }));
   }
   if (random.next() < 0.5) leadership.signal.throwIfAborted();
 }
 
-function fail(desk: Desk, what: string): void {
-  desk.note('violation', name, { what });
+function fail(context: WorkloadContext, what: string): void {
+  context.note('violation', name, { what });
 }
 
-function judge(evidence: Evidence, kind: LockKind): Violation[] {
-  const read = caseOf(evidence);
-  const line = { ...read, kind, line: lineOf(kind, read.namespace, name) };
+function check(evidence: Evidence, kind: LockKind): Violation[] {
+  const indexed = indexEvidence(evidence);
+  const lock = { ...indexed, kind, ticketPrefix: ticketPrefixOf(kind, indexed.namespace, name) };
   return [
-    ...notesOf(read.entries)
+    ...notesOf(indexed.entries)
       .filter(({ what }) => what === 'violation')
       .map(({ client, at, facts }) => ({
         rule: 'I10',
         what: `${client} at ${at}: ${textOf(facts, 'what')}`,
       })),
-    ...judgeHolding(line),
-    ...judgeRegister(line, register),
-    ...judgeErrors(read.operations),
-    ...judgeRemains(read),
+    ...checkHolding(lock),
+    ...checkRegister(lock, register),
+    ...checkUnexpectedErrors(indexed.operations),
+    ...checkLeftovers(indexed),
   ];
 }

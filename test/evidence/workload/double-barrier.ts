@@ -1,8 +1,8 @@
 import { whenAborted } from '../../../src/base/when-aborted.js';
 import { isConclaveError } from '../../../src/index.js';
 import type { Evidence, Workload } from './workload.js';
-import { judgeRounds } from './rounds.js';
-import { patience } from './patience.js';
+import { checkRounds } from './rounds.js';
+import { randomTimeoutMs } from './patience.js';
 import { sometimesClosing } from './sometimes-closing.js';
 
 const name = 'd';
@@ -29,30 +29,30 @@ export function roundsOf(workload: string, size: number): Workload {
       'lost',
     ],
 
-    turn: (desk) =>
-      sometimesClosing(desk, name, async (conclave, facts) => {
-        const { random, signal } = desk;
+    runRound: (context) =>
+      sometimesClosing(context, name, async (conclave, facts) => {
+        const { random, signal } = context;
         const barrier = conclave.doubleBarrier(name, { parties: size });
-        const pass = await desk.call(
+        const pass = await context.call(
           'enter',
           name,
           { size, ...facts },
-          () => barrier.enter({ signal, timeoutMs: patience(random) }),
+          () => barrier.enter({ signal, timeoutMs: randomTimeoutMs(random) }),
           ({ round, index }) => ({ generation: Number(round), index }),
         );
         const generation = Number(pass.round);
         const closing = new Promise<void>((resolve) => {
           whenAborted(pass.signal, () => {
             if (isConclaveError(pass.signal.reason, 'CLOSED')) resolve();
-            else desk.note('lost', name, { key: pass.key, generation });
+            else context.note('lost', name, { key: pass.key, generation });
           });
         });
-        if (random.next() < 0.5) await Promise.race([desk.pause(random.between(0, 300)), closing]);
-        await desk.call('leave', name, { generation, size, ...facts }, () =>
-          pass.leave({ signal, timeoutMs: patience(random) }),
+        if (random.next() < 0.5) await Promise.race([context.pause(random.between(0, 300)), closing]);
+        await context.call('leave', name, { generation, size, ...facts }, () =>
+          pass.leave({ signal, timeoutMs: randomTimeoutMs(random) }),
         );
       }),
 
-    judge: (evidence: Evidence) => judgeRounds(evidence, { kind: 'double', name, size }),
+    check: (evidence: Evidence) => checkRounds(evidence, { kind: 'double', name, size }),
   };
 }

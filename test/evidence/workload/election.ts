@@ -1,48 +1,48 @@
 import type { Candidate, Election, Leadership } from '../../../src/index.js';
 import { electionCalls } from '../history/election-calls.js';
 import { numberOf, textOf } from '../history/facts.js';
-import { judgeHandovers } from '../history/invariants/handovers.js';
-import { judgeObservers, type Reign, reignsIn } from '../history/invariants/reigns.js';
+import { checkHandovers } from '../history/invariants/handovers.js';
+import { checkObservers, type LeaderState, leaderStatesIn } from '../history/invariants/reigns.js';
 import { revisionAt } from '../history/lives.js';
 import { election as kind } from '../history/lock-kinds.js';
 import { electionModel } from '../history/models/election.js';
 import { notesOf, type Operation, type Violation } from '../history/record.js';
-import { judgeByModel } from '../history/wgl.js';
+import { checkLinearizable } from '../history/wgl.js';
 import { revisionBy } from '../history/witness.js';
-import { type Case, caseOf, judgeLines } from './judge-lines.js';
-import { count, giveBack, patienceOf, told, whole } from './locking.js';
-import { Onlooker } from './onlooker.js';
+import { type IndexedEvidence, indexEvidence, checkWaitQueues } from './judge-lines.js';
+import { count, release, randomWait, holdFacts, randomInt } from './locking.js';
+import { LeaderObserver } from './onlooker.js';
 import { mayHaveLostHistory, mayHaveReadStale } from './struck.js';
-import type { Desk, Workload } from './workload.js';
+import type { WorkloadContext, Workload } from './workload.js';
 
 const name = 'e';
-const onlookers = new WeakMap<Desk, Onlooker>();
+const observers = new WeakMap<WorkloadContext, LeaderObserver>();
 
 /** Candidates lead in turn, proclaim values, and verify that observers are notified of them. */
 // guarantees.md: one-leader
 export const election: Workload = {
   name: 'election',
 
-  async turn(desk) {
-    const { random, conclave } = desk;
-    const place = conclave.election(name);
-    if (!onlookers.has(desk)) onlookers.set(desk, new Onlooker(desk, name));
-    if (random.next() < 0.2) return look(desk, place);
-    const wait = patienceOf(desk);
-    const priority = random.next() < 0.2 ? { priority: whole(desk, 0, 2) } : {};
-    const value = `${desk.name}/${random.uint32()}`;
-    const leadership = await desk.call(
+  async runRound(context) {
+    const { random, conclave } = context;
+    const election = conclave.election(name);
+    if (!observers.has(context)) observers.set(context, new LeaderObserver(context, name));
+    if (random.next() < 0.2) return readLeader(context, election);
+    const wait = randomWait(context);
+    const priority = random.next() < 0.2 ? { priority: randomInt(context, 0, 2) } : {};
+    const value = `${context.name}/${random.uint32()}`;
+    const leadership = await context.call(
       'campaign',
       name,
       { value, ...priority },
-      () => place.campaign(value, { ...wait, ...priority }),
-      told,
+      () => election.campaign(value, { ...wait, ...priority }),
+      holdFacts,
     );
-    desk.claim(name, leadership);
+    context.claim(name, leadership);
     try {
-      await lead(desk, place, leadership);
+      await lead(context, election, leadership);
     } finally {
-      await giveBack(desk, name, leadership, 'resign');
+      await release(context, name, leadership, 'resign');
     }
   },
 
@@ -65,53 +65,57 @@ export const election: Workload = {
     'leader',
   ],
 
-  judge(evidence) {
-    const read = caseOf(evidence);
-    const reigns = reignsIn(read.lives, `${read.namespace}/election/${name}/`);
-    const notes = notesOf(read.entries);
+  check(evidence) {
+    const indexed = indexEvidence(evidence);
+    const states = leaderStatesIn(indexed.lifetimes, `${indexed.namespace}/election/${name}/`);
+    const notes = notesOf(indexed.entries);
     return [
-      ...judgeLines(read, [{ kind, folder: `election/${name}/`, operations: read.operations.map(asOfLock) }]),
-      ...judgeObservers(notes, reigns, { isWhole: !mayHaveLostHistory(read.entries) }),
-      ...judgeHandovers(read.operations, read.lives, `${read.namespace}/election/${name}/`),
-      ...judgeByModel(electionModel, electionCalls(withoutGuesses(read), read.changes)),
-      ...judgeLooks(read, reigns),
+      ...checkWaitQueues(indexed, [
+        { kind, keyPrefix: `election/${name}/`, operations: indexed.operations.map(asLockOperation) },
+      ]),
+      ...checkObservers(notes, states, { isComplete: !mayHaveLostHistory(indexed.entries) }),
+      ...checkHandovers(indexed.operations, indexed.lifetimes, `${indexed.namespace}/election/${name}/`),
+      ...checkLinearizable(electionModel, electionCalls(withoutStaleReads(indexed), indexed.changes)),
+      ...checkLeaderReads(indexed, states),
       ...notes
-        .filter(({ what }) => what === 'told no more')
+        .filter(({ what }) => what === 'observation ended')
         .map(({ client, facts }) => ({ rule: 'I7', what: `${client}: ${JSON.stringify(facts)}` })),
     ];
   },
 };
 
-async function lead(desk: Desk, place: Election, leadership: Leadership): Promise<void> {
-  const { random } = desk;
-  const onlooker = onlookers.get(desk);
-  await onlooker?.sees(leadership);
-  await count(desk, name, leadership, `app/${name}`);
-  for (let values = whole(desk, 0, 2); values > 0 && !desk.signal.aborted; values--) {
-    const value = `${desk.name}/${random.uint32()}`;
-    await desk.call('proclaim', name, { ...told(leadership), value }, () => leadership.proclaim(value));
-    await desk.pause(random.between(0, 200));
-    await onlooker?.sees(leadership);
+async function lead(context: WorkloadContext, election: Election, leadership: Leadership): Promise<void> {
+  const { random } = context;
+  const observer = observers.get(context);
+  await observer?.untilObserved(leadership);
+  await count(context, name, leadership, `app/${name}`);
+  for (let values = randomInt(context, 0, 2); values > 0 && !context.signal.aborted; values--) {
+    const value = `${context.name}/${random.uint32()}`;
+    await context.call('proclaim', name, { ...holdFacts(leadership), value }, () =>
+      leadership.proclaim(value),
+    );
+    await context.pause(random.between(0, 200));
+    await observer?.untilObserved(leadership);
   }
-  if (random.next() < 0.2) await handOver(desk, place, leadership);
+  if (random.next() < 0.2) await handOver(context, election, leadership);
 }
 
-async function handOver(desk: Desk, place: Election, leadership: Leadership): Promise<void> {
-  const candidates = await place.candidates();
+async function handOver(context: WorkloadContext, election: Election, leadership: Leadership): Promise<void> {
+  const candidates = await election.candidates();
   const others: readonly Candidate[] = candidates.filter(({ key }) => key !== leadership.key);
-  const next = others[whole(desk, 0, others.length - 1)];
+  const next = others[randomInt(context, 0, others.length - 1)];
   if (!next) return;
-  const input = { ...told(leadership), to: next.key };
-  const wait = { signal: desk.signal, timeoutMs: 1_000 };
-  await desk.call('transfer', name, input, () => leadership.transferTo(next.key, wait));
+  const input = { ...holdFacts(leadership), to: next.key };
+  const wait = { signal: context.signal, timeoutMs: 1_000 };
+  await context.call('transfer', name, input, () => leadership.transferTo(next.key, wait));
 }
 
-async function look(desk: Desk, place: Election): Promise<void> {
-  await desk.call(
+async function readLeader(context: WorkloadContext, election: Election): Promise<void> {
+  await context.call(
     'leader',
     name,
     {},
-    () => place.leader(),
+    () => election.leader(),
     (leader) => (leader ? { token: Number(leader.fencingToken), value: leader.value } : {}),
   );
 }
@@ -121,7 +125,7 @@ async function look(desk: Desk, place: Election): Promise<void> {
  * those that saw a candidate at the front of the wait queue that had yet to yield to one with a higher
  * priority.
  */
-function withoutGuesses({ entries, operations }: Case): Operation[] {
+function withoutStaleReads({ entries, operations }: IndexedEvidence): Operation[] {
   const isFresh = !mayHaveReadStale(entries);
   const granted = new Set(
     operations.filter(({ call }) => call === 'campaign').map(({ output }) => output['token']),
@@ -133,7 +137,7 @@ function withoutGuesses({ entries, operations }: Case): Operation[] {
 }
 
 /** Maps an election call to a lock call. An election is a lock that publishes its holder. */
-function asOfLock(operation: Operation): Operation {
+function asLockOperation(operation: Operation): Operation {
   if (operation.call === 'campaign') return { ...operation, call: 'acquire' };
   return operation.call === 'resign' ? { ...operation, call: 'release' } : operation;
 }
@@ -142,21 +146,21 @@ function asOfLock(operation: Operation): Operation {
  * I7: checks that the leader returned by a call led at some time during that call. If reads may be stale, an
  * earlier leader is accepted, because a member can lag without knowing it.
  */
-function judgeLooks(read: Case, reigns: readonly Reign[]): Violation[] {
-  const { operations, changes, entries } = read;
+function checkLeaderReads(indexed: IndexedEvidence, states: readonly LeaderState[]): Violation[] {
+  const { operations, changes, entries } = indexed;
   const isFresh = !mayHaveReadStale(entries);
   return operations.flatMap(({ call, outcome, client, output, invokedAt, returnedAt }) => {
     if (call !== 'leader' || outcome !== 'ok') return [];
     const token = numberOf(output, 'token');
     const value = textOf(output, 'value');
-    const now = revisionBy(read, returnedAt);
+    const now = revisionBy(indexed, returnedAt);
     const since = isFresh ? revisionAt(changes, invokedAt) : 0;
-    const isSo = (reign: Reign): boolean =>
-      Number.isNaN(token) ? reign.token === undefined : reign.token === token && reign.value === value;
-    const isIn = ({ revision }: Reign, i: number): boolean =>
-      revision <= now && (reigns[i + 1]?.revision ?? Infinity) > since;
-    if (reigns.some((reign, i) => isIn(reign, i) && isSo(reign))) return [];
-    const what = `${client} was told from revision ${since} to ${now} that ${JSON.stringify(output)} leads`;
+    const matches = (state: LeaderState): boolean =>
+      Number.isNaN(token) ? state.token === undefined : state.token === token && state.value === value;
+    const isInRange = ({ revision }: LeaderState, i: number): boolean =>
+      revision <= now && (states[i + 1]?.revision ?? Infinity) > since;
+    if (states.some((state, i) => isInRange(state, i) && matches(state))) return [];
+    const what = `${client} read between revisions ${since} and ${now} that ${JSON.stringify(output)} leads`;
     return [{ rule: 'I7', what }];
   });
 }

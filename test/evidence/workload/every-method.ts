@@ -2,7 +2,7 @@ import { isConclaveError } from '../../../src/index.js';
 import { DocumentedErrors } from '../history/documented-errors.js';
 import { operationsOf } from '../history/record.js';
 import { type Call, methodUses } from './method-uses.js';
-import type { Desk, Workload } from './workload.js';
+import type { WorkloadContext, Workload } from './workload.js';
 
 /** The classes whose asynchronous methods must all be called. */
 const classes = [
@@ -23,9 +23,9 @@ export const everyMethod: Workload = {
   leavesKeys: ['conclave/queue/q/active/'], // no worker is left to reclaim the job of a lost one
   deniable: ['conclave/session/', 'conclave/did/', 'conclave/'],
 
-  async turn(desk) {
-    const use = methodUses[Math.floor(desk.random.between(0, methodUses.length))];
-    await use?.(callsOf(desk), desk);
+  async runRound(context) {
+    const use = methodUses[Math.floor(context.random.between(0, methodUses.length))];
+    await use?.(callsOf(context), context);
   },
 
   get sometimes() {
@@ -33,17 +33,17 @@ export const everyMethod: Workload = {
   },
   reached: ({ entries }) => operationsOf(entries).map(({ call }) => call),
 
-  judge: ({ entries }) => docs().judge(operationsOf(entries)),
+  check: ({ entries }) => docs().check(operationsOf(entries)),
 };
 
-function callsOf(desk: Desk): Call {
+function callsOf(context: WorkloadContext): Call {
   return async (target, name, ...args) => {
     const owner = target.constructor.name;
     const method = docs().resolve(owner, name) ?? `${owner}.${name}`;
     const hasSignal = args.some((arg: unknown) => arg instanceof Object && 'signal' in arg);
     const work = (): Promise<unknown> => settle(Reflect.apply(target[name] as () => unknown, target, args));
     try {
-      return (await desk.call(method, owner, { hasSignal }, work)) as never;
+      return (await context.call(method, owner, { hasSignal }, work)) as never;
     } catch (error) {
       if (!isConclaveError(error) && !isAbortReason(error)) throw error;
       return undefined;

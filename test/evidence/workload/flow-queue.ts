@@ -1,9 +1,9 @@
 import { parseFacts } from '../history/facts.js';
 import type { Violation } from '../history/record.js';
 import { Jobs } from './jobs.js';
-import { judgeJobs } from './jobs-judge.js';
+import { checkJobs } from './jobs-judge.js';
 import { storedJobs } from './stored-jobs.js';
-import type { Desk, Evidence, Workload } from './workload.js';
+import type { WorkloadContext, Evidence, Workload } from './workload.js';
 
 const keepMs = 60_000;
 const limits = { attempts: 2, maxCrashes: 2 };
@@ -14,40 +14,40 @@ const jobs = new Jobs('f', { keepMs, ...limits, backoff: { minMs: 40, maxMs: 200
 export const flowQueue: Workload = {
   name: 'flow-queue',
   weight: 2,
-  sometimes: ['queue.released', 'back from the dead', 'nack: ok', 'lost'],
+  sometimes: ['queue.released', 'dead letter retried', 'nack: ok', 'lost'],
 
-  async turn(desk) {
-    const { random } = desk;
-    if (random.next() < 0.4) await jobs.putFlow(desk, Math.ceil(random.between(1, 5)));
-    await work(desk);
-    if (random.next() < 0.2) await jobs.revive(desk);
+  async runRound(context) {
+    const { random } = context;
+    if (random.next() < 0.4) await jobs.enqueueFlow(context, Math.ceil(random.between(1, 5)));
+    await work(context);
+    if (random.next() < 0.2) await jobs.respawn(context);
   },
 
-  async finish(desk) {
+  async finish(context) {
     for (let rounds = 0; rounds < 30; rounds++) {
-      await jobs.drain(desk);
-      const { dead, held } = await jobs.queue(desk).inspect();
+      await jobs.drain(context);
+      const { dead, held } = await jobs.queue(context).inspect();
       if (dead + held === 0) return;
-      await jobs.revive(desk);
-      await desk.pause(500); // gives the queue's maintenance time to release held jobs
+      await jobs.respawn(context);
+      await context.pause(500); // gives the queue's maintenance time to release held jobs
     }
   },
 
-  judge: (evidence: Evidence) => [
-    ...judgeJobs(evidence, { queue: jobs.name, keepMs, ...limits }),
+  check: (evidence: Evidence) => [
+    ...checkJobs(evidence, { queue: jobs.name, keepMs, ...limits }),
     ...tooSoon(evidence),
   ],
 };
 
-async function work(desk: Desk): Promise<void> {
-  const { random } = desk;
-  const delivery = await jobs.take(desk, Math.ceil(random.between(0, 1_000)));
+async function work(context: WorkloadContext): Promise<void> {
+  const { random } = context;
+  const delivery = await jobs.receive(context, Math.ceil(random.between(0, 1_000)));
   if (!delivery) return;
   try {
-    await desk.pause(random.between(0, 300));
-    const dice = random.next();
-    if (dice < 0.7) await jobs.ack(desk, delivery);
-    else await jobs.nack(desk, delivery, dice < 0.85 ? 'retry' : dice < 0.95 ? 'fail' : 'return');
+    await context.pause(random.between(0, 300));
+    const roll = random.next();
+    if (roll < 0.7) await jobs.ack(context, delivery);
+    else await jobs.nack(context, delivery, roll < 0.85 ? 'retry' : roll < 0.95 ? 'fail' : 'return');
   } finally {
     await delivery[Symbol.asyncDispose]();
   }
@@ -59,10 +59,10 @@ async function work(desk: Desk): Promise<void> {
  */
 function tooSoon({ changes, namespace }: Evidence): Violation[] {
   const all = storedJobs(changes, namespace, jobs.name);
-  return all.flatMap(({ tag, places }) => {
-    const held = places.find(({ kind }) => kind === 'held')?.life;
-    if (!held || places.length === 1) return [];
-    const { after = [] } = parseFacts(held.forms[0]?.value ?? '') as {
+  return all.flatMap(({ tag, phases }) => {
+    const held = phases.find(({ kind }) => kind === 'held')?.lifetime;
+    if (!held || phases.length === 1) return [];
+    const { after = [] } = parseFacts(held.versions[0]?.value ?? '') as {
       after?: readonly { readonly id: string; readonly ifFailed?: string }[];
     };
     return after
@@ -70,6 +70,6 @@ function tooSoon({ changes, namespace }: Evidence): Violation[] {
         const before = all.filter((job) => job.id === id && job.body.deleteRevision < held.deleteRevision);
         return !before.some(({ ended }) => ended === 'completed' || ifFailed === 'run');
       })
-      .map(({ id }) => ({ rule: 'I5', what: `${tag} was let go before ${id} was done` }));
+      .map(({ id }) => ({ rule: 'I5', what: `${tag} was released before ${id} completed` }));
   });
 }

@@ -1,12 +1,12 @@
 import { type Conclave, type GroupChange, isConclaveError, type Membership } from '../../../src/index.js';
 import { type Facts, type Json, notesOf, operationsOf } from '../history/record.js';
-import { judgeMembers, judgeWatch, membersOf } from '../history/invariants/members.js';
-import { judgeErrors } from '../history/invariants/reasons.js';
+import { checkMembers, checkWatch, membersOf } from '../history/invariants/members.js';
+import { checkUnexpectedErrors } from '../history/invariants/reasons.js';
 import { grouped } from './grouped.js';
-import { whole } from './locking.js';
-import { patience } from './patience.js';
+import { randomInt } from './locking.js';
+import { randomTimeoutMs } from './patience.js';
 import { mayHaveLostHistory } from './struck.js';
-import type { Desk, Workload } from './workload.js';
+import type { WorkloadContext, Workload } from './workload.js';
 
 const name = 'g';
 const ids = ['a', 'b', 'c', 'd'];
@@ -23,46 +23,46 @@ export const group: Workload = {
   clients: 3,
   sometimes: ['join: ok', 'join: WAIT_TIMEOUT', 'update: ok', 'leave: ok', 'registered again', 'change'],
 
-  async turn(desk) {
-    const { random, signal, conclave } = desk;
-    if (!lists.has(conclave)) watch(desk);
-    const author = `${desk.name}/${random.uint32()}`;
-    const id = ids[whole(desk, 0, ids.length - 1)] ?? '';
-    const wait = { id, signal, timeoutMs: patience(random) };
-    const member = await desk.call('join', name, { id, author }, () =>
+  async runRound(context) {
+    const { random, signal, conclave } = context;
+    if (!lists.has(conclave)) watch(context);
+    const author = `${context.name}/${random.uint32()}`;
+    const id = ids[randomInt(context, 0, ids.length - 1)] ?? '';
+    const wait = { id, signal, timeoutMs: randomTimeoutMs(random) };
+    const member = await context.call('join', name, { id, author }, () =>
       conclave.group(name).join(`${author}.0`, wait),
     );
     const token = member.fencingToken;
     try {
-      for (let number = 1, last = whole(desk, 0, 3); number <= last && !signal.aborted; number++) {
-        await desk.pause(random.between(0, 1_000));
-        await update(desk, member, `${author}.${number}`);
+      for (let number = 1, last = randomInt(context, 0, 3); number <= last && !signal.aborted; number++) {
+        await context.pause(random.between(0, 1_000));
+        await update(context, member, `${author}.${number}`);
       }
-      if (member.isRegistered() && member.fencingToken !== token) desk.note('registered again', name);
+      if (member.isRegistered() && member.fencingToken !== token) context.note('registered again', name);
     } finally {
-      await desk.call('leave', name, { id, author }, () => member.leave());
+      await context.call('leave', name, { id, author }, () => member.leave());
     }
   },
 
-  judge({ entries, changes, namespace, lagMs = 0 }) {
-    const folder = `${namespace}/group/${name}/`;
-    const its = changes.filter(({ key }) => key.startsWith(folder));
-    const states = membersOf(its, folder);
+  check({ entries, changes, namespace, lagMs = 0 }) {
+    const keyPrefix = `${namespace}/group/${name}/`;
+    const own = changes.filter(({ key }) => key.startsWith(keyPrefix));
+    const states = membersOf(own, keyPrefix);
     const operations = operationsOf(entries).filter(({ on }) => on === name);
-    const told = grouped(
+    const reported = grouped(
       notesOf(entries).filter(({ what, on }) => what === 'change' && on === name),
       ({ client }) => client,
     );
     return [
-      ...judgeMembers(operations, its, states, lagMs),
-      ...[...told].flatMap(([client, notes]) =>
-        judgeWatch(
+      ...checkMembers(operations, own, states, lagMs),
+      ...[...reported].flatMap(([client, notes]) =>
+        checkWatch(
           notes.map(({ facts }) => facts),
           states,
-          { isWhole: !mayHaveLostHistory(entries) },
+          { isComplete: !mayHaveLostHistory(entries) },
         ).map((what) => ({ rule: 'I7', what: `${client}: ${what}` })),
       ),
-      ...judgeErrors(operations),
+      ...checkUnexpectedErrors(operations),
       ...operations
         .filter(({ error }) => error === 'HOLD_LOST')
         .map(({ call, client }) => ({ rule: 'I10', what: `${client}: ${call} ended with the registration` })),
@@ -74,28 +74,28 @@ export const group: Workload = {
  * Updates the value, and resolves when the client's watch has reported it. A missed notification blocks the
  * client.
  */
-async function update(desk: Desk, member: Membership, value: string): Promise<void> {
-  const { signal, random, conclave } = desk;
-  const wait = { signal, timeoutMs: patience(random) };
-  await desk.call('update', name, { value }, () => member.update(value, wait));
-  const isTold = (): boolean =>
+async function update(context: WorkloadContext, member: Membership, value: string): Promise<void> {
+  const { signal, random, conclave } = context;
+  const wait = { signal, timeoutMs: randomTimeoutMs(random) };
+  await context.call('update', name, { value }, () => member.update(value, wait));
+  const isNotified = (): boolean =>
     lists.get(conclave)?.last?.members.some((each) => each.value === value) ?? false;
   // After a loss, another client may have taken the member's id.
-  while (member.isRegistered() && !signal.aborted && !isTold()) await desk.pause(20);
+  while (member.isRegistered() && !signal.aborted && !isNotified()) await context.pause(20);
 }
 
-function watch(desk: Desk): void {
-  const { conclave, signal } = desk;
+function watch(context: WorkloadContext): void {
+  const { conclave, signal } = context;
   const list: { last: GroupChange | undefined } = { last: undefined };
   lists.set(conclave, list);
   const read = async (): Promise<void> => {
     for await (const change of conclave.group(name).watch({ signal })) {
       list.last = change;
-      desk.note('change', name, factsOf(change));
+      context.note('change', name, factsOf(change));
     }
   };
   read().catch((error: unknown) => {
-    if (error !== signal.reason && !isConclaveError(error, 'CLOSED')) desk.note('change', name, {});
+    if (error !== signal.reason && !isConclaveError(error, 'CLOSED')) context.note('change', name, {});
   });
 }
 

@@ -1,13 +1,13 @@
 import { QueueLayout } from '../../../src/queue/model/keys.js';
 import { numberOf, textOf } from '../history/facts.js';
-import { judgeDelivery } from '../history/invariants/delivery.js';
-import { judgeErrors } from '../history/invariants/reasons.js';
-import { isStanding, type Life, livesOf } from '../history/lives.js';
+import { checkDelivery } from '../history/invariants/delivery.js';
+import { checkUnexpectedErrors } from '../history/invariants/reasons.js';
+import { existsAt, type Lifetime, lifetimesOf } from '../history/lives.js';
 import { notesOf, operationsOf, type Operation, type Violation } from '../history/record.js';
 import { grouped } from './grouped.js';
-import { judgeOrder } from './jobs-order.js';
+import { checkOrder } from './jobs-order.js';
 import { byTag, type StoredJob, storedJobs } from './stored-jobs.js';
-import { isStruck } from './struck.js';
+import { wasInjected } from './struck.js';
 import type { Evidence } from './workload.js';
 
 /** The name of a queue and the options that it was created with. */
@@ -24,11 +24,11 @@ export interface JobsEvidence extends Evidence, Required<JobsOptions> {
   readonly operations: readonly Operation[];
   readonly jobs: readonly StoredJob[];
   /** The periods during which the queue was paused. */
-  readonly pauses: readonly Life[];
+  readonly pauses: readonly Lifetime[];
 }
 
 /** Checks I5, I8 and I9 for a queue that was drained as far as possible at the end of the run. */
-export function judgeJobs(
+export function checkJobs(
   evidence: Evidence,
   { attempts = 3, maxCrashes = 3, maxRunning = Infinity, ...options }: JobsOptions,
 ): Violation[] {
@@ -38,25 +38,33 @@ export function judgeJobs(
   const tags = byTag(jobs);
   const operations = operationsOf(entries)
     .filter(({ on }) => on === queue)
-    .map((operation) => understood(operation, tags));
-  const lives = livesOf(changes);
+    .map((operation) => normalized(operation, tags));
+  const lifetimes = lifetimesOf(changes);
   const { paused } = new QueueLayout(namespace, queue);
-  const pauses = lives.filter(({ key }) => key === paused);
+  const pauses = lifetimes.filter(({ key }) => key === paused);
   const limits = { attempts, maxCrashes, maxRunning };
   const all: JobsEvidence = { ...evidence, ...options, ...limits, operations, jobs, pauses };
-  const complaints = [places, enqueues, deliveries, ends, cancels, running, waits, toldOf, leftOver].flatMap(
-    (judge) => [...judge(all)],
-  );
+  const problems = [
+    phases,
+    enqueues,
+    deliveries,
+    ends,
+    cancels,
+    running,
+    waits,
+    reportedOutcomes,
+    leftOver,
+  ].flatMap((check) => [...check(all)]);
   return [
-    ...judgeDelivery({ namespace, queue, operations, lives }),
-    ...complaints.map((what) => ({ rule: 'I5', what })),
-    ...judgeOrder(all),
-    ...judgeErrors(operations),
+    ...checkDelivery({ namespace, queue, operations, lifetimes }),
+    ...problems.map((what) => ({ rule: 'I5', what })),
+    ...checkOrder(all),
+    ...checkUnexpectedErrors(operations),
   ];
 }
 
 /** Normalizes an operation for the checkers. */
-function understood(operation: Operation, tags: ReadonlyMap<string, readonly StoredJob[]>): Operation {
+function normalized(operation: Operation, tags: ReadonlyMap<string, readonly StoredJob[]>): Operation {
   const { call, input, output, error } = operation;
   // The request is retried in the background until etcd is no longer over quota.
   if ((call === 'ack' || call === 'nack') && error === 'RESOURCE_EXHAUSTED')
@@ -69,22 +77,25 @@ function understood(operation: Operation, tags: ReadonlyMap<string, readonly Sto
 }
 
 /**
- * Checks that a job is in exactly one place at each revision, and that a running job has at most one worker.
+ * Checks that a job is in exactly one phase at each revision, and that a running job has at most one worker.
  */
-function* places({ jobs }: JobsEvidence): Generator<string> {
-  for (const { tag, body, places: all, claims } of jobs) {
+function* phases({ jobs }: JobsEvidence): Generator<string> {
+  for (const { tag, body, phases: all, claims } of jobs) {
     let free = body.createRevision;
-    for (const { kind, life } of all) {
-      if (life.createRevision !== free) yield `${tag} is nowhere or twice from revision ${free} on (${kind})`;
-      free = life.deleteRevision;
+    for (const { kind, lifetime } of all) {
+      if (lifetime.createRevision !== free)
+        yield `${tag} has no state or two states from revision ${free} (${kind})`;
+      free = lifetime.deleteRevision;
       if (kind !== 'active') continue;
-      const its = claims.filter(({ token }) => life.createRevision <= token && token < life.deleteRevision);
-      if (its.length !== 1 || its[0]?.token !== life.createRevision)
-        yield `${tag} has ${its.length} claims at revision ${life.createRevision}`;
-      if (its.some((claim) => claim.life.deleteRevision > life.deleteRevision))
-        yield `${tag} has a claim, and does not run, at revision ${life.deleteRevision}`;
+      const own = claims.filter(
+        ({ token }) => lifetime.createRevision <= token && token < lifetime.deleteRevision,
+      );
+      if (own.length !== 1 || own[0]?.token !== lifetime.createRevision)
+        yield `${tag} has ${own.length} claims at revision ${lifetime.createRevision}`;
+      if (own.some((claim) => claim.lifetime.deleteRevision > lifetime.deleteRevision))
+        yield `${tag} has a claim but is not running at revision ${lifetime.deleteRevision}`;
     }
-    if (free !== body.deleteRevision) yield `${tag} is nowhere from revision ${free} on`;
+    if (free !== body.deleteRevision) yield `${tag} has no state from revision ${free}`;
   }
 }
 
@@ -95,27 +106,31 @@ function* enqueues({ jobs, operations, entries, keepMs, lagMs = 0 }: JobsEvidenc
     operations.filter(({ call }) => call === 'enqueue'),
     ({ input }) => textOf(input, 'tag'),
   );
-  for (const tag of stored.keys()) if (!calls.has(tag)) yield `${tag} is there, and nobody has put it`;
-  for (const [tag, its] of calls) {
-    const lives = stored.get(tag) ?? [];
-    if (lives.length > 0 && its.every(({ outcome }) => outcome === 'no'))
-      yield `${tag} was put, and its client was told that it was not`;
-    const confirmed = its.filter(({ outcome }) => outcome === 'ok');
+  for (const tag of stored.keys()) if (!calls.has(tag)) yield `${tag} is stored, but no client enqueued it`;
+  for (const [tag, own] of calls) {
+    const lifetimes = stored.get(tag) ?? [];
+    if (lifetimes.length > 0 && own.every(({ outcome }) => outcome === 'no'))
+      yield `${tag} is stored, but its enqueue reported no effect`;
+    const confirmed = own.filter(({ outcome }) => outcome === 'ok');
     for (const { output, returnedAt } of confirmed)
-      if (!lives.some(({ id, body }) => id === textOf(output, 'id') && body.createdAt <= returnedAt + lagMs))
-        yield `${tag} was confirmed, and is not there`;
+      if (
+        !lifetimes.some(({ id, body }) => id === textOf(output, 'id') && body.createdAt <= returnedAt + lagMs)
+      )
+        yield `${tag} was confirmed, but is not stored`;
     const created = confirmed.filter(({ output }) => output['created'] === true).length;
-    if (created > lives.length) yield `${tag} was created ${created} times, and put ${lives.length} times`;
-    if (lives.slice(1).every(({ isBack }) => isBack)) continue;
-    if (its.some(({ input }) => input['idempotent'] === false)) yield `${tag} was put ${lives.length} times`;
+    if (created > lifetimes.length)
+      yield `${tag} was reported as created ${created} times, but stored ${lifetimes.length} times`;
+    if (lifetimes.slice(1).every(({ isRetriedDeadLetter }) => isRetriedDeadLetter)) continue;
+    if (own.some(({ input }) => input['idempotent'] === false))
+      yield `${tag} was stored ${lifetimes.length} times`;
     // If leases expire early or etcd is over quota, a finished job's id may be forgotten sooner.
-    if (isStruck(entries, 'expire', 'sudden expire', 'noSpace')) continue;
-    for (const [i, { body, isBack }] of lives.entries()) {
-      const last = lives[i - 1];
-      if (isBack || last?.hasFreeId) continue;
+    if (wasInjected(entries, 'expire', 'sudden expire', 'noSpace')) continue;
+    for (const [i, { body, isRetriedDeadLetter }] of lifetimes.entries()) {
+      const last = lifetimes[i - 1];
+      if (isRetriedDeadLetter || last?.hasFreeId) continue;
       const before = last?.body.deletedAt ?? -Infinity;
       if (body.createdAt < before + keepMs - lagMs)
-        yield `${tag} was put again ${body.createdAt - before} ms after its end`;
+        yield `${tag} was stored again ${body.createdAt - before} ms after it finished`;
     }
   }
 }
@@ -124,7 +139,7 @@ function* enqueues({ jobs, operations, entries, keepMs, lagMs = 0 }: JobsEvidenc
  * Checks that each delivery matches the stored job, and that its attempt number counts the earlier attempts.
  */
 function* deliveries({ jobs, operations, lagMs = 0 }: JobsEvidence): Generator<string> {
-  const lives = grouped(jobs, ({ id }) => id);
+  const lifetimes = grouped(jobs, ({ id }) => id);
   const failed = new Set(
     operations
       .filter(({ call, input }) => call === 'nack' && input['how'] !== 'return')
@@ -137,15 +152,15 @@ function* deliveries({ jobs, operations, lagMs = 0 }: JobsEvidence): Generator<s
       numberOf(output, 'token'),
       numberOf(output, 'attempt'),
     ];
-    const job = lives.get(id)?.find(({ claims }) => claims.some((claim) => claim.token === token));
+    const job = lifetimes.get(id)?.find(({ claims }) => claims.some((claim) => claim.token === token));
     if (!job) continue; // judgeDelivery reports this
     const what = `${job.tag} (token ${token}, to ${client} at ${returnedAt})`;
     if (job.tag !== textOf(output, 'tag')) yield `${what} was delivered as ${textOf(output, 'tag')}`;
     const before = job.claims.filter((claim) => claim.token < token);
-    const counted = before.filter(({ end, token: its }) => end === 'lost' || failed.has(`${id} ${its}`));
+    const counted = before.filter(({ end, token: own }) => end === 'lost' || failed.has(`${id} ${own}`));
     if (attempt !== 1 + counted.length)
       yield `${what} was delivered as attempt ${attempt}, after ${counted.length} that had failed`;
-    if (before.some(({ life }) => life.deletedAt > returnedAt + lagMs))
+    if (before.some(({ lifetime }) => lifetime.deletedAt > returnedAt + lagMs))
       yield `${what} was delivered while another worker had it, since ${invokedAt}`;
   }
 }
@@ -181,28 +196,32 @@ function* ends({
     const certainCrashes = claims
       .slice(claims.findLastIndex(({ end }) => end === 'moved') + 1)
       .filter(
-        ({ end, life }) => end === 'lost' && !excused.some((id) => life.key.includes(`/${id}-`)),
+        ({ end, lifetime }) => end === 'lost' && !excused.some((id) => lifetime.key.includes(`/${id}-`)),
       ).length;
-    const isForGood = failures.some((claim) => how(claim) === 'fail');
+    const isPermanent = failures.some((claim) => how(claim) === 'fail');
     const isDead = remembered?.key.includes('/dead/') ?? false;
     // The job had dependencies whose results were forgotten too soon.
-    if (isDead && claims.length === 0 && isStruck(entries, 'expire', 'sudden expire', 'noSpace')) continue;
-    if (isDead && !isForGood && failures.length < attempts && crashes < maxCrashes)
+    if (isDead && claims.length === 0 && wasInjected(entries, 'expire', 'sudden expire', 'noSpace')) continue;
+    if (isDead && !isPermanent && failures.length < attempts && crashes < maxCrashes)
       yield `${tag} is a dead letter after ${failures.length} failures and ${crashes} crashes`;
     const isCancelled = cancelledAt !== undefined;
-    if (!isDead && !isCancelled && (failures.length >= attempts || certainCrashes > maxCrashes || isForGood))
-      yield `${tag} is no dead letter after ${failures.length} failures and ${crashes} crashes`;
+    if (
+      !isDead &&
+      !isCancelled &&
+      (failures.length >= attempts || certainCrashes > maxCrashes || isPermanent)
+    )
+      yield `${tag} is not a dead letter after ${failures.length} failures and ${crashes} crashes`;
     if (body.deleteRevision < Infinity && claims.at(-1)?.end !== 'done' && !isDead && !isCancelled)
-      yield `${tag} went at revision ${body.deleteRevision}, and is neither done nor dead`;
+      yield `${tag} was deleted at revision ${body.deleteRevision}, but is neither completed nor dead`;
     for (const claim of claims) {
       const key = `${id} ${claim.token}`;
       if (claim.end === 'moved' && received.has(key) && !nacks.has(key))
         yield `${tag} was taken from its worker (token ${claim.token})`;
       const nack = nacks.get(key)?.[0];
       if (nack?.outcome === 'ok' && claim.end !== 'moved' && claim.end !== 'dead' && !isCancelled)
-        yield `${tag} was given back under token ${claim.token}, and its claim is ${claim.end}`;
+        yield `${tag} was nacked under token ${claim.token}, but its claim is ${claim.end}`;
       if (nack?.outcome === 'no' && nack.error === 'HOLD_LOST' && claim.end !== 'lost')
-        yield `${tag} was given back in vain under token ${claim.token}, and its claim is ${claim.end}`;
+        yield `the nack of ${tag} under token ${claim.token} failed, but its claim is ${claim.end}`;
     }
   }
 }
@@ -213,17 +232,17 @@ function* ends({
  */
 function* cancels({ jobs, operations, lagMs = 0 }: JobsEvidence): Generator<string> {
   const calls = operations.filter(({ call }) => call === 'cancel');
-  for (const { id, tag, cancelledAt = Infinity, places: all } of jobs) {
-    if (all.some(({ life }) => life.createRevision > cancelledAt))
-      yield `${tag} was tried again, though it was cancelled at revision ${cancelledAt}`;
+  for (const { id, tag, cancelledAt = Infinity, phases: all } of jobs) {
+    if (all.some(({ lifetime }) => lifetime.createRevision > cancelledAt))
+      yield `${tag} was retried although it was cancelled at revision ${cancelledAt}`;
     if (cancelledAt < Infinity && calls.every(({ input, outcome }) => input['id'] !== id || outcome === 'no'))
-      yield `${tag} was cancelled by nobody`;
+      yield `${tag} was cancelled without a request`;
   }
   for (const { input, output, outcome, invokedAt, returnedAt } of calls) {
     if (outcome !== 'ok') continue;
-    const its = jobs.filter(({ id }) => id === input['id']);
-    const isThere = its.some(({ body }) => body.createdAt < invokedAt && body.deletedAt > returnedAt + lagMs);
-    if (output['state'] === undefined ? isThere : its.every(({ cancelledAt }) => cancelledAt === undefined))
+    const own = jobs.filter(({ id }) => id === input['id']);
+    const exists = own.some(({ body }) => body.createdAt < invokedAt && body.deletedAt > returnedAt + lagMs);
+    if (output['state'] === undefined ? exists : own.every(({ cancelledAt }) => cancelledAt === undefined))
       yield `${textOf(input, 'id')} was not cancelled at ${returnedAt}, but ${textOf(output, 'state') || 'there'}`;
   }
 }
@@ -232,11 +251,12 @@ function* cancels({ jobs, operations, lagMs = 0 }: JobsEvidence): Generator<stri
  * Checks that at most `maxRunning` jobs run at a time, and that no job is claimed while the queue is paused.
  */
 function* running({ jobs, pauses, maxRunning }: JobsEvidence): Generator<string> {
-  const claims = jobs.flatMap(({ tag, claims: its }) => its.map(({ life }) => ({ tag, life })));
-  for (const { tag, life } of claims) {
-    const { createRevision: at } = life;
-    if (pauses.some((pause) => isStanding(pause, at))) yield `${tag} was taken at revision ${at}, in a pause`;
-    const count = maxRunning < Infinity ? claims.filter((each) => isStanding(each.life, at)).length : 1;
+  const claims = jobs.flatMap(({ tag, claims: own }) => own.map(({ lifetime }) => ({ tag, lifetime })));
+  for (const { tag, lifetime } of claims) {
+    const { createRevision: at } = lifetime;
+    if (pauses.some((pause) => existsAt(pause, at)))
+      yield `${tag} was claimed at revision ${at}, while the queue was paused`;
+    const count = maxRunning < Infinity ? claims.filter((each) => existsAt(each.lifetime, at)).length : 1;
     if (count > maxRunning) yield `${count} ran at revision ${at}`;
   }
 }
@@ -245,44 +265,48 @@ function* running({ jobs, pauses, maxRunning }: JobsEvidence): Generator<string>
 function* waits({ operations }: JobsEvidence): Generator<string> {
   for (const { call, client, error = '', returnedAt } of operations)
     if (call === 'receive' && /^(?:SESSION_LOST|UNAVAILABLE|OUTCOME_UNKNOWN)$/.test(error))
-      yield `${client} waited for a job, and was told ${error} at ${returnedAt}`;
+      yield `${client} waited for a job, and got ${error} at ${returnedAt}`;
 }
 
 /**
  * Checks that `waitFor` and the event stream report correctly how each job finished, and that each event
  * occurs once.
  */
-function* toldOf({ jobs, operations, entries, queue }: JobsEvidence): Generator<string> {
+function* reportedOutcomes({ jobs, operations, entries, queue }: JobsEvidence): Generator<string> {
   for (const { call, outcome, input, output, returnedAt } of operations) {
     if (call !== 'waitFor' || outcome !== 'ok') continue;
-    const { id: its, state } = { ...input, ...output };
+    const { id: own, state } = { ...input, ...output };
     // A job that was canceled but completed anyway may leave no record if etcd is over quota.
-    const isSo = ({ ended, remembered }: StoredJob): boolean =>
+    const matches = ({ ended, remembered }: StoredJob): boolean =>
       ended === state || (ended === 'cancelled' && !remembered && state === 'completed');
-    if (!jobs.some((job) => job.id === its && isSo(job)))
-      yield `${textOf(input, 'id')} was said to be ${textOf(output, 'state')} at ${returnedAt}`;
+    if (!jobs.some((job) => job.id === own && matches(job)))
+      yield `${textOf(input, 'id')} was reported as ${textOf(output, 'state')} at ${returnedAt}`;
   }
   const ended = jobs.map(({ id, ended: how, body }) => ({ at: body.deleteRevision, what: `${how} ${id}` }));
-  const notes = notesOf(entries).filter(({ on, what }) => on === queue && what.startsWith('told: '));
-  for (const [client, its] of grouped(notes, (note) => note.client)) {
-    if (its.some(({ what }) => what === 'told: missed')) continue;
-    const all = its.map(({ what, facts }) => {
-      return { at: numberOf(facts, 'revision'), what: `${what.slice(6)} ${textOf(facts, 'id')}` };
+  const notes = notesOf(entries).filter(({ on, what }) => on === queue && what.startsWith('event: '));
+  for (const [client, own] of grouped(notes, (note) => note.client)) {
+    if (own.some(({ what }) => what === 'event: missed')) continue;
+    const all = own.map(({ what, facts }) => {
+      return {
+        at: numberOf(facts, 'revision'),
+        what: `${what.slice('event: '.length)} ${textOf(facts, 'id')}`,
+      };
     });
-    const told = all.filter(({ what }) => /^(?:completed|cancelled|dead) /.test(what));
-    const both = [...told, ...ended]
+    const reported = all.filter(({ what }) => /^(?:completed|cancelled|dead) /.test(what));
+    const both = [...reported, ...ended]
       .filter(({ at }) => at > (all[0]?.at ?? 0) && at < (all.at(-1)?.at ?? 0))
       .map(({ at, what }) => `${what} at revision ${at}`);
-    const wrong = both.find((each) => both.filter((other) => other === each).length !== 2);
-    if (wrong !== undefined) yield `${client} was told what was not so, or not told: ${wrong}`;
+    const mismatch = both.find((each) => both.filter((other) => other === each).length !== 2);
+    if (mismatch !== undefined) yield `${client} received a false event or missed one: ${mismatch}`;
   }
 }
 
 /** I8: checks that no job remains at the end, except delayed jobs that a clock jump has postponed. */
 function* leftOver({ jobs, entries }: JobsEvidence): Generator<string> {
-  for (const { tag, body, places: all } of jobs) {
+  for (const { tag, body, phases: all } of jobs) {
     const last = all.at(-1);
     if (body.deleteRevision < Infinity || last === undefined) continue;
-    if (last.kind !== 'delayed' || !isStruck(entries, 'jumpWall')) yield `${tag} is left over: ${last.kind}`;
+    if (last.kind !== 'delayed' || !wasInjected(entries, 'jumpWall'))
+      yield `${tag} is left over: ${last.kind}`;
   }
 }

@@ -1,13 +1,13 @@
 import { numberOf, textOf } from '../history/facts.js';
 import type { QueueCall } from '../history/models/fifo.js';
-import type { Life } from '../history/lives.js';
+import type { Lifetime } from '../history/lives.js';
 import { queuePatterns } from '../history/queue-patterns.js';
 import type { Operation, Violation } from '../history/record.js';
 import type { Timed } from '../history/wgl.js';
 import type { JobsEvidence } from './jobs-judge.js';
-import { byTag, type Place, type StoredJob } from './stored-jobs.js';
+import { byTag, type Phase, type StoredJob } from './stored-jobs.js';
 import { grouped } from './grouped.js';
-import { healedAt, isStruck, mayHaveReadStale } from './struck.js';
+import { healedAt, wasInjected, mayHaveReadStale } from './struck.js';
 
 /** Once the faults have stopped, a ready job must reach a waiting worker within this time. */
 const wakeUpMs = 2_000;
@@ -22,10 +22,10 @@ const usualDrift = 0.25;
 const roundingMs = 2;
 
 /** I5 and I9: checks the order and timing of claims. */
-export function judgeOrder(evidence: JobsEvidence): Violation[] {
+export function checkOrder(evidence: JobsEvidence): Violation[] {
   const isFresh = !mayHaveReadStale(evidence.entries);
   return [
-    ...(isFresh ? [overtaken, shuffled, lessUrgent, notEmpty].flatMap((judge) => judge(evidence)) : []).map(
+    ...(isFresh ? [overtaken, shuffled, lessUrgent, notEmpty].flatMap((check) => check(evidence)) : []).map(
       rule('I5 order'),
     ),
     ...tooEarly(evidence).map(rule('I5 delay')),
@@ -54,13 +54,13 @@ function overtaken({ jobs, operations }: JobsEvidence): string[] {
   return [...lanes.values()].flatMap((lane) => {
     const ids = grouped(lane, ({ id }) => id);
     const calls = lane.flatMap((job): Timed<QueueCall>[] => {
-      const put = created.get(job.id);
-      const isDelayed = job.places[0]?.kind === 'delayed' || job.places[0]?.kind === 'held';
+      const enqueueCall = created.get(job.id);
+      const isDelayed = job.phases[0]?.kind === 'delayed' || job.phases[0]?.kind === 'held';
       // If an id was reused, it is not known which of its jobs this call enqueued.
-      if (!put || isDelayed || ids.get(job.id)?.length !== 1) return [];
-      const { client, invokedAt: from, returnedAt: to } = put;
+      if (!enqueueCall || isDelayed || ids.get(job.id)?.length !== 1) return [];
+      const { client, invokedAt: from, returnedAt: to } = enqueueCall;
       const enqueue: Timed<QueueCall> = { client, from, to, call: { kind: 'enqueue', id: job.tag } };
-      const at = job.claims[0]?.life.createdAt;
+      const at = job.claims[0]?.lifetime.createdAt;
       if (at === undefined) return job.cancelledAt === undefined ? [enqueue] : [];
       return [enqueue, { client: '', from: at, to: at, call: { kind: 'dequeue', id: job.tag } }];
     });
@@ -71,28 +71,26 @@ function overtaken({ jobs, operations }: JobsEvidence): string[] {
 /** Checks that the jobs of a batch are stored atomically and claimed in order. */
 function shuffled({ jobs, operations }: JobsEvidence): string[] {
   const tags = byTag(jobs);
-  const together = operations.filter(({ input }) => input['batch'] !== undefined);
-  return [...grouped(together, ({ input }) => textOf(input, 'batch'))].flatMap(([batch, calls]) => {
-    const its = calls.map(({ input }) => tags.get(textOf(input, 'tag'))?.[0]);
-    const taken = its.flatMap((job) => job?.claims[0]?.token ?? []);
-    const isTogether = new Set(its.map((job) => job?.body.createRevision)).size === 1;
-    if (isTogether && taken.every((token, i) => token >= (taken[i - 1] ?? 0))) return [];
-    return [`${batch} was put ${isTogether ? 'together, and taken in another order' : 'in parts'}`];
+  const batched = operations.filter(({ input }) => input['batch'] !== undefined);
+  return [...grouped(batched, ({ input }) => textOf(input, 'batch'))].flatMap(([batch, calls]) => {
+    const own = calls.map(({ input }) => tags.get(textOf(input, 'tag'))?.[0]);
+    const claimed = own.flatMap((job) => job?.claims[0]?.token ?? []);
+    const isAtomic = new Set(own.map((job) => job?.body.createRevision)).size === 1;
+    if (isAtomic && claimed.every((token, i) => token >= (claimed[i - 1] ?? 0))) return [];
+    return [`${batch} was enqueued ${isAtomic ? 'atomically, but claimed out of order' : 'in parts'}`];
   });
 }
 
 /** Checks that a non-waiting `receive` that found no job did not miss a ready job. */
 function notEmpty({ jobs, operations, pauses, lagMs = 0 }: JobsEvidence): string[] {
   return operations.flatMap(({ client, output, invokedAt, returnedAt }) => {
-    const overlaps = ({ createdAt, deletedAt }: Life): boolean =>
+    const overlaps = ({ createdAt, deletedAt }: Lifetime): boolean =>
       createdAt < returnedAt && deletedAt > invokedAt;
     if (output['isEmpty'] !== true || pauses.some(overlaps)) return [];
-    const isThere = ({ kind, life }: Place): boolean =>
-      kind === 'ready' && life.createdAt < invokedAt && life.deletedAt > returnedAt + lagMs;
-    const missed = jobs.find(({ places }) => places.some(isThere));
-    return missed
-      ? [`${client} was told at ${returnedAt} that there was nothing, and ${missed.tag} was`]
-      : [];
+    const isReady = ({ kind, lifetime }: Phase): boolean =>
+      kind === 'ready' && lifetime.createdAt < invokedAt && lifetime.deletedAt > returnedAt + lagMs;
+    const missed = jobs.find(({ phases }) => phases.some(isReady));
+    return missed ? [`${client} found no job at ${returnedAt}, although ${missed.tag} was ready`] : [];
   });
 }
 
@@ -101,10 +99,10 @@ function notEmpty({ jobs, operations, pauses, lagMs = 0 }: JobsEvidence): string
  * still waiting.
  */
 function lessUrgent({ jobs, operations }: JobsEvidence): string[] {
-  const takers = new Map<number, { readonly job: StoredJob; readonly at: number }>();
+  const claimants = new Map<number, { readonly job: StoredJob; readonly at: number }>();
   const found: string[] = [];
   for (const job of jobs)
-    for (const { token, life } of job.claims) takers.set(token, { job, at: life.createdAt });
+    for (const { token, lifetime } of job.claims) claimants.set(token, { job, at: lifetime.createdAt });
   const previous = new Map<string, Operation>();
   for (const operation of operations) {
     if (operation.call !== 'receive') continue;
@@ -113,19 +111,19 @@ function lessUrgent({ jobs, operations }: JobsEvidence): string[] {
     // A claim that was in flight for an earlier, abandoned call may be delivered to this call.
     if (before && before.output['id'] === undefined) continue;
     const token = numberOf(operation.output, 'token');
-    const taken = takers.get(token);
-    if (!taken) continue;
-    const priority = numberOf(taken.job.content, 'priority');
+    const claimed = claimants.get(token);
+    if (!claimed) continue;
+    const priority = numberOf(claimed.job.content, 'priority');
     const waited = jobs.find(
-      ({ content, places }) =>
+      ({ content, phases }) =>
         numberOf(content, 'priority') > priority &&
-        places.some(
-          ({ kind, life }) =>
-            kind === 'ready' && life.createdAt < operation.invokedAt && life.deleteRevision > token,
+        phases.some(
+          ({ kind, lifetime }) =>
+            kind === 'ready' && lifetime.createdAt < operation.invokedAt && lifetime.deleteRevision > token,
         ),
     );
     if (waited)
-      found.push(`${taken.job.tag} was taken (${token}) while ${waited.tag} waited, which is more urgent`);
+      found.push(`${claimed.job.tag} was claimed (${token}) ahead of ${waited.tag}, which is more urgent`);
   }
   return found;
 }
@@ -135,30 +133,33 @@ function lessUrgent({ jobs, operations }: JobsEvidence): string[] {
  * differ only in rate.
  */
 function tooEarly({ jobs, operations, entries, clockDrift = usualDrift }: JobsEvidence): string[] {
-  if (isStruck(entries, 'jumpWall')) return [];
-  const begin = entries[0]?.at ?? 0;
-  const asked = operations.filter(({ input }) => numberOf(input, 'delayMs') > 0);
-  const puts = grouped(
+  if (wasInjected(entries, 'jumpWall')) return [];
+  const startedAt = entries[0]?.at ?? 0;
+  const delayedCalls = operations.filter(({ input }) => numberOf(input, 'delayMs') > 0);
+  const enqueues = grouped(
     operations.filter(({ call }) => call === 'enqueue'),
     ({ input }) => textOf(input, 'tag'),
   );
   const nacks = new Map(
-    asked
+    delayedCalls
       .filter(({ call }) => call === 'nack')
       .map((each) => [`${textOf(each.input, 'id')} ${numberOf(each.input, 'token')}`, each]),
   );
-  return jobs.flatMap(({ id, tag, places, claims, body }) =>
-    places.flatMap(({ kind, life }) => {
-      const claim = claims.find(({ life: { deleteRevision } }) => deleteRevision === life.createRevision);
-      const put = life.createRevision === body.createRevision ? puts.get(tag)?.[0] : undefined;
-      const why = claim ? nacks.get(`${id} ${claim.token}`) : put;
-      const delayMs = why ? numberOf(why.input, 'delayMs') : 0;
-      if (!why || !(delayMs > 0)) return [];
-      const due = why.invokedAt + delayMs;
+  return jobs.flatMap(({ id, tag, phases, claims, body }) =>
+    phases.flatMap(({ kind, lifetime }) => {
+      const claim = claims.find(
+        ({ lifetime: { deleteRevision } }) => deleteRevision === lifetime.createRevision,
+      );
+      const enqueueCall =
+        lifetime.createRevision === body.createRevision ? enqueues.get(tag)?.[0] : undefined;
+      const cause = claim ? nacks.get(`${id} ${claim.token}`) : enqueueCall;
+      const delayMs = cause ? numberOf(cause.input, 'delayMs') : 0;
+      if (!cause || !(delayMs > 0)) return [];
+      const due = cause.invokedAt + delayMs;
       // The delay may already have elapsed when the job is stored.
-      const passedAt = kind === 'delayed' ? life.deletedAt : life.createdAt;
-      if (passedAt >= due - roundingMs - (due - begin) * clockDrift) return [];
-      return [`${tag} was to wait ${delayMs} ms from ${why.invokedAt}, and did until ${passedAt}`];
+      const passedAt = kind === 'delayed' ? lifetime.deletedAt : lifetime.createdAt;
+      if (passedAt >= due - roundingMs - (due - startedAt) * clockDrift) return [];
+      return [`${tag} had a delay of ${delayMs} ms from ${cause.invokedAt}, but was ready at ${passedAt}`];
     }),
   );
 }
@@ -166,16 +167,18 @@ function tooEarly({ jobs, operations, entries, clockDrift = usualDrift }: JobsEv
 /** Checks that at most one job of a group is running or ready at a time. */
 function groupsAtOnce({ jobs }: JobsEvidence): string[] {
   const found: string[] = [];
-  const its = jobs.filter(({ content }) => content['group'] !== undefined);
-  for (const group of grouped(its, ({ content }) => textOf(content, 'group')).values()) {
+  const own = jobs.filter(({ content }) => content['group'] !== undefined);
+  for (const group of grouped(own, ({ content }) => textOf(content, 'group')).values()) {
     const busy = group
-      .flatMap(({ tag, places }) => places.map((place) => ({ tag, ...place })))
+      .flatMap(({ tag, phases }) => phases.map((phase) => ({ tag, ...phase })))
       .filter(({ kind }) => kind === 'ready' || kind === 'active')
-      .sort((a, b) => a.life.createRevision - b.life.createRevision);
-    busy.forEach(({ tag, life }, i) => {
+      .sort((a, b) => a.lifetime.createRevision - b.lifetime.createRevision);
+    busy.forEach(({ tag, lifetime }, i) => {
       const before = busy[i - 1];
-      if (before && before.life.deleteRevision > life.createRevision && before.tag !== tag)
-        found.push(`${tag} was let pass at revision ${life.createRevision} while ${before.tag} was`);
+      if (before && before.lifetime.deleteRevision > lifetime.createRevision && before.tag !== tag)
+        found.push(
+          `${tag} was admitted at revision ${lifetime.createRevision} before ${before.tag} finished`,
+        );
     });
   }
   return found;
@@ -186,26 +189,26 @@ function groupsAtOnce({ jobs }: JobsEvidence): string[] {
  * lost its session does not count as waiting.
  */
 function notWoken({ jobs, operations, entries, pauses, maxRunning }: JobsEvidence): string[] {
-  const calm = healedAt(entries) + recoveryMs;
-  const claims = maxRunning < Infinity ? jobs.flatMap((job) => job.claims.map(({ life }) => life)) : [];
-  const obstacles = [...pauses, ...claims];
+  const recoveredAt = healedAt(entries) + recoveryMs;
+  const claims =
+    maxRunning < Infinity ? jobs.flatMap((job) => job.claims.map(({ lifetime }) => lifetime)) : [];
+  const blockers = [...pauses, ...claims];
   const waits = operations.filter(
-    ({ call, outcome, returnedAt }) => call === 'receive' && outcome !== 'unknown' && returnedAt > calm,
+    ({ call, outcome, returnedAt }) =>
+      call === 'receive' && outcome !== 'unknown' && returnedAt > recoveredAt,
   );
   return waits.flatMap(({ client, invokedAt, returnedAt }) =>
-    jobs.flatMap(({ tag, places }) =>
-      places
-        .filter(({ kind, life }) => {
-          const end = Math.min(returnedAt, life.deletedAt);
-          const freed = obstacles
-            .filter(({ createdAt }) => createdAt < end)
-            .map(({ deletedAt }) => deletedAt);
-          const from = Math.max(calm, invokedAt, life.createdAt, ...freed);
+    jobs.flatMap(({ tag, phases }) =>
+      phases
+        .filter(({ kind, lifetime }) => {
+          const end = Math.min(returnedAt, lifetime.deletedAt);
+          const freed = blockers.filter(({ createdAt }) => createdAt < end).map(({ deletedAt }) => deletedAt);
+          const from = Math.max(recoveredAt, invokedAt, lifetime.createdAt, ...freed);
           return kind === 'ready' && end > from + wakeUpMs;
         })
         .map(
-          ({ life }) =>
-            `${client} waited from ${invokedAt} to ${returnedAt}, and ${tag} was there from ${life.createdAt} to ${life.deletedAt}`,
+          ({ lifetime }) =>
+            `${client} waited from ${invokedAt} to ${returnedAt}, although ${tag} was ready from ${lifetime.createdAt} to ${lifetime.deletedAt}`,
         ),
     ),
   );
@@ -213,17 +216,19 @@ function notWoken({ jobs, operations, entries, pauses, maxRunning }: JobsEvidenc
 
 /** Checks that a delayed job is ready soon after its due time, once the faults have stopped. */
 function tooLate({ jobs, entries, clockDrift = usualDrift, lagMs = 0 }: JobsEvidence): string[] {
-  if (isStruck(entries, 'jumpWall')) return [];
-  const begin = entries[0]?.at ?? 0;
-  const calm = healedAt(entries) + recoveryMs;
-  return jobs.flatMap(({ tag, content, places, body }) => {
+  if (wasInjected(entries, 'jumpWall')) return [];
+  const startedAt = entries[0]?.at ?? 0;
+  const recoveredAt = healedAt(entries) + recoveryMs;
+  return jobs.flatMap(({ tag, content, phases, body }) => {
     // `enqueuedAt` is no later than the write, so the job is really due at the computed time or sooner.
     const wallAhead = numberOf(content, 'enqueuedAt') - body.createdAt;
-    return places.flatMap(({ kind, life }) => {
+    return phases.flatMap(({ kind, lifetime }) => {
       if (kind !== 'delayed') return [];
-      const due = dueIn(life.key) - wallAhead;
-      const latest = Math.max(calm, due + (due - begin) * clockDrift) + wakeUpMs + lagMs;
-      return life.deletedAt <= latest ? [] : [`${tag} was due at ${due}, and was ready at ${life.deletedAt}`];
+      const due = dueIn(lifetime.key) - wallAhead;
+      const latest = Math.max(recoveredAt, due + (due - startedAt) * clockDrift) + wakeUpMs + lagMs;
+      return lifetime.deletedAt <= latest
+        ? []
+        : [`${tag} was due at ${due}, and was ready at ${lifetime.deletedAt}`];
     });
   });
 }

@@ -7,7 +7,7 @@ import {
   type QueueOptions,
 } from '../../../src/index.js';
 import type { EnqueueOptions } from '../../../src/queue/model/options.js';
-import type { Desk } from './workload.js';
+import type { WorkloadContext } from './workload.js';
 
 /**
  * The operations that clients perform on one queue. A job's value is its tag, which is unique unless the job
@@ -24,7 +24,7 @@ export class Jobs {
     this.#options = options;
   }
 
-  queue({ conclave }: Desk): Queue {
+  queue({ conclave }: WorkloadContext): Queue {
     const queue = this.#queues.get(conclave) ?? conclave.queue(this.name, this.#options);
     this.#queues.set(conclave, queue);
     return queue;
@@ -34,18 +34,21 @@ export class Jobs {
    * Enqueues a job, half of the time with an id. A job with an id is enqueued again if the outcome is
    * unknown, and sometimes even after a success.
    */
-  async put(desk: Desk, options: Pick<EnqueueOptions, 'priority' | 'delayMs' | 'group'> = {}): Promise<void> {
-    const { name, random } = desk;
+  async enqueue(
+    context: WorkloadContext,
+    options: Pick<EnqueueOptions, 'priority' | 'delayMs' | 'group'> = {},
+  ): Promise<void> {
+    const { name, random } = context;
     const tag = `${name}:${random.uint32().toString(36)}`;
     const idempotent = random.next() < 0.5;
     const { group: key, ...rest } = options;
     const input = { id: tag, idempotent, ...rest, ...(key !== undefined && { key }) };
     const once = (): Promise<unknown> =>
-      desk.call(
+      context.call(
         'enqueue',
         this.name,
         input,
-        () => this.queue(desk).enqueue(tag, { ...options, ...(idempotent && { id: tag }) }),
+        () => this.queue(context).enqueue(tag, { ...options, ...(idempotent && { id: tag }) }),
         ({ id, created }) => ({ id, created }),
       );
     for (let again = 0; ; again++) {
@@ -55,7 +58,7 @@ export class Jobs {
       } catch (error) {
         if (!idempotent || again > 2 || !isConclaveError(error, 'OUTCOME_UNKNOWN')) throw error;
       }
-      await desk.pause(random.between(0, 300));
+      await context.pause(random.between(0, 300));
     }
   }
 
@@ -65,21 +68,21 @@ export class Jobs {
    *
    * @returns the ids of the jobs
    */
-  async putAll(desk: Desk, count: number): Promise<readonly string[]> {
-    const { name, random } = desk;
+  async enqueueAll(context: WorkloadContext, count: number): Promise<readonly string[]> {
+    const { name, random } = context;
     const batch = `${name}:${random.uint32().toString(36)}`;
     const idempotent = random.next() < 0.5;
     const group = random.next() < 0.3 ? { group: 'g' } : {};
     const tags = Array.from({ length: count }, (_, i) => `${batch}.${i}`);
-    const putting = this.queue(desk).enqueueAll(
+    const enqueuing = this.queue(context).enqueueAll(
       tags.map((tag) => ({ value: tag, ...group, ...(idempotent && { id: tag }) })),
     );
     const calls = tags.map((tag, i) =>
-      desk.call(
+      context.call(
         'enqueue',
         this.name,
         { id: tag, idempotent, batch },
-        async () => (await putting)[i],
+        async () => (await enqueuing)[i],
         (put) => ({ id: put?.id, created: put?.created }),
       ),
     );
@@ -87,8 +90,8 @@ export class Jobs {
   }
 
   /** Enqueues a flow in which each job depends on a random subset of the earlier jobs. */
-  async putFlow(desk: Desk, count: number): Promise<void> {
-    const { name, random } = desk;
+  async enqueueFlow(context: WorkloadContext, count: number): Promise<void> {
+    const { name, random } = context;
     const flow = `${name}:${random.uint32().toString(36)}`;
     const tags = Array.from({ length: count }, (_, i) => `${flow}.${i}`);
     const jobs = tags.map((tag, i) => ({
@@ -97,13 +100,13 @@ export class Jobs {
       after: tags.slice(0, i).filter(() => random.next() < 0.6),
       dependentsIfFailed: random.next() < 0.7 ? ('hold' as const) : ('run' as const),
     }));
-    const putting = this.queue(desk).enqueueFlow(jobs);
+    const enqueuing = this.queue(context).enqueueFlow(jobs);
     const calls = tags.map((tag, i) =>
-      desk.call(
+      context.call(
         'enqueue',
         this.name,
         { id: tag, idempotent: true },
-        async () => (await putting)[i],
+        async () => (await enqueuing)[i],
         (put) => ({ id: put?.id, created: put?.created }),
       ),
     );
@@ -115,41 +118,44 @@ export class Jobs {
    *
    * @returns the id of that job
    */
-  async cancelOne(desk: Desk, ids: readonly string[]): Promise<string | undefined> {
-    const { running } = await this.queue(desk).inspect();
+  async cancelOne(context: WorkloadContext, ids: readonly string[]): Promise<string | undefined> {
+    const { running } = await this.queue(context).inspect();
     const all = [...ids, ...running.map(({ id }) => id)];
-    const id = all[Math.floor(desk.random.between(0, all.length))];
+    const id = all[Math.floor(context.random.between(0, all.length))];
     if (id === undefined) return undefined;
-    const cancelling = (): Promise<string | undefined> => this.queue(desk).cancel(id);
-    const was = await desk.call('cancel', this.name, { id }, cancelling, (state) => ({ state }));
-    if (was === 'running') desk.note('cancelled while it ran', this.name);
+    const cancelling = (): Promise<string | undefined> => this.queue(context).cancel(id);
+    const previous = await context.call('cancel', this.name, { id }, cancelling, (state) => ({ state }));
+    if (previous === 'running') context.note('cancelled while it ran', this.name);
     return id;
   }
 
   /** Retries the first dead-letter job. The checkers treat this as another enqueue. */
-  async revive(desk: Desk): Promise<void> {
-    const { deadLetters } = this.queue(desk);
+  async respawn(context: WorkloadContext): Promise<void> {
+    const { deadLetters } = this.queue(context);
     for await (const { id, value } of deadLetters.list()) {
       const input = { id: String(value), idempotent: true };
       const retrying = (): Promise<boolean> => deadLetters.retry(id);
-      const isBack = await desk.call('enqueue', this.name, input, retrying, (created) => ({ id, created }));
-      if (isBack) desk.note('back from the dead', this.name);
+      const isRetried = await context.call('enqueue', this.name, input, retrying, (created) => ({
+        id,
+        created,
+      }));
+      if (isRetried) context.note('dead letter retried', this.name);
       return;
     }
   }
 
   /** Waits briefly for a job to finish. */
-  async awaitEnd(desk: Desk, id: string): Promise<void> {
-    const waiting = (): Promise<JobEnd> => this.queue(desk).waitFor(id, { timeoutMs: 2_000 });
-    await desk.call('waitFor', this.name, { id }, waiting, ({ state }) => ({ state }));
+  async awaitEnd(context: WorkloadContext, id: string): Promise<void> {
+    const waiting = (): Promise<JobEnd> => this.queue(context).waitFor(id, { timeoutMs: 2_000 });
+    await context.call('waitFor', this.name, { id }, waiting, ({ state }) => ({ state }));
   }
 
   /** Records the events of the queue, which report how jobs finish. */
-  async follow(desk: Desk): Promise<void> {
-    const { signal } = desk;
+  async watch(context: WorkloadContext): Promise<void> {
+    const { signal } = context;
     try {
-      for await (const { kind, revision, ...event } of this.queue(desk).events({ signal }))
-        desk.note(`told: ${kind}`, this.name, {
+      for await (const { kind, revision, ...event } of this.queue(context).events({ signal }))
+        context.note(`event: ${kind}`, this.name, {
           id: 'id' in event ? event.id : '',
           revision: Number(revision),
         });
@@ -158,48 +164,48 @@ export class Jobs {
     }
   }
 
-  async setPaused(desk: Desk, isPaused: boolean): Promise<void> {
-    const queue = this.queue(desk);
-    await desk.call(isPaused ? 'pause' : 'resume', this.name, {}, () =>
+  async setPaused(context: WorkloadContext, isPaused: boolean): Promise<void> {
+    const queue = this.queue(context);
+    await context.call(isPaused ? 'pause' : 'resume', this.name, {}, () =>
       isPaused ? queue.pause() : queue.resume(),
     );
   }
 
   /** @returns undefined if no job arrives within the timeout */
-  async take(
-    desk: Desk,
+  async receive(
+    context: WorkloadContext,
     timeoutMs: number,
-    signal: AbortSignal = desk.signal,
+    signal: AbortSignal = context.signal,
   ): Promise<Delivery | undefined> {
     let isEmpty = false;
-    const delivery = await desk.call(
+    const delivery = await context.call(
       'receive',
       this.name,
       { timeoutMs },
       () =>
-        this.queue(desk)
+        this.queue(context)
           .receive({ signal, timeoutMs })
           .catch((error: unknown) => {
             if (!isConclaveError(error, 'WAIT_TIMEOUT')) throw error;
             isEmpty = timeoutMs === 0 && !error.message.includes(';'); // ';' introduces a wait reason
             return undefined;
           }),
-      (taken) =>
-        taken
+      (claimed) =>
+        claimed
           ? {
-              id: taken.id,
-              token: Number(taken.fencingToken),
-              tag: String(taken.value),
-              attempt: taken.attempt,
+              id: claimed.id,
+              token: Number(claimed.fencingToken),
+              tag: String(claimed.value),
+              attempt: claimed.attempt,
             }
           : { isEmpty },
     );
-    if (delivery) desk.claim(this.name, delivery);
+    if (delivery) context.claim(this.name, delivery);
     return delivery;
   }
 
-  async ack(desk: Desk, delivery: Delivery, result?: string): Promise<void> {
-    await desk.call('ack', this.name, factsOf(delivery), () => delivery.ack(result));
+  async ack(context: WorkloadContext, delivery: Delivery, result?: string): Promise<void> {
+    await context.call('ack', this.name, factsOf(delivery), () => delivery.ack(result));
   }
 
   /**
@@ -207,13 +213,13 @@ export class Jobs {
    *   a failure
    */
   async nack(
-    desk: Desk,
+    context: WorkloadContext,
     delivery: Delivery,
     how: 'retry' | 'fail' | 'return',
     delayMs?: number,
   ): Promise<void> {
     const input = { ...factsOf(delivery), how, ...(delayMs !== undefined && { delayMs }) };
-    await desk.call('nack', this.name, input, () => {
+    await context.call('nack', this.name, input, () => {
       if (how === 'return') return delivery.release();
       if (how === 'fail') return delivery.fail('as it is to be');
       return delivery.retry(delayMs === undefined ? {} : { delayMs });
@@ -221,15 +227,15 @@ export class Jobs {
   }
 
   /** Processes all remaining jobs, and waits for delayed jobs and for the jobs of lost workers. */
-  async drain(desk: Desk): Promise<void> {
-    for (let rounds = 0, inVain = 0; inVain < 75; rounds++) {
-      const delivery = await this.take(desk, rounds % 2 === 0 ? 0 : 2_000);
+  async drain(context: WorkloadContext): Promise<void> {
+    for (let rounds = 0, emptyPolls = 0; emptyPolls < 75; rounds++) {
+      const delivery = await this.receive(context, rounds % 2 === 0 ? 0 : 2_000);
       if (delivery) {
-        await this.ack(desk, delivery);
+        await this.ack(context, delivery);
         continue;
       }
-      inVain++;
-      const { ready, delayed, grouped, running } = await this.queue(desk).inspect();
+      emptyPolls++;
+      const { ready, delayed, grouped, running } = await this.queue(context).inspect();
       if (ready + delayed + grouped + running.length === 0) return;
     }
   }

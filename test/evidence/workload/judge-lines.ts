@@ -1,25 +1,25 @@
 import { isPersistentKey } from '../../../src/base/keys.js';
-import { judgeLosses } from '../history/invariants/losses.js';
-import { judgeOwnPlaces, judgeSharedPlaces } from '../history/invariants/places.js';
-import { judgeErrors, judgeReasons } from '../history/invariants/reasons.js';
-import { judgeRemains } from '../history/invariants/remains.js';
-import { judgeWitness } from '../history/invariants/tokens.js';
-import { type Bounds, judgeWakeUps } from '../history/invariants/waiting.js';
-import { judgeLock } from '../history/judge-lock.js';
-import type { LineEvidence } from '../history/line.js';
-import { type Life, livesOf } from '../history/lives.js';
+import { checkLosses } from '../history/invariants/losses.js';
+import { checkOwnPositions, checkSharedPositions } from '../history/invariants/places.js';
+import { checkUnexpectedErrors, checkReasons } from '../history/invariants/reasons.js';
+import { checkLeftovers } from '../history/invariants/remains.js';
+import { checkWitness } from '../history/invariants/tokens.js';
+import { type Bounds, checkWakeUps } from '../history/invariants/waiting.js';
+import { checkLock } from '../history/judge-lock.js';
+import type { WaitQueueEvidence } from '../history/line.js';
+import { type Lifetime, lifetimesOf } from '../history/lives.js';
 import type { LockKind } from '../history/lock-kinds.js';
 import { type Entry, notesOf, type Operation, operationsOf, type Violation } from '../history/record.js';
-import { withOwnNames } from '../history/own-names.js';
+import { withUniqueKeys } from '../history/own-names.js';
 import { Witness } from '../history/witness.js';
-import { healedAt, isStruck, stallsOf } from './struck.js';
+import { healedAt, wasInjected, stallsOf } from './struck.js';
 import type { Evidence } from './workload.js';
 
 /** One lock or election of a workload. */
-export interface JudgedLine {
+export interface CheckedWaitQueue {
   readonly kind: LockKind;
   /** The prefix of the tickets, relative to the namespace, such as `lock/m/`. */
-  readonly folder: string;
+  readonly keyPrefix: string;
   /** The operations on this lock: `acquire`, `release` and `write`. */
   readonly operations: readonly Operation[];
   /**
@@ -33,41 +33,44 @@ export interface JudgedLine {
    *
    * @default positions are not checked
    */
-  readonly places?: 'shared' | 'own';
+  readonly positions?: 'shared' | 'own';
 }
 
 /** The evidence of a run, with derived data that is computed once for all checkers. */
-export interface Case extends Evidence {
+export interface IndexedEvidence extends Evidence {
   readonly operations: readonly Operation[];
-  readonly lives: readonly Life[];
+  readonly lifetimes: readonly Lifetime[];
   readonly witness: Witness;
 }
 
-export function caseOf(recorded: Evidence): Case {
-  const evidence = withOwnNames(recorded);
+export function indexEvidence(recorded: Evidence): IndexedEvidence {
+  const evidence = withUniqueKeys(recorded);
   const operations = operationsOf(evidence.entries);
   const witness = new Witness(operations);
-  return { ...evidence, operations, lives: livesOf(evidence.changes), witness };
+  return { ...evidence, operations, lifetimes: lifetimesOf(evidence.changes), witness };
 }
 
 /**
  * Checks the properties that all kinds of locks and elections share: I1 to I4, I8, I10, and linearizability.
  */
-export function judgeLines(read: Case, lines: readonly JudgedLine[]): Violation[] {
-  const { entries, changes, lives, operations, namespace, ttlMs, closedAt = Infinity } = read;
-  const mayBeRejected = isStruck(entries, 'deny', 'rotatePassword');
+export function checkWaitQueues(
+  indexed: IndexedEvidence,
+  waitQueues: readonly CheckedWaitQueue[],
+): Violation[] {
+  const { entries, changes, lifetimes, operations, namespace, ttlMs, closedAt = Infinity } = indexed;
+  const mayBeRejected = wasInjected(entries, 'deny', 'rotatePassword');
   return [
-    ...lines.flatMap((line) => judgeLine(read, line)),
-    ...judgeWitness(operations),
-    ...judgeInterference(entries),
-    ...judgeRemains({
+    ...waitQueues.flatMap((waitQueue) => checkWaitQueue(indexed, waitQueue)),
+    ...checkWitness(operations),
+    ...checkInterference(entries),
+    ...checkLeftovers({
       namespace,
-      lives,
+      lifetimes,
       mayStay: (key) => isPersistentKey(key) || key.startsWith(`${namespace}/delay/`),
     }),
-    ...judgeLosses(entries, lives, lossBounds(read)),
-    ...judgeErrors(operations.filter(({ error }) => error !== 'AUTH' || !mayBeRejected)),
-    ...judgeReasons(operations, lives, {
+    ...checkLosses(entries, lifetimes, lossBounds(indexed)),
+    ...checkUnexpectedErrors(operations.filter(({ error }) => error !== 'AUTH' || !mayBeRejected)),
+    ...checkReasons(operations, lifetimes, {
       sessions: `${namespace}/session/`,
       ttlMs,
       stalls: stallsOf(entries),
@@ -81,7 +84,7 @@ export function judgeLines(read: Case, lines: readonly JudgedLine[]): Violation[
  * Without faults, a client learns of a loss from its next renewal at the latest. A client may have exited
  * after its last entry.
  */
-function lossBounds({ entries, ttlMs, lagMs = 0 }: Case): Bounds {
+function lossBounds({ entries, ttlMs, lagMs = 0 }: IndexedEvidence): Bounds {
   const lastOf = new Map<string, number>();
   for (const entry of entries) if (entry.kind !== 'return') lastOf.set(entry.client, entry.at);
   return {
@@ -91,30 +94,35 @@ function lossBounds({ entries, ttlMs, lagMs = 0 }: Case): Bounds {
   };
 }
 
-const judgesOfPlaces = { shared: judgeSharedPlaces, own: judgeOwnPlaces };
+const positionCheckers = { shared: checkSharedPositions, own: checkOwnPositions };
 
-function judgeLine(read: Case, line: JudgedLine): Violation[] {
-  const { kind, folder, operations, isPart = false, places } = line;
+function checkWaitQueue(indexed: IndexedEvidence, waitQueue: CheckedWaitQueue): Violation[] {
+  const { kind, keyPrefix, operations, isPart = false, positions } = waitQueue;
   if (operations.length === 0) return [];
-  const { entries, namespace, ttlMs, lagMs = 0 } = read;
-  const evidence: LineEvidence = { ...read, kind, line: `${namespace}/${folder}`, operations };
+  const { entries, namespace, ttlMs, lagMs = 0 } = indexed;
+  const evidence: WaitQueueEvidence = {
+    ...indexed,
+    kind,
+    ticketPrefix: `${namespace}/${keyPrefix}`,
+    operations,
+  };
   return [
-    ...judgeLock(evidence),
+    ...checkLock(evidence),
     // In real time, it is not known whether a task was already in the wait queue or still joining it.
-    ...(places && lagMs === 0
-      ? judgesOfPlaces[places]({ ...evidence, entries, sessions: `${namespace}/session/` })
+    ...(positions && lagMs === 0
+      ? positionCheckers[positions]({ ...evidence, entries, sessions: `${namespace}/session/` })
       : []),
     ...(isPart
       ? []
-      : judgeWakeUps(evidence, { healedAt: healedAt(entries), boundMs: 2 * ttlMs + 5 * lagMs })),
+      : checkWakeUps(evidence, { healedAt: healedAt(entries), boundMs: 2 * ttlMs + 5 * lagMs })),
   ];
 }
 
 /** Reports writes by another client to a key that a hold should have protected from it. */
-function judgeInterference(entries: readonly Entry[]): Violation[] {
+function checkInterference(entries: readonly Entry[]): Violation[] {
   return notesOf(entries)
     .filter(({ what }) => what === 'interference')
     .map(({ client, facts, at }) => {
-      return { rule: 'I3', what: `${client}, ${JSON.stringify(facts)}: not as it was, at ${at}` };
+      return { rule: 'I3', what: `${client}, ${JSON.stringify(facts)}: modified by another client at ${at}` };
     });
 }

@@ -1,10 +1,10 @@
 import { compare, get, type Hold, type KeyValue, put, txn, WaitTimeoutError } from '../../../src/index.js';
 import { numberOf, parseFacts } from '../history/facts.js';
 import type { Facts } from '../history/record.js';
-import type { Desk } from './workload.js';
+import type { WorkloadContext } from './workload.js';
 
 /** The events that every lock workload must reach at some point. See `Workload.sometimes`. */
-export const troubles: readonly string[] = [
+export const expectedLockEvents: readonly string[] = [
   'lost',
   'session.recovered',
   'ticket.waiting',
@@ -26,46 +26,52 @@ export interface Wait {
 }
 
 /** Returns the fields that identify a hold in a history. */
-export function told({ key, fencingToken }: Hold): { readonly key: string; readonly token: number } {
+export function holdFacts({ key, fencingToken }: Hold): { readonly key: string; readonly token: number } {
   return { key, token: Number(fencingToken) };
 }
 
 /** Returns a random integer from `low` to `high`, inclusive. */
-export function whole({ random }: Desk, low: number, high: number): number {
+export function randomInt({ random }: WorkloadContext, low: number, high: number): number {
   return Math.floor(random.between(low, high + 1));
 }
 
 /** Chooses randomly whether to wait forever, not at all, or for a limited time. */
-export function patienceOf({ random, signal }: Desk): Wait {
-  const chance = random.next();
-  if (chance < 0.7) return { signal };
-  return { signal, timeoutMs: chance < 0.8 ? 0 : Math.floor(random.between(0, 500)) };
+export function randomWait({ random, signal }: WorkloadContext): Wait {
+  const roll = random.next();
+  if (roll < 0.7) return { signal };
+  return { signal, timeoutMs: roll < 0.8 ? 0 : Math.floor(random.between(0, 500)) };
 }
 
 /** Acquires a hold, and records the call as `acquire`. */
 export async function acquire<H extends Hold>(
-  desk: Desk,
+  context: WorkloadContext,
   on: string,
   input: Facts,
-  take: () => Promise<H | undefined>,
+  request: () => Promise<H | undefined>,
 ): Promise<H> {
-  const hold = await desk.call('acquire', on, input, async () => (await take()) ?? refused(), told);
-  return desk.claim(on, hold);
+  const hold = await context.call(
+    'acquire',
+    on,
+    input,
+    async () => (await request()) ?? throwNotFree(),
+    holdFacts,
+  );
+  return context.claim(on, hold);
 }
 
 /** Turns an unsuccessful try into an error that is recorded as having no effect. */
-function refused(): never {
+function throwNotFree(): never {
   throw new WaitTimeoutError('it is not free', 0);
 }
 
 /** Releases a hold, and records the outcome. Never rejects. */
-export async function giveBack(
-  desk: Desk,
+export async function release(
+  context: WorkloadContext,
   on: string,
   hold: Hold,
   call: 'release' | 'resign' = 'release',
 ): Promise<void> {
-  await desk.call(call, on, told(hold), () => hold.release()).catch(() => {});
+  await context.call(call, on, holdFacts(hold), () => hold.release()).catch(() => {});
 }
 
 /**
@@ -73,7 +79,7 @@ export async function giveBack(
  * client that detects such a write records `interference`, which means that its exclusive lock was shared.
  */
 export class Register {
-  readonly #desk: Desk;
+  readonly #context: WorkloadContext;
   readonly #on: string;
   readonly #hold: Hold;
   readonly #key: string;
@@ -81,8 +87,15 @@ export class Register {
   /** The revision of the last write. */
   #revision: bigint;
 
-  private constructor(desk: Desk, on: string, hold: Hold, key: string, n: number, revision: bigint) {
-    this.#desk = desk;
+  private constructor(
+    context: WorkloadContext,
+    on: string,
+    hold: Hold,
+    key: string,
+    n: number,
+    revision: bigint,
+  ) {
+    this.#context = context;
     this.#on = on;
     this.#hold = hold;
     this.#key = key;
@@ -95,10 +108,10 @@ export class Register {
    *
    * @throws the same errors as `Hold.commit`
    */
-  static async open(desk: Desk, on: string, hold: Hold, register: string): Promise<Register> {
-    const pair = await read(desk, on, hold, register);
+  static async open(context: WorkloadContext, on: string, hold: Hold, register: string): Promise<Register> {
+    const pair = await read(context, on, hold, register);
     const n = pair ? numberOf(parseFacts(new TextDecoder().decode(pair.value)), 'n') : 0;
-    return new Register(desk, on, hold, register, n, pair?.modRevision ?? 0n);
+    return new Register(context, on, hold, register, n, pair?.modRevision ?? 0n);
   }
 
   /**
@@ -107,8 +120,8 @@ export class Register {
    * @throws the same errors as `Hold.commit`
    */
   async write(): Promise<void> {
-    const held = told(this.#hold);
-    const value = JSON.stringify({ token: held.token, client: this.#desk.name, n: this.#n + 1 });
+    const held = holdFacts(this.#hold);
+    const value = JSON.stringify({ token: held.token, client: this.#context.name, n: this.#n + 1 });
     const isAsRead = compare.modRevision(this.#key, '=', this.#revision);
     const once = txn({ if: [isAsRead], then: [put(this.#key, value)] });
     const input = { ...held, register: this.#key };
@@ -116,7 +129,7 @@ export class Register {
       const { header, responses } = await this.#hold.commit([once]);
       return { isDone: responses[0]?.succeeded ?? false, revision: header.revision };
     };
-    const { isDone, revision } = await this.#desk.call('write', this.#on, input, commit, (done) => {
+    const { isDone, revision } = await this.#context.call('write', this.#on, input, commit, (done) => {
       return { revision: Number(done.revision) };
     });
     if (!isDone) this.#interfered();
@@ -129,18 +142,23 @@ export class Register {
    *
    * @throws the same errors as `Hold.commit`
    */
-  async look(): Promise<void> {
-    const pair = await read(this.#desk, this.#on, this.#hold, this.#key);
+  async verify(): Promise<void> {
+    const pair = await read(this.#context, this.#on, this.#hold, this.#key);
     if ((pair?.modRevision ?? 0n) !== this.#revision) this.#interfered();
   }
 
   #interfered(): void {
-    this.#desk.note('interference', this.#on, { ...told(this.#hold), register: this.#key });
+    this.#context.note('interference', this.#on, { ...holdFacts(this.#hold), register: this.#key });
   }
 }
 
-function read(desk: Desk, on: string, hold: Hold, register: string): Promise<KeyValue | undefined> {
-  return desk.call('read', on, { ...told(hold), register }, async () => {
+function read(
+  context: WorkloadContext,
+  on: string,
+  hold: Hold,
+  register: string,
+): Promise<KeyValue | undefined> {
+  return context.call('read', on, { ...holdFacts(hold), register }, async () => {
     const { responses } = await hold.commit([get(register)]);
     return responses[0]?.kvs[0];
   });
@@ -151,12 +169,17 @@ function read(desk: Desk, on: string, hold: Hold, register: string): Promise<Key
  *
  * @throws the same errors as `Hold.commit`
  */
-export async function count(desk: Desk, on: string, hold: Hold, register: string): Promise<void> {
-  let writes = whole(desk, 0, 2);
-  if (writes === 0) return desk.pause(desk.random.between(0, 200));
-  const counter = await Register.open(desk, on, hold, register);
-  for (; writes > 0 && !desk.signal.aborted; writes--) {
-    await desk.pause(desk.random.between(0, 400));
+export async function count(
+  context: WorkloadContext,
+  on: string,
+  hold: Hold,
+  register: string,
+): Promise<void> {
+  let writes = randomInt(context, 0, 2);
+  if (writes === 0) return context.pause(context.random.between(0, 200));
+  const counter = await Register.open(context, on, hold, register);
+  for (; writes > 0 && !context.signal.aborted; writes--) {
+    await context.pause(context.random.between(0, 400));
     await counter.write();
   }
 }
@@ -166,8 +189,13 @@ export async function count(desk: Desk, on: string, hold: Hold, register: string
  *
  * @throws the same errors as `Hold.commit`
  */
-export async function watchOver(desk: Desk, on: string, hold: Hold, register: string): Promise<void> {
-  const counter = await Register.open(desk, on, hold, register);
-  await desk.pause(desk.random.between(0, 500));
-  await counter.look();
+export async function verifyUnchanged(
+  context: WorkloadContext,
+  on: string,
+  hold: Hold,
+  register: string,
+): Promise<void> {
+  const counter = await Register.open(context, on, hold, register);
+  await context.pause(context.random.between(0, 500));
+  await counter.verify();
 }

@@ -15,9 +15,9 @@ import type { Violation } from '../history/record.js';
 import { Actor, queueName } from './mixed/actor.js';
 import { rate } from './mixed/consume.js';
 import { rowPrefix } from './mixed/outbox.js';
-import { drain, playRound } from './mixed/rounds.js';
+import { drain, runRound } from './mixed/rounds.js';
 import { currentLibrary, type Library } from './library.js';
-import { type Desk, type Evidence, nemesis, type Workload } from './workload.js';
+import { type WorkloadContext, type Evidence, nemesis, type Workload } from './workload.js';
 
 /**
  * The rows of the transition table that the workload must reach. No client damages keys, as `discard` needs, and
@@ -37,18 +37,18 @@ export const mixedQueue: Workload = mixedQueueOn([currentLibrary]);
  */
 export function mixedQueueOn(libraries: readonly Library[]): Workload {
   const isRollingDeploy = libraries.length > 1;
-  const actorOf = (desk: Desk): Actor => {
-    const library = libraries.find(({ Conclave }) => desk.conclave instanceof Conclave)!;
-    return new Actor(desk, { library, isCareless: !isRollingDeploy });
+  const actorOf = (context: WorkloadContext): Actor => {
+    const library = libraries.find(({ Conclave }) => context.conclave instanceof Conclave)!;
+    return new Actor(context, { library, misusesApi: !isRollingDeploy });
   };
   return {
     name: 'mixed-queue',
     libraries,
     weight: 10,
     sometimes: expectedRows,
-    turn: (desk) => playRound(actorOf(desk)),
-    finish: (desk) => drain(actorOf(desk)),
-    judge: (evidence) =>
+    runRound: (context) => runRound(actorOf(context)),
+    finish: (context) => drain(actorOf(context)),
+    check: (evidence) =>
       check(historyOf(evidence)).filter(
         ({ rule }) => !isRollingDeploy || ['lost', 'exclusive'].includes(rule),
       ),

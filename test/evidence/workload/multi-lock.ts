@@ -3,9 +3,9 @@ import type { Hold } from '../../../src/index.js';
 import { textOf } from '../history/facts.js';
 import { mutex as kind } from '../history/lock-kinds.js';
 import type { Facts, Operation } from '../history/record.js';
-import { caseOf, type JudgedLine, judgeLines } from './judge-lines.js';
-import { acquire, count, giveBack, patienceOf, troubles, whole } from './locking.js';
-import type { Desk, Workload } from './workload.js';
+import { indexEvidence, type CheckedWaitQueue, checkWaitQueues } from './judge-lines.js';
+import { acquire, count, release, randomWait, expectedLockEvents, randomInt } from './locking.js';
+import type { WorkloadContext, Workload } from './workload.js';
 
 const names = ['a', 'b', 'c'] as const;
 
@@ -18,41 +18,46 @@ export const multiLock: Workload = {
   name: 'multi-lock',
   clients: 3,
 
-  async turn(desk) {
-    const some = drawNames(desk);
+  async runRound(context) {
+    const some = drawNames(context);
     const on = some.join('+');
-    const hold = await acquire<Hold>(desk, on, {}, () => take(desk, some));
+    const hold = await acquire<Hold>(context, on, {}, () => acquireAll(context, some));
     try {
-      await count(desk, on, hold, registerOf(some[whole(desk, 0, some.length - 1)] ?? ''));
+      await count(context, on, hold, registerOf(some[randomInt(context, 0, some.length - 1)] ?? ''));
     } finally {
-      await giveBack(desk, on, hold);
+      await release(context, on, hold);
     }
   },
 
-  sometimes: troubles,
+  sometimes: expectedLockEvents,
 
-  judge(evidence) {
-    const read = caseOf(evidence);
-    const lines = names.map((name): JudgedLine => {
-      const folder = `lock/${name}/`;
-      const prefix = `${evidence.namespace}/${folder}`;
-      const operations = read.operations.filter((each) => isAbout(each, name));
-      return { kind, folder, operations: operations.map((each) => inLine(each, prefix)), isPart: true };
+  check(evidence) {
+    const indexed = indexEvidence(evidence);
+    const waitQueues = names.map((name): CheckedWaitQueue => {
+      const keyPrefix = `lock/${name}/`;
+      const prefix = `${evidence.namespace}/${keyPrefix}`;
+      const operations = indexed.operations.filter((each) => involves(each, name));
+      return {
+        kind,
+        keyPrefix,
+        operations: operations.map((each) => withTicketPrefix(each, prefix)),
+        isPart: true,
+      };
     });
-    return judgeLines(read, lines);
+    return checkWaitQueues(indexed, waitQueues);
   },
 };
 
 /** Draws a set of names in either order, because the order must not matter. */
-function drawNames({ random }: Desk): string[] {
+function drawNames({ random }: WorkloadContext): string[] {
   const some = names.filter(() => random.next() < 0.6);
   if (random.next() < 0.5) some.reverse();
   return some.length > 0 ? some : ['a'];
 }
 
-async function take(desk: Desk, some: readonly string[]): Promise<Hold | undefined> {
-  const { conclave, random, signal } = desk;
-  const wait = patienceOf(desk);
+async function acquireAll(context: WorkloadContext, some: readonly string[]): Promise<Hold | undefined> {
+  const { conclave, random, signal } = context;
+  const wait = randomWait(context);
   const [first = ''] = some;
   const lock = some.length === 1 ? conclave.mutex(first) : conclave.multiLock(some);
   return random.next() < 0.1 ? lock.tryAcquire({ signal }) : lock.acquire(wait);
@@ -65,7 +70,7 @@ function registerOf(name: string): string {
 /**
  * A multi-lock hold counts as a hold in each of its wait queues, but each write belongs to only one of them.
  */
-function isAbout({ call, on, input }: Operation, name: string): boolean {
+function involves({ call, on, input }: Operation, name: string): boolean {
   if (call === 'write') return input['register'] === registerOf(name);
   return on.split('+').includes(name);
 }
@@ -74,7 +79,7 @@ function isAbout({ call, on, input }: Operation, name: string): boolean {
  * Moves the keys of an operation to the given wait queue. A multi-lock's tickets have the same name in all of
  * them.
  */
-function inLine(operation: Operation, prefix: string): Operation {
+function withTicketPrefix(operation: Operation, prefix: string): Operation {
   const move = (facts: Facts): Facts => {
     const key = textOf(facts, 'key');
     return key === '' ? facts : { ...facts, key: prefix + ticketNameIn(key) };

@@ -1,10 +1,10 @@
 import { delayKey } from '../../../src/base/keys.js';
 import type { LockOptions } from '../../../src/index.js';
-import { judgeDelays } from '../history/invariants/delays.js';
+import { checkDelays } from '../history/invariants/delays.js';
 import * as kinds from '../history/lock-kinds.js';
-import { caseOf, type JudgedLine, judgeLines } from './judge-lines.js';
-import { acquire, count, giveBack, patienceOf, troubles } from './locking.js';
-import type { Desk, Workload } from './workload.js';
+import { indexEvidence, type CheckedWaitQueue, checkWaitQueues } from './judge-lines.js';
+import { acquire, count, release, randomWait, expectedLockEvents } from './locking.js';
+import type { WorkloadContext, Workload } from './workload.js';
 
 /** Most rounds use the first mutex. */
 const names = ['m', 'delayed'] as const;
@@ -18,44 +18,49 @@ const optionsOf: Readonly<Record<Name, LockOptions>> = { m: {}, delayed: { lockD
 export const mutex: Workload = {
   name: 'mutex',
 
-  async turn(desk) {
-    const { random } = desk;
+  async runRound(context) {
+    const { random } = context;
     const name = random.next() < 0.8 ? 'm' : 'delayed';
     // Two tasks of one process queue locally.
     const tasks = random.next() < 0.2 ? 2 : 1;
-    const ends = await Promise.allSettled(Array.from({ length: tasks }, () => round(desk, name)));
+    const ends = await Promise.allSettled(Array.from({ length: tasks }, () => round(context, name)));
     for (const end of ends) if (end.status === 'rejected') throw end.reason;
   },
 
-  sometimes: [...troubles, 'ticket.requeued', 'asked'],
+  sometimes: [...expectedLockEvents, 'ticket.requeued', 'release requested'],
 
-  judge(evidence) {
-    const read = caseOf(evidence);
-    const lines = names.map((name): JudgedLine => {
-      const operations = read.operations.filter(({ on }) => on === name);
-      return { kind: kinds.mutex, folder: `lock/${name}/`, operations, places: 'shared' };
+  check(evidence) {
+    const indexed = indexEvidence(evidence);
+    const waitQueues = names.map((name): CheckedWaitQueue => {
+      const operations = indexed.operations.filter(({ on }) => on === name);
+      return { kind: kinds.mutex, keyPrefix: `lock/${name}/`, operations, positions: 'shared' };
     });
-    const marker = delayKey(read.namespace, `${read.namespace}/lock/delayed/`);
-    return [...judgeLines(read, lines), ...judgeDelays(read.changes, read.lives, { marker, delayMs })];
+    const marker = delayKey(indexed.namespace, `${indexed.namespace}/lock/delayed/`);
+    return [
+      ...checkWaitQueues(indexed, waitQueues),
+      ...checkDelays(indexed.changes, indexed.lifetimes, { marker, delayMs }),
+    ];
   },
 };
 
-async function round(desk: Desk, name: Name): Promise<void> {
-  const lock = desk.conclave.mutex(name, optionsOf[name]);
-  if (desk.random.next() < 0.05) {
-    await desk.call('ask', name, {}, () => desk.conclave.requestRelease('mutex', name));
+async function round(context: WorkloadContext, name: Name): Promise<void> {
+  const lock = context.conclave.mutex(name, optionsOf[name]);
+  if (context.random.next() < 0.05) {
+    await context.call('requestRelease', name, {}, () => context.conclave.requestRelease('mutex', name));
     return;
   }
-  const isTry = desk.random.next() < 0.1;
-  const wait = patienceOf(desk);
+  const isTry = context.random.next() < 0.1;
+  const wait = randomWait(context);
   const tries = isTry || wait.timeoutMs === 0;
-  const hold = await acquire(desk, name, { tries }, () =>
+  const hold = await acquire(context, name, { tries }, () =>
     isTry ? lock.tryAcquire({ signal: wait.signal }) : lock.acquire(wait),
   );
-  hold.releaseRequested.addEventListener('abort', () => desk.note('asked', name), { once: true });
+  hold.releaseRequested.addEventListener('abort', () => context.note('release requested', name), {
+    once: true,
+  });
   try {
-    await count(desk, name, hold, `app/${name}`);
+    await count(context, name, hold, `app/${name}`);
   } finally {
-    await giveBack(desk, name, hold);
+    await release(context, name, hold);
   }
 }

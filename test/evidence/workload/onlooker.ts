@@ -1,36 +1,36 @@
 import { isConclaveError, type Leadership, type Observation } from '../../../src/index.js';
-import type { Desk } from './workload.js';
+import type { WorkloadContext } from './workload.js';
 
 /** Observes an election for the lifetime of its client, and records each observation as a `leader` note. */
-export class Onlooker {
-  readonly #desk: Desk;
+export class LeaderObserver {
+  readonly #context: WorkloadContext;
   readonly #name: string;
   readonly #waiting = new Set<() => void>();
   #last: Observation | undefined;
   #hasEnded = false;
 
-  constructor(desk: Desk, name: string) {
-    this.#desk = desk;
+  constructor(context: WorkloadContext, name: string) {
+    this.#context = context;
     this.#name = name;
-    void this.#follow();
+    void this.#watch();
   }
 
   /**
    * Resolves when this leadership has been observed with its latest value, or when its signal aborts or the
    * client stops. A missed notification blocks the client.
    */
-  async sees(leadership: Leadership): Promise<void> {
+  async untilObserved(leadership: Leadership): Promise<void> {
     const { key, signal } = leadership;
-    const isOver = (): boolean => signal.aborted || this.#desk.signal.aborted || this.#hasEnded;
-    const isTold = (): boolean => {
+    const isDone = (): boolean => signal.aborted || this.#context.signal.aborted || this.#hasEnded;
+    const isNotified = (): boolean => {
       const leader = this.#last?.leader;
       return leader?.key === key && leader.value === leadership.value;
     };
-    while (!isOver() && !isTold()) await this.#news(signal);
+    while (!isDone() && !isNotified()) await this.#nextObservation(signal);
   }
 
-  #news(signal: AbortSignal): Promise<void> {
-    const signals = [signal, this.#desk.signal];
+  #nextObservation(signal: AbortSignal): Promise<void> {
+    const signals = [signal, this.#context.signal];
     return new Promise((resolve) => {
       const end = (): void => {
         this.#waiting.delete(end);
@@ -42,29 +42,29 @@ export class Onlooker {
     });
   }
 
-  async #follow(): Promise<void> {
-    const { conclave, signal } = this.#desk;
+  async #watch(): Promise<void> {
+    const { conclave, signal } = this.#context;
     try {
       for await (const observation of conclave.election(this.#name).observe({ signal })) {
         this.#last = observation;
         this.#write(observation);
-        this.#tell();
+        this.#notify();
       }
-      this.#desk.note('told no more', this.#name, { error: 'none' });
+      this.#context.note('observation ended', this.#name, { error: 'none' });
     } catch (error) {
       const isEnd = error === signal.reason || isConclaveError(error, 'CLOSED');
-      if (!isEnd) this.#desk.note('told no more', this.#name, { error: String(error) });
+      if (!isEnd) this.#context.note('observation ended', this.#name, { error: String(error) });
     }
     this.#hasEnded = true;
-    this.#tell();
+    this.#notify();
   }
 
   #write({ leader, revision }: Observation): void {
     const facts = leader ? { token: Number(leader.fencingToken), value: leader.value } : {};
-    this.#desk.note('leader', this.#name, { ...facts, revision: Number(revision) });
+    this.#context.note('leader', this.#name, { ...facts, revision: Number(revision) });
   }
 
-  #tell(): void {
+  #notify(): void {
     for (const end of [...this.#waiting]) end();
   }
 }

@@ -1,5 +1,5 @@
 import { Jobs } from './jobs.js';
-import { judgeJobs } from './jobs-judge.js';
+import { checkJobs } from './jobs-judge.js';
 import type { Evidence, Workload } from './workload.js';
 
 const jobs = new Jobs('p', { keepMs: 0 });
@@ -12,23 +12,26 @@ export const priorityQueue: Workload = {
   name: 'priority-queue',
   sometimes: ['receive: ok', 'ack: ok', 'queue.reclaimed'],
 
-  async turn(desk) {
-    const { random } = desk;
+  async runRound(context) {
+    const { random } = context;
     for (let more = Math.floor(random.between(0, 4)); more > 0; more--)
-      await jobs.put(desk, { priority: [0, 0, 5, 9][Math.floor(random.between(0, 4))] ?? 0 });
-    for (let more = Math.floor(random.between(1, 4)); more > 0 && !desk.signal.aborted; more--) {
-      const delivery = await jobs.take(desk, random.next() < 0.5 ? 0 : Math.ceil(random.between(0, 1_000)));
+      await jobs.enqueue(context, { priority: [0, 0, 5, 9][Math.floor(random.between(0, 4))] ?? 0 });
+    for (let more = Math.floor(random.between(1, 4)); more > 0 && !context.signal.aborted; more--) {
+      const delivery = await jobs.receive(
+        context,
+        random.next() < 0.5 ? 0 : Math.ceil(random.between(0, 1_000)),
+      );
       if (!delivery) return;
       try {
-        await desk.pause(random.between(0, 400));
-        await jobs.ack(desk, delivery);
+        await context.pause(random.between(0, 400));
+        await jobs.ack(context, delivery);
       } finally {
         await delivery[Symbol.asyncDispose]();
       }
     }
   },
 
-  finish: (desk) => jobs.drain(desk),
+  finish: (context) => jobs.drain(context),
 
-  judge: (evidence: Evidence) => judgeJobs(evidence, { queue: jobs.name, keepMs: 0 }),
+  check: (evidence: Evidence) => checkJobs(evidence, { queue: jobs.name, keepMs: 0 }),
 };

@@ -1,5 +1,5 @@
 import { Jobs } from './jobs.js';
-import { judgeJobs } from './jobs-judge.js';
+import { checkJobs } from './jobs-judge.js';
 import type { Evidence, Workload } from './workload.js';
 
 const keepMs = 1_000;
@@ -18,22 +18,25 @@ export const queue: Workload = {
     'lost',
   ],
 
-  async turn(desk) {
-    const { random } = desk;
+  async runRound(context) {
+    const { random } = context;
     for (let more = Math.floor(random.between(0, 2.5)); more > 0; more--)
-      await jobs.put(desk, random.next() < 0.2 ? { group: random.next() < 0.5 ? 'a' : 'b' } : {});
-    const delivery = await jobs.take(desk, random.next() < 0.3 ? 0 : Math.ceil(random.between(0, 3_000)));
+      await jobs.enqueue(context, random.next() < 0.2 ? { group: random.next() < 0.5 ? 'a' : 'b' } : {});
+    const delivery = await jobs.receive(
+      context,
+      random.next() < 0.3 ? 0 : Math.ceil(random.between(0, 3_000)),
+    );
     if (!delivery) return;
     try {
-      await desk.pause(random.between(0, 800));
-      if (random.next() < 0.9) await jobs.ack(desk, delivery);
-      else await jobs.nack(desk, delivery, 'return');
+      await context.pause(random.between(0, 800));
+      if (random.next() < 0.9) await jobs.ack(context, delivery);
+      else await jobs.nack(context, delivery, 'return');
     } finally {
       await delivery[Symbol.asyncDispose]();
     }
   },
 
-  finish: (desk) => jobs.drain(desk),
+  finish: (context) => jobs.drain(context),
 
-  judge: (evidence: Evidence) => judgeJobs(evidence, { queue: jobs.name, keepMs }),
+  check: (evidence: Evidence) => checkJobs(evidence, { queue: jobs.name, keepMs }),
 };

@@ -1,10 +1,10 @@
 import { type Conclave, isConclaveError } from '../../../src/index.js';
 import { numberOf } from '../history/facts.js';
 import { type Entry, operationsOf, type Violation } from '../history/record.js';
-import { expectAvailable, judgeAvailability, withNewClient } from './availability.js';
-import { whole } from './locking.js';
-import { isStruck } from './struck.js';
-import type { Desk, Workload } from './workload.js';
+import { expectAvailable, checkAvailability, withNewClient } from './availability.js';
+import { randomInt } from './locking.js';
+import { wasInjected } from './struck.js';
+import type { WorkloadContext, Workload } from './workload.js';
 
 const name = 'r';
 /** The lease of a block is longer than the interval between elections, so it never expires while they last. */
@@ -18,30 +18,34 @@ export const rate: Workload = {
   weight: 4,
   outlastsElections: true,
 
-  turn: (desk) =>
-    desk.random.next() < 0.25 ? withNewClient(desk, (own) => burst(desk, own)) : burst(desk, desk.conclave),
+  runRound: (context) =>
+    context.random.next() < 0.25
+      ? withNewClient(context, (own) => burst(context, own))
+      : burst(context, context.conclave),
 
-  async finish(desk) {
-    await expectAvailable(desk, 'the full rate', () => take(desk, desk.conclave, limit.max, 'tryTake'));
+  async finish(context) {
+    await expectAvailable(context, 'the full rate', () =>
+      take(context, context.conclave, limit.max, 'tryTake'),
+    );
   },
 
   sometimes: ['take: ok', 'take: WAIT_TIMEOUT', 'tryTake: ok'],
 
-  judge: ({ entries }) => [...judgeWindows(entries), ...judgeAvailability(entries)],
+  check: ({ entries }) => [...checkWindows(entries), ...checkAvailability(entries)],
 };
 
-async function burst(desk: Desk, conclave: Conclave): Promise<void> {
-  const method = desk.random.next() < 0.5 ? 'take' : 'tryTake';
-  for (let calls = whole(desk, 1, 6); calls > 0 && !desk.signal.aborted; calls--) {
-    const tokens = desk.random.next() < 0.8 ? 1 : whole(desk, 2, 6);
-    if (!(await take(desk, conclave, tokens, method))) return;
-    await desk.pause(desk.random.between(0, 100));
+async function burst(context: WorkloadContext, conclave: Conclave): Promise<void> {
+  const method = context.random.next() < 0.5 ? 'take' : 'tryTake';
+  for (let calls = randomInt(context, 1, 6); calls > 0 && !context.signal.aborted; calls--) {
+    const tokens = context.random.next() < 0.8 ? 1 : randomInt(context, 2, 6);
+    if (!(await take(context, conclave, tokens, method))) return;
+    await context.pause(context.random.between(0, 100));
   }
 }
 
 /** @returns whether the tokens were issued */
 async function take(
-  desk: Desk,
+  context: WorkloadContext,
   conclave: Conclave,
   tokens: number,
   method: 'take' | 'tryTake',
@@ -49,10 +53,12 @@ async function take(
   const limiter = conclave.rateLimiter(name, limit);
   const work = (): Promise<boolean> =>
     method === 'take'
-      ? limiter.take({ tokens, signal: desk.signal, timeoutMs: whole(desk, 0, 1_500) }).then(() => true)
+      ? limiter
+          .take({ tokens, signal: context.signal, timeoutMs: randomInt(context, 0, 1_500) })
+          .then(() => true)
       : limiter.tryTake({ tokens });
   try {
-    return await desk.call(method, name, {}, work, (isIssued) => ({ tokens: isIssued ? tokens : 0 }));
+    return await context.call(method, name, {}, work, (isIssued) => ({ tokens: isIssued ? tokens : 0 }));
   } catch (error) {
     if (!isConclaveError(error, 'WAIT_TIMEOUT')) throw error;
     return false;
@@ -60,8 +66,8 @@ async function take(
 }
 
 /** Checks that no window has more than `max` tokens, unless a fault has ended the leases of blocks early. */
-function judgeWindows(entries: readonly Entry[]): Violation[] {
-  if (isStruck(entries, 'expire', 'sudden expire')) return [];
+function checkWindows(entries: readonly Entry[]): Violation[] {
+  if (wasInjected(entries, 'expire', 'sudden expire')) return [];
   const times = operationsOf(entries)
     .filter(({ outcome }) => outcome === 'ok')
     .flatMap(({ output, returnedAt }) => Array<number>(numberOf(output, 'tokens')).fill(returnedAt))

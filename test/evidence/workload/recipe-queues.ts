@@ -2,8 +2,8 @@ import { isConclaveError, toText } from '../../../src/index.js';
 import { textOf } from '../history/facts.js';
 import { operationsOf } from '../history/record.js';
 import { grouped } from './grouped.js';
-import { whole } from './locking.js';
-import type { Desk, Workload } from './workload.js';
+import { randomInt } from './locking.js';
+import type { WorkloadContext, Workload } from './workload.js';
 
 const paths = ['app/fifo', 'app/prioritized'] as const;
 type Path = (typeof paths)[number];
@@ -13,19 +13,19 @@ export const recipeQueues: Workload = {
   name: 'recipe-queues',
   needsNoSession: true,
 
-  async turn(desk) {
-    const path = desk.random.next() < 0.5 ? 'app/fifo' : 'app/prioritized';
-    if (desk.random.next() < 0.4) await enqueue(desk, path);
-    else await dequeue(desk, path, whole(desk, 0, 1_000));
+  async runRound(context) {
+    const path = context.random.next() < 0.5 ? 'app/fifo' : 'app/prioritized';
+    if (context.random.next() < 0.4) await enqueue(context, path);
+    else await dequeue(context, path, randomInt(context, 0, 1_000));
   },
 
-  async finish(desk) {
-    for (const path of paths) while (await dequeue(desk, path, 0));
+  async finish(context) {
+    for (const path of paths) while (await dequeue(context, path, 0));
   },
 
   sometimes: ['dequeue: ok', 'dequeue: WAIT_TIMEOUT', 'session.recovered'],
 
-  judge({ entries, changes }) {
+  check({ entries, changes }) {
     const operations = operationsOf(entries);
     const puts = changes.filter(({ type, key }) => type === 'put' && key.startsWith('app/'));
     const stored = grouped(puts, ({ value }) => value);
@@ -49,24 +49,24 @@ export const recipeQueues: Workload = {
   },
 };
 
-async function enqueue(desk: Desk, path: Path): Promise<void> {
-  const { conclave, random, name } = desk;
+async function enqueue(context: WorkloadContext, path: Path): Promise<void> {
+  const { conclave, random, name } = context;
   const value = `${name}/${random.uint32()}`;
-  await desk.call('enqueue', path, { value }, () =>
+  await context.call('enqueue', path, { value }, () =>
     path === 'app/fifo'
       ? conclave.queue({ path }).enqueue(value)
-      : conclave.queue({ path }, { prioritized: true }).enqueue(value, whole(desk, 0, 1)),
+      : conclave.queue({ path }, { prioritized: true }).enqueue(value, randomInt(context, 0, 1)),
   );
 }
 
 /** @returns false if the queue is empty */
-async function dequeue(desk: Desk, path: Path, timeoutMs: number): Promise<boolean> {
-  const { conclave } = desk;
+async function dequeue(context: WorkloadContext, path: Path, timeoutMs: number): Promise<boolean> {
+  const { conclave } = context;
   const queue =
     path === 'app/fifo' ? conclave.queue({ path }) : conclave.queue({ path }, { prioritized: true });
-  const take = (): Promise<Uint8Array> => queue.dequeue({ timeoutMs });
+  const request = (): Promise<Uint8Array> => queue.dequeue({ timeoutMs });
   try {
-    await desk.call('dequeue', path, {}, take, (value) => ({ value: toText(value) }));
+    await context.call('dequeue', path, {}, request, (value) => ({ value: toText(value) }));
     return true;
   } catch (error) {
     if (isConclaveError(error, 'WAIT_TIMEOUT')) return false;

@@ -1,14 +1,14 @@
 import type { SemaphoreState } from '../../../src/index.js';
 import { numberOf } from '../history/facts.js';
-import { judgeErrors } from '../history/invariants/reasons.js';
-import { judgeRemains } from '../history/invariants/remains.js';
+import { checkUnexpectedErrors } from '../history/invariants/reasons.js';
+import { checkLeftovers } from '../history/invariants/remains.js';
 import { describeGrant, grantsOf, weightIn } from '../history/line.js';
-import { isStanding, type Life, livesRightBelow } from '../history/lives.js';
+import { existsAt, type Lifetime, lifetimesDirectlyUnder } from '../history/lives.js';
 import { semaphore } from '../history/lock-kinds.js';
 import type { Change, Facts, Operation, Violation } from '../history/record.js';
 import { revisionBy } from '../history/witness.js';
-import { caseOf } from './judge-lines.js';
-import { acquire, giveBack, patienceOf, whole } from './locking.js';
+import { indexEvidence } from './judge-lines.js';
+import { acquire, release, randomWait, randomInt } from './locking.js';
 import type { Workload } from './workload.js';
 
 const name = 'resized';
@@ -21,38 +21,40 @@ export const resizedSemaphore: Workload = {
   clients: 3,
   needsNoSession: true,
 
-  async turn(desk) {
-    const { random, conclave } = desk;
+  async runRound(context) {
+    const { random, conclave } = context;
     const lock = conclave.semaphore(name);
-    const { limit } = await desk.call('inspect', name, {}, () => lock.inspect(), factsOf);
+    const { limit } = await context.call('inspect', name, {}, () => lock.inspect(), factsOf);
     if (limit === undefined || random.next() < 0.3) {
-      const next = limits[whole(desk, 0, limits.length - 1)] ?? 0;
-      return desk.call('resize', name, { limit: next }, () => lock.resize(next));
+      const next = limits[randomInt(context, 0, limits.length - 1)] ?? 0;
+      return context.call('resize', name, { limit: next }, () => lock.resize(next));
     }
-    const permits = whole(desk, 1, 3);
-    const hold = await acquire(desk, name, { permits }, () => lock.acquire({ permits, ...patienceOf(desk) }));
-    await desk.pause(random.between(0, 600));
-    await giveBack(desk, name, hold);
+    const permits = randomInt(context, 1, 3);
+    const hold = await acquire(context, name, { permits }, () =>
+      lock.acquire({ permits, ...randomWait(context) }),
+    );
+    await context.pause(random.between(0, 600));
+    await release(context, name, hold);
   },
 
   sometimes: ['resize: ok', 'acquire: CONFLICT', 'ticket.waiting', 'lost', 'session.recovered'],
 
-  judge(evidence) {
-    const read = caseOf(evidence);
-    const { operations, changes, lives } = read;
-    const prefix = `${read.namespace}/semaphore/${name}/`;
-    const tickets = livesRightBelow(lives, `${prefix}t/`);
+  check(evidence) {
+    const indexed = indexEvidence(evidence);
+    const { operations, changes, lifetimes } = indexed;
+    const prefix = `${indexed.namespace}/semaphore/${name}/`;
+    const tickets = lifetimesDirectlyUnder(lifetimes, `${prefix}t/`);
     const resizes = changes.filter(({ key }) => key === `${prefix}limit`);
     const admittedAt = admissions(tickets, resizes);
     const early = grantsOf(operations).filter(
-      ({ token, returnedAt }) => (admittedAt.get(token) ?? Infinity) > revisionBy(read, returnedAt),
+      ({ token, returnedAt }) => (admittedAt.get(token) ?? Infinity) > revisionBy(indexed, returnedAt),
     );
     return [
       ...early.map((grant) => ({ rule: 'I1', what: `${describeGrant(grant)} was granted over the limit` })),
-      ...judgeResizes(operations, resizes),
-      ...judgeInspections(operations, { tickets, resizes, admittedAt }),
-      ...judgeErrors(operations),
-      ...judgeRemains(read),
+      ...checkResizes(operations, resizes),
+      ...checkInspections(operations, { tickets, resizes, admittedAt }),
+      ...checkUnexpectedErrors(operations),
+      ...checkLeftovers(indexed),
     ];
   },
 };
@@ -71,7 +73,7 @@ function limitAt(resizes: readonly Change[], revision: number): number {
  * Returns, by token, the first revision at which a ticket and all older ones fit the limit. Lowering the
  * limit does not undo an admission.
  */
-function admissions(tickets: readonly Life[], resizes: readonly Change[]): Map<number, number> {
+function admissions(tickets: readonly Lifetime[], resizes: readonly Change[]): Map<number, number> {
   const revisions = [
     ...tickets.flatMap(({ createRevision, deleteRevision }) => [createRevision, deleteRevision]),
     ...resizes.map(({ revision }) => revision),
@@ -80,8 +82,8 @@ function admissions(tickets: readonly Life[], resizes: readonly Change[]): Map<n
   for (const revision of revisions.filter(Number.isFinite).sort((a, b) => a - b)) {
     const limit = limitAt(resizes, revision);
     let total = 0;
-    for (const { createRevision: token, forms } of tickets.filter((each) => isStanding(each, revision))) {
-      total += weightIn(semaphore(limit), forms[0]?.value ?? '');
+    for (const { createRevision: token, versions } of tickets.filter((each) => existsAt(each, revision))) {
+      total += weightIn(semaphore(limit), versions[0]?.value ?? '');
       if (total <= limit && !admittedAt.has(token)) admittedAt.set(token, revision);
     }
   }
@@ -92,7 +94,7 @@ function admissions(tickets: readonly Life[], resizes: readonly Change[]): Map<n
  * Checks that a confirmed resize is applied once, one that failed with UNAVAILABLE never, and any other at
  * most once.
  */
-function judgeResizes(operations: readonly Operation[], resizes: readonly Change[]): Violation[] {
+function checkResizes(operations: readonly Operation[], resizes: readonly Change[]): Violation[] {
   return limits.flatMap((limit) => {
     const calls = operations.filter(({ call, input }) => call === 'resize' && input['limit'] === limit);
     const least = calls.filter(({ outcome }) => outcome === 'ok').length;
@@ -106,18 +108,18 @@ function judgeResizes(operations: readonly Operation[], resizes: readonly Change
 }
 
 interface Stored {
-  readonly tickets: readonly Life[];
+  readonly tickets: readonly Lifetime[];
   readonly resizes: readonly Change[];
   readonly admittedAt: ReadonlyMap<number, number>;
 }
 
 /** `inspect` shows the limit and the tickets of its revision. After a shrink it may count a waiter as a holder, never the reverse. */
-function judgeInspections(operations: readonly Operation[], stored: Stored): Violation[] {
+function checkInspections(operations: readonly Operation[], stored: Stored): Violation[] {
   const { tickets, resizes, admittedAt } = stored;
   return operations.flatMap(({ call, outcome, client, output }) => {
     if (call !== 'inspect' || outcome !== 'ok') return [];
     const revision = numberOf(output, 'revision');
-    const tokens = tickets.filter((each) => isStanding(each, revision)).map((each) => each.createRevision);
+    const tokens = tickets.filter((each) => existsAt(each, revision)).map((each) => each.createRevision);
     const holders = tokens.filter((token) => (admittedAt.get(token) ?? Infinity) <= revision).length;
     const limit = limitAt(resizes, revision);
     if (

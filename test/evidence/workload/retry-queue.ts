@@ -1,5 +1,5 @@
 import { Jobs } from './jobs.js';
-import { judgeJobs } from './jobs-judge.js';
+import { checkJobs } from './jobs-judge.js';
 import type { Evidence, Workload } from './workload.js';
 
 const keepMs = 1_000;
@@ -13,32 +13,32 @@ export const retryQueue: Workload = {
   weight: 2,
   sometimes: ['nack: ok', 'nack: HOLD_LOST', 'queue.promoted', 'queue.reclaimed', 'lost'],
 
-  async turn(desk) {
-    const { random } = desk;
+  async runRound(context) {
+    const { random } = context;
     if (random.next() < 0.7)
-      await jobs.put(desk, random.next() < 0.5 ? { delayMs: Math.ceil(random.between(0, 500)) } : {});
-    const delivery = await jobs.take(desk, Math.ceil(random.between(0, 1_000)));
+      await jobs.enqueue(context, random.next() < 0.5 ? { delayMs: Math.ceil(random.between(0, 500)) } : {});
+    const delivery = await jobs.receive(context, Math.ceil(random.between(0, 1_000)));
     if (!delivery) return;
     try {
-      await desk.pause(random.between(0, 500));
-      const dice = random.next();
-      if (dice < 0.4) await jobs.ack(desk, delivery, 'done');
-      else if (dice < 0.7) await jobs.nack(desk, delivery, 'retry');
-      else if (dice < 0.85) await jobs.nack(desk, delivery, 'retry', Math.floor(random.between(0, 300)));
-      else await jobs.nack(desk, delivery, dice < 0.9 ? 'fail' : 'return');
+      await context.pause(random.between(0, 500));
+      const roll = random.next();
+      if (roll < 0.4) await jobs.ack(context, delivery, 'done');
+      else if (roll < 0.7) await jobs.nack(context, delivery, 'retry');
+      else if (roll < 0.85) await jobs.nack(context, delivery, 'retry', Math.floor(random.between(0, 300)));
+      else await jobs.nack(context, delivery, roll < 0.9 ? 'fail' : 'return');
     } finally {
       await delivery[Symbol.asyncDispose]();
     }
   },
 
-  async finish(desk) {
-    await jobs.drain(desk);
-    if (desk.random.next() < 0.9) return;
+  async finish(context) {
+    await jobs.drain(context);
+    if (context.random.next() < 0.9) return;
     // Long after the last fault, a delayed job must become ready on time.
-    await desk.pause(12_000);
-    await jobs.put(desk, { delayMs: 300 });
-    await jobs.drain(desk);
+    await context.pause(12_000);
+    await jobs.enqueue(context, { delayMs: 300 });
+    await jobs.drain(context);
   },
 
-  judge: (evidence: Evidence) => judgeJobs(evidence, { queue: jobs.name, keepMs, ...limits }),
+  check: (evidence: Evidence) => checkJobs(evidence, { queue: jobs.name, keepMs, ...limits }),
 };

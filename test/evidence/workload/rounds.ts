@@ -1,8 +1,8 @@
 import { numberOf, textOf } from '../history/facts.js';
-import { judgeErrors } from '../history/invariants/reasons.js';
+import { checkUnexpectedErrors } from '../history/invariants/reasons.js';
 import { barrierCalls, barrierModel } from '../history/models/barrier.js';
 import { type Change, type Entry, operationsOf, type Operation, type Violation } from '../history/record.js';
-import { judgeByModel } from '../history/wgl.js';
+import { checkLinearizable } from '../history/wgl.js';
 import { grouped } from './grouped.js';
 import { type Close, closesIn } from './sometimes-closing.js';
 import type { Evidence } from './workload.js';
@@ -20,7 +20,7 @@ interface Party {
 }
 
 /** The lifetime of a party's ticket. */
-interface Stay {
+interface Arrival {
   readonly createRevision: number;
   readonly at: number;
   /** When and how the ticket was deleted. Undefined while it exists. */
@@ -40,7 +40,7 @@ interface Outcome {
  * Checks I6, and that all parties of a round receive the same outcome. The holder in a client's tickets is
  * the client's name.
  */
-export function judgeRounds(evidence: Evidence, options: RoundsOptions): Violation[] {
+export function checkRounds(evidence: Evidence, options: RoundsOptions): Violation[] {
   const { entries, changes, namespace, lagMs = 0 } = evidence;
   const { kind, name } = options;
   const start = `${namespace}/${kind}-barrier/${name}/`;
@@ -50,25 +50,25 @@ export function judgeRounds(evidence: Evidence, options: RoundsOptions): Violati
       .filter(({ type, key }) => type === 'delete' && key.startsWith(`${namespace}/session/`))
       .map(({ revision }) => revision),
   );
-  for (const all of transactions(changes, start)) store.hear(all, expiries);
+  for (const all of transactions(changes, start)) store.apply(all, expiries);
   const operations = operationsOf(entries).filter(({ on }) => on === name);
   const closes = closesIn(entries);
-  const complaints = [
-    ...store.complaints,
+  const problems = [
+    ...store.problems,
     ...disagreements(operations, store, lagMs),
     ...disagreementsAtClose(closedCalls(operations, entries, closes), store, options.size),
     ...(kind === 'double' ? earlyLeaves(operations, store, closes) : []),
   ];
   return [
-    ...complaints.map((what) => ({ rule: 'I6', what })),
+    ...problems.map((what) => ({ rule: 'I6', what })),
     ...earlyPasses(operations, store, options.size),
-    ...judgeErrors(operations),
+    ...checkUnexpectedErrors(operations),
   ];
 }
 
 /** Replays the barrier's state in etcd, revision by revision. */
 class RoundsInStore {
-  readonly complaints: string[] = [];
+  readonly problems: string[] = [];
   /**
    * The outcomes, by the create revision of the last ticket that they cover. These revisions only increase
    * while any party is present.
@@ -78,8 +78,8 @@ class RoundsInStore {
   /** The creations and deletions of the tickets of leaving parties, in order, by round. */
   readonly departures = new Map<number, (Change & { readonly ticket: string })[]>();
   /** The ticket lifetimes, by ticket name. A name that is reused gets its create revision as a suffix. */
-  readonly stays = new Map<string, Stay>();
-  /** The keys of `stays` for each stored name, oldest first. */
+  readonly arrivals = new Map<string, Arrival>();
+  /** The keys of `arrivals` for each stored name, oldest first. */
   readonly #uses = new Map<string, readonly string[]>();
   readonly #options: RoundsOptions;
   readonly #passed = new Set<string>();
@@ -92,41 +92,44 @@ class RoundsInStore {
   }
 
   /** @param expiries the revisions at which a session ended */
-  hear(all: readonly (Change & { readonly path: readonly string[] })[], expiries: ReadonlySet<number>): void {
-    const left = all.find(({ path: [folder] }) => folder === 'left');
+  apply(
+    all: readonly (Change & { readonly path: readonly string[] })[],
+    expiries: ReadonlySet<number>,
+  ): void {
+    const left = all.find(({ path: [keyPrefix] }) => keyPrefix === 'left');
     if (left) this.#isLeftDeleted = left.type === 'delete';
     for (const change of all) {
-      const [folder, name = '', part, ticket = ''] = change.path;
+      const [keyPrefix, name = '', part, ticket = ''] = change.path;
       const hasLeft = left !== undefined || (this.#isLeftDeleted && !expiries.has(change.revision));
-      if (folder === 'in' && change.type === 'put' && change.version === 1) this.#arrive(name, change);
-      if (folder === 'in' && change.type === 'delete')
+      if (keyPrefix === 'in' && change.type === 'put' && change.version === 1) this.#arrive(name, change);
+      if (keyPrefix === 'in' && change.type === 'delete')
         this.#leave(this.#lastUse(name), change.revision, hasLeft);
-      if (folder === 'leave' && part === 'in') this.#depart(parseInt(name, 16), { ...change, ticket });
+      if (keyPrefix === 'leave' && part === 'in') this.#depart(parseInt(name, 16), { ...change, ticket });
       if (change.type === 'delete') continue;
-      if (folder === 'out') this.#decide(parseInt(name, 16), change);
-      if (folder === 'leave' && part === 'out') this.#decideLeave(parseInt(name, 16), change);
+      if (keyPrefix === 'out') this.#decide(parseInt(name, 16), change);
+      if (keyPrefix === 'leave' && part === 'out') this.#decideLeave(parseInt(name, 16), change);
     }
   }
 
-  #arrive(name: string, stay: Stay): void {
+  #arrive(name: string, arrival: Arrival): void {
     const earlier = this.#uses.get(name) ?? [];
-    const ticket = earlier.length === 0 ? name : `${name}#${stay.createRevision}`;
+    const ticket = earlier.length === 0 ? name : `${name}#${arrival.createRevision}`;
     this.#uses.set(name, [...earlier, ticket]);
-    this.stays.set(ticket, stay);
+    this.arrivals.set(ticket, arrival);
   }
 
-  #lastUse(name: string, matches: (stay: Stay) => boolean = () => true): string {
-    return this.#uses.get(name)?.findLast((ticket) => matches(this.stays.get(ticket)!)) ?? name;
+  #lastUse(name: string, matches: (arrival: Arrival) => boolean = () => true): string {
+    return this.#uses.get(name)?.findLast((ticket) => matches(this.arrivals.get(ticket)!)) ?? name;
   }
 
   #leave(ticket: string, revision: number, hasLeft: boolean): void {
-    const stay = this.stays.get(ticket);
-    if (!stay) return;
-    const isDecided = stay.createRevision <= this.#latest;
-    const others = [...this.stays.values()].filter((each) => each !== stay && !each.end);
+    const arrival = this.arrivals.get(ticket);
+    if (!arrival) return;
+    const isDecided = arrival.createRevision <= this.#latest;
+    const others = [...this.arrivals.values()].filter((each) => each !== arrival && !each.end);
     const isLast = others.length === 0 && !isDecided;
     const how = isDecided ? 'decided' : isLast || hasLeft ? 'left' : 'died';
-    this.stays.set(ticket, { ...stay, end: { revision, how } });
+    this.arrivals.set(ticket, { ...arrival, end: { revision, how } });
   }
 
   #depart(round: number, change: Change & { readonly ticket: string }): void {
@@ -135,7 +138,7 @@ class RoundsInStore {
 
   #decide(round: number, change: Change): void {
     const stored = read(change);
-    const isCovered = ({ createRevision }: Stay): boolean => createRevision <= round;
+    const isCovered = ({ createRevision }: Arrival): boolean => createRevision <= round;
     const parties = stored.parties.map((each) => ({
       ...each,
       ticket: this.#lastUse(each.ticket, isCovered),
@@ -143,47 +146,46 @@ class RoundsInStore {
     const outcome = { ...stored, parties };
     const dead = this.#lastUse(outcome.by?.ticket ?? '', ({ end }) => end?.how === 'died');
     const { revision } = change;
-    if (change.version > 1) this.#complain(`outcome ${round} was written anew at revision ${revision}`);
-    if (round <= this.#latest) this.#complain(`outcome ${round} was written after ${this.#latest}`);
+    if (change.version > 1) this.#report(`outcome ${round} was overwritten at revision ${revision}`);
+    if (round <= this.#latest) this.#report(`outcome ${round} was written after ${this.#latest}`);
     this.#latest = Math.max(this.#latest, round);
     this.outcomes.set(round, outcome);
     if (outcome.kind === 'tripped') this.#trip(round, outcome);
-    else if (this.stays.get(dead)?.end?.how !== 'died')
-      this.#complain(`round ${round} is broken by ${outcome.by?.ticket}, which has not died`);
+    else if (this.arrivals.get(dead)?.end?.how !== 'died')
+      this.#report(`round ${round} is broken by ${outcome.by?.ticket}, which has not died`);
   }
 
   #trip(round: number, { parties }: Outcome): void {
     const { kind, size } = this.#options;
-    if (parties.length !== size) this.#complain(`round ${round} has ${parties.length} parties of ${size}`);
-    if (kind === 'double' && [...this.#passed].some((ticket) => this.#stands(ticket)))
-      this.#complain(`round ${round} has tripped while another one is inside`);
+    if (parties.length !== size) this.#report(`round ${round} has ${parties.length} parties of ${size}`);
+    if (kind === 'double' && [...this.#passed].some((ticket) => this.#exists(ticket)))
+      this.#report(`round ${round} has tripped while another one is inside`);
     for (const { ticket, holder } of parties) {
-      const whose = `${ticket} of ${holder}`;
-      if (this.#passed.has(ticket))
-        this.#complain(`${whose} passes in round ${round}, and has passed before`);
-      const stay = this.stays.get(ticket);
-      if (!stay) this.#complain(`${whose} is in round ${round}, and never came`);
-      if (stay?.end?.how === 'left') this.#complain(`${whose} is in round ${round}, and had left`);
+      const label = `${ticket} of ${holder}`;
+      if (this.#passed.has(ticket)) this.#report(`${label} passes in round ${round}, and has passed before`);
+      const arrival = this.arrivals.get(ticket);
+      if (!arrival) this.#report(`${label} is in round ${round}, but never arrived`);
+      if (arrival?.end?.how === 'left') this.#report(`${label} is in round ${round}, and had left`);
       // A round is identified by its last party's ticket, so all parties must have been present when that one
       // arrived.
-      else if (stay?.end && stay.end.revision <= round)
-        this.#complain(`${whose} is in round ${round}, and had gone by revision ${stay.end.revision}`);
+      else if (arrival?.end && arrival.end.revision <= round)
+        this.#report(`${label} is in round ${round}, and had gone by revision ${arrival.end.revision}`);
       this.#passed.add(ticket);
     }
   }
 
-  #stands(ticket: string): boolean {
-    const stay = this.stays.get(ticket);
-    return stay !== undefined && !stay.end;
+  #exists(ticket: string): boolean {
+    const arrival = this.arrivals.get(ticket);
+    return arrival !== undefined && !arrival.end;
   }
 
   #decideLeave(round: number, change: Change): void {
-    if (this.leaves.has(round)) this.#complain(`how round ${round} is left was written twice`);
+    if (this.leaves.has(round)) this.#report(`the leave outcome of round ${round} was written twice`);
     this.leaves.set(round, read(change));
   }
 
-  #complain(what: string): void {
-    this.complaints.push(what);
+  #report(what: string): void {
+    this.problems.push(what);
   }
 }
 
@@ -193,7 +195,7 @@ function* disagreements(
   store: RoundsInStore,
   lagMs: number,
 ): Generator<string> {
-  const seats = new Set<string>();
+  const positions = new Set<string>();
   for (const { call, client, output, input, error, outcome, id, invokedAt, returnedAt } of operations) {
     const who = `${client} (${id})`;
     const number = numberOf(call === 'enter' ? output : input, 'generation');
@@ -204,19 +206,19 @@ function* disagreements(
       if (round?.kind !== 'tripped') yield `${who} passed in ${number}, which has not tripped`;
       else if (holder !== client) yield `${who} was number ${index} of ${number}, and that is ${holder}`;
       else if (round.at > returnedAt + lagMs) yield `${who} passed in ${number} before it had tripped`;
-      if (seats.has(`${number}/${index}`)) yield `two passed in ${number} as number ${index}`;
-      seats.add(`${number}/${index}`);
+      if (positions.has(`${number}/${index}`)) yield `two parties passed in ${number} as number ${index}`;
+      positions.add(`${number}/${index}`);
     }
     if (call === 'enter' && error === 'BROKEN_BARRIER') {
       const broken = [...store.outcomes.values()].some(
         ({ kind, at }) => kind === 'broken' && invokedAt < at && at <= returnedAt + lagMs,
       );
-      if (!broken) yield `${who} was told of a broken round, and there was none since it came`;
+      if (!broken) yield `${who} reported a broken round, but none broke after it arrived`;
     }
     if (call === 'leave' && (outcome === 'ok' || error === 'BROKEN_BARRIER')) {
-      const told = outcome === 'ok' ? 'tripped' : 'broken';
+      const reported = outcome === 'ok' ? 'tripped' : 'broken';
       const kind = store.leaves.get(number)?.kind;
-      if (kind !== told) yield `${who} left ${number} as ${told}, and it is ${kind}`;
+      if (kind !== reported) yield `${who} left ${number} as ${reported}, and it is ${kind}`;
     }
   }
 }
@@ -242,27 +244,27 @@ function closedCalls(
   });
 }
 
-/** Checks that a party that was told `ClosedError` was not counted, and broke no round that was complete. */
+/** Checks that a party that got `ClosedError` was not counted, and broke no round that was complete. */
 function* disagreementsAtClose(
   calls: readonly ClosedCall[],
   store: RoundsInStore,
   size: number,
 ): Generator<string> {
   for (const { call, client, id, input, lease, closedAt } of calls) {
-    const told = `${client} (${id}) was told that it closed`;
-    const isIts = (party?: { readonly ticket: string }): boolean => leaseOf(party?.ticket ?? '') === lease;
+    const reported = `${client} (${id}) rejected with CLOSED`;
+    const isOwn = (party?: { readonly ticket: string }): boolean => leaseOf(party?.ticket ?? '') === lease;
     if (call === 'enter') {
       for (const [round, { parties }] of store.outcomes)
-        if (parties.some(isIts)) yield `${told}, and round ${round} tripped with it`;
+        if (parties.some(isOwn)) yield `${reported}, and round ${round} tripped with it`;
       continue;
     }
     const round = numberOf(input, 'generation');
-    if (store.leaves.get(round)?.kind === 'tripped') yield `${told}, and the others left round ${round}`;
+    if (store.leaves.get(round)?.kind === 'tripped') yield `${reported}, and the others left round ${round}`;
     const changes = store.departures.get(round) ?? [];
     const [last, next] = changes.slice(size - 1);
     const haveAllLeft = last && changes.slice(0, size).every(({ type }) => type === 'put');
-    if (haveAllLeft && (isIts(last) || last.at <= closedAt) && isIts(next))
-      yield `${told}, and all parties had left round ${round}`;
+    if (haveAllLeft && (isOwn(last) || last.at <= closedAt) && isOwn(next))
+      yield `${reported}, and all parties had left round ${round}`;
   }
 }
 
@@ -281,16 +283,16 @@ function earlyPasses(operations: readonly Operation[], store: RoundsInStore, siz
   return [...store.outcomes].flatMap(([round, { kind, parties }]) => {
     if (kind !== 'tripped') return [];
     const calls = parties.flatMap(({ ticket, holder }, index): Operation[] => {
-      const at = store.stays.get(ticket)?.at ?? -Infinity;
-      const its = enters.get(holder) ?? [];
-      const passed = its.find(({ output }) => output['generation'] === round && output['index'] === index);
+      const at = store.arrivals.get(ticket)?.at ?? -Infinity;
+      const own = enters.get(holder) ?? [];
+      const passed = own.find(({ output }) => output['generation'] === round && output['index'] === index);
       // If no call passed, the client that created the ticket never got the result, or gave up before it
       // arrived.
-      const come = passed ?? its.find(({ invokedAt }) => invokedAt <= at);
-      if (!come) return [];
-      return [{ ...come, id: ticket, ...(!passed && { outcome: 'unknown', returnedAt: Infinity }) }];
+      const entered = passed ?? own.find(({ invokedAt }) => invokedAt <= at);
+      if (!entered) return [];
+      return [{ ...entered, id: ticket, ...(!passed && { outcome: 'unknown', returnedAt: Infinity }) }];
     });
-    return judgeByModel(barrierModel(size), barrierCalls(calls));
+    return checkLinearizable(barrierModel(size), barrierCalls(calls));
   });
 }
 
@@ -307,10 +309,10 @@ function* earlyLeaves(
     for (const { holder, ticket } of store.outcomes.get(round)?.parties ?? []) {
       // `close` leaves on behalf of a party that is inside.
       if ((closes.get(leaseOf(ticket))?.at ?? Infinity) <= returnedAt) continue;
-      const isIts = (each: Operation): boolean =>
+      const isOwn = (each: Operation): boolean =>
         each.client === holder && numberOf(each.input, 'generation') === round;
-      if (!leaves.some((each) => isIts(each) && each.invokedAt <= returnedAt))
-        yield `${client} left ${round} at ${returnedAt}, and ${holder} had not begun to`;
+      if (!leaves.some((each) => isOwn(each) && each.invokedAt <= returnedAt))
+        yield `${client} left ${round} at ${returnedAt}, before ${holder} started to leave`;
     }
   }
 }
@@ -325,8 +327,8 @@ function transactions(
   changes: readonly Change[],
   start: string,
 ): readonly (Change & { readonly path: readonly string[] })[][] {
-  const its = changes
+  const own = changes
     .filter(({ key }) => key.startsWith(start))
     .map((change) => ({ ...change, path: change.key.slice(start.length).split('/') }));
-  return [...grouped(its, ({ revision }) => revision).values()];
+  return [...grouped(own, ({ revision }) => revision).values()];
 }

@@ -1,17 +1,17 @@
 import { isConclaveError, type Hold, HoldLostError } from '../../../src/index.js';
 import type { Entry, Facts, Return } from '../history/record.js';
-import type { Desk } from './workload.js';
+import type { WorkloadContext } from './workload.js';
 
 /** The destination of a client's entries, and the clock for their timestamps. */
-export interface Paper {
+export interface HistorySink {
   readonly now: () => number;
   readonly write: (entry: Entry) => void;
 }
 
-/** The part of a `Desk` that records the history. */
-export class Scribe implements Pick<Desk, 'name' | 'call' | 'note' | 'claim'> {
+/** The part of a `WorkloadContext` that records the history. */
+export class HistoryWriter implements Pick<WorkloadContext, 'name' | 'call' | 'note' | 'claim'> {
   readonly name: string;
-  readonly #paper: Paper;
+  readonly #sink: HistorySink;
   /**
    * The tickets whose end was already recorded. One ticket may have several holds, sequentially or
    * concurrently.
@@ -19,9 +19,9 @@ export class Scribe implements Pick<Desk, 'name' | 'call' | 'note' | 'claim'> {
   readonly #lost = new Set<string>();
   #calls = 0;
 
-  constructor(name: string, paper: Paper) {
+  constructor(name: string, sink: HistorySink) {
     this.name = name;
-    this.#paper = paper;
+    this.#sink = sink;
   }
 
   async call<T>(
@@ -32,7 +32,7 @@ export class Scribe implements Pick<Desk, 'name' | 'call' | 'note' | 'claim'> {
     output: (result: T) => Facts = () => ({}),
   ): Promise<T> {
     const id = `${this.name}:${++this.#calls}`;
-    const { now, write } = this.#paper;
+    const { now, write } = this.#sink;
     write({ kind: 'invoke', at: now(), client: this.name, id, call, on, input });
     try {
       const result = await work();
@@ -45,26 +45,26 @@ export class Scribe implements Pick<Desk, 'name' | 'call' | 'note' | 'claim'> {
   }
 
   note(what: string, on: string, facts: Facts = {}): void {
-    this.#paper.write({ kind: 'note', at: this.#paper.now(), client: this.name, what, on, facts });
+    this.#sink.write({ kind: 'note', at: this.#sink.now(), client: this.name, what, on, facts });
   }
 
   claim<H extends Hold>(on: string, hold: H): H {
     const { signal } = hold;
-    const tell = (): void => this.#tellLoss(on, hold, signal.reason);
-    if (signal.aborted) tell();
-    else signal.addEventListener('abort', tell, { once: true });
+    const onAbort = (): void => this.#recordLoss(on, hold, signal.reason);
+    if (signal.aborted) onAbort();
+    else signal.addEventListener('abort', onAbort, { once: true });
     return hold;
   }
 
   /** Records a loss. The lost ticket may be the one that the hold was exchanged for. */
-  #tellLoss(on: string, hold: Hold, reason: unknown): void {
+  #recordLoss(on: string, hold: Hold, reason: unknown): void {
     const isLost = reason instanceof HoldLostError;
     const { key, fencingToken } = isLost ? reason : hold;
     const ticket = `${key} ${fencingToken}`;
     if (isLost && this.#lost.has(ticket)) return;
     this.#lost.add(ticket);
     const facts = { key, token: Number(fencingToken), reason: codeOf(reason) };
-    this.note(isLost ? 'lost' : 'told to stop', on, facts);
+    this.note(isLost ? 'lost' : 'signaled to stop', on, facts);
   }
 }
 

@@ -2,7 +2,7 @@ import { whenAborted } from '../../../src/base/when-aborted.js';
 import type { Conclave } from '../../../src/index.js';
 import { textOf } from '../history/facts.js';
 import { type Entry, type Facts, notesOf } from '../history/record.js';
-import type { Desk } from './workload.js';
+import type { WorkloadContext } from './workload.js';
 
 /** An orderly close of one session. */
 export interface Close {
@@ -17,24 +17,24 @@ const graceMs = 350;
 /**
  * Runs one turn, sometimes in a separate session that is closed at a random moment.
  *
- * @param turn must add `facts` to the input of its calls
+ * @param runRound must add `facts` to the input of its calls
  */
 export async function sometimesClosing(
-  desk: Desk,
+  context: WorkloadContext,
   on: string,
-  turn: (conclave: Conclave, facts: Facts) => Promise<void>,
+  runRound: (conclave: Conclave, facts: Facts) => Promise<void>,
 ): Promise<void> {
-  const { random } = desk;
-  if (random.next() >= 0.25) return turn(desk.conclave, {});
-  const own = await desk.conclave.withSession();
+  const { random } = context;
+  if (random.next() >= 0.25) return runRound(context.conclave, {});
+  const own = await context.conclave.withSession();
   const facts = { lease: own.leaseId.toString(16) };
-  whenAborted(own.signal, () => desk.note('session ends', on, facts));
-  const closing = desk.pause(random.between(0, 800)).then(() => {
-    desk.note('close', on, facts);
+  whenAborted(own.signal, () => context.note('session ends', on, facts));
+  const closing = context.pause(random.between(0, 800)).then(() => {
+    context.note('close', on, facts);
     return own.close();
   });
   try {
-    await turn(own, facts);
+    await runRound(own, facts);
   } finally {
     await closing;
   }

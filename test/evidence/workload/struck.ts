@@ -4,7 +4,7 @@ import { type Entry, notesOf } from '../history/record.js';
 import { nemesis } from './workload.js';
 
 /** Returns whether any of these faults was injected. */
-export function isStruck(entries: readonly Entry[], ...faults: readonly string[]): boolean {
+export function wasInjected(entries: readonly Entry[], ...faults: readonly string[]): boolean {
   return entries.some(
     (entry) => entry.kind === 'note' && entry.client === nemesis && faults.includes(entry.what),
   );

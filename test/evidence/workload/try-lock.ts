@@ -1,11 +1,11 @@
 import { delayKey } from '../../../src/base/keys.js';
 import { type Conclave, isConclaveError, type Mutex } from '../../../src/index.js';
-import { judgeDelays } from '../history/invariants/delays.js';
+import { checkDelays } from '../history/invariants/delays.js';
 import * as kinds from '../history/lock-kinds.js';
-import { expectAvailable, judgeAvailability, withNewClient } from './availability.js';
-import { caseOf, type JudgedLine, judgeLines } from './judge-lines.js';
-import { acquire, count, giveBack } from './locking.js';
-import type { Desk, Workload } from './workload.js';
+import { expectAvailable, checkAvailability, withNewClient } from './availability.js';
+import { indexEvidence, type CheckedWaitQueue, checkWaitQueues } from './judge-lines.js';
+import { acquire, count, release } from './locking.js';
+import type { WorkloadContext, Workload } from './workload.js';
 
 const names = ['m', 'delayed'] as const;
 type Name = (typeof names)[number];
@@ -20,45 +20,45 @@ export const tryLock: Workload = {
   weight: 2,
   outlastsElections: true,
 
-  async turn(desk) {
-    const { random, signal, conclave } = desk;
+  async runRound(context) {
+    const { random, signal, conclave } = context;
     const name = random.next() < 0.3 ? 'm' : 'delayed';
     const lock = lockOf(conclave, name);
     const isTry = random.next() < 0.8;
-    const hold = await acquire(desk, name, { tries: true }, () =>
+    const hold = await acquire(context, name, { tries: true }, () =>
       isTry ? lock.tryAcquire({ signal }) : lock.acquire({ signal, timeoutMs: 0 }),
     ).catch(ignoreTimeout);
     if (!hold) return;
     try {
-      await count(desk, name, hold, `app/${name}`);
+      await count(context, name, hold, `app/${name}`);
     } finally {
-      await giveBack(desk, name, hold);
+      await release(context, name, hold);
     }
   },
 
-  async finish(desk) {
-    const isShortLived = desk.random.next() < 0.5;
+  async finish(context) {
+    const isShortLived = context.random.next() < 0.5;
     for (const name of names) {
-      const attempt = (conclave: Conclave): Promise<boolean> => tryOnce({ ...desk, conclave }, name);
-      await expectAvailable(desk, `mutex ${name}`, () =>
-        isShortLived ? withNewClient(desk, attempt) : attempt(desk.conclave),
+      const attempt = (conclave: Conclave): Promise<boolean> => tryOnce({ ...context, conclave }, name);
+      await expectAvailable(context, `mutex ${name}`, () =>
+        isShortLived ? withNewClient(context, attempt) : attempt(context.conclave),
       );
     }
   },
 
   sometimes: ['lost', 'acquire: WAIT_TIMEOUT', 'acquire: UNAVAILABLE', 'sudden crash', 'session.recovered'],
 
-  judge(evidence) {
-    const read = caseOf(evidence);
-    const lines = names.map((name): JudgedLine => {
-      const operations = read.operations.filter(({ on }) => on === name);
-      return { kind: kinds.mutex, folder: `lock/${name}/`, operations };
+  check(evidence) {
+    const indexed = indexEvidence(evidence);
+    const waitQueues = names.map((name): CheckedWaitQueue => {
+      const operations = indexed.operations.filter(({ on }) => on === name);
+      return { kind: kinds.mutex, keyPrefix: `lock/${name}/`, operations };
     });
-    const marker = delayKey(read.namespace, `${read.namespace}/lock/delayed/`);
+    const marker = delayKey(indexed.namespace, `${indexed.namespace}/lock/delayed/`);
     return [
-      ...judgeLines(read, lines),
-      ...judgeDelays(read.changes, read.lives, { marker, delayMs }),
-      ...judgeAvailability(read.entries),
+      ...checkWaitQueues(indexed, waitQueues),
+      ...checkDelays(indexed.changes, indexed.lifetimes, { marker, delayMs }),
+      ...checkAvailability(indexed.entries),
     ];
   },
 };
@@ -67,10 +67,10 @@ function lockOf(conclave: Conclave, name: Name): Mutex {
   return conclave.mutex(name, name === 'delayed' ? { lockDelayMs: delayMs } : {});
 }
 
-async function tryOnce(desk: Desk, name: Name): Promise<boolean> {
-  const lock = lockOf(desk.conclave, name);
-  const hold = await acquire(desk, name, { tries: true }, () => lock.tryAcquire()).catch(ignoreTimeout);
-  if (hold) await giveBack(desk, name, hold);
+async function tryOnce(context: WorkloadContext, name: Name): Promise<boolean> {
+  const lock = lockOf(context.conclave, name);
+  const hold = await acquire(context, name, { tries: true }, () => lock.tryAcquire()).catch(ignoreTimeout);
+  if (hold) await release(context, name, hold);
   return hold !== undefined;
 }
 

@@ -7,7 +7,7 @@ import type { Library } from './library.js';
  * The environment of one client in a run. The same workload runs in virtual time and in a process on a real
  * cluster.
  */
-export interface Desk {
+export interface WorkloadContext {
   /** The client's name in histories. */
   readonly name: string;
   readonly conclave: Conclave;
@@ -160,17 +160,17 @@ export interface Workload {
    * Runs one round of one client. It may throw errors of the library; the runner then continues with the next
    * round.
    */
-  turn(desk: Desk): Promise<void>;
+  runRound(context: WorkloadContext): Promise<void>;
   /**
    * Runs on one client after all clients have finished their rounds and the faults are cleared, so that
    * nothing is left waiting.
    */
-  finish?(desk: Desk): Promise<void>;
+  finish?(context: WorkloadContext): Promise<void>;
   /** Checks the evidence after all clients have stopped and all faults are cleared. */
-  judge(evidence: Evidence): readonly Violation[];
+  check(evidence: Evidence): readonly Violation[];
   /**
-   * The events that a batch of runs must reach; otherwise it tests less than it seems to. See `Desk.note` and
-   * the error codes.
+   * The events that a batch of runs must reach; otherwise it tests less than it seems to. See
+   * `WorkloadContext.note` and the error codes.
    */
   readonly sometimes?: readonly string[];
   /** Returns the events for `sometimes` that only etcd's history shows. */

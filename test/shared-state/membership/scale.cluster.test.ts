@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import type { Conclave } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
-import { judgePlans, moves, type Plan } from '../../evidence/history/invariants/plans.js';
+import { checkPlans, moves, type Plan } from '../../evidence/history/invariants/plans.js';
 import { figure } from '../../support/rig/figure.js';
 
 /** This test simulates several minutes of virtual time, which is too slow for the unit tests. */
@@ -38,7 +38,7 @@ it(
       expect(states.filter(({ owner }) => owner === undefined)).toEqual([]);
       const next = states.map(({ assignedTo }) => assignedTo);
       expect(new Set(next).size).toBe(now);
-      expect(judgePlans([plan, next])).toEqual([]);
+      expect(checkPlans([plan, next])).toEqual([]);
       const { version = 0n } = (await world.store.get('conclave/shards/g')).kvs[0] ?? {};
       if (plans > 0n) {
         expect(version).toBe(plans + 1n);

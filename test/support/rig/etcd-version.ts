@@ -1,9 +1,9 @@
 import type { TestContext } from 'vitest';
 
-import { isBuilt, type Line, pathOf, releases } from '../../../scripts/etcd-versions.js';
+import { isBuilt, type MinorVersion, pathOf, releases } from '../../../scripts/etcd-versions.js';
 
 /** The etcd on the PATH, or a release line that `scripts/build-etcd.js` builds. */
-export type EtcdVersion = 'installed' | Line;
+export type EtcdVersion = 'installed' | MinorVersion;
 
 export const etcdVersions: readonly EtcdVersion[] = ['installed', '3.5', '3.6', '3.7'];
 /** The versions for suites that take more than ten seconds per version. */

@@ -32,10 +32,10 @@ export class Clock {
       now: () => this.#startedAt + passed(),
       wallNow: () => Math.floor(this.#startedAtWall + passed() + this.#aheadMs),
       setTimer: (ms, callback, options) => {
-        let isOver = false;
+        let isDone = false;
         const over = (): void => {
-          if (!isOver) this.#timers--;
-          isOver = true;
+          if (!isDone) this.#timers--;
+          isDone = true;
         };
         this.#timers++;
         const fire = (): void => {

@@ -3,16 +3,16 @@ import { Conclave, type Hold, isConclaveError } from '../../../../src/index.js';
 import type { Runtime } from '../../../../src/base/runtime.js';
 import { EtcdTransport } from '../../../../src/transport/etcd/transport.js';
 import { Random } from '../../../../src/testing/random.js';
-import { type Paper, Scribe } from '../../workload/scribe.js';
+import { type HistorySink, HistoryWriter } from '../../workload/scribe.js';
 import type { Workload } from '../../workload/workload.js';
-import type { RealDesk } from '../loads.js';
+import type { ClusterContext } from '../loads.js';
 import type { ClientOptions } from './orders.js';
 
-export interface SeatParts {
+export interface WorkloadClientOptions {
   readonly options: ClientOptions;
   readonly index: number;
   readonly workload: Workload;
-  readonly paper: Paper;
+  readonly sink: HistorySink;
   readonly stopping: AbortSignal;
   readonly runtime: Runtime;
   readonly probe: (name: string) => void;
@@ -21,20 +21,20 @@ export interface SeatParts {
 }
 
 /** One client, which has its own connection and runs the rounds of a workload. */
-export class Seat {
-  readonly #parts: SeatParts;
-  readonly #scribe: Scribe;
+export class WorkloadClient {
+  readonly #parts: WorkloadClientOptions;
+  readonly #writer: HistoryWriter;
   readonly #random: Random;
   readonly #conclave: Conclave;
   /** The granted holds that were still valid at the last check. */
   #claims: { readonly on: string; readonly hold: Hold }[] = [];
 
-  constructor(parts: SeatParts) {
-    const { options, index, paper, runtime } = parts;
-    const name = options.desks === 1 ? options.name : `${options.name}/${index}`;
+  constructor(parts: WorkloadClientOptions) {
+    const { options, index, sink, runtime } = parts;
+    const name = options.clientsPerProcess === 1 ? options.name : `${options.name}/${index}`;
     const { endpoints, namespace, dialTimeoutMs } = options;
     this.#parts = parts;
-    this.#scribe = new Scribe(name, paper);
+    this.#writer = new HistoryWriter(name, sink);
     this.#random = new Random(options.seed).split(index);
     // Avoid `connect`, which times out: a client may start while etcd is unreachable.
     const transport = new EtcdTransport({ endpoints, runtime, dialTimeoutMs, ...options.login });
@@ -49,25 +49,25 @@ export class Seat {
   }
 
   /** Runs rounds until the `stopping` signal aborts. */
-  async play(): Promise<void> {
+  async run(): Promise<void> {
     const { workload, stopping, onRound } = this.#parts;
-    const desk = this.#desk(stopping);
+    const context = this.#context(stopping);
     while (!stopping.aborted) {
       try {
-        await workload.turn(desk);
+        await workload.runRound(context);
         onRound();
       } catch (error) {
         if (!isConclaveError(error) && error !== stopping.reason)
-          this.#scribe.note('error', '', { stack: describe(error) });
+          this.#writer.note('error', '', { stack: describe(error) });
       }
-      await desk.pause(this.#random.between(0, 300));
+      await context.pause(this.#random.between(0, 300));
     }
   }
 
   /** Runs the workload's final step. One client calls this after all clients have stopped. */
   async finish(): Promise<void> {
     const { signal } = new AbortController();
-    await this.#parts.workload.finish?.(this.#desk(signal));
+    await this.#parts.workload.finish?.(this.#context(signal));
   }
 
   close(): Promise<void> {
@@ -82,32 +82,32 @@ export class Seat {
   }
 
   /** Records whether each hold detects its loss. Must be the first thing that runs after a pause. */
-  look(stoodStillMs: number): void {
+  recordFirstCheck(pausedMs: number): void {
     for (const { on, hold } of this.#claims) {
-      const wasTold = hold.signal.aborted;
+      const wasAborted = hold.signal.aborted;
       const isHeld = hold.isHeld();
       const token = Number(hold.fencingToken);
-      this.#scribe.note('first look', on, { key: hold.key, token, isHeld, wasTold, stoodStillMs });
+      this.#writer.note('first check', on, { key: hold.key, token, isHeld, wasAborted, pausedMs });
     }
   }
 
   #claim<H extends Hold>(on: string, hold: H): H {
     this.#claims = this.#claims.filter((each) => each.hold.isHeld());
     this.#claims.push({ on, hold });
-    return this.#scribe.claim(on, hold);
+    return this.#writer.claim(on, hold);
   }
 
-  #desk(signal: AbortSignal): RealDesk {
+  #context(signal: AbortSignal): ClusterContext {
     const { probe } = this.#parts;
-    const scribe = this.#scribe;
+    const writer = this.#writer;
     return {
-      name: scribe.name,
+      name: writer.name,
       conclave: this.#conclave,
       random: this.#random,
       signal,
       pause: (ms) => delay(ms, undefined, { signal }).catch(() => {}),
-      call: (...args) => scribe.call(...args),
-      note: (...args) => scribe.note(...args),
+      call: (...args) => writer.call(...args),
+      note: (...args) => writer.note(...args),
       claim: (on, hold) => this.#claim(on, hold),
       probe,
     };

@@ -1,14 +1,14 @@
 import { Etcd3, EtcdLockFailedError } from 'etcd3';
 import { parseFacts } from '../../history/facts.js';
-import { judgeRegister } from '../../history/invariants/register.js';
-import { livesOf } from '../../history/lives.js';
+import { checkRegister } from '../../history/invariants/register.js';
+import { lifetimesOf } from '../../history/lives.js';
 import { mutex } from '../../history/lock-kinds.js';
 import { operationsOf } from '../../history/record.js';
-import type { Desk, Workload } from '../../workload/workload.js';
-import type { RealDesk } from '../loads.js';
+import type { WorkloadContext, Workload } from '../../workload/workload.js';
+import type { ClusterContext } from '../loads.js';
 
-const folder = 'etcd3/';
-export const lockKey: string = `${folder}m`;
+const keyPrefix = 'etcd3/';
+export const lockKey: string = `${keyPrefix}m`;
 export const guardedRegister = 'app/etcd3';
 const ttlSeconds = 2;
 
@@ -17,36 +17,43 @@ const ttlSeconds = 2;
  */
 export const etcd3Lock: Workload = {
   name: 'etcd3-lock',
-  async turn(desk) {
-    const client = new Etcd3({ hosts: [...desk.conclave.store.endpoints] });
+  async runRound(context) {
+    const client = new Etcd3({ hosts: [...context.conclave.store.endpoints] });
     try {
-      await round(desk, client);
+      await round(context, client);
     } finally {
       client.close();
     }
   },
-  judge({ entries, changes, lagMs = 0 }) {
+  check({ entries, changes, lagMs = 0 }) {
     const operations = operationsOf(entries);
-    const evidence = { kind: mutex, line: folder, operations, changes, lives: livesOf(changes), lagMs };
-    return judgeRegister(evidence, guardedRegister);
+    const evidence = {
+      kind: mutex,
+      ticketPrefix: keyPrefix,
+      operations,
+      changes,
+      lifetimes: lifetimesOf(changes),
+      lagMs,
+    };
+    return checkRegister(evidence, guardedRegister);
   },
 };
 
-async function round(desk: Desk, client: Etcd3): Promise<void> {
+async function round(context: WorkloadContext, client: Etcd3): Promise<void> {
   const lock = client.lock(lockKey).ttl(ttlSeconds);
   try {
     await lock.acquire();
   } catch (error) {
-    if (error instanceof EtcdLockFailedError) return desk.pause(100); // another client holds the lock
+    if (error instanceof EtcdLockFailedError) return context.pause(100); // another client holds the lock
     throw error;
   }
   const token = Number((await client.getAll().prefix(lockKey).exec()).kvs[0]?.create_revision);
-  desk.note('granted', lockKey, { token });
-  await desk.pause(100);
+  context.note('granted', lockKey, { token });
+  await context.pause(100);
   const n = Number(parseFacts((await client.get(guardedRegister).string()) ?? '{"n":0}')['n']) + 1;
-  (desk as RealDesk).probe('use.write');
-  const value = JSON.stringify({ token, client: desk.name, n });
-  await desk.call(
+  (context as ClusterContext).probe('use.write');
+  const value = JSON.stringify({ token, client: context.name, n });
+  await context.call(
     'write',
     lockKey,
     { token },

@@ -1,6 +1,6 @@
 import { Jobs } from '../../workload/jobs.js';
-import { judgeJobs } from '../../workload/jobs-judge.js';
-import type { Desk, Workload } from '../../workload/workload.js';
+import { checkJobs } from '../../workload/jobs-judge.js';
+import type { WorkloadContext, Workload } from '../../workload/workload.js';
 
 /** The number of client slots that enqueue jobs. They come first; the remaining slots are workers. */
 export const producers = 4;
@@ -17,28 +17,28 @@ const backlog = 100;
 /** Some clients only enqueue jobs, and the others process them sequentially. */
 export const manyJobs: Workload = {
   name: 'many-jobs',
-  turn: (desk) => (isProducer(desk) ? produce(desk) : work(desk)),
-  finish: (desk) => jobs.drain(desk),
-  judge: (evidence) => judgeJobs(evidence, { queue: queueName, ...options }),
+  runRound: (context) => (isProducer(context) ? produce(context) : work(context)),
+  finish: (context) => jobs.drain(context),
+  check: (evidence) => checkJobs(evidence, { queue: queueName, ...options }),
 };
 
-const isProducer = ({ name }: Desk): boolean => Number(/^c(\d+)/.exec(name)?.[1]) < producers;
+const isProducer = ({ name }: WorkloadContext): boolean => Number(/^c(\d+)/.exec(name)?.[1]) < producers;
 
-async function produce(desk: Desk): Promise<void> {
-  const { ready } = await jobs.queue(desk).inspect();
-  if (ready > backlog) return desk.pause(100);
-  for (let left = batch; left > 0 && !desk.signal.aborted; left--) {
-    await jobs.put(desk);
-    await desk.pause(desk.random.between(0, 20));
+async function produce(context: WorkloadContext): Promise<void> {
+  const { ready } = await jobs.queue(context).inspect();
+  if (ready > backlog) return context.pause(100);
+  for (let left = batch; left > 0 && !context.signal.aborted; left--) {
+    await jobs.enqueue(context);
+    await context.pause(context.random.between(0, 20));
   }
 }
 
-async function work(desk: Desk): Promise<void> {
-  for (let left = batch; left > 0 && !desk.signal.aborted; left--) {
-    const delivery = await jobs.take(desk, 1_000);
+async function work(context: WorkloadContext): Promise<void> {
+  for (let left = batch; left > 0 && !context.signal.aborted; left--) {
+    const delivery = await jobs.receive(context, 1_000);
     if (!delivery) return;
     try {
-      await jobs.ack(desk, delivery);
+      await jobs.ack(context, delivery);
     } finally {
       await delivery[Symbol.asyncDispose]();
     }

@@ -13,7 +13,7 @@ function diskSlow(target: Target): Nemesis {
   return {
     name: `the disk of ${target.name} slow`,
     needs: ['strace', 'fsync'],
-    begin: async (scene, random) => scene.rig.slowDisk(await target.aim(scene, random), 300),
+    inject: async (context, random) => context.rig.slowDisk(await target.select(context, random), 300),
   };
 }
 
@@ -25,11 +25,11 @@ function diskSlow(target: Target): Nemesis {
 const leaderDiskStalled: Nemesis = {
   name: 'the disk of the leader stalled',
   needs: ['strace', 'fsync', 'three members'],
-  begin: async (scene, random) => {
-    const stalled = await leader.aim(scene, random);
-    const disk = await scene.rig.stallDisk(stalled, stallMs);
+  inject: async (context, random) => {
+    const stalled = await leader.select(context, random);
+    const disk = await context.rig.stallDisk(stalled, stallMs);
     try {
-      await untilWriteIsStuck(scene.rig, stalled);
+      await untilWriteIsStuck(context.rig, stalled);
     } catch (error) {
       await disk[Symbol.asyncDispose]();
       throw error;
@@ -51,7 +51,7 @@ export async function untilWriteIsStuck(rig: Rig, member: number): Promise<void>
       throw error;
     }
   }
-  throw new Error(`the member ${member} answers every write`);
+  throw new Error(`writes to member ${member} did not stall`);
 }
 
 export const diskNemeses: readonly Nemesis[] = [diskSlow(leader), diskSlow(anyMember), leaderDiskStalled];

@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Random } from '../../../../src/testing/random.js';
 import { callGateway, revisionByGateway, statusByGateway } from '../rig/gateway.js';
 import type { Rig } from '../rig/rig.js';
-import type { Nemesis, Scene } from './nemesis.js';
+import type { Nemesis, FaultContext } from './nemesis.js';
 import { anyMember, leader } from './targets.js';
 
 /** The note that each storm records, and the interval at which it repeats. */
@@ -14,7 +14,7 @@ export const defragmented = { note: 'a member was defragmented', intervalMs: 5_0
 const compaction: Nemesis = {
   name: 'history compacted',
   needs: [],
-  begin: async ({ rig }) => {
+  inject: async ({ rig }) => {
     await compact(rig);
     return async () => {}; // a compaction cannot be undone
   },
@@ -24,8 +24,8 @@ const compaction: Nemesis = {
 const defragmentation: Nemesis = {
   name: 'a member defragmented',
   needs: [],
-  begin: async (scene, random) => {
-    const endpoint = scene.rig.endpoints[await anyMember.aim(scene, random)] ?? '';
+  inject: async (context, random) => {
+    const endpoint = context.rig.endpoints[await anyMember.select(context, random)] ?? '';
     await callGateway(endpoint, 'maintenance/defragment', {}, 30_000);
     return async () => {};
   },
@@ -39,31 +39,31 @@ const defragmentation: Nemesis = {
 function storm(
   name: string,
   { note, intervalMs }: typeof compacted,
-  act: (scene: Scene, random: Random) => Promise<boolean>,
+  act: (context: FaultContext, random: Random) => Promise<boolean>,
 ): Nemesis {
-  const begin: Nemesis['begin'] = async (scene, random) => {
+  const inject: Nemesis['inject'] = async (context, random) => {
     const end = new AbortController();
     const { signal } = end;
-    const raging = (async () => {
+    const repeating = (async () => {
       while (!signal.aborted) {
         // Another fault may make the action fail temporarily.
-        if (await act(scene, random).catch(() => false)) scene.tell?.(note);
+        if (await act(context, random).catch(() => false)) context.record?.(note);
         await delay(intervalMs, undefined, { signal }).catch(() => {});
       }
     })();
     return async () => {
       end.abort();
-      await raging;
+      await repeating;
     };
   };
-  return { name, needs: [], begin };
+  return { name, needs: [], inject };
 }
 
 const compactions = storm('history compacted all the time', compacted, ({ rig }) => compact(rig));
 
 /** Defragments one member at a time. */
-const defragmentations = storm('members defragmented all the time', defragmented, async (scene, random) => {
-  await defragmentation.begin(scene, random);
+const defragmentations = storm('members defragmented all the time', defragmented, async (context, random) => {
+  await defragmentation.inject(context, random);
   return true;
 });
 
@@ -74,10 +74,10 @@ const defragmentations = storm('members defragmented all the time', defragmented
 const outOfSpace: Nemesis = {
   name: 'out of space',
   needs: [],
-  begin: async ({ rig }) => {
-    const memberID = await anyAnswer(rig, async (endpoint) => (await statusByGateway(endpoint)).id);
+  inject: async ({ rig }) => {
+    const memberID = await firstResponse(rig, async (endpoint) => (await statusByGateway(endpoint)).id);
     const set = (action: string): Promise<unknown> =>
-      anyAnswer(rig, (endpoint) =>
+      firstResponse(rig, (endpoint) =>
         callGateway(endpoint, 'maintenance/alarm', { action, memberID, alarm: 'NOSPACE' }),
       );
     await set('ACTIVATE');
@@ -88,14 +88,14 @@ const outOfSpace: Nemesis = {
 };
 
 const leaderStarved: Nemesis = {
-  name: 'the leader without a processor',
+  name: 'the leader starved of CPU',
   needs: ['cpu quota'],
-  begin: async (scene, random) => scene.rig.limitCpu(await leader.aim(scene, random), 1),
+  inject: async (context, random) => context.rig.limitCpu(await leader.select(context, random), 1),
 };
 
 /** @returns false if nothing was written since the last compaction */
 function compact(rig: Rig): Promise<boolean> {
-  return anyAnswer(rig, async (endpoint) => {
+  return firstResponse(rig, async (endpoint) => {
     const revision = await revisionByGateway(endpoint);
     try {
       await callGateway(endpoint, 'kv/compaction', { revision, physical: true });
@@ -108,16 +108,16 @@ function compact(rig: Rig): Promise<boolean> {
 }
 
 /** Tries each member in turn and returns the first successful response. */
-async function anyAnswer<T>(rig: Rig, ask: (endpoint: string) => Promise<T>): Promise<T> {
+async function firstResponse<T>(rig: Rig, request: (endpoint: string) => Promise<T>): Promise<T> {
   const errors: unknown[] = [];
   for (const endpoint of rig.endpoints) {
     try {
-      return await ask(endpoint);
+      return await request(endpoint);
     } catch (error) {
       errors.push(error);
     }
   }
-  throw new AggregateError(errors, 'no member does it');
+  throw new AggregateError(errors, 'the request failed on every member');
 }
 
 export const maintenanceNemeses: readonly Nemesis[] = [

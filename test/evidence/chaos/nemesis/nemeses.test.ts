@@ -11,7 +11,7 @@ function rigWith(known: Partial<Rig>): Rig {
   return { members: 3, clients: 3, client: () => undefined, ...known } as unknown as Rig;
 }
 
-const poorRig = rigWith({ lacks: (need) => (need === 'loopback' ? undefined : `needs ${need}`) });
+const limitedRig = rigWith({ lacks: (need) => (need === 'loopback' ? undefined : `needs ${need}`) });
 
 describe('the nemeses', () => {
   it('have unique names', () => {
@@ -23,11 +23,11 @@ describe('the nemeses', () => {
   it('are drawn deterministically by seed, from those that the rig supports', () => {
     const draw = (seed: number): string[] => {
       const random = new Random(seed);
-      return Array.from({ length: 200 }, () => drawNemesis(poorRig, random).name);
+      return Array.from({ length: 200 }, () => drawNemesis(limitedRig, random).name);
     };
     expect(draw(1)).toEqual(draw(1));
     expect(draw(1)).not.toEqual(draw(2));
-    expect(new Set(draw(1))).toEqual(new Set(possibleNemeses(poorRig).map(({ name }) => name)));
+    expect(new Set(draw(1))).toEqual(new Set(possibleNemeses(limitedRig).map(({ name }) => name)));
     expect(draw(1)).toContain('responses to a client lost');
     expect(draw(1)).not.toContain('the leader cut off from its peers');
   });
@@ -35,27 +35,27 @@ describe('the nemeses', () => {
 
 describe('a target', () => {
   const running = rigWith({
-    client: (place) => (place === 0 ? undefined : ({} as never)),
+    client: (slot) => (slot === 0 ? undefined : ({} as never)),
     leader: async () => 2,
   });
 
   it('is the leader, or any member while there is none', async () => {
-    expect(await leader.aim({ rig: running }, new Random(1))).toBe(2);
+    expect(await leader.select({ rig: running }, new Random(1))).toBe(2);
     const headless = rigWith({ leader: async () => undefined });
-    const aimed = await Promise.all(
-      Array.from({ length: 50 }, (_, seed) => leader.aim({ rig: headless }, new Random(seed))),
+    const targeted = await Promise.all(
+      Array.from({ length: 50 }, (_, seed) => leader.select({ rig: headless }, new Random(seed))),
     );
-    expect(new Set(aimed)).toEqual(new Set([0, 1, 2]));
+    expect(new Set(targeted)).toEqual(new Set([0, 1, 2]));
   });
 
   it('is the holder, or any running client if the holder is not running', async () => {
-    expect(await holder.aim({ rig: running, holder: () => 2 }, new Random(1))).toBe(2);
-    const aimed = await Promise.all(
+    expect(await holder.select({ rig: running, holder: () => 2 }, new Random(1))).toBe(2);
+    const targeted = await Promise.all(
       Array.from({ length: 50 }, (_, seed) =>
-        holder.aim({ rig: running, holder: () => 0 }, new Random(seed)),
+        holder.select({ rig: running, holder: () => 0 }, new Random(seed)),
       ),
     );
-    expect(new Set(aimed)).toEqual(new Set([1, 2]));
+    expect(new Set(targeted)).toEqual(new Set([1, 2]));
   });
 });
 

@@ -3,18 +3,18 @@ import type { Undo } from '../rig/links.js';
 import type { Need, Rig } from '../rig/rig.js';
 
 /** The environment into which faults are injected. */
-export interface Scene {
+export interface FaultContext {
   readonly rig: Rig;
   /** Returns the slot of the client that holds the contended resource, if one is known. */
   holder?(): number | undefined | Promise<number | undefined>;
   /** Records an action of a fault that repeats. */
-  tell?(what: string): void;
+  record?(what: string): void;
   /**
    * Starts a replacement for a killed client.
    *
    * @default the slot stays empty
    */
-  revive?(client: number): Promise<void>;
+  respawn?(client: number): Promise<void>;
 }
 
 /** A fault that can be injected and undone. Several faults may be active concurrently. */
@@ -31,7 +31,7 @@ export interface Nemesis {
    * @param random the only source of randomness, so the same seed picks the same target if the run is in the
    *   same state
    */
-  begin(scene: Scene, random: Random): Promise<Undo>;
+  inject(context: FaultContext, random: Random): Promise<Undo>;
 }
 
 /** The target did not reach the probe point. No fault was injected, and no trigger remains armed. */
@@ -40,6 +40,6 @@ export class MissedError extends Error {
 }
 
 /** Returns why this rig does not support the fault, or undefined if it does. */
-export function lackOf(nemesis: Nemesis, rig: Rig): string | undefined {
+export function skipReasonOf(nemesis: Nemesis, rig: Rig): string | undefined {
   return nemesis.needs.map((need) => rig.lacks(need)).find((reason) => reason !== undefined);
 }

@@ -1,15 +1,15 @@
 import type { Undo } from '../rig/links.js';
-import type { Launched } from '../rig/launched.js';
-import type { Nemesis, Scene } from './nemesis.js';
+import type { Subprocess } from '../rig/launched.js';
+import type { Nemesis, FaultContext } from './nemesis.js';
 import { anyClient, anyMember, holder, leader, type Target } from './targets.js';
 
 function memberKilled(target: Target): Nemesis {
   return {
     name: `${target.name} killed`,
     needs: [],
-    begin: async (scene, random) => {
-      const { cluster } = scene.rig;
-      const killed = await target.aim(scene, random);
+    inject: async (context, random) => {
+      const { cluster } = context.rig;
+      const killed = await target.select(context, random);
       await cluster.kill(killed);
       return once(() => cluster.restart(killed));
     },
@@ -19,7 +19,7 @@ function memberKilled(target: Target): Nemesis {
 const allMembersKilled: Nemesis = {
   name: 'all members killed',
   needs: [],
-  begin: async ({ rig: { cluster } }) => {
+  inject: async ({ rig: { cluster } }) => {
     await Promise.all(cluster.endpoints.map((_, member) => cluster.kill(member)));
     return once(() => cluster.restartAll());
   },
@@ -29,10 +29,10 @@ function memberStopped(target: Target): Nemesis {
   return {
     name: `${target.name} stopped`,
     needs: [],
-    begin: async (scene, random) => {
-      const stopped = await target.aim(scene, random);
-      scene.rig.cluster.stop(stopped);
-      return async () => scene.rig.cluster.cont(stopped);
+    inject: async (context, random) => {
+      const stopped = await target.select(context, random);
+      context.rig.cluster.stop(stopped);
+      return async () => context.rig.cluster.cont(stopped);
     },
   };
 }
@@ -41,7 +41,7 @@ function memberFrozen(target: Target): Nemesis {
   return {
     name: `${target.name} frozen`,
     needs: ['freezer'],
-    begin: async (scene, random) => scene.rig.freezeMember(await target.aim(scene, random)),
+    inject: async (context, random) => context.rig.freezeMember(await target.select(context, random)),
   };
 }
 
@@ -49,10 +49,10 @@ function clientKilled(target: Target): Nemesis {
   return {
     name: `${target.name} killed`,
     needs: [],
-    begin: async (scene, random) => {
-      const place = await target.aim(scene, random);
-      await clientAt(scene, place).kill();
-      return once(async () => scene.revive?.(place));
+    inject: async (context, random) => {
+      const slot = await target.select(context, random);
+      await clientAt(context, slot).kill();
+      return once(async () => context.respawn?.(slot));
     },
   };
 }
@@ -61,8 +61,8 @@ function clientStopped(target: Target): Nemesis {
   return {
     name: `${target.name} stopped`,
     needs: [],
-    begin: async (scene, random) => {
-      const stopped = clientAt(scene, await target.aim(scene, random));
+    inject: async (context, random) => {
+      const stopped = clientAt(context, await target.select(context, random));
       await stopped.stop();
       return async () => stopped.cont();
     },
@@ -73,13 +73,13 @@ function clientFrozen(target: Target): Nemesis {
   return {
     name: `${target.name} frozen`,
     needs: ['freezer'],
-    begin: async (scene, random) => scene.rig.freezeClient(await target.aim(scene, random)),
+    inject: async (context, random) => context.rig.freezeClient(await target.select(context, random)),
   };
 }
 
-function clientAt({ rig }: Scene, place: number): Launched {
-  const client = rig.client(place);
-  if (!client) throw new Error(`there is no client at place ${place}`);
+function clientAt({ rig }: FaultContext, slot: number): Subprocess {
+  const client = rig.client(slot);
+  if (!client) throw new Error(`no client runs in slot ${slot}`);
   return client;
 }
 

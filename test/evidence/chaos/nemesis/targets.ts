@@ -1,29 +1,29 @@
 import type { Random } from '../../../../src/testing/random.js';
-import type { Scene } from './nemesis.js';
+import type { FaultContext } from './nemesis.js';
 
-/** Selects a member or a client slot for a fault. `aim` rejects if there is no candidate. */
+/** Selects a member or a client slot for a fault. `select` rejects if there is no candidate. */
 export interface Target {
   readonly name: string;
-  aim(scene: Scene, random: Random): Promise<number>;
+  select(context: FaultContext, random: Random): Promise<number>;
 }
 
 export const anyMember: Target = {
   name: 'a member',
-  aim: async ({ rig }, random) => pick(random, range(rig.members)),
+  select: async ({ rig }, random) => pick(random, range(rig.members)),
 };
 
 /** The leader, or any member if no leader is known. */
 export const leader: Target = {
   name: 'the leader',
-  aim: async (scene, random) => (await scene.rig.leader()) ?? anyMember.aim(scene, random),
+  select: async (context, random) => (await context.rig.leader()) ?? anyMember.select(context, random),
 };
 
 /** Any running client. */
 export const anyClient: Target = {
   name: 'a client',
-  aim: async ({ rig }, random) => {
-    const running = range(rig.clients).filter((place) => rig.client(place) !== undefined);
-    if (running.length === 0) throw new Error('there is no client to aim at');
+  select: async ({ rig }, random) => {
+    const running = range(rig.clients).filter((slot) => rig.client(slot) !== undefined);
+    if (running.length === 0) throw new Error('no client is running');
     return pick(random, running);
   },
 };
@@ -31,10 +31,10 @@ export const anyClient: Target = {
 /** The holder, or any client if no holder is known. */
 export const holder: Target = {
   name: 'the holder',
-  aim: async (scene, random) => {
-    const place = await scene.holder?.();
-    const isThere = place !== undefined && scene.rig.client(place) !== undefined;
-    return isThere ? place : anyClient.aim(scene, random);
+  select: async (context, random) => {
+    const slot = await context.holder?.();
+    const isRunning = slot !== undefined && context.rig.client(slot) !== undefined;
+    return isRunning ? slot : anyClient.select(context, random);
   },
 };
 

@@ -178,10 +178,10 @@ function hierarchyOf(controller: Controller): Hierarchy | undefined {
   if (one?.[1] !== undefined) return { version: 1, mount: one[1] };
   const two = mounts.find(([, , type]) => type === 'cgroup2')?.[1];
   if (two === undefined) return undefined;
-  const isThere =
+  const isAvailable =
     controller === 'freezer' ||
     readFileSync(join(two, 'cgroup.controllers'), 'utf8').split(/\s/).includes(controller);
-  return isThere ? { version: 2, mount: two } : undefined;
+  return isAvailable ? { version: 2, mount: two } : undefined;
 }
 
 /** Returns the current cgroup of a process. */

@@ -13,9 +13,9 @@ it("a ten-minute lease expires when the member's clock jumps ahead by ten minute
   await using cluster = await Cluster.start({ enter: clocks.enter });
   const [endpoint = ''] = cluster.endpoints;
   const { ID } = await callGateway(endpoint, 'lease/grant', { TTL: 600 });
-  const isThere = async (): Promise<boolean> =>
+  const exists = async (): Promise<boolean> =>
     Number((await callGateway(endpoint, 'lease/timetolive', { ID }))['TTL'] ?? 0) > 0;
-  expect(await isThere()).toBe(true);
+  expect(await exists()).toBe(true);
   clocks.set(0, { aheadMs: 600_000 });
-  await expect.poll(isThere, { timeout: guardMs }).toBe(false);
+  await expect.poll(exists, { timeout: guardMs }).toBe(false);
 });

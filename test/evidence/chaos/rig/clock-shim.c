@@ -57,7 +57,7 @@ static double lead_ms(void) {
   return shown_since + (real - real_since) * rate + ahead_ms - real;
 }
 
-static void answer(pid_t thread) {
+static void handle_syscall(pid_t thread) {
   struct user_regs_struct regs;
   if (ptrace(PTRACE_GETREGS, thread, 0, &regs) < 0) return;
   struct timespec t;
@@ -127,7 +127,7 @@ int main(int argc, char **argv) {
       return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
     }
     int event = status >> 16, number = WSTOPSIG(status), deliver = 0;
-    if (event == PTRACE_EVENT_SECCOMP) answer(thread);
+    if (event == PTRACE_EVENT_SECCOMP) handle_syscall(thread);
     else if (event == PTRACE_EVENT_EXEC) hide_vdso(thread);
     else if (event == 0 && number != SIGSTOP && number != SIGTRAP) deliver = number;
     ptrace(PTRACE_CONT, thread, 0, deliver);

@@ -13,21 +13,21 @@ import { Rig } from './rig.js';
 import { skipIf } from './skip.js';
 import { lacks } from './tools.js';
 
-const lacking = lacks('strace');
+const skipReason = lacks('strace');
 /** Shorter than the stall of 12 s, so the stalled leader considers the lease expired. */
 const ttlSeconds = 8;
 
 describe('a cluster with fsync enabled', () => {
   let rig: Rig;
   beforeAll(async () => {
-    if (lacking === undefined) rig = await Rig.start({ tier: 'loopback', clients: 0, fsync: true });
+    if (skipReason === undefined) rig = await Rig.start({ tier: 'loopback', clients: 0, fsync: true });
   });
-  beforeEach(skipIf(lacking));
+  beforeEach(skipIf(skipReason));
   afterAll(async () => {
-    if (lacking === undefined) await rig[Symbol.asyncDispose]();
+    if (skipReason === undefined) await rig[Symbol.asyncDispose]();
   });
 
-  const begin = (name: string): Promise<Undo> => nemesisNamed(name).begin({ rig }, new Random(1));
+  const inject = (name: string): Promise<Undo> => nemesisNamed(name).inject({ rig }, new Random(1));
 
   async function putMs(): Promise<number> {
     const start = performance.now();
@@ -38,7 +38,7 @@ describe('a cluster with fsync enabled', () => {
   it("serves writes slowly while the leader's disk is slow, and keeps its leader", async () => {
     const leader = await until('there is a leader', () => rig.leader());
     const before = await putMs();
-    const undo = await begin('the disk of the leader slow');
+    const undo = await inject('the disk of the leader slow');
     const slow = [await putMs(), await putMs(), await putMs()];
     expect(await rig.leader()).toBe(leader);
     await undo();
@@ -56,19 +56,19 @@ describe('a cluster with fsync enabled', () => {
     const ID = lease['ID'] as string;
     await callGateway(others[0]!, 'kv/put', { key: 'bGVhc2Vk', value: '', lease: ID });
 
-    const undo = await begin('the disk of the leader stalled');
-    const begun = performance.now();
+    const undo = await inject('the disk of the leader stalled');
+    const startedAt = performance.now();
     const undone = undo().then(() => performance.now());
     let renewedAt = performance.now();
     let longestGapMs = 0;
     let isAlive = true;
-    while (isAlive && performance.now() - begun < guardMs) {
-      const askedAt = performance.now();
+    while (isAlive && performance.now() - startedAt < guardMs) {
+      const requestedAt = performance.now();
       const ttl = await firstOf(others, (endpoint) => renew(endpoint, ID));
       isAlive = ttl !== 0;
       if (ttl !== undefined && ttl > 0) {
-        longestGapMs = Math.max(longestGapMs, askedAt - renewedAt);
-        renewedAt = askedAt;
+        longestGapMs = Math.max(longestGapMs, requestedAt - renewedAt);
+        renewedAt = requestedAt;
       }
       await delay(200);
     }
@@ -77,7 +77,7 @@ describe('a cluster with fsync enabled', () => {
     figure(
       `a lease of ${ttlSeconds} s, renewed through followers while the disk of the leader stalls`,
       `longest gap ${Math.round(longestGapMs)} ms; gone ${Math.round(lostAfterMs)} ms after it had been renewed, ` +
-        `${Math.round(performance.now() - (await undone))} ms after the disk went on`,
+        `${Math.round(performance.now() - (await undone))} ms after the disk resumed`,
     );
     expect(await rig.leader()).not.toBe(stalled);
     // The lease outlived its first TTL, so the renewals took effect.
@@ -103,8 +103,8 @@ async function renew(endpoint: string, ID: string): Promise<number | undefined> 
 
 async function firstOf<T>(
   endpoints: readonly string[],
-  ask: (endpoint: string) => Promise<T>,
+  request: (endpoint: string) => Promise<T>,
 ): Promise<T | undefined> {
-  const answers = await Promise.all(endpoints.map((each) => ask(each).catch(() => undefined)));
-  return answers.find((each) => each !== undefined);
+  const responses = await Promise.all(endpoints.map((each) => request(each).catch(() => undefined)));
+  return responses.find((each) => each !== undefined);
 }

@@ -52,12 +52,12 @@ export interface MemberStatus {
 
 /** Returns one member's local view of the cluster. */
 export async function statusByGateway(endpoint: string, timeoutMs = 500): Promise<MemberStatus> {
-  const answer = await callGateway(endpoint, 'maintenance/status', {}, timeoutMs);
+  const response = await callGateway(endpoint, 'maintenance/status', {}, timeoutMs);
   const {
     header,
     leader = '0',
     raftTerm = '0',
-  } = answer as {
+  } = response as {
     header: { member_id: string };
     leader?: string;
     raftTerm?: string;

@@ -6,7 +6,7 @@ import { client, member, type Node } from './node.js';
 import { ProxyLinks } from './proxy-links.js';
 import { Relay } from './relay.js';
 
-export interface GroundOptions {
+export interface TopologyOptions {
   readonly cluster: ClusterOptions;
   readonly members: number;
   readonly clients: number;
@@ -14,7 +14,7 @@ export interface GroundOptions {
 }
 
 /** A cluster, slots for client processes, and the network between them. */
-export interface Ground extends AsyncDisposable {
+export interface Topology extends AsyncDisposable {
   readonly cluster: Cluster;
   readonly links: Links;
   /** Returns the member endpoints for the client in a slot. */
@@ -27,7 +27,7 @@ export interface Ground extends AsyncDisposable {
 }
 
 /** Starts an ordinary cluster with a proxy between each client and each member. */
-export async function onLoopback(options: GroundOptions): Promise<Ground> {
+export async function onLoopback(options: TopologyOptions): Promise<Topology> {
   const cluster = await Cluster.start(options.cluster);
   const links = await ProxyLinks.start(cluster.endpoints, options.clients);
   return {
@@ -43,7 +43,7 @@ export async function onLoopback(options: GroundOptions): Promise<Ground> {
  * Puts each member and each client in its own network namespace. This process reaches the members through
  * another namespace, which faults do not affect.
  */
-export async function inNamespaces(options: GroundOptions): Promise<Ground> {
+export async function inNamespaces(options: TopologyOptions): Promise<Topology> {
   const members = Array.from({ length: options.members }, (_, i) => member(i));
   const clients = Array.from({ length: options.clients }, (_, i) => client(i));
   const owned: AsyncDisposable[] = [];

@@ -11,18 +11,18 @@ export interface LaunchOptions {
   readonly env?: Readonly<Record<string, string>>;
 }
 
-export interface Ending {
+export interface ExitStatus {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
 }
 
 /** A Node program in a child process that cannot outlive this process. */
-export class Launched implements AsyncDisposable {
+export class Subprocess implements AsyncDisposable {
   /** The child process, for access to its pipes and IPC messages. */
   readonly process: ChildProcess;
   readonly pid: number;
   /** Resolves when the process has exited and its pipes are drained. */
-  readonly ended: Promise<Ending>;
+  readonly ended: Promise<ExitStatus>;
   readonly #guard: Guard;
   #isRunning = true;
 
@@ -45,7 +45,7 @@ export class Launched implements AsyncDisposable {
     program: string,
     args: readonly string[],
     options: LaunchOptions = {},
-  ): Promise<Launched> {
+  ): Promise<Subprocess> {
     const { stdio = ['ignore', 'inherit', 'inherit'], env } = options;
     const [first = process.execPath, ...rest] = [...enter, process.execPath, program, ...args];
     const child = spawn(first, rest, { stdio, env: { ...process.env, ...env } });
@@ -54,7 +54,7 @@ export class Launched implements AsyncDisposable {
       child.once('error', reject);
     });
     if (child.pid === undefined) throw new Error('a process without an id');
-    return new Launched(child, child.pid);
+    return new Subprocess(child, child.pid);
   }
 
   get isRunning(): boolean {

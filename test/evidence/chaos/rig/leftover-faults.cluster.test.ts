@@ -22,14 +22,14 @@ import { skipIf } from './skip.js';
 import { lacks, type Tool } from './tools.js';
 
 const tools: readonly Tool[] = ['netns', 'freezer', 'cpu quota', 'strace'];
-const lacking = tools.map(lacks).find((reason) => reason !== undefined);
+const skipReason = tools.map(lacks).find((reason) => reason !== undefined);
 
 describe('a run that uses every feature of the rig', () => {
   let compiled: string;
   beforeAll(() => {
     compiled = compile('test/evidence/chaos/rig', 'test/support/rig');
   });
-  beforeEach(skipIf(lacking));
+  beforeEach(skipIf(skipReason));
   afterAll(() => rmSync(compiled, { recursive: true, force: true }));
 
   it.each(['disposes of its rig', 'is killed'])('leaves nothing behind when it %s', async (end) => {

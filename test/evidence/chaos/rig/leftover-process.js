@@ -5,8 +5,8 @@ const { Rig } = await import(`${compiled}/test/evidence/chaos/rig/rig.js`);
 const { between } = await import(`${compiled}/test/evidence/chaos/rig/node.js`);
 
 const rig = await Rig.start({ tier: 'netns', clients: 2, fsync: true });
-for (const place of [0, 1])
-  await rig.launch(place, script, ['9000'], { stdio: ['ignore', 'inherit', 'inherit', 'ipc'] });
+for (const slot of [0, 1])
+  await rig.launch(slot, script, ['9000'], { stdio: ['ignore', 'inherit', 'inherit', 'ipc'] });
 await rig.links.degrade(between(['c0'], ['m0']), { delayMs: 20 });
 await rig.links.cut(between(['c1'], ['m0']));
 await rig.freezeClient(0);

@@ -1,12 +1,12 @@
-let made = 0;
+let created = 0;
 
 /**
  * Returns a name for a kernel resource. The name contains the owner's pid, so leftovers of dead runs can be
  * identified.
  */
 export function ownName(): string {
-  made += 1;
-  return `conclave-${process.pid}-${made}`;
+  created += 1;
+  return `conclave-${process.pid}-${created}`;
 }
 
 /** Whether the resource with this name belongs to a process that has exited. */

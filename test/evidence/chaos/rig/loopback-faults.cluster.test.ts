@@ -17,61 +17,61 @@ describe('a cluster and clients on loopback', () => {
   let probes: Probe[];
   beforeAll(async () => {
     rig = await Rig.start({ tier: 'loopback', clients: 2 });
-    probes = await Promise.all([0, 1].map((place) => Probe.start(rig, place)));
+    probes = await Promise.all([0, 1].map((slot) => Probe.start(rig, slot)));
   });
   afterEach(() => rig.heal());
   afterAll(() => rig[Symbol.asyncDispose]());
 
-  const begin = (name: string): Promise<Undo> =>
-    nemesisNamed(name).begin({ rig, holder: () => 0, revive }, new Random(7));
+  const inject = (name: string): Promise<Undo> =>
+    nemesisNamed(name).inject({ rig, holder: () => 0, respawn }, new Random(7));
 
-  async function revive(place: number): Promise<void> {
-    probes[place] = await Probe.start(rig, place);
+  async function respawn(slot: number): Promise<void> {
+    probes[slot] = await Probe.start(rig, slot);
   }
 
   const slowly = { timeoutMs: guardMs };
 
-  async function expectAllAnswer(place: number): Promise<void> {
-    const answers = await Promise.all([0, 1, 2].map((each) => probes[place]!.ask(each, slowly)));
-    expect(answers).toEqual(['answered', 'answered', 'answered']);
+  async function expectAllRespond(slot: number): Promise<void> {
+    const responses = await Promise.all([0, 1, 2].map((each) => probes[slot]!.request(each, slowly)));
+    expect(responses).toEqual(['responded', 'responded', 'responded']);
   }
 
   it('cuts one client off from all members without affecting another client', async () => {
-    const undo = await begin('the holder cut off from all members');
-    expect(await probes[0]!.askAll()).toEqual(['silence', 'silence', 'silence']);
-    await expectAllAnswer(1);
+    const undo = await inject('the holder cut off from all members');
+    expect(await probes[0]!.requestAll()).toEqual(['silence', 'silence', 'silence']);
+    await expectAllRespond(1);
     await undo();
-    await expectAllAnswer(0);
+    await expectAllRespond(0);
   });
 
   it('drops only the responses to a client, or only its requests', async () => {
     const written = (): Promise<string> => rig.cluster.etcdctl('get', '--prefix', '--keys-only', 'deaf/');
-    const deaf = await rig.links.cut(from([member(0)], [client(0)]));
-    expect(await probes[0]!.ask(0, { put: 'deaf/1' })).toBe('silence');
-    expect(await probes[0]!.ask(1, slowly)).toBe('answered');
+    const restoreResponses = await rig.links.cut(from([member(0)], [client(0)]));
+    expect(await probes[0]!.request(0, { put: 'deaf/1' })).toBe('silence');
+    expect(await probes[0]!.request(1, slowly)).toBe('responded');
     await expect.poll(async () => (await written()).trim()).toBe('deaf/1');
-    await deaf();
-    const unheard = await rig.links.cut(from([client(0)], [member(0)]));
-    expect(await probes[0]!.ask(0, { put: 'deaf/2' })).toBe('silence');
+    await restoreResponses();
+    const restoreRequests = await rig.links.cut(from([client(0)], [member(0)]));
+    expect(await probes[0]!.request(0, { put: 'deaf/2' })).toBe('silence');
     expect((await written()).trim()).toBe('deaf/1');
-    await unheard();
-    await expectAllAnswer(0);
+    await restoreRequests();
+    await expectAllRespond(0);
   });
 
   it('resets a connection after dropping its responses', async () => {
     const undo = await rig.links.loseResponses(from([member(0)], [client(0)]), 50);
-    expect(await probes[0]!.ask(0, { ...slowly, put: 'lost' })).toBe('cut');
+    expect(await probes[0]!.request(0, { ...slowly, put: 'lost' })).toBe('cut');
     expect(await rig.cluster.etcdctl('get', 'lost', '--keys-only')).toBe('lost\n\n');
     await undo();
-    await expectAllAnswer(0);
+    await expectAllRespond(0);
   });
 
   it('rejects a cut between members, and keeps working afterward', async () => {
     await expect(rig.links.cut(between([member(0)], [member(1)]))).rejects.toThrow(/netns/);
     const undo = await rig.links.cut(between([member(0)], [client(1)]));
-    await expect.poll(() => probes[1]!.askAll()).toEqual(['silence', 'answered', 'answered']);
+    await expect.poll(() => probes[1]!.requestAll()).toEqual(['silence', 'responded', 'responded']);
     await undo();
-    await expectAllAnswer(1);
+    await expectAllRespond(1);
   });
 
   it.each(['the leader killed', 'the leader stopped', 'the leader frozen'])(
@@ -79,31 +79,31 @@ describe('a cluster and clients on loopback', () => {
     async (name) => {
       skipWithout(name.endsWith('frozen') ? 'freezer' : undefined);
       const first = await until('there is a leader', () => rig.leader());
-      const undo = await begin(name);
+      const undo = await inject(name);
       await vi.waitFor(async () => {
         const second = await rig.leader();
         expect(second).toBeDefined();
         expect(second).not.toBe(first);
       }, patience);
-      expect(await probes[0]!.ask(first)).not.toBe('answered');
+      expect(await probes[0]!.request(first)).not.toBe('responded');
       await undo();
       await undo();
       await rig.cluster.healthy();
-      await expectAllAnswer(0);
+      await expectAllRespond(0);
     },
   );
 
   it('keeps its data when all members are killed', async () => {
     await rig.cluster.etcdctl('put', 'kept', 'value');
-    const undo = await begin('all members killed');
-    expect(await probes[0]!.askAll()).not.toContain('answered');
+    const undo = await inject('all members killed');
+    expect(await probes[0]!.requestAll()).not.toContain('responded');
     await undo();
     expect(await rig.cluster.etcdctl('get', 'kept', '--print-value-only')).toBe('value\n');
   });
 
   it.each(['the holder stopped', 'the holder frozen'])('pauses and resumes a client: %s', async (name) => {
     skipWithout(name.endsWith('frozen') ? 'freezer' : undefined);
-    const undo = await begin(name);
+    const undo = await inject(name);
     expect(await probes[0]!.isBeating()).toBe(false);
     await expect.poll(() => probes[1]!.isBeating()).toBe(true);
     await undo();
@@ -116,31 +116,31 @@ describe('a cluster and clients on loopback', () => {
     const killed = rig.client(0)!.kill();
     await undo();
     await killed;
-    await revive(0);
-    await expectAllAnswer(0);
+    await respawn(0);
+    await expectAllRespond(0);
   });
 
   it('replaces a killed client', async () => {
     const { pid } = rig.client(0)!;
-    const undo = await begin('the holder killed');
+    const undo = await inject('the holder killed');
     expect(rig.client(0)).toBeUndefined();
     await undo();
     expect(rig.client(0)?.pid).not.toBe(pid);
-    await expectAllAnswer(0);
+    await expectAllRespond(0);
   });
 
   it('compacts the history once or continuously', async () => {
     const isForgotten = async (revision: number): Promise<void> => {
-      const asked = callGateway(rig.endpoints[0]!, 'kv/range', { key: 'AA==', revision });
-      await expect(asked).rejects.toThrow('compacted');
+      const request = callGateway(rig.endpoints[0]!, 'kv/range', { key: 'AA==', revision });
+      await expect(request).rejects.toThrow('compacted');
     };
     const before = await revisionByGateway(rig.endpoints[0]!);
     await rig.cluster.etcdctl('put', 'k', '1');
     await (
-      await begin('history compacted')
+      await inject('history compacted')
     )();
     await isForgotten(before);
-    const storm = await begin('history compacted all the time');
+    const storm = await inject('history compacted all the time');
     const between = await revisionByGateway(rig.endpoints[0]!);
     await rig.cluster.etcdctl('put', 'k', '2');
     await vi.waitFor(() => isForgotten(between), patience);
@@ -152,14 +152,14 @@ describe('a cluster and clients on loopback', () => {
 
   it('defragments a member', async () => {
     await (
-      await begin('a member defragmented')
+      await inject('a member defragmented')
     )();
-    await expectAllAnswer(0);
+    await expectAllRespond(0);
   });
 
   it('rejects puts while over quota, and accepts them again afterward', async () => {
     const put = (): Promise<string> => rig.cluster.etcdctl('put', 'k', 'v');
-    const undo = await begin('out of space');
+    const undo = await inject('out of space');
     await expect(put()).rejects.toThrow('database space exceeded');
     expect(await rig.cluster.etcdctl('del', 'k')).toMatch(/^[01]\n$/);
     await undo();
@@ -168,7 +168,7 @@ describe('a cluster and clients on loopback', () => {
 
   it('slows down writes when the leader is starved of CPU', async () => {
     skipWithout('cpu quota');
-    const undo = await begin('the leader without a processor');
+    const undo = await inject('the leader starved of CPU');
     const times: number[] = [];
     for (let i = 0; i < 10; i++) {
       const start = performance.now();

@@ -92,7 +92,7 @@ function rules(cut: readonly Link[], lossy: readonly ShapedLink[], shaped: reado
     ({ from, to }) => `"p-${from}" . "p-${to}"`,
   );
   const elements = dropped.length > 0 ? `elements = { ${dropped.join(', ')} }` : '';
-  const chance = lossy.map(({ link: { from, to }, quality: { loss = 0 } }) => {
+  const lossRules = lossy.map(({ link: { from, to }, quality: { loss = 0 } }) => {
     const match = `iifname "p-${from}" oifname "p-${to}"`;
     return `${match} numgen random mod 1000 < ${Math.round(loss * 1_000)} drop`;
   });
@@ -105,7 +105,7 @@ function rules(cut: readonly Link[], lossy: readonly ShapedLink[], shaped: reado
         type filter hook forward priority 0; policy accept;
         ether type arp accept
         iifname . oifname @dropped drop
-        ${chance.join('\n')}
+        ${lossRules.join('\n')}
       }
     }`;
 }

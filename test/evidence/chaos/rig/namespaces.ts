@@ -26,7 +26,7 @@ export class Namespaces implements AsyncDisposable {
 
   /** Creates the namespaces, after removing those that dead runs left behind. */
   static async create(nodes: readonly Node[]): Promise<Namespaces> {
-    if (nodes.length > 250) throw new RangeError('the addresses do not suffice');
+    if (nodes.length > 250) throw new RangeError('too many nodes for the subnet');
     await sweep();
     const namespaces = new Namespaces(nodes);
     try {

@@ -13,29 +13,29 @@ import { Probe } from './probe.js';
 import { Rig } from './rig.js';
 import { skipIf } from './skip.js';
 
-const lacking = Rig.lacks('netns');
+const skipReason = Rig.lacks('netns');
 
 describe('a cluster and clients in network namespaces', () => {
   let rig: Rig;
   let probes: Probe[];
   beforeAll(async () => {
-    if (lacking !== undefined) return;
+    if (skipReason !== undefined) return;
     const start = performance.now();
     rig = await Rig.start({ tier: 'netns', fsync: true });
-    figure('a rig with three members and three places', performance.now() - start);
-    probes = await Promise.all([0, 1, 2].map((place) => Probe.start(rig, place)));
+    figure('a rig with three members and three client slots', performance.now() - start);
+    probes = await Promise.all([0, 1, 2].map((slot) => Probe.start(rig, slot)));
   });
-  beforeEach(skipIf(lacking));
+  beforeEach(skipIf(skipReason));
   afterAll(async () => {
-    if (lacking === undefined) await rig[Symbol.asyncDispose]();
+    if (skipReason === undefined) await rig[Symbol.asyncDispose]();
   });
 
   afterEach(async () => {
-    if (lacking === undefined) await rig.heal();
+    if (skipReason === undefined) await rig.heal();
   });
 
-  const begin = (name: string, holder = 0): Promise<Undo> =>
-    nemesisNamed(name).begin({ rig, holder: () => holder }, new Random(1));
+  const inject = (name: string, holder = 0): Promise<Undo> =>
+    nemesisNamed(name).inject({ rig, holder: () => holder }, new Random(1));
 
   /**
    * Sends packets between two clients, and returns their delays shortly after `awaited` packets have arrived.
@@ -116,23 +116,23 @@ describe('a cluster and clients in network namespaces', () => {
 
   it('elects a new leader while the leader is cut off from its peers', async () => {
     const first = await until('there is a leader', () => rig.leader());
-    const undo = await begin('the leader cut off from its peers');
+    const undo = await inject('the leader cut off from its peers');
     const second = await vi.waitFor(async () => {
       const leader = await rig.leader();
       expect([undefined, first]).not.toContain(leader);
       return leader!;
     }, patience);
-    expect(await probes[0]!.ask(first, { timeoutMs: guardMs })).toBe('answered');
-    expect(await probes[0]!.ask(first, { put: 'k' })).toBe('silence');
-    expect(await probes[0]!.ask(second, { put: 'k', timeoutMs: guardMs })).toBe('answered');
+    expect(await probes[0]!.request(first, { timeoutMs: guardMs })).toBe('responded');
+    expect(await probes[0]!.request(first, { put: 'k' })).toBe('silence');
+    expect(await probes[0]!.request(second, { put: 'k', timeoutMs: guardMs })).toBe('responded');
     await undo();
     await rig.cluster.healthy();
   });
 
   it('makes an unplugged member unreachable until it is plugged in again', async () => {
-    const undo = await begin('the leader unplugged');
+    const undo = await inject('the leader unplugged');
     const silent = async (): Promise<number> =>
-      (await probes[0]!.askAll()).filter((each) => each === 'silence').length;
+      (await probes[0]!.requestAll()).filter((each) => each === 'silence').length;
     await expect.poll(silent).toBe(1);
     await undo();
     await rig.cluster.healthy();
@@ -140,37 +140,37 @@ describe('a cluster and clients in network namespaces', () => {
   });
 
   it('puts one client on the minority side of a partition, and the others on the majority side', async () => {
-    const undo = await begin('a member alone with the holder', 1);
+    const undo = await inject('a member alone with the holder', 1);
     await vi.waitFor(async () => {
-      const heard = await Promise.all(probes.map((probe) => probe.askAll()));
-      const alone = heard[1]!.indexOf('answered');
+      const results = await Promise.all(probes.map((probe) => probe.requestAll()));
+      const alone = results[1]!.indexOf('responded');
       expect(alone).not.toBe(-1);
-      for (const [place, answers] of heard.entries()) {
-        const expected = answers.map((_, each) =>
-          (each === alone) === (place === 1) ? 'answered' : 'silence',
+      for (const [slot, responses] of results.entries()) {
+        const expected = responses.map((_, each) =>
+          (each === alone) === (slot === 1) ? 'responded' : 'silence',
         );
-        expect(answers).toEqual(expected);
+        expect(responses).toEqual(expected);
       }
     }, patience);
     await undo();
-    await vi.waitFor(async () => expect(await probes[1]!.askAll()).not.toContain('silence'), patience);
+    await vi.waitFor(async () => expect(await probes[1]!.requestAll()).not.toContain('silence'), patience);
     await rig.cluster.healthy();
   });
 
   it('recovers from every fault once it is undone', { timeout: 5 * guardMs }, async () => {
-    const revive = async (place: number): Promise<void> => {
-      probes[place] = await Probe.start(rig, place);
+    const respawn = async (slot: number): Promise<void> => {
+      probes[slot] = await Probe.start(rig, slot);
     };
     // The disk stall takes 12 s and has its own test.
     const quick = possibleNemeses(rig).filter(({ name }) => name !== 'the disk of the leader stalled');
     expect(quick.length).toBeGreaterThan(30);
     for (const [seed, nemesis] of quick.entries()) {
-      const undo = await nemesis.begin({ rig, holder: () => 0, revive }, new Random(seed));
+      const undo = await nemesis.inject({ rig, holder: () => 0, respawn }, new Random(seed));
       await undo();
       await rig.cluster.healthy();
       await vi.waitFor(async () => {
-        const heard = await Promise.all(probes.map((probe) => probe.askAll()));
-        expect(heard.flat(), nemesis.name).toEqual(Array.from({ length: 9 }, () => 'answered'));
+        const results = await Promise.all(probes.map((probe) => probe.requestAll()));
+        expect(results.flat(), nemesis.name).toEqual(Array.from({ length: 9 }, () => 'responded'));
       }, patience);
     }
   });

@@ -1,6 +1,6 @@
 // A client process for testing the rig. It sends heartbeats, queries members, sends packets and reports the
-// packets that it receives. It talks to its parent over IPC: a request `{ id, ask }` gets the response
-// `{ id, answer }`, while packets and heartbeats are reported unprompted.
+// packets that it receives. It talks to its parent over IPC: a request `{ id, request }` gets the response
+// `{ id, response }`, while packets and heartbeats are reported unprompted.
 import { createSocket } from 'node:dgram';
 import { request } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -14,14 +14,14 @@ packets.on('message', (text) => {
 });
 setInterval(() => process.send?.({ beat: now() }), 20);
 
-process.on('message', async (/** @type {{ id: number, ask: any }} */ { id, ask }) => {
-  process.send?.({ id, answer: ask.endpoint ? await read(ask) : await send(ask) });
+process.on('message', async (/** @type {{ id: number, request: any }} */ { id, request }) => {
+  process.send?.({ id, response: request.endpoint ? await read(request) : await send(request) });
 });
 process.on('disconnect', () => process.exit());
 
 /**
  * Sends packets to another probe process. Resolves when all are sent.
- * @param {{ to: string, batch: string, count: number }} ask
+ * @param {{ to: string, batch: string, count: number }} request
  */
 async function send({ to, batch, count }) {
   for (let sent = 0; sent < count; sent++) {
@@ -32,7 +32,7 @@ async function send({ to, batch, count }) {
 
 /**
  * Sends a put, or a serializable read, which any member can serve locally.
- * @param {{ endpoint: string, timeoutMs: number, put?: string }} ask
+ * @param {{ endpoint: string, timeoutMs: number, put?: string }} request
  */
 function read({ endpoint, timeoutMs, put }) {
   const base64 = (/** @type {string} */ text) => Buffer.from(text).toString('base64');
@@ -48,7 +48,7 @@ function read({ endpoint, timeoutMs, put }) {
         response.resume();
         response.on('error', () => resolve('cut'));
         response.on('end', () =>
-          resolve(response.statusCode === 200 ? 'answered' : `status ${response.statusCode}`),
+          resolve(response.statusCode === 200 ? 'responded' : `status ${response.statusCode}`),
         );
       },
     );

@@ -1,10 +1,10 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
 import { asset } from './assets.js';
-import type { Launched } from './launched.js';
+import type { Subprocess } from './launched.js';
 import type { Rig } from './rig.js';
 
-export type Answer = 'answered' | 'silence' | 'cut';
+export type RequestResult = 'responded' | 'silence' | 'cut';
 
 interface Packet {
   /** Identifies the call of `send`. */
@@ -12,42 +12,42 @@ interface Packet {
   readonly lateMs: number;
 }
 
-interface Told {
+interface ProbeMessage {
   readonly id?: number;
-  readonly answer?: unknown;
+  readonly response?: unknown;
   readonly packet?: Packet;
   readonly beat?: number;
 }
 
 /** A client that observes the effect of a fault. See probe-process.js. */
 export class Probe {
-  readonly launched: Launched;
+  readonly subprocess: Subprocess;
   /** The packets received so far. */
   readonly packets: Packet[] = [];
   readonly #rig: Rig;
-  readonly #place: number;
-  readonly #waiting = new Map<number, (answer: unknown) => void>();
+  readonly #slot: number;
+  readonly #waiting = new Map<number, (response: unknown) => void>();
   #beatAt = 0;
   #lastId = 0;
 
-  private constructor(rig: Rig, place: number, launched: Launched) {
+  private constructor(rig: Rig, slot: number, subprocess: Subprocess) {
     this.#rig = rig;
-    this.#place = place;
-    this.launched = launched;
-    launched.process.on('message', ({ id, answer, packet, beat }: Told) => {
+    this.#slot = slot;
+    this.subprocess = subprocess;
+    subprocess.process.on('message', ({ id, response, packet, beat }: ProbeMessage) => {
       if (packet) this.packets.push(packet);
       if (beat !== undefined) this.#beatAt = beat;
-      if (id !== undefined) this.#waiting.get(id)?.(answer);
+      if (id !== undefined) this.#waiting.get(id)?.(response);
     });
   }
 
   /** Starts the process, and resolves on its first heartbeat. */
-  static async start(rig: Rig, place: number): Promise<Probe> {
+  static async start(rig: Rig, slot: number): Promise<Probe> {
     const port = rig.tier === 'netns' ? '9000' : '0';
     const stdio = ['ignore', 'inherit', 'inherit', 'ipc'] as const;
-    const launched = await rig.launch(place, asset('probe-process.js'), [port], { stdio: [...stdio] });
-    const probe = new Probe(rig, place, launched);
-    while (!(await probe.isBeating())) if (!launched.isRunning) throw new Error('the probe has ended');
+    const subprocess = await rig.launch(slot, asset('probe-process.js'), [port], { stdio: [...stdio] });
+    const probe = new Probe(rig, slot, subprocess);
+    while (!(await probe.isBeating())) if (!subprocess.isRunning) throw new Error('the probe exited');
     return probe;
   }
 
@@ -55,14 +55,17 @@ export class Probe {
    * Sends a serializable read or a put to a member. The default timeout is meant for cases that expect no
    * response.
    */
-  ask(member: number, { timeoutMs = 500, put }: { timeoutMs?: number; put?: string } = {}): Promise<Answer> {
-    const endpoint = this.#rig.endpointsFor(this.#place)[member];
-    return this.#call({ endpoint, timeoutMs, put }) as Promise<Answer>;
+  request(
+    member: number,
+    { timeoutMs = 500, put }: { timeoutMs?: number; put?: string } = {},
+  ): Promise<RequestResult> {
+    const endpoint = this.#rig.endpointsFor(this.#slot)[member];
+    return this.#call({ endpoint, timeoutMs, put }) as Promise<RequestResult>;
   }
 
   /** Sends a read to every member. */
-  askAll(): Promise<Answer[]> {
-    return Promise.all(this.#rig.endpointsFor(this.#place).map((_, member) => this.ask(member)));
+  requestAll(): Promise<RequestResult[]> {
+    return Promise.all(this.#rig.endpointsFor(this.#slot).map((_, member) => this.request(member)));
   }
 
   /**
@@ -71,7 +74,7 @@ export class Probe {
    * @returns a function that lists the delays of the packets that have arrived
    */
   async send(to: Probe, count: number): Promise<() => number[]> {
-    const batch = `${this.#place}/${this.#lastId}`;
+    const batch = `${this.#slot}/${this.#lastId}`;
     await this.#call({ to: to.#address, batch, count });
     return () => to.packets.filter((each) => each.batch === batch).map(({ lateMs }) => lateMs);
   }
@@ -85,14 +88,14 @@ export class Probe {
 
   /** The probe's IP address. Members are numbered first, then clients; see `Namespaces`. */
   get #address(): string {
-    return `10.0.0.${this.#rig.members + this.#place + 1}`;
+    return `10.0.0.${this.#rig.members + this.#slot + 1}`;
   }
 
-  #call(ask: object): Promise<unknown> {
+  #call(request: object): Promise<unknown> {
     const id = ++this.#lastId;
     return new Promise((resolve) => {
       this.#waiting.set(id, resolve);
-      this.launched.process.send({ id, ask });
+      this.subprocess.process.send({ id, request });
     });
   }
 }

@@ -26,7 +26,7 @@ export class ProxyLinks extends Links {
   }
 
   protected async apply(active: readonly Impairment[]): Promise<void> {
-    for (const each of active) refuseUnlessBetweenClientAndMember(each);
+    for (const each of active) assertClientMemberLinks(each);
     const changes = this.#proxies.flatMap((proxies, c) =>
       proxies.map(async (proxy, m) => {
         const mode = modeOf(active, { from: client(c), to: member(m) }, { from: member(m), to: client(c) });
@@ -66,7 +66,7 @@ function isSame(one: ProxyMode, other: ProxyMode): boolean {
   return JSON.stringify(one) === JSON.stringify(other);
 }
 
-function refuseUnlessBetweenClientAndMember(impairment: Impairment): void {
+function assertClientMemberLinks(impairment: Impairment): void {
   const links = 'links' in impairment ? impairment.links : [];
   const isBetween = links.every(({ from, to }) => from.startsWith('c') !== to.startsWith('c'));
   const { loss, duplicates, jitterMs } = impairment.kind === 'degraded' ? impairment.quality : {};

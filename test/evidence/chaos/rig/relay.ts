@@ -49,14 +49,14 @@ async function handOver(child: ChildProcess, target: object): Promise<number> {
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
   const { port } = server.address() as AddressInfo;
-  const answer = Promise.race([
+  const response = Promise.race([
     once(child, 'message'),
     once(child, 'exit').then(() => {
-      throw new Error('the relay has ended');
+      throw new Error('the relay exited');
     }),
   ]);
   child.send(target, server, { keepOpen: false });
-  await answer;
+  await response;
   server.close(); // the relay has its own handle
   return port;
 }

@@ -2,8 +2,8 @@ import type { Cluster, ClusterOptions } from '../../../support/rig/cluster.js';
 import { guardMs } from '../../../support/rig/patience.js';
 import { freeze, limitCpu } from './cgroup.js';
 import { type MemberStatus, statusByGateway } from './gateway.js';
-import { disposeAll, type Ground, inNamespaces, onLoopback } from './ground.js';
-import { type LaunchOptions, Launched } from './launched.js';
+import { disposeAll, type Topology, inNamespaces, onLoopback } from './ground.js';
+import { type LaunchOptions, Subprocess } from './launched.js';
 import type { Links, Undo } from './links.js';
 import { SlowDisk } from './slow-disk.js';
 import { lacks, type Tool } from './tools.js';
@@ -40,8 +40,8 @@ export interface RigOptions {
 }
 
 /**
- * A real cluster plus slots for client processes, on either tier. Members and slots (`place` in the code) are
- * numbered from 0. Disposal removes all processes, namespaces, cgroups and files.
+ * A real cluster plus slots for client processes, on either tier. Members and slots are numbered from 0.
+ * Disposal removes all processes, namespaces, cgroups and files.
  */
 export class Rig implements AsyncDisposable {
   readonly tier: Tier;
@@ -53,19 +53,19 @@ export class Rig implements AsyncDisposable {
   readonly cluster: Cluster;
   readonly links: Links;
   readonly #hasFsync: boolean;
-  readonly #ground: Ground;
+  readonly #topology: Topology;
   readonly #ids: readonly string[];
-  readonly #launched = new Map<number, Launched>();
+  readonly #subprocess = new Map<number, Subprocess>();
   readonly #undone = new Set<Undo>();
 
-  private constructor(options: RigOptions, ground: Ground, ids: readonly string[]) {
+  private constructor(options: RigOptions, topology: Topology, ids: readonly string[]) {
     this.tier = options.tier;
-    this.cluster = ground.cluster;
-    this.links = ground.links;
-    this.members = ground.cluster.endpoints.length;
+    this.cluster = topology.cluster;
+    this.links = topology.links;
+    this.members = topology.cluster.endpoints.length;
     this.clients = options.clients ?? 3;
     this.#hasFsync = options.fsync ?? false;
-    this.#ground = ground;
+    this.#topology = topology;
     this.#ids = ids;
   }
 
@@ -83,7 +83,7 @@ export class Rig implements AsyncDisposable {
       rootPassword,
     } = options;
     const prepare = tier === 'netns' ? inNamespaces : onLoopback;
-    const ground = await prepare({
+    const topology = await prepare({
       members,
       clients,
       seed,
@@ -91,15 +91,15 @@ export class Rig implements AsyncDisposable {
     });
     try {
       const statuses = await Promise.all(
-        ground.cluster.endpoints.map((endpoint) => statusByGateway(endpoint, guardMs)),
+        topology.cluster.endpoints.map((endpoint) => statusByGateway(endpoint, guardMs)),
       );
       return new Rig(
         options,
-        ground,
+        topology,
         statuses.map(({ id }) => id),
       );
     } catch (error) {
-      await ground[Symbol.asyncDispose]();
+      await topology[Symbol.asyncDispose]();
       throw error;
     }
   }
@@ -116,7 +116,7 @@ export class Rig implements AsyncDisposable {
 
   /** Returns the member endpoints for the client in a slot. */
   endpointsFor(client: number): readonly string[] {
-    return this.#ground.endpointsFor(client);
+    return this.#topology.endpointsFor(client);
   }
 
   /** Returns why this rig lacks a capability, or undefined if it has it. */
@@ -144,18 +144,18 @@ export class Rig implements AsyncDisposable {
     program: string,
     args: readonly string[] = [],
     options: LaunchOptions = {},
-  ): Promise<Launched> {
-    if (client >= this.clients) throw new RangeError(`there is no place ${client}`);
-    if (this.client(client)) throw new Error(`there is a client at place ${client}`);
-    const launched = await Launched.start(this.#ground.enter(client), program, args, options);
-    this.#launched.set(client, launched);
-    return launched;
+  ): Promise<Subprocess> {
+    if (client >= this.clients) throw new RangeError(`there is no slot ${client}`);
+    if (this.client(client)) throw new Error(`a client already runs in slot ${client}`);
+    const subprocess = await Subprocess.start(this.#topology.enter(client), program, args, options);
+    this.#subprocess.set(client, subprocess);
+    return subprocess;
   }
 
   /** Returns the process in a slot, if it is running. */
-  client(client: number): Launched | undefined {
-    const launched = this.#launched.get(client);
-    return launched?.isRunning === true ? launched : undefined;
+  client(client: number): Subprocess | undefined {
+    const subprocess = this.#subprocess.get(client);
+    return subprocess?.isRunning === true ? subprocess : undefined;
   }
 
   /**
@@ -180,24 +180,24 @@ export class Rig implements AsyncDisposable {
   }
 
   async freezeMember(member: number): Promise<Undo> {
-    return this.#owe(await freeze(this.#pidOf(member)));
+    return this.#trackUndo(await freeze(this.#pidOf(member)));
   }
 
   async freezeClient(client: number): Promise<Undo> {
-    const launched = this.client(client);
-    if (!launched) throw new Error(`there is no client at place ${client}`);
-    return this.#owe(await freeze(launched.pid));
+    const subprocess = this.client(client);
+    if (!subprocess) throw new Error(`no client runs in slot ${client}`);
+    return this.#trackUndo(await freeze(subprocess.pid));
   }
 
   /** @param percent the limit, as a percentage of one core */
   async limitCpu(member: number, percent: number): Promise<Undo> {
-    return this.#owe(await limitCpu(this.#pidOf(member), percent));
+    return this.#trackUndo(await limitCpu(this.#pidOf(member), percent));
   }
 
   /** Delays every disk write of a member by `delayMs`. */
   async slowDisk(member: number, delayMs: number): Promise<Undo> {
     const disk = await SlowDisk.slow(this.#pidOf(member), delayMs);
-    return this.#owe(() => disk[Symbol.asyncDispose]());
+    return this.#trackUndo(() => disk[Symbol.asyncDispose]());
   }
 
   /**
@@ -206,7 +206,7 @@ export class Rig implements AsyncDisposable {
    */
   async stallDisk(member: number, delayMs: number): Promise<SlowDisk> {
     const disk = await SlowDisk.stall(this.#pidOf(member), delayMs, this.cluster.directory(member));
-    this.#owe(() => disk[Symbol.asyncDispose]());
+    this.#trackUndo(() => disk[Symbol.asyncDispose]());
     return disk;
   }
 
@@ -224,8 +224,8 @@ export class Rig implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await disposeAll([
       { [Symbol.asyncDispose]: () => this.heal() },
-      ...this.#launched.values(),
-      this.#ground,
+      ...this.#subprocess.values(),
+      this.#topology,
     ]);
   }
 
@@ -234,8 +234,8 @@ export class Rig implements AsyncDisposable {
    * that time, as can happen on a busy machine, it waits longer for the first response.
    */
   async #statuses(): Promise<MemberStatus[]> {
-    const asked = await Promise.allSettled(this.endpoints.map((each) => statusByGateway(each)));
-    const statuses = asked.flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []));
+    const responses = await Promise.allSettled(this.endpoints.map((each) => statusByGateway(each)));
+    const statuses = responses.flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []));
     if (statuses.length > 0) return statuses;
     return Promise.any(this.endpoints.map((each) => statusByGateway(each, 10_000))).then(
       (status) => [status],
@@ -245,11 +245,11 @@ export class Rig implements AsyncDisposable {
 
   #pidOf(member: number): number {
     const pid = this.cluster.pid(member);
-    if (pid === undefined) throw new Error(`the member ${member} does not run`);
+    if (pid === undefined) throw new Error(`member ${member} is not running`);
     return pid;
   }
 
-  #owe(undo: Undo): Undo {
+  #trackUndo(undo: Undo): Undo {
     const once: Undo = async () => {
       if (this.#undone.delete(once)) await undo();
     };

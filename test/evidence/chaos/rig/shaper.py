@@ -44,7 +44,7 @@ class Shaper:
         self.seed = seed
         self.ports = [open_port(name) for name in names]
         self.rules = {}
-        self.chance = {}
+        self.rngs = {}
         self.queue = []
         self.order = 0
         self.counts = {"forwarded": 0, "dropped": 0, "duplicated": 0}
@@ -53,7 +53,7 @@ class Shaper:
         self.rules = {(source, target): quality for source, target, *quality in rules}
         for link in self.rules:
             # One generator per link, so that traffic on one link does not shift the faults of another.
-            self.chance.setdefault(link, random.Random(f"{self.seed}:{link}"))
+            self.rngs.setdefault(link, random.Random(f"{self.seed}:{link}"))
 
     def receive(self, source):
         for _ in range(64):
@@ -65,20 +65,20 @@ class Shaper:
                 continue
             target = frame[VNET_HDR_LENGTH + 5] - 1
             if (source, target) in self.rules:
-                self.take(source, target, frame)
+                self.shape(source, target, frame)
 
-    def take(self, source, target, frame):
+    def shape(self, source, target, frame):
         delay, jitter, loss, doubled = self.rules[source, target]
-        chance = self.chance[source, target]
-        if chance.random() < loss:
+        rng = self.rngs[source, target]
+        if rng.random() < loss:
             self.counts["dropped"] += 1
             return
         copies = 1
-        if chance.random() < doubled:
+        if rng.random() < doubled:
             copies = 2
             self.counts["duplicated"] += 1
         for _ in range(copies):
-            late = max(0, delay + jitter * chance.uniform(-1, 1)) / 1000
+            late = max(0, delay + jitter * rng.uniform(-1, 1)) / 1000
             self.order += 1
             heapq.heappush(self.queue, (time.monotonic() + late, self.order, target, frame))
 

@@ -57,12 +57,12 @@ export class Shaper implements AsyncDisposable {
       return [...ends, delayMs, jitterMs, loss, duplicates];
     });
     const ended = once(this.#process, 'close').then(() => {
-      throw new Error(`the shaper has ended\n${this.#errors}`);
+      throw new Error(`the shaper exited\n${this.#errors}`);
     });
     ended.catch(() => {}); // it always exits eventually
-    const answered = once(this.#lines, 'line');
+    const responded = once(this.#lines, 'line');
     this.#process.stdin?.write(`${JSON.stringify(rules)}\n`);
-    await Promise.race([answered, ended]);
+    await Promise.race([responded, ended]);
   }
 
   /** Flushes the delayed packets and stops the shaper. */

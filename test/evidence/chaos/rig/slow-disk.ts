@@ -54,7 +54,7 @@ export class SlowDisk implements AsyncDisposable {
       while (!disk.#output.includes('attached')) await once(disk.#process.stderr!, 'data');
     };
     const failed = disk.#ended.then(() => {
-      throw new Error(`strace does not take the process ${pid}\n${disk.#output}`);
+      throw new Error(`strace could not attach to process ${pid}\n${disk.#output}`);
     });
     failed.catch(() => {}); // it always exits eventually
     await Promise.race([attached(), failed]);

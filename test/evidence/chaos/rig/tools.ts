@@ -17,11 +17,11 @@ export function lacks(tool: Tool): string | undefined {
 function probe(tool: Tool): string | undefined {
   switch (tool) {
     case 'netns':
-      return notRoot() ?? missing('ip', 'nft', 'nsenter', 'python3') ?? networksRefused();
+      return notRoot() ?? missing('ip', 'nft', 'nsenter', 'python3') ?? networkSkipReason();
     case 'strace':
       return notRoot() ?? missing('strace');
     case 'gcc':
-      return notX64() ?? clocksRefused();
+      return notX64() ?? clockSkipReason();
     case 'freezer':
       return notRoot() ?? cgroupLacks('freezer');
     case 'cpu quota':
@@ -39,14 +39,14 @@ function notX64(): string | undefined {
 }
 
 function missing(...programs: readonly string[]): string | undefined {
-  const isThere = (program: string): boolean =>
+  const isInstalled = (program: string): boolean =>
     spawnSync('sh', ['-c', 'command -v "$0"', program]).status === 0;
-  const absent = programs.filter((program) => !isThere(program));
+  const absent = programs.filter((program) => !isInstalled(program));
   return absent.length === 0 ? undefined : `needs ${absent.join(', ')}: see scripts/ensure-chaos-tools.js`;
 }
 
 /** Checks that networks can be created. Root in a container may lack the privileges. */
-function networksRefused(): string | undefined {
+function networkSkipReason(): string | undefined {
   const script = `
     ip link add br0 type bridge && ip link add p0 type veth peer name p1 &&
     nft 'add table bridge probe; add chain bridge probe forward { type filter hook forward priority 0; }'`;
@@ -57,7 +57,7 @@ function networksRefused(): string | undefined {
 /**
  * Checks that the clock shim works. The compiler may lack the headers, and a container may forbid tracing.
  */
-function clocksRefused(): string | undefined {
+function clockSkipReason(): string | undefined {
   if (spawnSync('gcc', ['--version']).status !== 0) return 'needs gcc';
   try {
     using clocks = new MemberClocks(1);

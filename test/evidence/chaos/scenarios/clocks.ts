@@ -3,16 +3,16 @@ import { EtcdTransport } from '../../../../src/transport/etcd/transport.js';
 import { Conclave } from '../../../../src/index.js';
 import { Random } from '../../../../src/testing/random.js';
 import { Clock } from '../client/clock.js';
-import { judge } from '../judge.js';
+import { checkRun } from '../judge.js';
 import { pick, range } from '../nemesis/targets.js';
 import { Recorder } from '../recorder.js';
 import { between, client, member } from '../rig/node.js';
 import { MemberClocks } from '../rig/member-clock.js';
 import { Rig } from '../rig/rig.js';
-import { suffer } from '../run.js';
-import { namespace, Stage } from '../stage.js';
-import type { Scenario, Stand } from './scenario.js';
-import { expectJudged, expectStruck, lossesIn, playUnderFaults } from './under-faults.js';
+import { injectFaults } from '../run.js';
+import { namespace, Testbed } from '../stage.js';
+import type { Scenario, ScenarioReport } from './scenario.js';
+import { expectCoverage, expectInjected, lossesIn, runUnderFaults } from './under-faults.js';
 import { until } from './until.js';
 
 // guarantees.md: clock-jump
@@ -20,45 +20,48 @@ export const clocks: Scenario = {
   number: 14,
   title:
     'Client clocks at half or double speed, or jumping by 30 s: stale writes are fenced; with a skew of up to 20%, holders detect their loss in time',
-  tier: 'L',
+  suite: 'long',
   needs: [],
   /** The duration in seconds. */
   repetitions: { full: 120, tenth: 12 },
-  async run(stand, seconds) {
+  async run(report, seconds) {
     const options = { workload: 'register', clients: 6, ttlMs: 3_000, seconds: seconds / 3 };
-    await playUnderFaults(stand, {
+    await runUnderFaults(report, {
       ...{ ...options, clockRates: [0.5, 2, 1.2, 1, 0.5, 0.5], lengthMs: [3_000, 6_000] },
       nemeses: ['the holder stopped', 'the holder cut off from all members'],
     });
     for (const workload of ['register', 'retry-queue'])
-      await playUnderFaults(stand, {
+      await runUnderFaults(report, {
         ...{ ...options, workload, clients: 4, lengthMs: [500, 4_000] },
         nemeses: ['the wall clock of a client jumps', 'the holder stopped'],
       });
-    const slow = await looksAtEnd(1 / 1.2);
-    const tooSlow = await looksAtEnd(1 / 2);
-    stand.figure('said to be held after the store gave it away, clock at 1/1.2 of the store’s', ofAll(slow));
-    stand.figure('the same at half of it, which needs the fence', ofAll(tooSlow));
-    stand.expect(!slow.includes(true), 'a clock slower by a fifth was not tolerated');
-    stand.expect(tooSlow.includes(true), 'a clock at half the rate was noticed: nothing was shown');
+    const slow = await heldAtExpiry(1 / 1.2);
+    const tooSlow = await heldAtExpiry(1 / 2);
+    report.figure('reported as held after the lease expired, at clock rate 1/1.2', describeHeld(slow));
+    report.figure('reported as held at clock rate 1/2, which needs fencing', describeHeld(tooSlow));
+    report.expect(!slow.includes(true), 'a clock slower by a fifth was not tolerated');
+    report.expect(
+      tooSlow.includes(true),
+      'inconclusive: a client at half the clock rate detected its loss in time',
+    );
   },
 };
 
 /** The faults of the leader's clock: a rate and a jump. */
-const oddities = [
+const clockFaults = [
   { rate: 2, jumpMs: 0 },
   { rate: 0.5, jumpMs: 0 },
   { rate: 1, jumpMs: 30_000 },
   { rate: 1, jumpMs: -30_000 },
 ];
-const oddityMs = 4_000;
+const clockFaultMs = 4_000;
 
 // guarantees.md: clock-jump
 export const leaderClock: Scenario = {
   number: 14,
   title:
     "The etcd leader's clock at half or double speed, or jumping by 30 s: leases expire early or late, and stale writes are fenced",
-  tier: 'L',
+  suite: 'long',
   needs: ['gcc'],
   /** The duration in seconds. */
   repetitions: { full: 40, tenth: 10 },
@@ -66,25 +69,25 @@ export const leaderClock: Scenario = {
 };
 
 /** Pauses and partitions holders while the etcd leader's clock is skewed. */
-async function misleadLeader(stand: Stand, seconds: number): Promise<void> {
-  const { seed } = stand;
+async function misleadLeader(report: ScenarioReport, seconds: number): Promise<void> {
+  const { seed } = report;
   const random = new Random(seed).split(3);
   using clocks = new MemberClocks(3);
   const options = { workload: 'register', tier: 'loopback', clients: 4, ttlMs: 3_000, seed } as const;
-  await using stage = await Stage.start({ ...options, enter: clocks.enter });
-  const ahead = range(stage.rig.members).map(() => 0);
-  const term = await stage.rig.term();
+  await using testbed = await Testbed.start({ ...options, enter: clocks.enter });
+  const ahead = range(testbed.rig.members).map(() => 0);
+  const term = await testbed.rig.term();
   const done: string[] = [];
   const stop = new AbortController();
   const misleading = (async () => {
     while (!stop.signal.aborted) {
-      const member = await stage.rig.leader();
+      const member = await testbed.rig.leader();
       if (member !== undefined) {
-        const { rate, jumpMs } = pick(random, oddities);
+        const { rate, jumpMs } = pick(random, clockFaults);
         const aheadMs = (ahead[member] ?? 0) + jumpMs;
         ahead[member] = aheadMs;
         clocks.set(member, { rate, aheadMs });
-        await delay(oddityMs, undefined, { signal: stop.signal }).catch(() => {});
+        await delay(clockFaultMs, undefined, { signal: stop.signal }).catch(() => {});
         // Keep the offset, because setting the clock back would delay etcd's timers.
         clocks.set(member, { aheadMs });
         done.push(jumpMs === 0 ? `rate ${rate}` : `${jumpMs / 1_000} s`);
@@ -92,51 +95,54 @@ async function misleadLeader(stand: Stand, seconds: number): Promise<void> {
     }
   })();
   const nemeses = ['the holder stopped', 'the holder cut off from all members'];
-  const schedule = await suffer(stage, { ...options, nemeses, seconds });
+  const schedule = await injectFaults(testbed, { ...options, nemeses, seconds });
   stop.abort();
   await misleading;
-  const elections = (await stage.rig.term()) - term;
-  stand.add([...(await stage.settle()).violations, ...(await stage.end())]);
-  const evidence = await stage.evidence();
-  stand.add(judge(stage.workload, evidence));
+  const elections = (await testbed.rig.term()) - term;
+  report.add([...(await testbed.settle()).violations, ...(await testbed.end())]);
+  const evidence = await testbed.evidence();
+  report.add(checkRun(testbed.workload, evidence));
   const losses = lossesIn(evidence.entries).length;
-  stand.figure('the clock of the leader', `${done.join(', ')}: ${losses} holds lost, ${elections} elections`);
-  expectStruck(stand, 'register', schedule);
-  expectJudged(stand, 'register', evidence);
-  stand.expect(done.length > 0, 'no clock went wrong: nothing was shown');
-  stage.conclude(evidence, stand.violations, { schedule });
+  report.figure(
+    'the clock of the leader',
+    `${done.join(', ')}: ${losses} holds lost, ${elections} elections`,
+  );
+  expectInjected(report, 'register', schedule);
+  expectCoverage(report, 'register', evidence);
+  report.expect(done.length > 0, 'inconclusive: no clock fault was injected');
+  testbed.conclude(evidence, report.violations, { schedule });
 }
 
-const ofAll = (looks: readonly boolean[]): string =>
-  `${looks.filter((isHeld) => isHeld).length} of ${looks.length}`;
+const describeHeld = (checks: readonly boolean[]): string =>
+  `${checks.filter((isHeld) => isHeld).length} of ${checks.length}`;
 
 /**
  * Partitions holders whose clocks run at the given rate.
  *
  * @returns the result of each holder's `isHeld()` when its ticket was deleted
  */
-async function looksAtEnd(rate: number): Promise<boolean[]> {
-  const places = range(5);
-  await using rig = await Rig.start({ tier: 'loopback', clients: places.length });
+async function heldAtExpiry(rate: number): Promise<boolean[]> {
+  const slots = range(5);
+  await using rig = await Rig.start({ tier: 'loopback', clients: slots.length });
   await using recorder = new Recorder(rig.endpoints);
   const runtime = new Clock(rate).runtime();
-  const clients = places.map((place) => {
+  const clients = slots.map((slot) => {
     const transport = new EtcdTransport({
-      endpoints: rig.endpointsFor(place),
+      endpoints: rig.endpointsFor(slot),
       runtime,
       dialTimeoutMs: 5_000,
     });
     return Conclave.over(transport, { runtime, namespace, sessionTtlMs: 3_000 });
   });
   const holds = await Promise.all(clients.map((each, i) => each.mutex(`slow-${i}`).acquire()));
-  const looks = new Map<string, boolean>();
+  const checks = new Map<string, boolean>();
   recorder.onChange(({ key, type }) => {
     const hold = holds.find((each) => each.key === key);
-    if (hold && type === 'delete') looks.set(key, hold.isHeld());
+    if (hold && type === 'delete') checks.set(key, hold.isHeld());
   });
-  await rig.links.cut(between(places.map(client), range(rig.members).map(member)));
-  await until('all have lost their leases', () => looks.size === holds.length);
+  await rig.links.cut(between(slots.map(client), range(rig.members).map(member)));
+  await until('all leases expire', () => checks.size === holds.length);
   await rig.links.heal();
   await Promise.all(clients.map((each) => each.close()));
-  return [...looks.values()];
+  return [...checks.values()];
 }

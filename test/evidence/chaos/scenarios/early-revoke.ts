@@ -5,8 +5,8 @@ import { othersThan } from '../nemesis/targets.js';
 import { Rig } from '../rig/rig.js';
 import { Recorder } from '../recorder.js';
 import { Watched } from './clients.js';
-import type { Scenario, Stand } from './scenario.js';
-import { abortedAt, ending, guardMs, until } from './until.js';
+import type { Scenario, ScenarioReport } from './scenario.js';
+import { abortedAt, settled, guardMs, until } from './until.js';
 
 const ttlMs = 5_000;
 const stallMs = 12_000;
@@ -21,15 +21,15 @@ const clients = 5;
 export const earlyRevoke: Scenario = {
   number: 11,
   title: 'A stalled leader revokes leases that were renewed: holders are notified and fenced',
-  tier: 'P',
+  suite: 'standard',
   needs: ['strace'],
   repetitions: { full: 3, tenth: 1 },
-  async run(stand, repetitions) {
+  async run(report, repetitions) {
     const times: number[] = [];
-    for (let time = 0; time < repetitions; time++) times.push(...(await stallOnce(stand)));
-    stand.figure('leases revoked early', `${times.length} of ${repetitions * clients}`);
-    stand.spread('loss told after it was seen', times);
-    stand.expect(times.length > 0, 'no lease was revoked early: nothing was shown');
+    for (let time = 0; time < repetitions; time++) times.push(...(await stallOnce(report)));
+    report.figure('leases revoked early', `${times.length} of ${repetitions * clients}`);
+    report.spread('delay until the loss was reported', times);
+    report.expect(times.length > 0, 'inconclusive: no lease was revoked early');
   },
 };
 
@@ -37,7 +37,7 @@ export const earlyRevoke: Scenario = {
  * @returns for each revoked lease, the delay between the recorder seeing the loss and the holder being
  *   notified
  */
-async function stallOnce(stand: Stand): Promise<number[]> {
+async function stallOnce(report: ScenarioReport): Promise<number[]> {
   await using rig = await Rig.start({ tier: 'loopback', clients: 1, fsync: true });
   await using recorder = new Recorder(rig.endpoints);
   const leader = await until('there is a leader', () => rig.leader());
@@ -47,20 +47,20 @@ async function stallOnce(stand: Stand): Promise<number[]> {
     const holds = await Promise.all(watched.map(({ conclave }, i) => conclave.mutex(`m${i}`).acquire()));
     const disk = await rig.stallDisk(leader, stallMs);
     await untilWriteIsStuck(rig, leader);
-    const stories = holds.map((hold, i) => lossOf(stand, { recorder, watched: watched[i], hold }));
+    const histories = holds.map((hold, i) => lossOf(report, { recorder, watched: watched[i], hold }));
     await disk.over;
     // The old leader revokes leases only until it learns of the new leader.
     const remaining = (): number =>
-      recorder.standing.filter(({ key }) => holds.some((hold) => hold.key === key)).length;
+      recorder.liveKeys.filter(({ key }) => holds.some((hold) => hold.key === key)).length;
     await until('a lease is revoked', () => remaining() < clients).catch(() => {});
     await until('the others are revoked', () => remaining() === 0, 2_000).catch(() => {});
-    return (await Promise.all(stories.map((story) => story()))).filter((ms) => ms !== undefined);
+    return (await Promise.all(histories.map((context) => context()))).filter((ms) => ms !== undefined);
   } finally {
     await Promise.all(watched.map((each) => each[Symbol.asyncDispose]()));
   }
 }
 
-interface Story {
+interface RevokeContext {
   readonly recorder: Recorder;
   readonly watched: Watched | undefined;
   readonly hold: Hold;
@@ -72,25 +72,28 @@ interface Story {
  * @returns a function that resolves with the delay of the loss notification, or undefined if the hold was not
  *   lost
  */
-function lossOf(stand: Stand, { recorder, watched, hold }: Story): () => Promise<number | undefined> {
+function lossOf(
+  report: ScenarioReport,
+  { recorder, watched, hold }: RevokeContext,
+): () => Promise<number | undefined> {
   const fence = hold.guard();
   let goneAt: number | undefined;
   const stop = recorder.onChange(({ key, type }) => {
     if (key === hold.key && type === 'delete') goneAt = performance.now();
   });
-  const told = abortedAt(hold.signal);
+  const aborted = abortedAt(hold.signal);
   return async () => {
     stop();
     if (goneAt === undefined || !watched) return undefined;
     const { store } = watched.conclave;
-    const toldAt = await Promise.race([told, delay(guardMs, Infinity, { ref: false })]);
-    stand.expect(toldAt < Infinity, `the loss of ${hold.key} was not told`);
-    stand.expect(!hold.isHeld(), `${hold.key} is gone, and said to be held`);
+    const notifiedAt = await Promise.race([aborted, delay(guardMs, Infinity, { ref: false })]);
+    report.expect(notifiedAt < Infinity, `the loss of ${hold.key} was not reported`);
+    report.expect(!hold.isHeld(), `${hold.key} was deleted, but is reported as held`);
     const late = await store.txn({ if: fence, then: [get('nothing')] });
-    stand.expect(!late.succeeded, `the fence of ${hold.key} lets pass what comes after its end`);
+    report.expect(!late.succeeded, `the fence of ${hold.key} accepted a write after the loss`);
     const name = hold.key.split('/').at(-2) ?? '';
-    const again = await ending(watched.conclave.mutex(name).acquire({ timeoutMs: guardMs }));
-    stand.expect(again.value !== undefined, `${name} was not acquired again: ${String(again.error)}`);
-    return toldAt - goneAt;
+    const again = await settled(watched.conclave.mutex(name).acquire({ timeoutMs: guardMs }));
+    report.expect(again.value !== undefined, `${name} was not acquired again: ${String(again.error)}`);
+    return notifiedAt - goneAt;
   };
 }

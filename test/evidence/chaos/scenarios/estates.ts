@@ -1,19 +1,22 @@
 import { textOf } from '../../history/facts.js';
-import { type Life, livesOf } from '../../history/lives.js';
+import { type Lifetime, lifetimesOf } from '../../history/lives.js';
 import { notesOf } from '../../history/record.js';
 import { type Evidence, nemesis } from '../../workload/workload.js';
 
 /** A ticket that a killed client left in etcd until its lease expired. */
-export interface Estate {
+export interface OrphanedTicket {
   readonly process: string;
   readonly diedAt: number;
-  readonly ticket: Life;
+  readonly ticket: Lifetime;
 }
 
 /** Returns the tickets under a key prefix of the namespace that existed when their owners were killed. */
-export function estatesIn({ entries, changes, namespace }: Evidence, folder: string): Estate[] {
-  const tickets = livesOf(changes).filter(
-    ({ key, lease }) => key.startsWith(`${namespace}/${folder}`) && lease !== '0',
+export function orphanedTicketsIn(
+  { entries, changes, namespace }: Evidence,
+  keyPrefix: string,
+): OrphanedTicket[] {
+  const tickets = lifetimesOf(changes).filter(
+    ({ key, lease }) => key.startsWith(`${namespace}/${keyPrefix}`) && lease !== '0',
   );
   return deathsIn(entries).flatMap(({ process, diedAt }) =>
     tickets
@@ -32,12 +35,12 @@ export function deathsIn(
 }
 
 /** Returns how long each lease outlived its process. */
-export function agesOf(estates: readonly Estate[]): number[] {
-  const byLease = new Map(estates.map(({ ticket, diedAt }) => [ticket.lease, ticket.deletedAt - diedAt]));
+export function agesOf(orphans: readonly OrphanedTicket[]): number[] {
+  const byLease = new Map(orphans.map(({ ticket, diedAt }) => [ticket.lease, ticket.deletedAt - diedAt]));
   return [...byLease.values()];
 }
 
-/** Returns the name of the process that owns a ticket, without the desk number. */
-function ownerOf({ forms }: Life): string | undefined {
-  return /"holder":\{"name":"(c\d+\.\d+)/.exec(forms[0]?.value ?? '')?.[1];
+/** Returns the name of the process that owns a ticket, without the client number. */
+function ownerOf({ versions }: Lifetime): string | undefined {
+  return /"holder":\{"name":"(c\d+\.\d+)/.exec(versions[0]?.value ?? '')?.[1];
 }

@@ -1,8 +1,8 @@
 import { operationsOf } from '../../history/record.js';
 import { run } from '../run.js';
 import { deathsIn } from './estates.js';
-import type { Scenario, Stand } from './scenario.js';
-import { expectJudged, expectStruck } from './under-faults.js';
+import type { Scenario, ScenarioReport } from './scenario.js';
+import { expectCoverage, expectInjected } from './under-faults.js';
 
 const nemeses = [
   'a client killed',
@@ -15,8 +15,8 @@ const nemeses = [
   'a client killed at hold.release',
 ];
 
-async function killAndJudge(stand: Stand, repetitions: number): Promise<void> {
-  const { seed } = stand;
+async function killAndCheck(report: ScenarioReport, repetitions: number): Promise<void> {
+  const { seed } = report;
   const { violations, schedule, evidence, settledMs } = await run({
     ...{ workload: 'register', tier: 'loopback', clients: 6, ttlMs: 2_000, seed },
     ...{ nemeses, limit: repetitions, seconds: 60 * 60, lengthMs: [100, 1_200], pauseMs: [0, 600] },
@@ -25,19 +25,19 @@ async function killAndJudge(stand: Stand, repetitions: number): Promise<void> {
   const clients = deathsIn(evidence.entries).length;
   const members = schedule.filter(({ nemesis }) => / (member|leader) killed$/.test(nemesis)).length;
   if (repetitions >= 30)
-    stand.expect(clients > 0 && members > 0, 'only clients were killed, or only members');
-  stand.add(violations);
-  expectStruck(stand, 'register', schedule);
-  expectJudged(stand, 'register', evidence);
+    report.expect(clients > 0 && members > 0, 'only clients were killed, or only members');
+  report.add(violations);
+  expectInjected(report, 'register', schedule);
+  expectCoverage(report, 'register', evidence);
   const operations = operationsOf(evidence.entries);
   const count = (call: string): string => {
-    const ofCall = operations.filter((each) => each.call === call);
-    const ok = ofCall.filter(({ outcome }) => outcome === 'ok').length;
-    return `${ok} of ${ofCall.length}`;
+    const calls = operations.filter((each) => each.call === call);
+    const ok = calls.filter(({ outcome }) => outcome === 'ok').length;
+    return `${ok} of ${calls.length}`;
   };
-  stand.figure('killed', `${clients} clients and ${members} members in ${Math.round(seconds)} s`);
-  stand.figure('locks taken, numbers counted', `${count('acquire')}, ${count('write')} acknowledged`);
-  stand.figure('all served after the last', `${Math.round(settledMs)} ms`);
+  report.figure('killed', `${clients} clients and ${members} members in ${Math.round(seconds)} s`);
+  report.figure('locks acquired, increments', `${count('acquire')}, ${count('write')} acknowledged`);
+  report.figure('recovery after the last fault', `${Math.round(settledMs)} ms`);
 }
 
 const title =
@@ -49,16 +49,16 @@ const title =
 export const kills: Scenario = {
   number: 8,
   title,
-  tier: 'P',
+  suite: 'standard',
   needs: [],
   repetitions: { full: 30, tenth: 6 },
-  run: killAndJudge,
+  run: killAndCheck,
 };
 
 // guarantees.md: one-holder
 // guarantees.md: process-crash
 export const manyKills: Scenario = {
   ...kills,
-  tier: 'L',
+  suite: 'long',
   repetitions: { full: 200, tenth: 20 },
 };

@@ -7,7 +7,7 @@ import { kills, manyKills } from './kills.js';
 import { allKilled, compactions, leaderless, rollingRestart, soak } from './long.js';
 import { lossyNetwork } from './lossy-network.js';
 import { lossyQueue } from './lossy-queue.js';
-import { lostAnswers } from './lost-answers.js';
+import { lostResponses } from './lost-answers.js';
 import { multiLocks } from './multi-locks.js';
 import { phantom } from './phantom.js';
 import { elections, permits, readersAndWriters } from './primitives.js';
@@ -18,7 +18,7 @@ import { shardOwners } from './shards.js';
 import { shutdown } from './shutdown.js';
 import { slowMember } from './slow-member.js';
 import { splitBrain } from './split-brain.js';
-import { firstLooks, staleWrites } from './stopped-holders.js';
+import { firstChecks, staleWrites } from './stopped-holders.js';
 import { withRole } from './with-role.js';
 
 /** All scenarios, ordered by number. */
@@ -26,10 +26,10 @@ export const scenarios: readonly Scenario[] = [
   kills,
   manyKills,
   staleWrites,
-  firstLooks,
+  firstChecks,
   earlyRevoke,
   phantom,
-  lostAnswers,
+  lostResponses,
   clocks,
   leaderClock,
   splitBrain,

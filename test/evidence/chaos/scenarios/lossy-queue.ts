@@ -4,7 +4,7 @@ import { EtcdTransport } from '../../../../src/transport/etcd/transport.js';
 import { Conclave, type Delivery } from '../../../../src/index.js';
 import type { Op, TxnOp } from '../../../../src/store/model/operations.js';
 import { Random } from '../../../../src/testing/random.js';
-import { livesOf, livesRightBelow } from '../../history/lives.js';
+import { lifetimesOf, lifetimesDirectlyUnder } from '../../history/lives.js';
 import { LossyTransport } from '../../../support/rig/lossy-transport.js';
 import { range } from '../nemesis/targets.js';
 import { Rig } from '../rig/rig.js';
@@ -24,18 +24,18 @@ export const lossyQueue: Scenario = {
   number: 23,
   title:
     'A queue loses 5% of the responses to enqueues and acks: each job is enqueued once and processed once',
-  tier: 'P',
+  suite: 'standard',
   needs: [],
   /** The number of jobs. */
   repetitions: { full: 2_000, tenth: 200 },
-  async run(stand, repetitions) {
+  async run(report, repetitions) {
     await using rig = await Rig.start({ tier: 'loopback', clients: 1 });
     await using recorder = new Recorder(rig.endpoints);
-    const random = new Random(stand.seed);
-    const transports = range(producers + workers).map((place) => {
+    const random = new Random(report.seed);
+    const transports = range(producers + workers).map((slot) => {
       const { endpoints } = rig;
       const inner = new EtcdTransport({ endpoints, runtime: systemRuntime, dialTimeoutMs: 20_000 });
-      return new LossyTransport(inner, { random: random.split(place), share, kindOf });
+      return new LossyTransport(inner, { random: random.split(slot), share, kindOf });
     });
     const clients = transports.map((transport) =>
       Conclave.over(transport, { runtime: systemRuntime, namespace, sessionTtlMs: 60_000 }),
@@ -59,30 +59,30 @@ export const lossyQueue: Scenario = {
     stop.abort();
     await Promise.all(working);
     await recorder.catchUp();
-    const jobs = livesRightBelow(livesOf(recorder.changes), bodies);
+    const jobs = lifetimesDirectlyUnder(lifetimesOf(recorder.changes), bodies);
     const lost = (kind: string): number => transports.reduce((sum, each) => sum + (each.lost[kind] ?? 0), 0);
-    stand.figure('answers lost', `${lost('enqueue')} to an enqueue, ${lost('ack')} to an ack`);
-    stand.figure(
-      'enqueues asked for again',
+    report.figure('responses lost', `${lost('enqueue')} to an enqueue, ${lost('ack')} to an ack`);
+    report.figure(
+      'enqueues retried',
       produced.reduce((sum, { again }) => sum + again, 0),
     );
-    stand.figure('jobs', `${jobs.length} put, ${handled.length} deliveries`);
+    report.figure('jobs', `${jobs.length} put, ${handled.length} deliveries`);
     for (const kind of ['enqueue', 'ack'])
-      stand.expect(lost(kind) > 0, `no answer to an ${kind} was lost: nothing was shown`);
+      report.expect(lost(kind) > 0, `inconclusive: no response to an ${kind} was lost`);
     const ids = new Set(jobs.map(({ key }) => key));
-    stand.expect(
+    report.expect(
       jobs.length === repetitions && ids.size === repetitions,
       `${jobs.length} jobs, ${ids.size} ids, of ${repetitions}`,
     );
-    stand.expect(
+    report.expect(
       jobs.every(({ deleteRevision }) => deleteRevision < Infinity),
       'a job was not done',
     );
     // No worker crashed, so no job may be redelivered.
-    stand.expect(handled.length === repetitions, `${handled.length} deliveries of ${repetitions} jobs`);
-    stand.expect(errors.length === 0, `an ack was not settled: ${String(errors[0])}`);
+    report.expect(handled.length === repetitions, `${handled.length} deliveries of ${repetitions} jobs`);
+    report.expect(errors.length === 0, `an ack was not settled: ${String(errors[0])}`);
     const wrong = produced.reduce((sum, each) => sum + each.wrong, 0);
-    stand.expect(wrong === 0, `${wrong} enqueues by a known id were told that they had put another job`);
+    report.expect(wrong === 0, `${wrong} enqueues with an existing id reported that they created a job`);
     await Promise.all(clients.map((each) => each.close()));
   },
 };

@@ -1,11 +1,11 @@
-// node .evidence/test/evidence/chaos/scenarios/main.js [--tier P|L] [--full] [--only 9,10] [--seed 7]
+// node .evidence/test/evidence/chaos/scenarios/main.js [--suite standard|long] [--full] [--only 9,10] [--seed 7]
 import { argumentsOf, numberOf, oneOf, orUsage } from '../../../project/arguments.js';
 import { scenarios } from './list.js';
 import { runScenarios, type ScenariosOptions } from './run-scenarios.js';
 
 const { values } = argumentsOf({
   options: {
-    tier: { type: 'string', default: 'P' },
+    suite: { type: 'string', default: 'standard' },
     full: { type: 'boolean', default: false },
     only: { type: 'string' },
     seed: { type: 'string' },
@@ -13,12 +13,12 @@ const { values } = argumentsOf({
 });
 
 const options = orUsage((): ScenariosOptions => {
-  const tier = oneOf('tier', values.tier, ['P', 'L']);
-  const known = scenarios.filter((each) => each.tier === tier).map(({ number }) => String(number));
+  const suite = oneOf('suite', values.suite, ['standard', 'long']);
+  const known = scenarios.filter((each) => each.suite === suite).map(({ number }) => String(number));
   const only = values.only?.split(',').map((number) => Number(oneOf('only', number, known)));
   const seed = values.seed === undefined ? undefined : numberOf('seed', values.seed, { isWhole: true });
   return {
-    tier,
+    suite,
     size: values.full ? 'full' : 'tenth',
     ...(only && { only }),
     ...(seed !== undefined && { seed }),

@@ -5,7 +5,7 @@ import { range } from '../nemesis/targets.js';
 import { Rig } from '../rig/rig.js';
 import { namespace } from '../stage.js';
 import type { Scenario } from './scenario.js';
-import { type Ending, ending, guardMs, until } from './until.js';
+import { type Settled, settled, guardMs, until } from './until.js';
 
 /** Even sessions wait for a lock, and odd sessions campaign in an election. */
 function wait(session: SessionConclave, index: number): Promise<unknown> {
@@ -19,14 +19,14 @@ export const phantom: Scenario = {
   number: 12,
   title:
     "A waiter's lease ends while another client still holds: the waiter is notified, and is never granted the hold",
-  tier: 'P',
+  suite: 'standard',
   needs: [],
   repetitions: { full: 100, tenth: 10 },
-  async run(stand, repetitions) {
+  async run(report, repetitions) {
     await using rig = await Rig.start({ tier: 'loopback', clients: 2 });
-    await using near = await connect({ endpoints: rig.endpoints, namespace, sessionTtlMs: 60_000 });
-    await using hold = await near.mutex('m').acquire();
-    await using leadership = await near.election('e').campaign('holder');
+    await using direct = await connect({ endpoints: rig.endpoints, namespace, sessionTtlMs: 60_000 });
+    await using hold = await direct.mutex('m').acquire();
+    await using leadership = await direct.election('e').campaign('holder');
     /** This client is partitioned, so its leases expire. */
     const cut = await connect({ endpoints: rig.endpointsFor(0), namespace, sessionTtlMs: 2_000 });
     /** An administrator revokes this client's leases. */
@@ -37,22 +37,22 @@ export const phantom: Scenario = {
         (i < cuts ? cut : revoked).withSession({ ttlMs: i < cuts ? 2_000 : 60_000 }),
       ),
     );
-    const ends = sessions.map((session, i) => ending(wait(session, i)));
+    const ends = sessions.map((session, i) => settled(wait(session, i)));
     // On a busy machine a short lease may expire before the network is cut.
     let ended = 0;
     for (const end of ends) void end.then(() => ended++);
-    await until('all wait', async () => {
-      const [line, candidates] = await Promise.all([
-        near.mutex('m').inspect(),
-        near.election('e').candidates(),
+    await until('all waiters are queued', async () => {
+      const [ticketPrefix, candidates] = await Promise.all([
+        direct.mutex('m').inspect(),
+        direct.election('e').candidates(),
       ]);
-      return line.waiters.length + candidates.length - 1 + ended >= repetitions;
+      return ticketPrefix.waiters.length + candidates.length - 1 + ended >= repetitions;
     });
     const undo = await rig.links.cut(between([client(0)], range(rig.members).map(member)));
     const delays: number[] = [];
     for (const [i, session] of sessions.entries()) {
       if (i < cuts) continue;
-      await near.store.lease.revoke(session.leaseId);
+      await direct.store.lease.revoke(session.leaseId);
       const revokedAt = performance.now();
       delays.push(((await ends[i])?.at ?? Infinity) - revokedAt);
     }
@@ -61,31 +61,28 @@ export const phantom: Scenario = {
         .slice(0, cuts)
         .map(({ leaseId }) =>
           until(
-            'the lease has run out',
-            async () => (await near.store.lease.timeToLive(leaseId)).ttlSeconds < 0,
+            'the lease expires',
+            async () => (await direct.store.lease.timeToLive(leaseId)).ttlSeconds < 0,
           ),
         ),
     );
-    const isTold = await Promise.race([
+    const isNotified = await Promise.race([
       Promise.all(ends).then(() => true),
       delay(guardMs, false, { ref: false }),
     ]);
-    stand.expect(isTold, 'somebody waits although its lease has ended');
+    report.expect(isNotified, 'a call is still waiting after its lease ended');
     await undo();
-    const told = isTold ? await Promise.all(ends) : [];
-    for (const end of told) stand.expect(isLoss(end), `it ended with ${String(end.error)}`);
-    const granted = told.filter(({ value }) => value !== undefined).length;
-    stand.expect(hold.isHeld() && leadership.isHeld(), 'the older one has lost what it held');
-    stand.figure(
-      'waiters',
-      `${cuts} whose leases ran out, ${repetitions - cuts} revoked; ${granted} granted`,
-    );
-    stand.spread('rejected after the revocation', delays);
+    const outcomes = isNotified ? await Promise.all(ends) : [];
+    for (const end of outcomes) report.expect(isLoss(end), `the call rejected with ${String(end.error)}`);
+    const granted = outcomes.filter(({ value }) => value !== undefined).length;
+    report.expect(hold.isHeld() && leadership.isHeld(), 'the holder lost its hold');
+    report.figure('waiters', `${cuts} expired, ${repetitions - cuts} revoked; ${granted} granted`);
+    report.spread('rejected after the revocation', delays);
     await cut.close();
     await revoked.close();
   },
 };
 
-function isLoss({ value, error }: Ending<unknown>): boolean {
+function isLoss({ value, error }: Settled<unknown>): boolean {
   return value === undefined && isConclaveError(error, 'SESSION_LOST');
 }

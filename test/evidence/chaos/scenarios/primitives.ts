@@ -1,16 +1,16 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect } from '../../../../src/index.js';
-import { type Life, livesOf, livesRightBelow } from '../../history/lives.js';
+import { type Lifetime, lifetimesOf, lifetimesDirectlyUnder } from '../../history/lives.js';
 import { type Operation, operationsOf } from '../../history/record.js';
 import type { Evidence } from '../../workload/workload.js';
 import { range } from '../nemesis/targets.js';
 import { Rig } from '../rig/rig.js';
 import { run } from '../run.js';
 import { namespace } from '../stage.js';
-import { agesOf, estatesIn } from './estates.js';
-import type { Scenario, Stand } from './scenario.js';
-import { deaths, deathsOfMembers, expectStruck, playUnderFaults } from './under-faults.js';
-import { ending, guardMs } from './until.js';
+import { agesOf, orphanedTicketsIn } from './estates.js';
+import type { Scenario, ScenarioReport } from './scenario.js';
+import { deaths, deathsOfMembers, expectInjected, runUnderFaults } from './under-faults.js';
+import { settled, guardMs } from './until.js';
 
 /** A candidate that stays queued for this much longer was not about to withdraw. */
 const settledMs = 500;
@@ -22,21 +22,21 @@ export const permits: Scenario = {
   number: 24,
   title:
     '20 clients share a semaphore of five and are killed and paused: the limit is never exceeded, and dead clients keep no permits',
-  tier: 'P',
+  suite: 'standard',
   needs: [],
   /** The duration in seconds. */
   repetitions: { full: 60, tenth: 8 },
-  async run(stand, seconds) {
+  async run(report, seconds) {
     const ttlMs = 2_000;
-    const { evidence, elections } = await playUnderFaults(stand, {
-      ...{ workload: 'permits-of-five', clients: 5, desks: 4, ttlMs, seconds, ...pace },
+    const { evidence, elections } = await runUnderFaults(report, {
+      ...{ workload: 'permits-of-five', clients: 5, clientsPerProcess: 4, ttlMs, seconds, ...pace },
       nemeses: [...deaths, ...deathsOfMembers],
     });
-    const ages = agesOf(estatesIn(evidence, 'semaphore/'));
-    stand.spread(`permits of the dead free again, TTL ${ttlMs} ms`, ages);
-    stand.figure('elections meanwhile', elections);
-    if (seconds >= 30) stand.expect(ages.length > 0, 'nobody died with a permit: nothing was shown');
-    stand.expect(ages.every(Number.isFinite), 'permits of a client that was killed were kept');
+    const ages = agesOf(orphanedTicketsIn(evidence, 'semaphore/'));
+    report.spread(`time until the permits of dead clients were free, TTL ${ttlMs} ms`, ages);
+    report.figure('etcd elections', elections);
+    if (seconds >= 30) report.expect(ages.length > 0, 'inconclusive: no client died with a permit');
+    report.expect(ages.every(Number.isFinite), 'permits of a client that was killed were kept');
   },
 };
 
@@ -45,19 +45,19 @@ export const permits: Scenario = {
 export const readersAndWriters: Scenario = {
   number: 25,
   title: 'Readers and a writer never overlap, and continuous readers do not starve a writer',
-  tier: 'P',
+  suite: 'standard',
   needs: [],
   repetitions: { full: 20, tenth: 4 },
-  async run(stand, repetitions) {
-    await playUnderFaults(stand, {
+  async run(report, repetitions) {
+    await runUnderFaults(report, {
       ...{ workload: 'rw-lock', clients: 5, ttlMs: 2_000, seconds: Math.max(5, 2 * repetitions), ...pace },
       nemeses: [...deaths, ...deathsOfMembers],
     });
-    await serveWriters(stand, repetitions);
+    await serveWriters(report, repetitions);
   },
 };
 
-async function serveWriters(stand: Stand, repetitions: number): Promise<void> {
+async function serveWriters(report: ScenarioReport, repetitions: number): Promise<void> {
   await using rig = await Rig.start({ tier: 'loopback', members: 1, clients: 1 });
   await using readers = await connect({ endpoints: rig.endpoints, namespace });
   await using writer = await connect({ endpoints: rig.endpoints, namespace });
@@ -67,15 +67,15 @@ async function serveWriters(stand: Stand, repetitions: number): Promise<void> {
   });
   const times: number[] = [];
   for (let time = 0; time < repetitions; time++) {
-    const askedAt = performance.now();
-    const { value, at, error } = await ending(writer.rwLock('rw').write.acquire({ timeoutMs: guardMs }));
-    stand.expect(value !== undefined, `a writer was not served among readers: ${String(error)}`);
-    times.push(at - askedAt);
+    const requestedAt = performance.now();
+    const { value, at, error } = await settled(writer.rwLock('rw').write.acquire({ timeoutMs: guardMs }));
+    report.expect(value !== undefined, `a writer was not served among readers: ${String(error)}`);
+    times.push(at - requestedAt);
     await value?.release();
   }
   stop.abort();
   await Promise.all(reading);
-  stand.spread('a writer among readers waited', times);
+  report.spread('a writer among readers waited', times);
 }
 
 // guarantees.md: one-leader
@@ -84,12 +84,12 @@ export const elections: Scenario = {
   number: 26,
   title:
     'Five candidates whose leaders are killed: there is one leader at a time, terms increase, and all observers agree',
-  tier: 'P',
+  suite: 'standard',
   needs: [],
   /** The duration in seconds. */
   repetitions: { full: 60, tenth: 8 },
-  async run(stand, seconds) {
-    const { evidence } = await playUnderFaults(stand, {
+  async run(report, seconds) {
+    const { evidence } = await runUnderFaults(report, {
       ...{ workload: 'election', clients: 5, ttlMs: 2_000, seconds, ...pace },
       nemeses: [
         'the holder killed',
@@ -100,36 +100,39 @@ export const elections: Scenario = {
         'a member stopped',
       ],
     });
-    const handovers = [reportResignations(stand, evidence), reportSuccessions(stand, evidence)];
+    const handovers = [reportResignations(report, evidence), reportSuccessions(report, evidence)];
     if (seconds >= 30)
-      stand.expect(!handovers.includes(0), 'nobody resigned, or none was killed, while others stood in line');
-    await observeAcrossCompaction(stand);
+      report.expect(
+        !handovers.includes(0),
+        'no leader resigned, or none was killed, while candidates were waiting',
+      );
+    await observeAcrossCompaction(report);
   },
 };
 
 /** A partitioned observer finds its revision compacted, and must catch up with the current leader. */
-async function observeAcrossCompaction(stand: Stand): Promise<void> {
+async function observeAcrossCompaction(report: ScenarioReport): Promise<void> {
   const { violations, schedule } = await run({
-    ...{ workload: 'election', tier: 'loopback', members: 1, clients: 2, ttlMs: 2_000, seed: stand.seed },
+    ...{ workload: 'election', tier: 'loopback', members: 1, clients: 2, ttlMs: 2_000, seed: report.seed },
     ...{ nemeses: ['the holder cut off while history is compacted'], eachFirst: true, seconds: 0 },
     ...{ lengthMs: [0, 200], pauseMs: [0, 200] },
   });
-  stand.add(violations);
-  expectStruck(stand, 'election with a compaction', schedule);
+  report.add(violations);
+  expectInjected(report, 'election with a compaction', schedule);
 }
 
 const campaignsIn = (evidence: Evidence): Operation[] =>
   operationsOf(evidence.entries).filter(({ call, outcome }) => call === 'campaign' && outcome === 'ok');
 
-const ticketsIn = ({ changes }: Evidence): Life[] =>
-  livesRightBelow(livesOf(changes), `${namespace}/election/e/`);
+const ticketsIn = ({ changes }: Evidence): Lifetime[] =>
+  lifetimesDirectlyUnder(lifetimesOf(changes), `${namespace}/election/e/`);
 
 /**
  * Reports the failover times after resignations for which a successor was waiting.
  *
  * @returns the number of such failovers
  */
-function reportResignations(stand: Stand, evidence: Evidence): number {
+function reportResignations(report: ScenarioReport, evidence: Evidence): number {
   const tickets = ticketsIn(evidence);
   const campaigns = campaignsIn(evidence);
   const delays = operationsOf(evidence.entries).flatMap(({ call, outcome, input, invokedAt }) => {
@@ -145,7 +148,7 @@ function reportResignations(stand: Stand, evidence: Evidence): number {
     const campaign = campaigns.find(({ output }) => output['token'] === next?.createRevision);
     return campaign ? [campaign.returnedAt - invokedAt] : [];
   });
-  stand.spread('failover after a resignation', delays);
+  report.spread('failover after a resignation', delays);
   return delays.length;
 }
 
@@ -155,23 +158,23 @@ function reportResignations(stand: Stand, evidence: Evidence): number {
  *
  * @returns the number of such failovers
  */
-function reportSuccessions(stand: Stand, evidence: Evidence): number {
+function reportSuccessions(report: ScenarioReport, evidence: Evidence): number {
   const tickets = ticketsIn(evidence);
   const campaigns = campaignsIn(evidence);
   const [delays, reactions]: [number[], number[]] = [[], []];
-  for (const { process, diedAt, ticket } of estatesIn(evidence, 'election/e/')) {
+  for (const { process, diedAt, ticket } of orphanedTicketsIn(evidence, 'election/e/')) {
     const hasLed = campaigns.some(({ output }) => output['token'] === ticket.createRevision);
     const others = tickets.filter(
       (each) => each.createdAt < ticket.deletedAt && each.deletedAt > ticket.deletedAt + settledMs,
     );
     if (!hasLed || others.length === 0) continue;
     const next = campaigns.find(({ returnedAt }) => returnedAt > diedAt);
-    stand.expect(next !== undefined, `${process} was killed while it led, and nobody has led since`);
+    report.expect(next !== undefined, `the leader ${process} was killed, and no successor was elected`);
     if (!next) continue;
     delays.push(next.returnedAt - diedAt);
     reactions.push(Math.max(0, next.returnedAt - ticket.deletedAt));
   }
-  stand.spread('failover after the leader was killed', delays);
-  stand.spread('of that after its lease had ended', reactions);
+  report.spread('failover after the leader was killed', delays);
+  report.spread('failover after its lease expired', reactions);
   return delays.length;
 }

@@ -2,13 +2,13 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { operationsOf } from '../../history/record.js';
 import { Random } from '../../../../src/testing/random.js';
 import { storedJobs } from '../../workload/stored-jobs.js';
-import { judge } from '../judge.js';
+import { checkRun } from '../judge.js';
 import { producers, queueName } from '../loads/many-jobs.js';
 import { anyMember } from '../nemesis/targets.js';
-import { namespace, Stage } from '../stage.js';
+import { namespace, Testbed } from '../stage.js';
 import { deathsIn } from './estates.js';
-import type { Scenario, Stand } from './scenario.js';
-import { deaths, deathsOfMembers, lossesIn, playUnderFaults } from './under-faults.js';
+import type { Scenario, ScenarioReport } from './scenario.js';
+import { deaths, deathsOfMembers, lossesIn, runUnderFaults } from './under-faults.js';
 
 const consumers = 6;
 /** One consumer is killed per this many jobs. Every fifth time, a member is killed as well. */
@@ -20,7 +20,7 @@ const jobsPerDeath = 200;
 const deathPauseMs = 2_300;
 const lastJobsMs = 600_000;
 /** The number of clients per process, which is also the number of jobs that it can run concurrently. */
-const desks = 2;
+const clientsPerProcess = 2;
 
 // guarantees.md: no-job-lost
 // guarantees.md: worker-crash
@@ -28,57 +28,70 @@ export const queueUnderFaults: Scenario = {
   number: 22,
   title:
     "A queue's clients and etcd members are killed: no confirmed job is lost, and no job is completed twice",
-  tier: 'L',
+  suite: 'long',
   needs: [],
   /** The number of jobs. */
   repetitions: { full: 20_000, tenth: 2_000 },
-  async run(stand, repetitions) {
-    await killConsumers(stand, repetitions);
+  async run(report, repetitions) {
+    await killConsumers(report, repetitions);
     for (const workload of ['queue', 'priority-queue', 'retry-queue'])
-      await playUnderFaults(stand, {
-        ...{ workload, clients: 5, desks: 2, ttlMs: 3_000, seconds: Math.max(6, repetitions / 500) },
+      await runUnderFaults(report, {
+        ...{
+          workload,
+          clients: 5,
+          clientsPerProcess: 2,
+          ttlMs: 3_000,
+          seconds: Math.max(6, repetitions / 500),
+        },
         ...{ nemeses: [...deaths, ...deathsOfMembers], lengthMs: [100, 1_500], pauseMs: [0, 500] },
       });
   },
 };
 
-async function killConsumers(stand: Stand, repetitions: number): Promise<void> {
-  const { seed } = stand;
+async function killConsumers(report: ScenarioReport, repetitions: number): Promise<void> {
+  const { seed } = report;
   const random = new Random(seed).split(2);
-  await using stage = await Stage.start({
-    ...{ workload: 'many-jobs', tier: 'loopback', clients: producers + consumers, desks, ttlMs: 5_000, seed },
+  await using testbed = await Testbed.start({
+    ...{
+      workload: 'many-jobs',
+      tier: 'loopback',
+      clients: producers + consumers,
+      clientsPerProcess,
+      ttlMs: 5_000,
+      seed,
+    },
   });
   const bodies = `${namespace}/queue/${queueName}/job/`;
-  let put = 0;
-  stage.recorder.onChange(({ key, version }) => {
-    if (version === 1 && key.startsWith(bodies)) put++;
+  let enqueued = 0;
+  testbed.recorder.onChange(({ key, version }) => {
+    if (version === 1 && key.startsWith(bodies)) enqueued++;
   });
   const startedAt = performance.now();
   let members = 0;
   for (let kills = 1; kills <= repetitions / jobsPerDeath; kills++) {
-    const patience = performance.now() + deathPauseMs;
-    while (put < kills * jobsPerDeath && performance.now() < patience) await delay(20);
-    const place = producers + Math.floor(random.between(0, consumers));
-    await stage.rig.client(place)?.kill();
+    const randomTimeoutMs = performance.now() + deathPauseMs;
+    while (enqueued < kills * jobsPerDeath && performance.now() < randomTimeoutMs) await delay(20);
+    const slot = producers + Math.floor(random.between(0, consumers));
+    await testbed.rig.client(slot)?.kill();
     if (kills % 5 === 0) {
-      const member = await anyMember.aim(stage, random);
-      await stage.rig.cluster.kill(member);
+      const member = await anyMember.select(testbed, random);
+      await testbed.rig.cluster.kill(member);
       await delay(random.between(100, 1_000));
-      await stage.rig.cluster.restart(member);
+      await testbed.rig.cluster.restart(member);
       members++;
     }
-    await stage.revive(place);
+    await testbed.respawn(slot);
   }
-  const patience = performance.now() + lastJobsMs;
-  while (put < repetitions && performance.now() < patience) await delay(20);
-  stand.expect(put >= repetitions, `only ${put} jobs were put`);
-  stand.figure(
-    'jobs put',
-    `${put} of ${repetitions} in ${Math.round((performance.now() - startedAt) / 1_000)} s`,
+  const randomTimeoutMs = performance.now() + lastJobsMs;
+  while (enqueued < repetitions && performance.now() < randomTimeoutMs) await delay(20);
+  report.expect(enqueued >= repetitions, `only ${enqueued} jobs were enqueued`);
+  report.figure(
+    'jobs enqueued',
+    `${enqueued} of ${repetitions} in ${Math.round((performance.now() - startedAt) / 1_000)} s`,
   );
-  stand.add([...(await stage.settle()).violations, ...(await stage.end())]);
-  const evidence = await stage.evidence();
-  stand.add(judge(stage.workload, evidence));
+  report.add([...(await testbed.settle()).violations, ...(await testbed.end())]);
+  const evidence = await testbed.evidence();
+  report.add(checkRun(testbed.workload, evidence));
   const jobs = storedJobs(evidence.changes, namespace, queueName);
   const done = jobs.filter(({ claims }) => claims.filter(({ end }) => end === 'done').length === 1);
   const again = jobs.reduce((sum, { claims }) => sum + Math.max(0, claims.length - 1), 0);
@@ -86,14 +99,14 @@ async function killConsumers(stand: Stand, repetitions: number): Promise<void> {
   const acks = operationsOf(evidence.entries).filter(
     ({ call, outcome }) => call === 'ack' && outcome === 'ok',
   );
-  stand.figure('consumers and members killed', `${dead}, ${members}`);
-  stand.figure('jobs', `${jobs.length} put, ${done.length} done, ${acks.length} acknowledged for sure`);
-  stand.figure('delivered again', again);
-  stand.expect(done.length === jobs.length, `${jobs.length - done.length} jobs were not done exactly once`);
+  report.figure('consumers and members killed', `${dead}, ${members}`);
+  report.figure('jobs', `${jobs.length} enqueued, ${done.length} completed, ${acks.length} acks confirmed`);
+  report.figure('redeliveries', again);
+  report.expect(done.length === jobs.length, `${jobs.length - done.length} jobs were not done exactly once`);
   const losses = lossesIn(evidence.entries).length;
-  stand.expect(
-    again <= desks * dead + losses,
-    `${again} deliveries again, by ${dead} deaths and ${losses} losses`,
+  report.expect(
+    again <= clientsPerProcess * dead + losses,
+    `${again} redeliveries for ${dead} crashes and ${losses} losses`,
   );
-  stage.conclude(evidence, stand.violations);
+  testbed.conclude(evidence, report.violations);
 }

@@ -2,13 +2,12 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Violation } from '../../history/record.js';
 import { lacks } from '../rig/tools.js';
 import { scenarios } from './list.js';
-import { type Scenario, Stand } from './scenario.js';
+import { type Scenario, ScenarioReport } from './scenario.js';
 
 export interface ScenariosOptions {
-  /** P selects the scenarios that run in `verify`. L selects those that run only in the long run. */
-  readonly tier: Scenario['tier'];
+  readonly suite: Scenario['suite'];
   readonly size: keyof Scenario['repetitions'];
-  /** The numbers of the scenarios to run. @default all scenarios of the tier */
+  /** The numbers of the scenarios to run. @default all scenarios of the suite */
   readonly only?: readonly number[];
   /** @default derived from the current time */
   readonly seed?: number;
@@ -18,7 +17,7 @@ export interface ScenariosOptions {
  * Timeouts that keep a hung scenario from blocking the others. They far exceed every scenario, including the
  * 40-minute soak test.
  */
-const limitMinutes = { P: { tenth: 10, full: 30 }, L: { tenth: 15, full: 90 } } as const;
+const limitMinutes = { standard: { tenth: 10, full: 30 }, long: { tenth: 15, full: 90 } } as const;
 
 /** The result of a scenario. */
 export interface ScenarioResult {
@@ -36,9 +35,9 @@ export interface ScenarioResult {
 
 /** Runs the scenarios sequentially, and prints each result. */
 export async function runScenarios(options: ScenariosOptions): Promise<ScenarioResult[]> {
-  const { tier, size, only, seed = Date.now() % 1_000_000 } = options;
-  const chosen = scenarios.filter((each) => each.tier === tier && (only?.includes(each.number) ?? true));
-  console.log(`${chosen.length} scenarios of tier ${tier}, seed ${seed}`);
+  const { suite, size, only, seed = Date.now() % 1_000_000 } = options;
+  const chosen = scenarios.filter((each) => each.suite === suite && (only?.includes(each.number) ?? true));
+  console.log(`${chosen.length} scenarios of suite ${suite}, seed ${seed}`);
   const results: ScenarioResult[] = [];
   for (const scenario of chosen) {
     const result = await runScenario(scenario, size, seed);
@@ -57,19 +56,19 @@ async function runScenario(
   size: ScenariosOptions['size'],
   seed: number,
 ): Promise<ScenarioResult> {
-  const { number, title, tier, needs } = scenario;
+  const { number, title, suite, needs } = scenario;
   const repetitions = scenario.repetitions[size];
   const name = `${number}. ${title}`;
-  const stand = new Stand(`scenario ${number}${tier === 'L' ? ' L' : ''}`, seed);
-  const { figures, violations } = stand;
-  const lack = needs.map(lacks).find((reason) => reason !== undefined);
-  if (lack !== undefined)
-    return { name, passed: true, repetitions: 0, figures, violations, seconds: 0, skipped: lack };
+  const report = new ScenarioReport(`scenario ${number}${suite === 'long' ? ' (long)' : ''}`, seed);
+  const { figures, violations } = report;
+  const skipReason = needs.map(lacks).find((reason) => reason !== undefined);
+  if (skipReason !== undefined)
+    return { name, passed: true, repetitions: 0, figures, violations, seconds: 0, skipped: skipReason };
   const startedAt = performance.now();
   try {
-    await endsWithin(limitMinutes[tier][size], scenario.run(stand, repetitions));
+    await endsWithin(limitMinutes[suite][size], scenario.run(report, repetitions));
   } catch (error) {
-    stand.expect(false, error instanceof Error ? (error.stack ?? error.message) : String(error));
+    report.expect(false, error instanceof Error ? (error.stack ?? error.message) : String(error));
   }
   const seconds = Math.round((performance.now() - startedAt) / 100) / 10;
   return { name, passed: violations.length === 0, repetitions, figures, violations, seconds };
@@ -78,8 +77,7 @@ async function runScenario(
 /** Rejects on timeout. The work is not canceled, so it keeps hanging until this process exits. */
 async function endsWithin(minutes: number, work: Promise<void>): Promise<void> {
   const limit = delay(60_000 * minutes, 'late' as const, { ref: false });
-  if ((await Promise.race([work, limit])) === 'late')
-    throw new Error(`did not come to an end within ${minutes} minutes`);
+  if ((await Promise.race([work, limit])) === 'late') throw new Error(`timed out after ${minutes} minutes`);
 }
 
 function print({ name, passed, repetitions, figures, violations, seconds, skipped }: ScenarioResult): void {

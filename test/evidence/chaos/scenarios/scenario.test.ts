@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { percentile, Stand } from './scenario.js';
+import { percentile, ScenarioReport } from './scenario.js';
 
 it('a percentile is the smallest sample that the given fraction of samples does not exceed', () => {
   const times = Array.from({ length: 200 }, (_, i) => 200 - i);
@@ -10,14 +10,14 @@ it('a percentile is the smallest sample that the given fraction of samples does 
 });
 
 it('omits p99 for fewer than 100 samples', () => {
-  const stand = new Stand('scenario', 1);
-  stand.spread('few', [1, 2, 9]);
-  stand.spread('none', []);
-  stand.spread(
+  const report = new ScenarioReport('scenario', 1);
+  report.spread('few', [1, 2, 9]);
+  report.spread('none', []);
+  report.spread(
     'many',
     Array.from({ length: 100 }, (_, i) => i + 1),
   );
-  expect(stand.figures).toEqual({
+  expect(report.figures).toEqual({
     few: 'p50 2 ms, max 9 ms (3)',
     none: 'none',
     many: 'p50 50 ms, p99 99 ms, max 100 ms (100)',

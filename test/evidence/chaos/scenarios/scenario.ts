@@ -6,16 +6,16 @@ export interface Scenario {
   /** The number that identifies the scenario in reports and on the command line. */
   readonly number: number;
   readonly title: string;
-  /** P runs in `verify`, with a tenth of the repetitions. L runs only in the long run. */
-  readonly tier: 'P' | 'L';
+  /** `verify` runs the standard suite with a tenth of the repetitions. `chaos:long` runs both in full. */
+  readonly suite: 'standard' | 'long';
   /** The capabilities that the machine must provide. */
   readonly needs: readonly Tool[];
   readonly repetitions: { readonly full: number; readonly tenth: number };
-  run(stand: Stand, repetitions: number): Promise<void>;
+  run(report: ScenarioReport, repetitions: number): Promise<void>;
 }
 
 /** Collects the figures and violations of a scenario. */
-export class Stand {
+export class ScenarioReport {
   readonly seed: number;
   readonly figures: Record<string, number | string> = {};
   readonly violations: Violation[] = [];

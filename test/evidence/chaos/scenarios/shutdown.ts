@@ -1,7 +1,7 @@
 import { connect } from '../../../../src/index.js';
 import { manyLocks, nameOf } from '../loads/many-locks.js';
 import { range } from '../nemesis/targets.js';
-import { namespace, Stage } from '../stage.js';
+import { namespace, Testbed } from '../stage.js';
 import type { Scenario } from './scenario.js';
 import { guardMs, until } from './until.js';
 
@@ -12,41 +12,41 @@ const ttlMs = 120_000;
 export const shutdown: Scenario = {
   number: 30,
   title: `SIGTERM with ${manyLocks} locks held: all are released, and the process exits on its own`,
-  tier: 'P',
+  suite: 'standard',
   needs: [],
   repetitions: { full: 5, tenth: 1 },
-  async run(stand, repetitions) {
-    const aims = [{ probe: 'use.begin', nth: 1, act: 'tell' }] as const;
-    await using stage = await Stage.start({
-      ...{ workload: 'many-locks', tier: 'loopback', clients: 1, ttlMs, seed: stand.seed, aims },
+  async run(report, repetitions) {
+    const triggers = [{ probe: 'use.begin', nth: 1, act: 'report' }] as const;
+    await using testbed = await Testbed.start({
+      ...{ workload: 'many-locks', tier: 'loopback', clients: 1, ttlMs, seed: report.seed, triggers },
     });
-    await using near = await connect({ endpoints: stage.rig.endpoints, namespace, sessionTtlMs: ttlMs });
+    await using direct = await connect({ endpoints: testbed.rig.endpoints, namespace, sessionTtlMs: ttlMs });
     const latencies: number[] = [];
     const ends: number[] = [];
     for (let time = 0; time < repetitions; time++) {
-      await stage.revive(0);
-      const player = stage.player(0);
-      await until('all locks are held', () => player.passed('use.begin') > 0);
+      await testbed.respawn(0);
+      const child = testbed.child(0);
+      await until('all locks are held', () => child.passed('use.begin') > 0);
       let killedAt = Infinity;
       const served = range(manyLocks).map(async (i) => {
-        const hold = await near.mutex(nameOf(i)).acquire({ timeoutMs: guardMs });
+        const hold = await direct.mutex(nameOf(i)).acquire({ timeoutMs: guardMs });
         latencies.push(performance.now() - killedAt);
         await hold.release();
       });
-      await until('somebody waits for each', async () => {
-        const lines = await Promise.all(range(manyLocks).map((i) => near.mutex(nameOf(i)).inspect()));
-        return lines.every(({ waiters }) => waiters.length === 1);
+      await until('each lock has a waiter', async () => {
+        const locks = await Promise.all(range(manyLocks).map((i) => direct.mutex(nameOf(i)).inspect()));
+        return locks.every(({ waiters }) => waiters.length === 1);
       });
       killedAt = performance.now();
-      player.launched.signal('SIGTERM');
-      await until('the process exits', () => !player.launched.isRunning);
-      const { code, signal } = await player.launched.ended;
+      child.subprocess.signal('SIGTERM');
+      await until('the process exits', () => !child.subprocess.isRunning);
+      const { code, signal } = await child.subprocess.ended;
       ends.push(performance.now() - killedAt);
-      stand.expect(code === 0, `it ended with ${String(signal ?? code)}: ${player.errors}`);
+      report.expect(code === 0, `the process exited with ${String(signal ?? code)}: ${child.errors}`);
       await Promise.all(served);
     }
-    stand.spread('next waiter served after SIGTERM', latencies);
-    stand.spread('process ended after SIGTERM', ends);
-    stage.conclude(await stage.evidence(), stand.violations);
+    report.spread('next waiter served after SIGTERM', latencies);
+    report.spread('process exited after SIGTERM', ends);
+    testbed.conclude(await testbed.evidence(), report.violations);
   },
 };

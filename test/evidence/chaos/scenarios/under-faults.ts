@@ -1,9 +1,9 @@
 import { type Entry, type Note, notesOf, operationsOf } from '../../history/record.js';
-import type { Struck } from '../archive.js';
-import { holdsJudged, isBlind } from '../judge.js';
+import type { InjectedFault } from '../archive.js';
+import { holdCoverage, isVacuous } from '../judge.js';
 import { run, type RunOptions, type RunResult } from '../run.js';
 import type { Evidence } from '../../workload/workload.js';
-import type { Stand } from './scenario.js';
+import type { ScenarioReport } from './scenario.js';
 
 /** Faults that kill or pause the holder or a random client. */
 export const deaths: readonly string[] = [
@@ -27,22 +27,23 @@ export const crashesAndPauses: readonly string[] = [
 ];
 
 /** Runs a workload under faults, and reports its violations and operation counts. */
-export async function playUnderFaults(
-  stand: Stand,
+export async function runUnderFaults(
+  report: ScenarioReport,
   options: Omit<RunOptions, 'seed' | 'tier'> & Partial<Pick<RunOptions, 'tier'>>,
 ): Promise<RunResult> {
-  const result = await run({ tier: 'loopback', seed: stand.seed, ...options });
-  stand.add(result.violations);
+  const result = await run({ tier: 'loopback', seed: report.seed, ...options });
+  report.add(result.violations);
   const counts = new Map<string, number>();
   for (const { call, outcome } of operationsOf(result.evidence.entries))
     if (outcome === 'ok') counts.set(call, (counts.get(call) ?? 0) + 1);
-  stand.figure(
+  report.figure(
     `${options.workload}: done`,
     [...counts].map(([call, times]) => `${times} ${call}`).join(', '),
   );
-  if (options.nemeses.length > 0) expectStruck(stand, options.workload, result.schedule);
-  if (counts.has('acquire') || counts.has('campaign')) expectJudged(stand, options.workload, result.evidence);
-  stand.figure(`${options.workload}: all served after the last`, `${Math.round(result.settledMs)} ms`);
+  if (options.nemeses.length > 0) expectInjected(report, options.workload, result.schedule);
+  if (counts.has('acquire') || counts.has('campaign'))
+    expectCoverage(report, options.workload, result.evidence);
+  report.figure(`${options.workload}: recovery after the last fault`, `${Math.round(result.settledMs)} ms`);
   return result;
 }
 
@@ -51,19 +52,23 @@ export async function playUnderFaults(
  *
  * @param what a label for the workload
  */
-export function expectStruck(stand: Stand, what: string, schedule: readonly Struck[]): void {
+export function expectInjected(
+  report: ScenarioReport,
+  what: string,
+  schedule: readonly InjectedFault[],
+): void {
   const failed = schedule.filter(({ error }) => error !== undefined);
-  stand.expect(failed.length === 0, `${what}: faults that could not be: ${JSON.stringify(failed)}`);
-  const struck = schedule.filter(({ isMissed }) => !isMissed).length - failed.length;
-  stand.figure(`${what}: faults`, `${struck} of ${schedule.length}`);
-  stand.expect(struck > 0, `${what}: no fault was struck`);
+  report.expect(failed.length === 0, `${what}: faults that could not be injected: ${JSON.stringify(failed)}`);
+  const injected = schedule.filter(({ isMissed }) => !isMissed).length - failed.length;
+  report.figure(`${what}: faults`, `${injected} of ${schedule.length}`);
+  report.expect(injected > 0, `${what}: no fault was injected`);
 }
 
 /** Fails if I1 checked none of many holds, because such a run proves nothing. */
-export function expectJudged(stand: Stand, what: string, evidence: Evidence): void {
-  const holds = holdsJudged(evidence);
-  stand.figure(`${what}: holds judged by I1`, `${holds.judged} of ${holds.told}`);
-  stand.expect(!isBlind(holds), `${what}: I1 could look at none of ${holds.told} holds`);
+export function expectCoverage(report: ScenarioReport, what: string, evidence: Evidence): void {
+  const holds = holdCoverage(evidence);
+  report.figure(`${what}: holds checked by I1`, `${holds.checked} of ${holds.granted}`);
+  report.expect(!isVacuous(holds), `${what}: I1 checked none of ${holds.granted} holds`);
 }
 
 /** Returns the notes that report a lost hold. */

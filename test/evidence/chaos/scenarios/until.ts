@@ -23,13 +23,13 @@ export async function until<T>(
 }
 
 /** The outcome of a promise, and the time at which it settled. */
-export interface Ending<T> {
+export interface Settled<T> {
   readonly value?: T;
   readonly error?: unknown;
   readonly at: number;
 }
 
-export function ending<T>(promise: Promise<T>): Promise<Ending<T>> {
+export function settled<T>(promise: Promise<T>): Promise<Settled<T>> {
   return promise.then(
     (value) => ({ value, at: performance.now() }),
     (error: unknown) => ({ error, at: performance.now() }),

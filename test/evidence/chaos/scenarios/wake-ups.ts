@@ -1,9 +1,9 @@
 import { numberOf } from '../../history/facts.js';
-import { livesOf, livesRightBelow } from '../../history/lives.js';
+import { lifetimesOf, lifetimesDirectlyUnder } from '../../history/lives.js';
 import { type Operation, operationsOf } from '../../history/record.js';
 import { storedJobs } from '../../workload/stored-jobs.js';
 import type { Evidence } from '../../workload/workload.js';
-import { percentile, type Stand } from './scenario.js';
+import { percentile, type ScenarioReport } from './scenario.js';
 
 /** The limit for the p99 wake-up latency in a run without faults. */
 const wakeUpMs = 2_000;
@@ -11,37 +11,37 @@ const wakeUpMs = 2_000;
 const lateMs = 5_000;
 
 /** Checks invariant I9 for a run without client, member or network faults. */
-export function judgeWakeUps(stand: Stand, workload: string, evidence: Evidence): void {
+export function checkWakeUps(report: ScenarioReport, workload: string, evidence: Evidence): void {
   const operations = operationsOf(evidence.entries);
   const times = [
-    ...turnsIn(evidence, operations),
+    ...grantDelaysIn(evidence, operations),
     ...roundsIn(evidence, operations),
     ...jobsIn(evidence, operations),
   ];
-  stand.spread(`${workload}: waited for what was there`, times);
-  stand.expect(times.length > 0, `${workload}: nobody has waited`);
+  report.spread(`${workload}: wake-up latency`, times);
+  report.expect(times.length > 0, `${workload}: no client waited`);
   if (times.length === 0) return;
-  stand.expect(percentile(times, 0.99) < wakeUpMs, `${workload}: wake-ups are late`);
-  stand.expect(percentile(times, 1) < lateMs, `${workload}: a wake-up was missed`);
+  report.expect(percentile(times, 0.99) < wakeUpMs, `${workload}: wake-ups are late`);
+  report.expect(percentile(times, 1) < lateMs, `${workload}: a wake-up was missed`);
 }
 
 /**
  * Returns the delay of each grant, measured from the deletion of the preceding ticket or the creation of its
  * own.
  */
-function turnsIn({ changes }: Evidence, operations: readonly Operation[]): number[] {
-  const lives = livesOf(changes);
+function grantDelaysIn({ changes }: Evidence, operations: readonly Operation[]): number[] {
+  const lifetimes = lifetimesOf(changes);
   const grants = operations.filter(
     ({ call, outcome }) => outcome === 'ok' && (call === 'acquire' || call === 'campaign'),
   );
   // Identify grants by token, because a process reuses ticket names.
   const granted = new Set(grants.map(({ output }) => numberOf(output, 'token')));
   return grants.flatMap(({ output, returnedAt }) => {
-    const ticket = lives.find(({ createRevision }) => createRevision === numberOf(output, 'token'));
+    const ticket = lifetimes.find(({ createRevision }) => createRevision === numberOf(output, 'token'));
     if (!ticket) return [];
-    const line = livesRightBelow(lives, ticket.key.slice(0, ticket.key.lastIndexOf('/') + 1));
+    const tickets = lifetimesDirectlyUnder(lifetimes, ticket.key.slice(0, ticket.key.lastIndexOf('/') + 1));
     // In an election, a newer candidate may lead first because of its priority.
-    const before = line.filter(
+    const before = tickets.filter(
       (each) =>
         each !== ticket &&
         each.deletedAt < returnedAt &&
@@ -53,7 +53,7 @@ function turnsIn({ changes }: Evidence, operations: readonly Operation[]): numbe
 
 /** Returns the delays between a barrier round filling up and each party being notified. */
 function roundsIn({ changes, namespace }: Evidence, operations: readonly Operation[]): number[] {
-  const tickets = livesRightBelow(livesOf(changes), `${namespace}/double-barrier/d/in/`);
+  const tickets = lifetimesDirectlyUnder(lifetimesOf(changes), `${namespace}/double-barrier/d/in/`);
   // A round's generation is the create revision of its newest ticket.
   const filledAt = new Map(tickets.map(({ createRevision, createdAt }) => [createRevision, createdAt]));
   return operations.flatMap(({ call, outcome, output, returnedAt }) => {
@@ -65,14 +65,14 @@ function roundsIn({ changes, namespace }: Evidence, operations: readonly Operati
 /** Returns, for each `receive` call, the longest time that it waited while a job was ready. */
 function jobsIn({ changes, namespace }: Evidence, operations: readonly Operation[]): number[] {
   const receives = operations.filter(({ call, outcome }) => call === 'receive' && outcome === 'ok');
-  const ready = storedJobs(changes, namespace, 'q').flatMap(({ places }) =>
-    places.filter(({ kind }) => kind === 'ready').map(({ life }) => life),
+  const ready = storedJobs(changes, namespace, 'q').flatMap(({ phases }) =>
+    phases.filter(({ kind }) => kind === 'ready').map(({ lifetime }) => lifetime),
   );
   return receives.flatMap(({ invokedAt, returnedAt }) => {
-    const together = ready.map(
-      (life) => Math.min(returnedAt, life.deletedAt) - Math.max(invokedAt, life.createdAt),
+    const overlaps = ready.map(
+      (lifetime) => Math.min(returnedAt, lifetime.deletedAt) - Math.max(invokedAt, lifetime.createdAt),
     );
-    const longest = Math.max(-Infinity, ...together.filter((ms) => Number.isFinite(ms)));
+    const longest = Math.max(-Infinity, ...overlaps.filter((ms) => Number.isFinite(ms)));
     return longest > 0 ? [longest] : [];
   });
 }

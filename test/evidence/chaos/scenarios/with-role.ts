@@ -1,5 +1,5 @@
 import type { Scenario } from './scenario.js';
-import { crashesAndPauses, playUnderFaults } from './under-faults.js';
+import { crashesAndPauses, runUnderFaults } from './under-faults.js';
 
 const workloads = ['mutex', 'semaphore', 'election', 'queue'];
 /** A member that restarts may have forgotten the tokens that it issued, so its clients must log in again. */
@@ -11,18 +11,18 @@ export const withRole: Scenario = {
   number: 35,
   title:
     'Locks, elections and queues under a non-root role, clients and members killed and paused: all invariants hold, and no call is denied',
-  tier: 'L',
+  suite: 'long',
   needs: [],
   /** Seconds of random faults per workload, after one fault of each kind. */
   repetitions: { full: 60, tenth: 1 },
-  async run(stand, seconds) {
+  async run(report, seconds) {
     for (const workload of workloads) {
-      const { evidence } = await playUnderFaults(stand, {
+      const { evidence } = await runUnderFaults(report, {
         ...{ workload, auth: true, clients: 4, ttlMs: 2_000, seconds },
         ...{ nemeses, eachFirst: true, lengthMs: [100, 1_500], pauseMs: [0, 500] },
       });
       const denied = evidence.entries.filter((entry) => entry.kind === 'return' && entry.error === 'AUTH');
-      stand.expect(denied.length === 0, `${workload}: ${denied.length} calls rejected with AuthError`);
+      report.expect(denied.length === 0, `${workload}: ${denied.length} calls rejected with AuthError`);
     }
   },
 };

@@ -1,15 +1,15 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { Facts } from '../record.js';
-import { Stage } from '../stories/stage.js';
+import { HistoryBuilder } from '../stories/stage.js';
 import { checkCallers } from './callers.js';
 
-let stage: Stage;
-beforeEach(() => void (stage = new Stage(1)));
+let builder: HistoryBuilder;
+beforeEach(() => void (builder = new HistoryBuilder(1)));
 
-/** Returns the stage one millisecond later. */
-function next(): Stage {
-  stage.now++;
-  return stage;
+/** Returns the builder one millisecond later. */
+function next(): HistoryBuilder {
+  builder.now++;
+  return builder;
 }
 
 const sessionOf = (client: string): string => `ns/session/${client.padStart(16, '0')}`;
@@ -33,7 +33,7 @@ function enter(client: string, use: Facts = {}): { key: string; token: number; i
 }
 
 function violatedRules(closedAt = Infinity): string[] {
-  const { entries, changes } = stage;
+  const { entries, changes } = builder;
   return [
     ...new Set(
       checkCallers({ entries, changes, namespace: 'ns', ttlMs: 2_000, closedAt }).map(({ rule }) => rule),
@@ -146,7 +146,7 @@ it.each([
 describe('"taken"', () => {
   const lock = { prefixes: ['lock/m/'] };
 
-  function refuse(during = (): unknown => undefined): void {
+  function failTryAcquire(during = (): unknown => undefined): void {
     const id = call('a', 'tryAcquire', lock);
     during();
     next().return(id, 'ok', { isTaken: true });
@@ -154,13 +154,13 @@ describe('"taken"', () => {
 
   it('may rest on a ticket that existed during the call', () => {
     const { key } = ticketOf('b');
-    refuse(() => next().delete(key));
+    failTryAcquire(() => next().delete(key));
     expect(violatedRules()).toEqual([]);
   });
 
   it('must not rest on a pending attempt', () => {
     call('a', 'use', lock);
-    refuse();
+    failTryAcquire();
     ticketOf('a');
     expect(violatedRules()).toEqual(['taken']);
   });
@@ -172,7 +172,7 @@ describe('"taken"', () => {
     call(owner, 'use', lock);
     const { key } = ticketOf(owner);
     next().delete(key);
-    refuse();
+    failTryAcquire();
     expect(violatedRules()).toEqual(rules);
   });
 });

@@ -5,11 +5,11 @@
 import { grouped } from '../../workload/grouped.js';
 import type { Evidence } from '../../workload/workload.js';
 import { numberOf, parseFacts, textOf } from '../facts.js';
-import { type Life, livesOf } from '../lives.js';
+import { type Lifetime, lifetimesOf } from '../lives.js';
 import { type Facts, type Note, notesOf, type Operation, operationsOf, type Violation } from '../record.js';
 
 interface History extends Evidence {
-  readonly lives: readonly Life[];
+  readonly lifetimes: readonly Lifetime[];
   /** Returns the calls with this name. `returnedAt` is when the caller continued, whatever the outcome. */
   readonly calls: (name: string) => readonly Operation[];
   readonly notes: (what: string) => readonly Note[];
@@ -20,7 +20,7 @@ const checks = {
   deadline: overdueCallbacks,
   callers: incompleteRounds,
   loss: falseLosses,
-  taken: unfoundedRefusals,
+  taken: falseContention,
 };
 
 export function checkCallers(evidence: Evidence): Violation[] {
@@ -34,7 +34,7 @@ export function checkCallers(evidence: Evidence): Violation[] {
   const notes = grouped(notesOf(entries), ({ what }) => what);
   const history: History = {
     ...evidence,
-    lives: livesOf(changes),
+    lifetimes: lifetimesOf(changes),
     calls: (name) => calls.get(name) ?? [],
     notes: (what) => notes.get(what) ?? [],
   };
@@ -74,7 +74,7 @@ function* unprotectedSections(history: History): Generator<string> {
 
 /** Returns when a section's ticket was deleted for a reason that allows an overlap, or Infinity. */
 function excusedFrom(history: History, { on, input }: Operation, key: string): number {
-  const { calls, notes, lives, namespace } = history;
+  const { calls, notes, lifetimes, namespace } = history;
   const ticket = ticketOf(history, { ...input, key });
   if (!ticket) return Infinity;
   const { lease, deletedAt, deleteRevision } = ticket;
@@ -87,10 +87,10 @@ function excusedFrom(history: History, { on, input }: Operation, key: string): n
     input['isInCallback'] === false && earlier('close', 'shutdown').some((call) => call.on === on);
   // A lease that `close` revokes is not a lost session.
   const isSessionLost =
-    lives.some(
-      (life) =>
-        life.key === `${namespace}/session/${lease.padStart(16, '0')}` &&
-        life.deleteRevision <= deleteRevision,
+    lifetimes.some(
+      (lifetime) =>
+        lifetime.key === `${namespace}/session/${lease.padStart(16, '0')}` &&
+        lifetime.deleteRevision <= deleteRevision,
     ) && !notes('session closed').some(({ facts, at }) => facts['lease'] === lease && at < deletedAt);
   return isForced || isReleasedByClose || isSessionLost ? deletedAt : Infinity;
 }
@@ -145,7 +145,7 @@ function* falseLosses(history: History): Generator<string> {
  * The evidence for "taken" is a ticket that existed during the call. It can also be an earlier ticket of a task
  * that is still using the lock through the same client, because that task may not know of its deletion yet.
  */
-function* unfoundedRefusals({ calls, lives, namespace }: History): Generator<string> {
+function* falseContention({ calls, lifetimes, namespace }: History): Generator<string> {
   for (const { on, client, input, output, invokedAt, returnedAt } of calls('tryAcquire')) {
     if (output['isTaken'] !== true) continue;
     const prefixes = textsOf(input, 'prefixes');
@@ -155,7 +155,7 @@ function* unfoundedRefusals({ calls, lives, namespace }: History): Generator<str
           use.on === on && use.returnedAt > invokedAt && textsOf(use.input, 'prefixes').includes(prefix),
       );
       const ownSince = Math.min(invokedAt, oldestUse?.invokedAt ?? Infinity);
-      return lives
+      return lifetimes
         .filter(({ key, createdAt }) => key.startsWith(`${namespace}/${prefix}`) && createdAt < returnedAt)
         .some((ticket) => ticket.deletedAt > (holderOf(ticket) === client ? ownSince : invokedAt));
     });
@@ -164,12 +164,12 @@ function* unfoundedRefusals({ calls, lives, namespace }: History): Generator<str
   }
 }
 
-function ticketOf({ lives }: History, { key, token }: Facts): Life | undefined {
-  return lives.find((life) => life.key === key && life.createRevision === token);
+function ticketOf({ lifetimes }: History, { key, token }: Facts): Lifetime | undefined {
+  return lifetimes.find((lifetime) => lifetime.key === key && lifetime.createRevision === token);
 }
 
-function holderOf({ forms }: Life): string {
-  const { holder = {} } = parseFacts(forms[0]?.value ?? '');
+function holderOf({ versions }: Lifetime): string {
+  const { holder = {} } = parseFacts(versions[0]?.value ?? '');
   return textOf(holder as Facts, 'name');
 }
 

@@ -1,4 +1,4 @@
-import type { Life } from '../lives.js';
+import type { Lifetime } from '../lives.js';
 import type { Change, Violation } from '../record.js';
 
 /** Clocks run at most 10% too fast. */
@@ -11,19 +11,19 @@ const fastest = 1.1;
  *
  * @param marker the key of the marker, whose value is the key of a ticket
  */
-export function judgeDelays(
+export function checkDelays(
   changes: readonly Change[],
-  lives: readonly Life[],
+  lifetimes: readonly Lifetime[],
   { marker, delayMs }: { readonly marker: string; readonly delayMs: number },
 ): Violation[] {
-  const tickets = new Map(lives.map((life) => [life.key, life]));
+  const tickets = new Map(lifetimes.map((lifetime) => [lifetime.key, lifetime]));
   const violations: Violation[] = [];
   let last = '';
   for (const { key, type, value, at, revision } of changes) {
     if (key !== marker) continue;
     const goneAt = tickets.get(last)?.deletedAt ?? -Infinity;
     if (type === 'put' && last !== '' && value !== last && at < goneAt + delayMs / fastest - 1) {
-      const what = `${value} has passed at revision ${revision}, ${at - goneAt} ms after ${last} was lost`;
+      const what = `${value} was admitted at revision ${revision}, ${at - goneAt} ms after ${last} was lost`;
       violations.push({ rule: 'delay', what });
     }
     last = type === 'put' ? value : '';

@@ -1,5 +1,5 @@
 import { numberOf, textOf } from '../facts.js';
-import type { Life } from '../lives.js';
+import type { Lifetime } from '../lives.js';
 import type { Operation, Violation } from '../record.js';
 import { type Claim, type Job, jobsOf } from './jobs.js';
 
@@ -9,7 +9,7 @@ export interface QueueEvidence {
   readonly queue: string;
   /** The operations on this queue only. */
   readonly operations: readonly Operation[];
-  readonly lives: readonly Life[];
+  readonly lifetimes: readonly Lifetime[];
   /** Whether the queue must be empty at the end. */
   readonly isDrained?: boolean;
 }
@@ -24,23 +24,29 @@ export interface QueueEvidence {
  * - A job has one claim at a time. It is claimed again only if the previous claim was returned, its session
  *   was lost, its acknowledgment was not confirmed, or no worker received the delivery.
  */
-export function judgeDelivery({ namespace, queue, operations, lives, ...how }: QueueEvidence): Violation[] {
-  const jobs = jobsOf(lives, namespace, queue);
-  const told = group(operations);
-  const complaints: string[] = [];
-  for (const id of new Set([...jobs.keys(), ...told.keys()])) {
+export function checkDelivery({
+  namespace,
+  queue,
+  operations,
+  lifetimes,
+  ...how
+}: QueueEvidence): Violation[] {
+  const jobs = jobsOf(lifetimes, namespace, queue);
+  const callsById = group(operations);
+  const problems: string[] = [];
+  for (const id of new Set([...jobs.keys(), ...callsById.keys()])) {
     const job = jobs.get(id) ?? { id, bodies: [], claims: [], dead: [] };
-    const calls = told.get(id) ?? nothing;
-    complaints.push(
-      ...wrongWithEnqueue(job, calls),
-      ...wrongWithDeliveries(job, calls),
-      ...wrongWithAcks(job, calls),
-      ...wrongWithClaims(job, calls),
+    const calls = callsById.get(id) ?? nothing;
+    problems.push(
+      ...enqueueProblems(job, calls),
+      ...deliveryProblems(job, calls),
+      ...ackProblems(job, calls),
+      ...claimProblems(job, calls),
     );
     if (how.isDrained && job.bodies.some(({ deleteRevision }) => deleteRevision === Infinity))
-      complaints.push(`${id} is left over`);
+      problems.push(`${id} is left over`);
   }
-  return complaints.map((what) => ({ rule: 'I5', what }));
+  return problems.map((what) => ({ rule: 'I5', what }));
 }
 
 /** The calls that concern one job. */
@@ -69,38 +75,38 @@ function group(operations: readonly Operation[]): Map<string, Calls> {
   return groups;
 }
 
-function* wrongWithEnqueue({ id, bodies }: Job, { enqueues }: Calls): Generator<string> {
-  const made = enqueues.filter(
+function* enqueueProblems({ id, bodies }: Job, { enqueues }: Calls): Generator<string> {
+  const created = enqueues.filter(
     ({ outcome, output }) => outcome === 'ok' && output['created'] !== false,
   ).length;
   const maybe = enqueues.filter(({ outcome }) => outcome === 'unknown').length;
   const isKnown = enqueues.some(({ outcome }) => outcome === 'ok');
-  if (enqueues.length === 0) yield `nobody has enqueued ${id}`;
-  else if (bodies.length < made || (isKnown && bodies.length === 0))
+  if (enqueues.length === 0) yield `no client enqueued ${id}`;
+  else if (bodies.length < created || (isKnown && bodies.length === 0))
     yield `${id} was enqueued, and is not stored`;
-  else if (bodies.length > made + maybe)
-    yield `${id} was stored ${bodies.length} times, with ${made} calls that did so and ${maybe} that may have`;
+  else if (bodies.length > created + maybe)
+    yield `${id} was stored ${bodies.length} times, with ${created} calls that did so and ${maybe} that may have`;
 }
 
-function* wrongWithDeliveries({ id, claims }: Job, { receives }: Calls): Generator<string> {
+function* deliveryProblems({ id, claims }: Job, { receives }: Calls): Generator<string> {
   const seen = new Set<number>();
   for (const { client, output } of receives) {
     const token = numberOf(output, 'token');
     if (seen.has(token)) yield `${id} was delivered twice under token ${token}`;
     if (!claims.some((claim) => claim.token === token))
-      yield `${id} was delivered to ${client} under token ${token}, which is no claim`;
+      yield `${id} was delivered to ${client} under token ${token}, which matches no claim`;
     seen.add(token);
   }
 }
 
-function* wrongWithAcks({ id, bodies, claims, dead }: Job, { acks, others }: Calls): Generator<string> {
+function* ackProblems({ id, bodies, claims, dead }: Job, { acks, others }: Calls): Generator<string> {
   const confirmed = acks
     .filter(({ outcome }) => outcome === 'ok')
     .map(({ input }) => numberOf(input, 'token'));
   if (confirmed.length > Math.max(1, bodies.length)) yield `${id} was acknowledged ${confirmed.length} times`;
   for (const token of confirmed) {
     if (!claims.some((claim) => claim.token === token && claim.hasEndedJob))
-      yield `${id} was acknowledged under token ${token}, which has not done it`;
+      yield `${id} was acknowledged under token ${token}, which did not complete it`;
   }
   const tried = new Set(
     acks.filter(({ outcome }) => outcome !== 'no').map(({ input }) => numberOf(input, 'token')),
@@ -108,30 +114,30 @@ function* wrongWithAcks({ id, bodies, claims, dead }: Job, { acks, others }: Cal
   for (const { deleteRevision } of bodies) {
     if (deleteRevision === Infinity || others.some(({ call }) => call === 'cancel')) continue;
     const isDone = claims.some(
-      ({ life, token }) => life.deleteRevision === deleteRevision && tried.has(token),
+      ({ lifetime, token }) => lifetime.deleteRevision === deleteRevision && tried.has(token),
     );
     if (!isDone && !dead.some(({ createRevision }) => createRevision === deleteRevision))
-      yield `${id} went at revision ${deleteRevision}, and nobody has done it`;
+      yield `${id} was deleted at revision ${deleteRevision} without an ack`;
   }
 }
 
-function* wrongWithClaims({ id, claims }: Job, calls: Calls): Generator<string> {
+function* claimProblems({ id, claims }: Job, calls: Calls): Generator<string> {
   for (const [i, next] of claims.entries()) {
     const claim = claims[i - 1];
     if (!claim) continue;
     const tokens = `${claim.token} and ${next.token}`;
-    if (next.token < claim.life.deleteRevision) yield `${id} was claimed by two: ${tokens}`;
+    if (next.token < claim.lifetime.deleteRevision) yield `${id} was claimed concurrently: ${tokens}`;
     else if (!claim.hasEndedJob && !hadReason(claim, next, calls))
-      yield `${id} was claimed again for nothing: ${tokens}`;
+      yield `${id} was claimed again without a reason: ${tokens}`;
   }
 }
 
 function hadReason(claim: Claim, next: Claim, { receives, acks, others }: Calls): boolean {
-  const isOf = ({ input }: Operation): boolean => numberOf(input, 'token') === claim.token;
+  const hasToken = ({ input }: Operation): boolean => numberOf(input, 'token') === claim.token;
   return (
     claim.sessionEnd <= next.token ||
     !receives.some(({ output }) => numberOf(output, 'token') === claim.token) ||
-    others.some((each) => each.outcome !== 'no' && isOf(each)) ||
-    acks.some((each) => each.outcome !== 'ok' && isOf(each))
+    others.some((each) => each.outcome !== 'no' && hasToken(each)) ||
+    acks.some((each) => each.outcome !== 'ok' && hasToken(each))
   );
 }

@@ -1,35 +1,35 @@
 import { describe, expect, it } from 'vitest';
-import { type Life, livesOf } from '../lives.js';
+import { type Lifetime, lifetimesOf } from '../lives.js';
 import { mutex } from '../lock-kinds.js';
 import { type Entry, type Note, notesOf, operationsOf } from '../record.js';
-import { lockStory } from '../stories/lock-story.js';
-import { Stage } from '../stories/stage.js';
-import { judgeLosses } from './losses.js';
-import { judgeRemains } from './remains.js';
-import { judgeWitness } from './tokens.js';
+import { lockHistory } from '../stories/lock-story.js';
+import { HistoryBuilder } from '../stories/stage.js';
+import { checkLosses } from './losses.js';
+import { checkLeftovers } from './remains.js';
+import { checkWitness } from './tokens.js';
 
-const { entries, changes } = lockStory({
+const { entries, changes } = lockHistory({
   seed: 7,
   kind: mutex,
-  line: 'conclave/lock/it/',
+  ticketPrefix: 'conclave/lock/it/',
   rounds: 60,
   clients: 4,
   losses: 0.4,
 });
-const lives = livesOf(changes);
+const lifetimes = lifetimesOf(changes);
 const boundMs = 10;
 
 describe('I10', () => {
   const losses = (all: readonly Entry[], bounds = {}): string[] =>
-    judgeLosses(all, lives, { boundMs, ...bounds }).map(({ what }) => what);
-  const given = new Set(
+    checkLosses(all, lifetimes, { boundMs, ...bounds }).map(({ what }) => what);
+  const released = new Set(
     operationsOf(entries)
       .filter(({ call }) => call === 'release')
       .map(({ input }) => input['key']),
   );
   // A loss of a hold that was never released, so this notification is the only way the holder could learn of
   // it.
-  const note = notesOf(entries).find(({ facts }) => !given.has(facts['key']))!;
+  const note = notesOf(entries).find(({ facts }) => !released.has(facts['key']))!;
 
   it('accepts a correct history', () => {
     expect(notesOf(entries).length).toBeGreaterThan(5);
@@ -38,7 +38,9 @@ describe('I10', () => {
 
   it('detects a loss that was not reported', () => {
     const silent = entries.filter((entry) => entry !== note);
-    expect(losses(silent)).toEqual([expect.stringMatching(/^c\d .* lost it at .*, and was not told$/)]);
+    expect(losses(silent)).toEqual([
+      expect.stringMatching(/^c\d .* lost its hold at .*, and was not notified$/),
+    ]);
     // There is no violation if the client had exited, or if the last fault came later.
     expect(losses(silent, { endedAt: () => note.at })).toEqual([]);
     expect(
@@ -54,20 +56,20 @@ describe('I10', () => {
   }
 
   it('detects a loss that was reported late', () => {
-    const told = entries.map((entry) => (entry === note ? late(90) : entry));
-    expect(losses(told)).toEqual([expect.stringMatching(/lost it at .*, and was told at/)]);
+    const delayed = entries.map((entry) => (entry === note ? late(90) : entry));
+    expect(losses(delayed)).toEqual([expect.stringMatching(/lost its hold at .*, and was notified at/)]);
   });
 
   it('detects a loss that was reported twice', () => {
-    expect(losses([...entries, note])).toEqual([expect.stringMatching(/was told 2 times/)]);
+    expect(losses([...entries, note])).toEqual([expect.stringMatching(/was notified 2 times/)]);
   });
 
   it('detects a loss reported for a hold that was released or never acquired', () => {
     const release = operationsOf(entries).find(
       ({ call, outcome }) => call === 'release' && outcome === 'ok',
     )!;
-    const wrong = { ...note, at: release.returnedAt + 1, facts: release.input };
-    expect(losses([...entries, wrong])).toEqual([expect.stringMatching(/and had given it back at/)]);
+    const corrupted = { ...note, at: release.returnedAt + 1, facts: release.input };
+    expect(losses([...entries, corrupted])).toEqual([expect.stringMatching(/after its release at/)]);
     expect(losses([...entries, { ...note, facts: { key: 'k' } }])).toEqual([
       expect.stringMatching(/which it never held/),
     ]);
@@ -92,13 +94,13 @@ describe('I10, for a hold that was exchanged for another', () => {
     { kind: 'invoke', at, client, id: `${token}`, call: 'acquire', on: 'it', input: {} },
     { kind: 'return', at: at + 1, id: `${token}`, outcome: 'ok', output: { key, token } },
   ];
-  const ticket = (key: string, createRevision: number, deleteRevision: number): Life => {
+  const ticket = (key: string, createRevision: number, deleteRevision: number): Lifetime => {
     const [createdAt, deletedAt] = [createRevision * 10, deleteRevision * 10];
-    return { key, lease: '00a', createRevision, createdAt, deleteRevision, deletedAt, forms: [] };
+    return { key, lease: '00a', createRevision, createdAt, deleteRevision, deletedAt, versions: [] };
   };
   const exchanged = [ticket('r', 2, 3), ticket('w', 3, Infinity)];
   const losses = (client: string): number =>
-    judgeLosses([...grant('a', 'r', 2, 20), ...grant(client, 'w', 3, 30)], exchanged, { boundMs }).length;
+    checkLosses([...grant('a', 'r', 2, 20), ...grant(client, 'w', 3, 30)], exchanged, { boundMs }).length;
 
   it('does not count the old hold as lost, unless the new one belongs to another client', () => {
     expect(losses('a')).toBe(0);
@@ -108,21 +110,25 @@ describe('I10, for a hold that was exchanged for another', () => {
 
 describe('I8', () => {
   it('accepts leftover settings, job results and keys outside the namespace', () => {
-    const stage = new Stage(1);
-    stage.put('conclave/semaphore/s/limit', '3');
-    stage.put('app/it', 'x');
-    stage.put('conclave/queue/q/result/j', '{}', '00b');
-    stage.put('conclave/lock/it/a-1', '{}', '00a');
-    stage.delete('conclave/lock/it/a-1');
-    expect(judgeRemains({ namespace: 'conclave', lives: livesOf(stage.changes) })).toEqual([]);
+    const builder = new HistoryBuilder(1);
+    builder.put('conclave/semaphore/s/limit', '3');
+    builder.put('app/it', 'x');
+    builder.put('conclave/queue/q/result/j', '{}', '00b');
+    builder.put('conclave/lock/it/a-1', '{}', '00a');
+    builder.delete('conclave/lock/it/a-1');
+    expect(checkLeftovers({ namespace: 'conclave', lifetimes: lifetimesOf(builder.changes) })).toEqual([]);
   });
 
   it('detects a leftover ticket, leased setting, marker or lease', () => {
-    const stage = new Stage(1);
-    stage.put('conclave/lock/it/a-1', '{}', '00a');
-    stage.put('conclave/gate/g', '{}', '00a');
-    stage.put('conclave/delay/x', '{}');
-    const left = judgeRemains({ namespace: 'conclave', lives: livesOf(stage.changes), leases: ['00a'] });
+    const builder = new HistoryBuilder(1);
+    builder.put('conclave/lock/it/a-1', '{}', '00a');
+    builder.put('conclave/gate/g', '{}', '00a');
+    builder.put('conclave/delay/x', '{}');
+    const left = checkLeftovers({
+      namespace: 'conclave',
+      lifetimes: lifetimesOf(builder.changes),
+      leases: ['00a'],
+    });
     expect(left.map(({ what }) => what)).toEqual([
       'conclave/lock/it/a-1, put at revision 2, is still there',
       'conclave/gate/g, put at revision 3, is still there',
@@ -134,14 +140,16 @@ describe('I8', () => {
 
 describe('the revision witness', () => {
   it('accepts revisions that agree with the order of the calls', () => {
-    expect(judgeWitness(operationsOf(entries))).toEqual([]);
+    expect(checkWitness(operationsOf(entries))).toEqual([]);
   });
 
   it('detects a call that returns a revision from before it started', () => {
     const operations = operationsOf(entries);
     const write = operations.findLast(({ call, outcome }) => call === 'write' && outcome === 'ok')!;
-    const wrong = operations.map((each) => (each === write ? { ...each, output: { revision: 5 } } : each));
-    expect(judgeWitness(wrong)).toMatchObject([{ rule: 'revision witness' }]);
+    const corrupted = operations.map((each) =>
+      each === write ? { ...each, output: { revision: 5 } } : each,
+    );
+    expect(checkWitness(corrupted)).toMatchObject([{ rule: 'revision witness' }]);
   });
 
   it('accepts an acquire that takes over an older ticket from another task', () => {
@@ -150,6 +158,6 @@ describe('the revision witness', () => {
     const late = operations.map((each) =>
       each === last ? { ...each, output: { ...(each.output as object), token: 1 } } : each,
     );
-    expect(judgeWitness(late)).toEqual([]);
+    expect(checkWitness(late)).toEqual([]);
   });
 });

@@ -1,17 +1,17 @@
 import { numberOf, textOf } from '../facts.js';
-import type { Life } from '../lives.js';
+import type { Lifetime } from '../lives.js';
 import type { Operation, Violation } from '../record.js';
 
 /**
  * Checks confirmed transfers. When the leader's ticket was deleted, no candidate was ahead of the chosen
  * successor, provided that the successor's ticket still existed.
  */
-export function judgeHandovers(
+export function checkHandovers(
   operations: readonly Operation[],
-  lives: readonly Life[],
-  folder: string,
+  lifetimes: readonly Lifetime[],
+  keyPrefix: string,
 ): Violation[] {
-  const tickets = lives.filter(({ key }) => key.startsWith(folder));
+  const tickets = lifetimes.filter(({ key }) => key.startsWith(keyPrefix));
   return operations.flatMap(({ call, outcome, client, input }) => {
     if (call !== 'transfer' || outcome !== 'ok') return [];
     const to = tickets.find(({ key }) => key === textOf(input, 'to'));
@@ -24,7 +24,7 @@ export function judgeHandovers(
         deleteRevision > leader.deleteRevision,
     );
     if (!between) return [];
-    const what = `${client} has handed over to ${to.key} at revision ${leader.deleteRevision}, and ${between.key} stands before it`;
+    const what = `${client} transferred to ${to.key} at revision ${leader.deleteRevision}, but ${between.key} is ahead of it`;
     return [{ rule: 'I7', what }];
   });
 }

@@ -1,5 +1,12 @@
-import { describeGrant, type Grant, grantsOf, type LineEvidence, ticketsByKey, weightIn } from '../line.js';
-import type { Life } from '../lives.js';
+import {
+  describeGrant,
+  type Grant,
+  grantsOf,
+  type WaitQueueEvidence,
+  ticketsByKey,
+  weightIn,
+} from '../line.js';
+import type { Lifetime } from '../lives.js';
 import type { Violation } from '../record.js';
 import { revisionBy } from '../witness.js';
 
@@ -10,19 +17,19 @@ import { revisionBy } from '../witness.js';
  * for certain) until its ticket was deleted. This check uses only the capacity, not the rule of the wait
  * queue.
  */
-export function judgeHolding(evidence: LineEvidence): Violation[] {
+export function checkHolding(evidence: WaitQueueEvidence): Violation[] {
   const { kind, operations } = evidence;
   const tickets = ticketsByKey(evidence);
-  const told = new Set<string>();
+  const granted = new Set<string>();
   const violations: Violation[] = [];
   const spans = grantsOf(operations).flatMap((grant) => {
     const ticket = tickets.get(grant.key);
     if (ticket?.createRevision !== grant.token) {
-      violations.push(complaint(`${describeGrant(grant)} was told of a ticket that never stood`));
+      violations.push(violation(`${describeGrant(grant)} was granted a ticket that never existed`));
       return [];
     }
-    if (told.has(grant.key)) return []; // re-entrant
-    told.add(grant.key);
+    if (granted.has(grant.key)) return []; // re-entrant
+    granted.add(grant.key);
     return spansOf(evidence, grant, ticket, revisionBy(evidence, grant.returnedAt));
   });
   const edges = spans.flatMap((span) => [
@@ -39,31 +46,31 @@ export function judgeHolding(evidence: LineEvidence): Violation[] {
     else holding.add(span);
     if (by < 0 || total <= kind.capacity) continue;
     const who = [...holding].map(({ grant }) => describeGrant(grant)).join(', ');
-    violations.push(complaint(`at revision ${at} the ${kind.name} is held by ${who}`));
+    violations.push(violation(`at revision ${at} the ${kind.name} is held by ${who}`));
   }
   return violations;
 }
 
 /** The number of holds granted to clients, and how many of them I1 checks. */
 export interface Coverage {
-  readonly told: number;
-  readonly judged: number;
+  readonly granted: number;
+  readonly checked: number;
 }
 
 /**
  * Returns the coverage of all locks and elections in a run. A hold is not checked if its ticket was already
  * deleted at the first revision that is known for certain.
  */
-export function coverageOf(evidence: Omit<LineEvidence, 'kind' | 'line'>): Coverage {
-  const tickets = new Map(evidence.lives.map((life) => [life.key, life]));
-  const toldAt = new Map<string, number>();
+export function coverageOf(evidence: Omit<WaitQueueEvidence, 'kind' | 'ticketPrefix'>): Coverage {
+  const tickets = new Map(evidence.lifetimes.map((lifetime) => [lifetime.key, lifetime]));
+  const grantedAt = new Map<string, number>();
   // For a re-entrant hold, use the first grant.
   for (const { key, returnedAt } of grantsOf(evidence.operations))
-    if (!toldAt.has(key)) toldAt.set(key, returnedAt);
-  const judged = [...toldAt].filter(
+    if (!grantedAt.has(key)) grantedAt.set(key, returnedAt);
+  const checked = [...grantedAt].filter(
     ([key, at]) => revisionBy(evidence, at) < (tickets.get(key)?.deleteRevision ?? 0),
   );
-  return { told: toldAt.size, judged: judged.length };
+  return { granted: grantedAt.size, checked: checked.length };
 }
 
 interface Span {
@@ -74,12 +81,12 @@ interface Span {
 }
 
 /** Returns one span per version of the ticket, because a writer may downgrade to a reader. */
-function spansOf({ kind }: LineEvidence, grant: Grant, { forms }: Life, start: number): Span[] {
-  return forms
+function spansOf({ kind }: WaitQueueEvidence, grant: Grant, { versions }: Lifetime, start: number): Span[] {
+  return versions
     .map(({ from, to, value }) => ({ from: Math.max(from, start), to, weight: weightIn(kind, value), grant }))
     .filter(({ from, to }) => from < to);
 }
 
-function complaint(what: string): Violation {
+function violation(what: string): Violation {
   return { rule: 'I1', what };
 }

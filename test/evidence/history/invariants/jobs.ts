@@ -1,20 +1,20 @@
 import { sessionKey } from '../../../../src/base/keys.js';
 import { idIn } from '../../../../src/queue/model/lane.js';
 import { QueueLayout } from '../../../../src/queue/model/keys.js';
-import type { Life } from '../lives.js';
+import type { Lifetime } from '../lives.js';
 
 /** A job as etcd recorded it: all keys that were ever stored under its id. */
 export interface Job {
   readonly id: string;
   /** The job's bodies. There are several if the id was enqueued again after the job finished. */
-  readonly bodies: readonly Life[];
+  readonly bodies: readonly Lifetime[];
   /** The fencing token of a delivery is the create revision of its claim. */
   readonly claims: readonly Claim[];
-  readonly dead: readonly Life[];
+  readonly dead: readonly Lifetime[];
 }
 
 export interface Claim {
-  readonly life: Life;
+  readonly lifetime: Lifetime;
   readonly token: number;
   /** Whether the claim and the body were deleted together, which finishes the job. */
   readonly hasEndedJob: boolean;
@@ -23,32 +23,32 @@ export interface Claim {
 }
 
 /** Returns the jobs that etcd recorded for a queue, by id. */
-export function jobsOf(lives: readonly Life[], namespace: string, queue: string): Map<string, Job> {
+export function jobsOf(lifetimes: readonly Lifetime[], namespace: string, queue: string): Map<string, Job> {
   const { jobs, active, deadOf } = layoutOf(namespace, queue);
   const sessions = new Map<string, number>();
-  const found = new Map<string, { bodies: Life[]; claims: Life[]; dead: Life[] }>();
-  const jobOf = (id: string): { bodies: Life[]; claims: Life[]; dead: Life[] } => {
+  const found = new Map<string, { bodies: Lifetime[]; claims: Lifetime[]; dead: Lifetime[] }>();
+  const jobOf = (id: string): { bodies: Lifetime[]; claims: Lifetime[]; dead: Lifetime[] } => {
     const job = found.get(id) ?? { bodies: [], claims: [], dead: [] };
     found.set(id, job);
     return job;
   };
-  for (const life of lives) {
-    const { key } = life;
-    if (key.startsWith(jobs)) jobOf(idIn(key)).bodies.push(life);
-    else if (key.startsWith(deadOf)) jobOf(idIn(key)).dead.push(life);
+  for (const lifetime of lifetimes) {
+    const { key } = lifetime;
+    if (key.startsWith(jobs)) jobOf(idIn(key)).bodies.push(lifetime);
+    else if (key.startsWith(deadOf)) jobOf(idIn(key)).dead.push(lifetime);
     else if (key.startsWith(active)) {
       const end = key.indexOf('/', active.length);
-      if (end > 0) jobOf(idIn(key.slice(0, end))).claims.push(life);
-    } else if (key.startsWith(`${namespace}/session/`)) sessions.set(key, life.deleteRevision);
+      if (end > 0) jobOf(idIn(key.slice(0, end))).claims.push(lifetime);
+    } else if (key.startsWith(`${namespace}/session/`)) sessions.set(key, lifetime.deleteRevision);
   }
   return new Map(
     [...found].map(([id, { bodies, claims, dead }]) => {
       const ends = new Set(bodies.map(({ deleteRevision }) => deleteRevision));
-      const claim = (life: Life): Claim => ({
-        life,
-        token: life.createRevision,
-        hasEndedJob: life.deleteRevision < Infinity && ends.has(life.deleteRevision),
-        sessionEnd: sessions.get(sessionOf(life.key, namespace)) ?? Infinity,
+      const claim = (lifetime: Lifetime): Claim => ({
+        lifetime,
+        token: lifetime.createRevision,
+        hasEndedJob: lifetime.deleteRevision < Infinity && ends.has(lifetime.deleteRevision),
+        sessionEnd: sessions.get(sessionOf(lifetime.key, namespace)) ?? Infinity,
       });
       return [id, { id, bodies, claims: claims.map(claim), dead }];
     }),

@@ -1,7 +1,7 @@
 import { grouped } from '../../workload/grouped.js';
 import { textOf } from '../facts.js';
 import { describeGrant, type Grant, grantsOf } from '../line.js';
-import type { Life } from '../lives.js';
+import type { Lifetime } from '../lives.js';
 import { type Entry, type Note, notesOf, type Operation, operationsOf, type Violation } from '../record.js';
 import type { Bounds } from './waiting.js';
 
@@ -12,35 +12,39 @@ import type { Bounds } from './waiting.js';
  * When one hold is exchanged for another, the new hold may be lost before the call that requested it returns.
  * The old hold does not count as lost.
  */
-export function judgeLosses(entries: readonly Entry[], lives: readonly Life[], bounds: Bounds): Violation[] {
+export function checkLosses(
+  entries: readonly Entry[],
+  lifetimes: readonly Lifetime[],
+  bounds: Bounds,
+): Violation[] {
   const operations = operationsOf(entries);
-  const tickets = new Map(lives.map((life) => [life.key, life]));
+  const tickets = new Map(lifetimes.map((lifetime) => [lifetime.key, lifetime]));
   const releases = grouped(
     operations.filter(({ call }) => call === 'release' || call === 'resign'),
     ({ input }) => textOf(input, 'key'),
   );
-  const told = grouped(
+  const lossNotes = grouped(
     notesOf(entries).filter(({ what }) => what === 'lost'),
     ({ facts }) => textOf(facts, 'key'),
   );
   const violations: Violation[] = [];
-  const complain = (what: string): void => void violations.push({ rule: 'I10', what });
-  const judged = new Set<string>();
+  const report = (what: string): void => void violations.push({ rule: 'I10', what });
+  const checked = new Set<string>();
   const grants = grantsOf(operations);
   const got = new Set(grants.map(({ client, token }) => `${client} ${token}`));
   for (const grant of grants) {
-    if (judged.has(grant.key)) continue; // re-entrant
-    judged.add(grant.key);
-    const { deletedAt: goneAt, deleteRevision } = tickets.get(grant.key) ?? stands;
+    if (checked.has(grant.key)) continue; // re-entrant
+    checked.add(grant.key);
+    const { deletedAt: goneAt, deleteRevision } = tickets.get(grant.key) ?? notDeleted;
     const isExchanged = got.has(`${grant.client} ${deleteRevision}`);
-    const story = {
+    const history = {
       grant,
-      notes: told.get(grant.key) ?? [],
+      notes: lossNotes.get(grant.key) ?? [],
       releases: releases.get(grant.key) ?? [],
       goneAt: isExchanged ? Infinity : goneAt,
     };
-    const wrong = wrongIn(story, bounds);
-    if (wrong) complain(`${describeGrant(grant)} ${wrong}`);
+    const problem = problemIn(history, bounds);
+    if (problem) report(`${describeGrant(grant)} ${problem}`);
   }
   const isExchange = ({ client, at }: Note): boolean =>
     operations.some(
@@ -51,27 +55,27 @@ export function judgeLosses(entries: readonly Entry[], lives: readonly Life[], b
         at < each.returnedAt &&
         each.call === 'acquire',
     );
-  for (const [key, [note]] of told)
-    if (note && !judged.has(key) && !isExchange(note))
-      complain(`${note.client} was told that it lost ${key}, which it never held`);
+  for (const [key, [note]] of lossNotes)
+    if (note && !checked.has(key) && !isExchange(note))
+      report(`${note.client} was notified of the loss of ${key}, which it never held`);
   return violations;
 }
 
-const stands = { deletedAt: Infinity, deleteRevision: Infinity };
+const notDeleted = { deletedAt: Infinity, deleteRevision: Infinity };
 
-interface Story {
+interface HoldHistory {
   readonly grant: Grant;
   readonly notes: readonly Note[];
   readonly releases: readonly Operation[];
   readonly goneAt: number;
 }
 
-function wrongIn({ grant, notes, releases, goneAt }: Story, bounds: Bounds): string | undefined {
+function problemIn({ grant, notes, releases, goneAt }: HoldHistory, bounds: Bounds): string | undefined {
   const [note] = notes;
-  if (notes.length > 1) return `was told ${notes.length} times that it lost it`;
-  const given = releases.find(({ outcome }) => outcome === 'ok');
-  if (note && given && given.returnedAt < note.at)
-    return `was told at ${note.at} that it lost it, and had given it back at ${given.returnedAt}`;
+  if (notes.length > 1) return `was notified ${notes.length} times of its loss`;
+  const released = releases.find(({ outcome }) => outcome === 'ok');
+  if (note && released && released.returnedAt < note.at)
+    return `was notified of a loss at ${note.at}, after its release at ${released.returnedAt}`;
   // If the ticket was already deleted when the grant arrived, the bound starts at the grant.
   const from = Math.max(goneAt, grant.returnedAt, bounds.healedAt ?? 0);
   const latest = from + bounds.boundMs;
@@ -79,5 +83,5 @@ function wrongIn({ grant, notes, releases, goneAt }: Story, bounds: Bounds): str
   if ((bounds.endedAt?.(grant.client) ?? Infinity) <= latest) return undefined;
   // A client that releases the hold learns of the loss from the result of that call.
   if (releases.some(({ invokedAt }) => invokedAt <= latest)) return undefined;
-  return `lost it at ${goneAt}, and was ${note ? `told at ${note.at}` : 'not told'}`;
+  return `lost its hold at ${goneAt}, and was ${note ? `notified at ${note.at}` : 'not notified'}`;
 }

@@ -24,7 +24,7 @@ export function membersOf(changes: readonly Change[], prefix: string): Members[]
     }
     const members = new Map([...oldest.values()].map((ticket) => [ticket.key, valueIn(ticket)]));
     const last = all.at(-1);
-    if (!last || textFor(last.members) !== textFor(members)) all.push({ ...state, members });
+    if (!last || serialize(last.members) !== serialize(members)) all.push({ ...state, members });
   }
   return all;
 }
@@ -36,19 +36,19 @@ export function membersOf(changes: readonly Change[], prefix: string): Members[]
  * @param operations `join` and `leave` calls with an `author`, and `update` calls with the value
  *   `<author>.<number>`
  */
-export function judgeMembers(
+export function checkMembers(
   operations: readonly Operation[],
   changes: readonly Change[],
   states: readonly Members[],
   lagMs: number,
 ): Violation[] {
-  const complaints: string[] = [];
+  const problems: string[] = [];
   const latest = new Map<string, { readonly number: number; readonly at: number }>();
   for (const change of changes) {
     const [author = '', number] = valueIn(change).split('.');
     if (number === undefined) continue;
     if (Number(number) < (latest.get(author)?.number ?? 0))
-      complaints.push(`${author} is back at ${number} at revision ${change.revision}`);
+      problems.push(`${author} is back at ${number} at revision ${change.revision}`);
     latest.set(author, { number: Number(number), at: change.at });
   }
   for (const operation of operations) {
@@ -58,63 +58,67 @@ export function judgeMembers(
     // After `leave`, the ticket may remain until its lease expires, but it must not be written again.
     if (call === 'leave') {
       if ((latest.get(author)?.at ?? 0) > returnedAt + lagMs)
-        complaints.push(`${author} has joined again after it had left`);
+        problems.push(`${author} has joined again after it had left`);
       continue;
     }
     const value = call === 'join' ? `${author}.0` : textOf(input, 'value');
     const during = statesDuring(states, operation, { readsStale: false, lagMs });
     if (!during.some(({ members }) => [...members.values()].includes(value)))
-      complaints.push(`${value} was confirmed, and is not there`);
+      problems.push(`${value} was confirmed, but is not stored`);
   }
-  return complaints.map((what) => ({ rule: 'I3', what }));
+  return problems.map((what) => ({ rule: 'I3', what }));
 }
 
 /**
  * Checks the changes that one watcher received against the group's history.
  *
- * @param told the changes, each with `members`, `joined`, `updated` and `left` as key-value pairs
+ * @param received the changes, each with `members`, `joined`, `updated` and `left` as key-value pairs
  */
-export function judgeWatch(
-  told: readonly Facts[],
+export function checkWatch(
+  received: readonly Facts[],
   states: readonly Members[],
-  { isWhole }: { readonly isWhole: boolean },
+  { isComplete }: { readonly isComplete: boolean },
 ): string[] {
-  const wrong: string[] = [];
+  const problems: string[] = [];
   const sum = new Map<string, string>();
   let last = -1;
-  for (const facts of told) {
+  for (const facts of received) {
     const revision = numberOf(facts, 'revision');
-    if (!(revision > last)) wrong.push(`revision ${revision} after ${last}`);
+    if (!(revision > last)) problems.push(`revision ${revision} after ${last}`);
     last = revision;
     const pairs = (name: string): readonly [string, string][] => (facts[name] ?? []) as [string, string][];
-    for (const [key] of pairs('left')) if (!sum.delete(key)) wrong.push(`${key} has left and was not there`);
+    for (const [key] of pairs('left'))
+      if (!sum.delete(key)) problems.push(`${key} left, but was not a member`);
     for (const [key, value] of pairs('updated')) {
       if (!sum.has(key) || sum.get(key) === value)
-        wrong.push(`${key} was updated to ${value} from ${sum.get(key)}`);
+        problems.push(`${key} was updated to ${value} from ${sum.get(key)}`);
       sum.set(key, value);
     }
     for (const [key, value] of pairs('joined')) {
-      if (sum.has(key)) wrong.push(`${key} has joined and was there`);
+      if (sum.has(key)) problems.push(`${key} joined, but was already a member`);
       sum.set(key, value);
     }
-    const truth = states.findLast((state) => state.revision <= revision);
-    const adds = textFor(sum);
-    const lists = textFor(new Map(pairs('members')));
-    const were = textFor(truth?.members ?? new Map());
-    if (lists !== adds) wrong.push(`at ${revision} it adds up to ${adds}, and lists ${lists}`);
-    if (were !== adds) wrong.push(`at ${revision} it adds up to ${adds}, and there were ${were}`);
+    const stored = states.findLast((state) => state.revision <= revision);
+    const adds = serialize(sum);
+    const lists = serialize(new Map(pairs('members')));
+    const expected = serialize(stored?.members ?? new Map());
+    if (lists !== adds)
+      problems.push(`at ${revision} the events add up to ${adds}, but the watch lists ${lists}`);
+    if (expected !== adds)
+      problems.push(`at ${revision} the events add up to ${adds}, but the members were ${expected}`);
   }
-  if (!isWhole) return wrong;
-  const [first = Infinity, ...others] = told.map((facts) => numberOf(facts, 'revision'));
+  if (!isComplete) return problems;
+  const [first = Infinity, ...others] = received.map((facts) => numberOf(facts, 'revision'));
   const due = states.map(({ revision }) => revision).filter((each) => each > first && each <= last);
-  if (due.join() !== others.join()) wrong.push(`it has changed at ${due.join()}, told of ${others.join()}`);
-  return wrong;
+  if (due.join() !== others.join())
+    problems.push(`the group changed at ${due.join()}, but the watch reported ${others.join()}`);
+  return problems;
 }
 
 function valueIn({ value }: Change): string {
   return textOf(parseFacts(value), 'value');
 }
 
-function textFor(members: ReadonlyMap<string, string>): string {
+function serialize(members: ReadonlyMap<string, string>): string {
   return JSON.stringify([...members].sort());
 }

@@ -1,14 +1,14 @@
 import { expect, it } from 'vitest';
-import { livesOf } from '../lives.js';
+import { lifetimesOf } from '../lives.js';
 import { operationsOf, type Return } from '../record.js';
-import { Stage } from '../stories/stage.js';
-import { judgeOwnPlaces, judgeSharedPlaces } from './places.js';
+import { HistoryBuilder } from '../stories/stage.js';
+import { checkOwnPositions, checkSharedPositions } from './places.js';
 
-const line = 'conclave/lock/m/';
+const ticketPrefix = 'conclave/lock/m/';
 const sessions = 'conclave/session/';
 
 /** The history of one process, with its tasks and tickets. */
-class Story extends Stage {
+class MutexHistory extends HistoryBuilder {
   readonly #tokens = new Map<string, number>();
 
   constructor() {
@@ -21,7 +21,7 @@ class Story extends Stage {
    *
    * @returns a function that completes the call
    */
-  ask(input = {}): (outcome: Return['outcome'], ticket?: string) => void {
+  request(input = {}): (outcome: Return['outcome'], ticket?: string) => void {
     this.now += 100;
     const id = this.invoke('c', 'acquire', 'm', input);
     return (outcome, ticket) => {
@@ -29,103 +29,111 @@ class Story extends Stage {
       this.return(
         id,
         outcome,
-        ticket === undefined ? {} : { key: line + ticket, token: this.#tokens.get(ticket) },
+        ticket === undefined ? {} : { key: ticketPrefix + ticket, token: this.#tokens.get(ticket) },
       );
     };
   }
 
-  take(ticket: string): void {
+  createTicket(ticket: string): void {
     this.now += 100;
-    this.#tokens.set(ticket, this.put(line + ticket, { holder: { name: 'c' } }, 'a'));
+    this.#tokens.set(ticket, this.put(ticketPrefix + ticket, { holder: { name: 'c' } }, 'a'));
   }
 
   leave(ticket: string): void {
     this.now += 100;
-    this.delete(line + ticket);
+    this.delete(ticketPrefix + ticket);
   }
 
-  judge(judge: typeof judgeOwnPlaces): string[] {
+  check(check: typeof checkOwnPositions): string[] {
     const { entries, changes } = this;
-    const evidence = { entries, lives: livesOf(changes), operations: operationsOf(entries), line, sessions };
-    return judge(evidence).map(({ what }) => /place (\S+)/.exec(what)?.[1]?.slice(line.length) ?? what);
+    const evidence = {
+      entries,
+      lifetimes: lifetimesOf(changes),
+      operations: operationsOf(entries),
+      ticketPrefix,
+      sessions,
+    };
+    return check(evidence).map(
+      ({ what }) => /position (\S+)/.exec(what)?.[1]?.slice(ticketPrefix.length) ?? what,
+    );
   }
 }
 
 it('detects a process that gives up its shared position while one of its tasks still waits', () => {
-  const story = new Story();
-  const first = story.ask();
-  story.take('kept');
-  const second = story.ask();
+  const history = new MutexHistory();
+  const first = history.request();
+  history.createTicket('kept');
+  const second = history.request();
   first('no');
-  const third = story.ask();
+  const third = history.request();
   second('no');
-  story.leave('kept'); // although the third task still waits
-  story.take('next');
+  history.leave('kept'); // although the third task still waits
+  history.createTicket('next');
   third('ok', 'next');
-  story.leave('next');
-  expect(story.judge(judgeSharedPlaces)).toEqual(['kept']);
+  history.leave('next');
+  expect(history.check(checkSharedPositions)).toEqual(['kept']);
 });
 
 it('accepts the deletion of a ticket that had no waiter, was granted, or was lost with its session', () => {
-  const story = new Story();
-  const alone = story.ask();
-  story.take('alone');
+  const history = new MutexHistory();
+  const alone = history.request();
+  history.createTicket('alone');
   alone('no');
-  const late = story.ask(); // while the ticket is being deleted
-  story.leave('alone');
-  story.take('held');
+  const late = history.request(); // while the ticket is being deleted
+  history.leave('alone');
+  history.createTicket('held');
   late('ok', 'held');
-  const next = story.ask();
-  story.leave('held');
-  const trying = story.ask({ tries: true });
+  const next = history.request();
+  history.leave('held');
+  const trying = history.request({ tries: true });
   next('no');
-  story.take('tried');
-  story.leave('tried');
+  history.createTicket('tried');
+  history.leave('tried');
   trying('no');
-  story.ask();
-  story.take('lost');
-  story.ask();
-  story.delete(`${sessions}a`, `${line}lost`);
-  expect(story.judge(judgeSharedPlaces)).toEqual([]);
-  expect(story.judge(judgeOwnPlaces)).toEqual([]);
+  history.request();
+  history.createTicket('lost');
+  history.request();
+  history.delete(`${sessions}a`, `${ticketPrefix}lost`);
+  expect(history.check(checkSharedPositions)).toEqual([]);
+  expect(history.check(checkOwnPositions)).toEqual([]);
 });
 
 it('detects a task that loses its own position before it gives up', () => {
-  const story = new Story();
-  const [first, second] = [story.ask(), story.ask()];
-  story.take('first');
-  story.take('second');
+  const history = new MutexHistory();
+  const [first, second] = [history.request(), history.request()];
+  history.createTicket('first');
+  history.createTicket('second');
   first('no');
-  story.leave('first');
-  story.leave('second'); // although the task still waits
-  story.take('again');
+  history.leave('first');
+  history.leave('second'); // although the task still waits
+  history.createTicket('again');
   second('ok', 'again');
-  expect(story.judge(judgeOwnPlaces)).toEqual(['second']);
+  expect(history.check(checkOwnPositions)).toEqual(['second']);
 });
 
 it.each([
   ['AUTH', []],
   ['WAIT_TIMEOUT', ['a']],
-])('judges the deletion of a shared position after one task has failed with %s', (error, expected) => {
-  const story = new Story();
-  const id = story.invoke('c', 'acquire', 'm', {});
-  story.ask();
-  story.take('a');
-  story.now += 100;
-  story.entries.push({ kind: 'return', at: story.now, id, outcome: 'no', output: {}, error });
-  story.leave('a');
-  expect(story.judge(judgeSharedPlaces)).toEqual(expected);
+])('checks the deletion of a shared position after one task has failed with %s', (error, expected) => {
+  const history = new MutexHistory();
+  const id = history.invoke('c', 'acquire', 'm', {});
+  history.request();
+  history.createTicket('a');
+  history.now += 100;
+  history.entries.push({ kind: 'return', at: history.now, id, outcome: 'no', output: {}, error });
+  history.leave('a');
+  expect(history.check(checkSharedPositions)).toEqual(expected);
 });
 
 it.each([
   [0, []],
   [100, ['a']],
-])('judges a deletion %i ms before a crash that hides the end of the call', (ms, expected) => {
-  const story = new Story();
-  story.ask();
-  story.take('a');
-  story.leave('a');
-  story.now += ms;
-  story.note('nemesis', 'sudden crash', 'run', {});
-  expect(story.judge(judgeOwnPlaces)).toEqual(expected);
+])('checks a deletion %i ms before a crash that hides the end of the call', (ms, expected) => {
+  const history = new MutexHistory();
+  history.request();
+  history.createTicket('a');
+  history.leave('a');
+  history.now += ms;
+  history.note('nemesis', 'sudden crash', 'run', {});
+  expect(history.check(checkOwnPositions)).toEqual(expected);
 });

@@ -1,13 +1,16 @@
 import { grouped } from '../../workload/grouped.js';
 import { parseFacts, textOf } from '../facts.js';
-import { grantsOf, type LineEvidence, ticketsOf } from '../line.js';
-import type { Life } from '../lives.js';
+import { grantsOf, type WaitQueueEvidence, ticketsOf } from '../line.js';
+import type { Lifetime } from '../lives.js';
 import type { Entry, Facts, Violation } from '../record.js';
 
 /** Entries recorded at one moment of virtual time are less than this far apart. Timers are farther apart. */
 const momentMs = 0.1;
 
-export interface PlacesEvidence extends Pick<LineEvidence, 'line' | 'operations' | 'lives'> {
+export interface PositionEvidence extends Pick<
+  WaitQueueEvidence,
+  'ticketPrefix' | 'operations' | 'lifetimes'
+> {
   readonly entries: readonly Entry[];
   /** The prefix of the session keys. */
   readonly sessions: string;
@@ -23,18 +26,18 @@ export interface PlacesEvidence extends Pick<LineEvidence, 'line' | 'operations'
  * This check works only in virtual time, where a task waits for the position from the moment of its call.
  * Operations that do not wait are marked with `tries`.
  */
-export function judgeSharedPlaces(evidence: PlacesEvidence): Violation[] {
+export function checkSharedPositions(evidence: PositionEvidence): Violation[] {
   const waits = grouped(
     attemptsOf(evidence).filter(({ tries }) => !tries),
     ({ client }) => client,
   );
-  return givenUp(evidence).flatMap(({ ticket, session, client }) => {
+  return abandoned(evidence).flatMap(({ ticket, session, client }) => {
     // A task that called before the session existed joined the wait queue at some later time.
-    const isThere = ({ from }: Span): boolean => from > session.createdAt;
-    const wait = joined((waits.get(client) ?? []).filter(isThere)).find(
+    const isInSession = ({ from }: Span): boolean => from > session.createdAt;
+    const wait = joined((waits.get(client) ?? []).filter(isInSession)).find(
       ({ from, to }) => from + momentMs < ticket.createdAt && ticket.deletedAt < to - momentMs,
     );
-    return wait ? [complaint(client, ticket, `somebody of it waited from ${wait.from} to ${wait.to}`)] : [];
+    return wait ? [violation(client, ticket, `one of its tasks waited from ${wait.from} to ${wait.to}`)] : [];
   });
 }
 
@@ -43,20 +46,20 @@ export function judgeSharedPlaces(evidence: PlacesEvidence): Violation[] {
  * the position until it gives up. So the number of positions that a process has abandoned never exceeds the
  * number of its calls that ended without a grant.
  */
-export function judgeOwnPlaces(evidence: PlacesEvidence): Violation[] {
+export function checkOwnPositions(evidence: PositionEvidence): Violation[] {
   const failures = grouped(
     attemptsOf(evidence).filter(({ isGranted }) => !isGranted),
     ({ client }) => client,
   );
-  return [...grouped(givenUp(evidence), ({ session }) => session)].flatMap(([session, places]) =>
-    places
+  return [...grouped(abandoned(evidence), ({ session }) => session)].flatMap(([session, positions]) =>
+    positions
       .sort((a, b) => a.ticket.deletedAt - b.ticket.deletedAt)
       .flatMap(({ ticket, client }, before) => {
         // A call that does not wait may leave the wait queue before it returns.
         const hasFailed = ({ from, to, tries }: Attempt): boolean =>
           to > session.createdAt && (tries ? from : to) < ticket.deletedAt + momentMs;
         const count = (failures.get(client) ?? []).filter(hasFailed).length;
-        return count > before ? [] : [complaint(client, ticket, `${count} of its tasks had given up`)];
+        return count > before ? [] : [violation(client, ticket, `${count} of its tasks had given up`)];
       }),
   );
 }
@@ -73,7 +76,7 @@ interface Attempt extends Span {
 }
 
 /** Returns the `acquire` calls in the order in which they started. */
-function attemptsOf({ entries, operations }: PlacesEvidence): Attempt[] {
+function attemptsOf({ entries, operations }: PositionEvidence): Attempt[] {
   // An operation with an unknown outcome has no return time, so read that time from the entries.
   const endedAt = new Map(entries.flatMap((each) => (each.kind === 'return' ? [[each.id, each.at]] : [])));
   return operations
@@ -84,18 +87,18 @@ function attemptsOf({ entries, operations }: PlacesEvidence): Attempt[] {
     });
 }
 
-interface GivenUp {
-  readonly ticket: Life;
-  readonly session: Life;
+interface AbandonedTicket {
+  readonly ticket: Lifetime;
+  readonly session: Lifetime;
   readonly client: string;
 }
 
 /** Returns the tickets that were deleted without a grant while their session was still alive. */
-function givenUp(evidence: PlacesEvidence): GivenUp[] {
-  const { lives, operations, sessions } = evidence;
-  const isSession = ({ key }: Life): boolean =>
+function abandoned(evidence: PositionEvidence): AbandonedTicket[] {
+  const { lifetimes, operations, sessions } = evidence;
+  const isSession = ({ key }: Lifetime): boolean =>
     key.startsWith(sessions) && !key.includes('/', sessions.length);
-  const sessionOf = new Map(lives.filter(isSession).map((life) => [life.lease, life]));
+  const sessionOf = new Map(lifetimes.filter(isSession).map((lifetime) => [lifetime.lease, lifetime]));
   const granted = new Set(grantsOf(operations).map(({ token }) => token));
   return ticketsOf(evidence).flatMap((ticket) => {
     const session = sessionOf.get(ticket.lease);
@@ -112,7 +115,7 @@ function givenUp(evidence: PlacesEvidence): GivenUp[] {
  * rejects the client, the client cannot identify the ticket and only removes it. And a client that crashes as
  * it gives up does not record that its call has ended.
  */
-function isExcused(evidence: PlacesEvidence, { createdAt, deletedAt }: Life, client: string): boolean {
+function isExcused(evidence: PositionEvidence, { createdAt, deletedAt }: Lifetime, client: string): boolean {
   const isRejection = (id: string): boolean =>
     evidence.operations.some((each) => each.id === id && each.client === client && each.error === 'AUTH');
   return evidence.entries.some((entry) =>
@@ -123,21 +126,24 @@ function isExcused(evidence: PlacesEvidence, { createdAt, deletedAt }: Life, cli
 }
 
 /** Returns the client name that is stored in a ticket. */
-function holderOf({ forms }: Life): string {
-  return textOf((parseFacts(forms[0]?.value ?? '')['holder'] ?? {}) as Facts, 'name');
+function holderOf({ versions }: Lifetime): string {
+  return textOf((parseFacts(versions[0]?.value ?? '')['holder'] ?? {}) as Facts, 'name');
 }
 
 /** Merges overlapping spans. */
 function joined(spans: readonly Span[]): Span[] {
-  const whole: Span[] = [];
+  const merged: Span[] = [];
   for (const span of spans) {
-    const last = whole.at(-1);
-    if (!last || span.from > last.to - momentMs) whole.push(span);
-    else whole.splice(-1, 1, { from: last.from, to: Math.max(last.to, span.to) });
+    const last = merged.at(-1);
+    if (!last || span.from > last.to - momentMs) merged.push(span);
+    else merged.splice(-1, 1, { from: last.from, to: Math.max(last.to, span.to) });
   }
-  return whole;
+  return merged;
 }
 
-function complaint(client: string, { key, deleteRevision }: Life, why: string): Violation {
-  return { rule: 'I11', what: `${client} gave up its place ${key} at revision ${deleteRevision}: ${why}` };
+function violation(client: string, { key, deleteRevision }: Lifetime, reason: string): Violation {
+  return {
+    rule: 'I11',
+    what: `${client} gave up its position ${key} at revision ${deleteRevision}: ${reason}`,
+  };
 }

@@ -8,7 +8,7 @@ export type Plan = readonly (string | undefined)[];
  */
 export function readStoredPlan(text: string): Plan {
   const { members, owners } = JSON.parse(text) as { members: string[]; owners: number[] };
-  return owners.map((place) => members[place]);
+  return owners.map((index) => members[index]);
 }
 
 /** Counts the shards whose owner changed. */
@@ -20,21 +20,21 @@ export function moves(before: Plan, after: Plan): number {
  * Checks successive plans: the members' shard counts differ by at most one, and no more shards move than that
  * requires.
  */
-export function judgePlans(plans: readonly Plan[]): string[] {
+export function checkPlans(plans: readonly Plan[]): string[] {
   return plans.flatMap((plan, i) => {
     const before = plans[i - 1] ?? [];
     const members = [...new Set(plan)];
     const counts = members.map((member) => plan.filter((owner) => owner === member).length);
     const share = Math.floor(plan.length / members.length);
-    const had = members.map((member) => before.filter((owner) => owner === member).length);
-    const rich = had.filter((count) => count > share).length;
-    const kept = had.reduce((sum, count) => sum + Math.min(count, share), 0);
-    const least = plan.length - kept - Math.min(rich, plan.length % members.length);
-    const told = `plan ${i} of ${plan.length} shards`;
+    const previousCounts = members.map((member) => before.filter((owner) => owner === member).length);
+    const aboveShare = previousCounts.filter((count) => count > share).length;
+    const kept = previousCounts.reduce((sum, count) => sum + Math.min(count, share), 0);
+    const least = plan.length - kept - Math.min(aboveShare, plan.length % members.length);
+    const label = `plan ${i} of ${plan.length} shards`;
     return [
-      ...(plan.includes(undefined) ? [`${told} leaves one to nobody`] : []),
-      ...(Math.max(...counts) > Math.min(...counts) + 1 ? [`${told} is uneven: ${counts.join()}`] : []),
-      ...(moves(before, plan) > least ? [`${told} moves ${moves(before, plan)}, not ${least}`] : []),
+      ...(plan.includes(undefined) ? [`${label} leaves a shard unassigned`] : []),
+      ...(Math.max(...counts) > Math.min(...counts) + 1 ? [`${label} is uneven: ${counts.join()}`] : []),
+      ...(moves(before, plan) > least ? [`${label} moves ${moves(before, plan)}, not ${least}`] : []),
     ];
   });
 }

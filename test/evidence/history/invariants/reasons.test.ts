@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { livesOf } from '../lives.js';
+import { lifetimesOf } from '../lives.js';
 import type { Change, Operation } from '../record.js';
-import { judgeDelays } from './delays.js';
-import { judgeHandovers } from './handovers.js';
-import { judgeErrors, judgeReasons } from './reasons.js';
+import { checkDelays } from './delays.js';
+import { checkHandovers } from './handovers.js';
+import { checkUnexpectedErrors, checkReasons } from './reasons.js';
 
 /** Builds one change per revision and millisecond. `key` is a put, and `-key` is a delete. */
 function changesOf(...keys: readonly (string | readonly [key: string, value: string])[]): Change[] {
@@ -21,14 +21,14 @@ function changesOf(...keys: readonly (string | readonly [key: string, value: str
 
 function operation(call: string, more: Partial<Operation>): Operation {
   const times = { invokedAt: 0, returnedAt: 100 };
-  const told = { input: {}, output: {}, outcome: 'ok' as const, error: undefined };
-  return { id: 'a:1', client: 'a', call, on: 'x', ...told, ...times, ...more };
+  const result = { input: {}, output: {}, outcome: 'ok' as const, error: undefined };
+  return { id: 'a:1', client: 'a', call, on: 'x', ...result, ...times, ...more };
 }
 
 describe('I10, reasons', () => {
   const options = { sessions: 's/', ttlMs: 10 };
   const rulesOf = (changes: readonly Change[], ...operations: readonly Operation[]): string[] =>
-    judgeReasons(operations, livesOf(changes), options).map(({ rule }) => rule);
+    checkReasons(operations, lifetimesOf(changes), options).map(({ rule }) => rule);
   const conflict = operation('acquire', { outcome: 'no', error: 'CONFLICT' });
   const lost = operation('release', { outcome: 'no', error: 'HOLD_LOST', input: { key: 't/1' } });
 
@@ -39,7 +39,7 @@ describe('I10, reasons', () => {
 
   it('detects an error that no fault can explain', () => {
     const compacted = operation('acquire', { outcome: 'no', error: 'COMPACTED' });
-    expect(judgeErrors([compacted, conflict, lost])).toMatchObject([{ rule: 'I10' }]);
+    expect(checkUnexpectedErrors([compacted, conflict, lost])).toMatchObject([{ rule: 'I10' }]);
   });
 
   it('detects a release that reports a loss although its session stays alive', () => {
@@ -58,7 +58,7 @@ describe('I10, reasons', () => {
     const changes = changesOf('s/1', 't/1', '-t/1', '-s/1').map((each, i) => {
       return { ...each, at: i === 3 ? 500 : each.at, term: terms[i] ?? 0 };
     });
-    expect(judgeReasons([lost], livesOf(changes), { ...options, changes })).toHaveLength(count);
+    expect(checkReasons([lost], lifetimesOf(changes), { ...options, changes })).toHaveLength(count);
   });
 
   it.each([
@@ -69,7 +69,7 @@ describe('I10, reasons', () => {
       i === 3 ? { ...each, at: 500 } : each,
     );
     const closedAt = lost.returnedAt + afterMs;
-    expect(judgeReasons([lost], livesOf(changes), { ...options, closedAt })).toHaveLength(count);
+    expect(checkReasons([lost], lifetimesOf(changes), { ...options, closedAt })).toHaveLength(count);
   });
 
   it.each([
@@ -85,7 +85,7 @@ describe('I10, reasons', () => {
         i === 3 ? { ...each, at: 125 } : each,
       );
       expect(
-        judgeReasons([lost], livesOf(changes), { ...options, stalls: [{ client, from, to }] }),
+        checkReasons([lost], lifetimesOf(changes), { ...options, stalls: [{ client, from, to }] }),
       ).toHaveLength(count);
     },
   );
@@ -94,7 +94,7 @@ describe('I10, reasons', () => {
 describe('I7, transfers', () => {
   const transfer = operation('transfer', { input: { token: 1, to: 'e/3' } });
   const count = (...keys: readonly string[]): number =>
-    judgeHandovers([transfer], livesOf(changesOf(...keys)), 'e/').length;
+    checkHandovers([transfer], lifetimesOf(changesOf(...keys)), 'e/').length;
 
   it('detects a candidate that remains between the old leader and its chosen successor', () => {
     expect(count('e/1', 'e/2', 'e/3', '-e/1')).toBe(1);
@@ -106,7 +106,7 @@ describe('I7, transfers', () => {
 describe('a lock delay', () => {
   const count = (delayMs: number, ...keys: readonly (string | readonly [string, string])[]): number => {
     const changes = changesOf(...keys);
-    return judgeDelays(changes, livesOf(changes), { marker: 'd', delayMs }).length;
+    return checkDelays(changes, lifetimesOf(changes), { marker: 'd', delayMs }).length;
   };
 
   it('must elapse after a holder is lost, but not after a release', () => {

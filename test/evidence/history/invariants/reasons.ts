@@ -1,5 +1,5 @@
 import { textOf } from '../facts.js';
-import type { Life } from '../lives.js';
+import type { Lifetime } from '../lives.js';
 import type { Change, Operation, Violation } from '../record.js';
 
 /**
@@ -45,26 +45,26 @@ interface ReasonOptions {
 
 /**
  * I10: checks that every error has a cause. No ticket is missing before a session has ended, and a client
- * that releases a valid hold is not told that it was lost.
+ * that releases a valid hold gets no report of a loss.
  */
-export function judgeReasons(
+export function checkReasons(
   operations: readonly Operation[],
-  lives: readonly Life[],
+  lifetimes: readonly Lifetime[],
   { sessions, ttlMs, stalls = [], changes = [], closedAt = Infinity }: ReasonOptions,
 ): Violation[] {
-  const own = lives.filter(({ key }) => key.startsWith(sessions) && !key.includes('/', sessions.length));
+  const own = lifetimes.filter(({ key }) => key.startsWith(sessions) && !key.includes('/', sessions.length));
   const firstEnd = Math.min(...own.map(({ deletedAt }) => deletedAt));
   // A duplicate of the request that opened the session may re-create its key long after the session ended.
-  const sessionOf = ({ lease, createdAt }: Life): Life | undefined =>
+  const sessionOf = ({ lease, createdAt }: Lifetime): Lifetime | undefined =>
     own.find((each) => each.lease === lease && each.deletedAt >= createdAt);
   const termAt = (revision: number): number | undefined =>
     changes.findLast((change) => change.revision <= revision)?.term;
-  const tickets = new Map(lives.map((life) => [life.key, life]));
+  const tickets = new Map(lifetimes.map((lifetime) => [lifetime.key, lifetime]));
   return operations.flatMap(({ call, client, error = '', input, returnedAt }) => {
-    const complain = (what: string): Violation[] => [
+    const report = (what: string): Violation[] => [
       { rule: 'I10', what: `${client} at ${returnedAt}: ${what}` },
     ];
-    if (unexpected.has(error) && returnedAt < firstEnd) return complain(`${call} ended with ${error}`);
+    if (unexpected.has(error) && returnedAt < firstEnd) return report(`${call} rejected with ${error}`);
     if (error !== 'HOLD_LOST' || !['release', 'resign'].includes(call)) return [];
     const ticket = tickets.get(textOf(input, 'key'));
     if (!ticket || ticket.deletedAt > returnedAt) return [];
@@ -77,15 +77,15 @@ export function judgeReasons(
         returnedAt + ttlMs,
       );
     if (Math.min(session.deletedAt, closedAt) <= revokedBy) return [];
-    return complain(`${ticket.key} was reported lost on release, but its session stayed alive`);
+    return report(`${ticket.key} was reported lost on release, but its session stayed alive`);
   });
 }
 
 /** I10: checks for errors that no fault can explain. */
-export function judgeErrors(operations: readonly Operation[]): Violation[] {
+export function checkUnexpectedErrors(operations: readonly Operation[]): Violation[] {
   return operations
     .filter(({ error = '' }) => inexplicable.has(error))
     .map(({ call, client, error = '', returnedAt }) => {
-      return { rule: 'I10', what: `${client} at ${returnedAt}: ${call} ended with ${error}` };
+      return { rule: 'I10', what: `${client} at ${returnedAt}: ${call} rejected with ${error}` };
     });
 }

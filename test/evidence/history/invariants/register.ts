@@ -1,6 +1,6 @@
 import { numberOf, parseFacts, textOf } from '../facts.js';
-import { admissions, type LineEvidence, ticketsOf, weightIn } from '../line.js';
-import { formAt, type Life } from '../lives.js';
+import { admissions, type WaitQueueEvidence, ticketsOf, weightIn } from '../line.js';
+import { versionAt, type Lifetime } from '../lives.js';
 import type { Change, Facts, Operation, Violation } from '../record.js';
 
 /**
@@ -18,10 +18,10 @@ import type { Change, Facts, Operation, Violation } from '../record.js';
  *
  * @param register the application key
  */
-export function judgeRegister(evidence: LineEvidence, register: string): Violation[] {
+export function checkRegister(evidence: WaitQueueEvidence, register: string): Violation[] {
   const { kind, operations, changes } = evidence;
   const violations: Violation[] = [];
-  const complain = (what: string): void => void violations.push({ rule: 'I3', what });
+  const report = (what: string): void => void violations.push({ rule: 'I3', what });
   const tickets = ticketsOf(evidence);
   const ticketOf = new Map(tickets.map((ticket) => [ticket.createRevision, ticket]));
   const admitted = admissions(kind, tickets);
@@ -34,33 +34,37 @@ export function judgeRegister(evidence: LineEvidence, register: string): Violati
     const [token, n] = [numberOf(facts, 'token'), numberOf(facts, 'n')];
     const ticket = ticketOf.get(token);
     if (!mayWrite(ticket, admitted, revision))
-      complain(`the write at revision ${revision} has token ${token}, which did not hold then`);
-    const form = ticket && formAt(ticket, revision - 1);
-    const isAlone = form !== undefined && weightIn(kind, form.value) === kind.capacity;
+      report(`the write at revision ${revision} has token ${token}, which did not hold then`);
+    const version = ticket && versionAt(ticket, revision - 1);
+    const isAlone = version !== undefined && weightIn(kind, version.value) === kind.capacity;
     const before = isAlone ? latest : latestAlone;
     if (token < before)
-      complain(`the write at revision ${revision} has token ${token}, after one with ${before}`);
+      report(`the write at revision ${revision} has token ${token}, after one with ${before}`);
     if (isAlone && last.isAlone && n !== last.n + 1)
-      complain(`the write at revision ${revision} says ${n}, after ${last.n}`);
+      report(`the write at revision ${revision} stores ${n}, after ${last.n}`);
     last = { n, isAlone };
     latest = Math.max(latest, token);
     if (isAlone) latestAlone = Math.max(latestAlone, token);
   }
   const writes = operations.filter(({ call }) => call === 'write');
-  complainOfAnswers(writes, puts, complain);
+  checkResults(writes, puts, report);
   return violations;
 }
 
 /** A guarded write is one transaction, so its comparisons see the state before its own revision. */
-function mayWrite(ticket: Life | undefined, admitted: ReadonlyMap<Life, number>, revision: number): boolean {
+function mayWrite(
+  ticket: Lifetime | undefined,
+  admitted: ReadonlyMap<Lifetime, number>,
+  revision: number,
+): boolean {
   if (!ticket) return false;
   return (admitted.get(ticket) ?? Infinity) < revision && revision <= ticket.deleteRevision;
 }
 
-function complainOfAnswers(
+function checkResults(
   writes: readonly Operation[],
   puts: readonly Change[],
-  complain: (what: string) => void,
+  report: (what: string) => void,
 ): void {
   const putAt = new Map(puts.map((put) => [put.revision, put]));
   const acknowledged = writes.filter(({ outcome }) => outcome === 'ok');
@@ -69,34 +73,36 @@ function complainOfAnswers(
     const facts = parseFacts(putAt.get(revision)?.value ?? '');
     const token = numberOf(input, 'token');
     if (numberOf(facts, 'token') !== token || textOf(facts, 'client') !== client)
-      complain(`${client} was told that it wrote under token ${token} at revision ${revision}, and did not`);
+      report(
+        `the write of ${client} under token ${token} was confirmed at revision ${revision}, but is not stored`,
+      );
   }
-  complainOfCounts(writes, puts, complain);
+  checkCounts(writes, puts, report);
 }
 
 /**
  * Counts per token. Otherwise one holder's rejected write could pass for another's write with an unknown
  * outcome.
  */
-function complainOfCounts(
+function checkCounts(
   writes: readonly Operation[],
   puts: readonly Change[],
-  complain: (what: string) => void,
+  report: (what: string) => void,
 ): void {
   const put = count(puts.map(({ value }) => writerOf(parseFacts(value))));
-  const told = (wanted: Operation['outcome']): Map<string, number> =>
+  const countWrites = (wanted: Operation['outcome']): Map<string, number> =>
     count(
       writes
         .filter(({ outcome }) => outcome === wanted)
         .map(({ client, input }) => writerOf({ ...input, client })),
     );
-  const [ok, maybe] = [told('ok'), told('unknown')];
+  const [ok, maybe] = [countWrites('ok'), countWrites('unknown')];
   for (const writer of new Set([...put.keys(), ...ok.keys()])) {
     const times = put.get(writer) ?? 0;
     const acknowledged = ok.get(writer) ?? 0;
     const unknown = maybe.get(writer) ?? 0;
     if (times < acknowledged || times > acknowledged + unknown)
-      complain(`${writer}: ${times} writes, ${acknowledged} acknowledged and ${unknown} unknown`);
+      report(`${writer}: ${times} writes, ${acknowledged} acknowledged and ${unknown} unknown`);
   }
 }
 

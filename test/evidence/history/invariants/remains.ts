@@ -1,11 +1,11 @@
 import { isPersistentKey } from '../../../../src/base/keys.js';
-import type { Life } from '../lives.js';
+import type { Lifetime } from '../lives.js';
 import type { Violation } from '../record.js';
 
 /** The state that remains after all clients have exited. */
-export interface Remains {
+export interface Leftovers {
   readonly namespace: string;
-  readonly lives: readonly Life[];
+  readonly lifetimes: readonly Lifetime[];
   /** The leases that etcd still has, if they were queried. */
   readonly leases?: readonly string[];
   /**
@@ -20,13 +20,13 @@ export interface Remains {
  * I8: checks that, some time after all clients have exited, they have left no lease, no leased key, and no
  * other key except settings.
  */
-export function judgeRemains({
+export function checkLeftovers({
   namespace,
-  lives,
+  lifetimes,
   leases = [],
   mayStay = isPersistentKey,
-}: Remains): Violation[] {
-  const left = lives.filter(({ key, deleteRevision, lease }) => {
+}: Leftovers): Violation[] {
+  const left = lifetimes.filter(({ key, deleteRevision, lease }) => {
     if (deleteRevision < Infinity || !key.startsWith(`${namespace}/`)) return false;
     return isLease(lease) ? !retained.test(key) : !mayStay(key);
   });

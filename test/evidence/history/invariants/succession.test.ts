@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { successionOf } from '../candidacies.js';
 import type { Facts } from '../record.js';
-import { Stage } from '../stories/stage.js';
-import { judgeSuccession } from './succession.js';
+import { HistoryBuilder } from '../stories/stage.js';
+import { checkSuccession } from './succession.js';
 
-interface Standing {
+interface CandidateState {
   readonly call: string;
   readonly hasCallback: boolean;
   /** The key with which it joined, which transfers name. */
@@ -15,8 +15,8 @@ interface Standing {
 
 /** Writes the history of an election step by step. Each candidate has its own session. */
 class Script {
-  readonly #stage = new Stage(1);
-  readonly #candidates = new Map<string, Standing>();
+  readonly #builder = new HistoryBuilder(1);
+  readonly #candidates = new Map<string, CandidateState>();
 
   join(who: string, { priority = 0, call = 'campaign' } = {}): this {
     const id = this.#next().invoke(who, call, 'e', { value: who, priority });
@@ -30,10 +30,10 @@ class Script {
   /** Exchanges a ticket for one at the back, in one transaction. */
   requeue(who: string): this {
     const candidate = this.#of(who);
-    const stage = this.#next();
-    stage.delete(candidate.key);
-    candidate.key = `conclave/election/e/${who}-${stage.revision--}`;
-    candidate.token = stage.put(candidate.key, { value: who }, who);
+    const builder = this.#next();
+    builder.delete(candidate.key);
+    candidate.key = `conclave/election/e/${who}-${builder.revision--}`;
+    candidate.token = builder.put(candidate.key, { value: who }, who);
     return this;
   }
 
@@ -44,10 +44,10 @@ class Script {
     return this;
   }
 
-  /** @param meanwhile runs between the call and its result */
-  transfer(who: string, to: string, error?: string, meanwhile?: () => void): this {
+  /** @param concurrent runs between the call and its result */
+  transfer(who: string, to: string, error?: string, concurrent?: () => void): this {
     const id = this.#invoke(who, 'transfer', { to: this.#of(to).listed });
-    meanwhile?.();
+    concurrent?.();
     return this.#settle(id, error);
   }
 
@@ -74,9 +74,9 @@ class Script {
   }
 
   get violated(): string[] {
-    const { entries, changes } = this.#stage;
+    const { entries, changes } = this.#builder;
     const succession = successionOf({ entries, changes, namespace: 'conclave' }, 'e');
-    return judgeSuccession(succession).map(({ rule }) => rule);
+    return checkSuccession(succession).map(({ rule }) => rule);
   }
 
   #invoke(who: string, call: string, input: Facts = {}): string {
@@ -91,13 +91,13 @@ class Script {
     return this;
   }
 
-  #of(who: string): Standing {
+  #of(who: string): CandidateState {
     return this.#candidates.get(who)!;
   }
 
-  #next(): Stage {
-    this.#stage.now++;
-    return this.#stage;
+  #next(): HistoryBuilder {
+    this.#builder.now++;
+    return this.#builder;
   }
 }
 
@@ -149,7 +149,7 @@ describe('a transfer that rejected', () => {
     expect(script.transfer('a', 'b', 'NOT_FOUND', () => script.remove('b')).violated).toEqual([]);
   });
 
-  it('must not have rejected because its callback was told to stop', () => {
+  it('must not have rejected because its callback was signaled to stop', () => {
     expect(abc('lead').call('a', 'close').transfer('a', 'b', 'CLOSED').violated).toEqual(['transfer']);
     expect(abc('lead').call('a', 'end').transfer('a', 'b', 'CLOSED').violated).toEqual([]);
   });

@@ -2,12 +2,12 @@ import { type Candidacy, isWaiting, type Succession, type Term, type Transfer } 
 import type { Violation } from '../record.js';
 
 /** Checks everything that an election promises beyond exclusion. */
-export function judgeSuccession(succession: Succession): Violation[] {
+export function checkSuccession(succession: Succession): Violation[] {
   return [
-    ...judgeResolvedTransfers(succession),
-    ...judgeRejectedTransfers(succession),
-    ...judgeOverlaps(succession),
-    ...judgeOrder(succession),
+    ...checkResolvedTransfers(succession),
+    ...checkRejectedTransfers(succession),
+    ...checkOverlaps(succession),
+    ...checkOrder(succession),
   ];
 }
 
@@ -15,34 +15,34 @@ export function judgeSuccession(succession: Succession): Violation[] {
  * Checks that the target of a resolved transfer was still a candidate, and that it is the next leader unless
  * it left the election first.
  */
-export function judgeResolvedTransfers({ terms, transfers }: Succession): Violation[] {
+export function checkResolvedTransfers({ terms, transfers }: Succession): Violation[] {
   return transfers.flatMap((transfer) => {
     const { outcome, from, to, invokedAt } = transfer;
     if (outcome !== 'ok') return [];
     // A repeated call reports the result of the first.
     const first = transfers.find((each) => each.from === from && each.to === to && each.outcome === 'ok');
     if (transfer === first && to.leftAt < invokedAt)
-      return [complaint(transfer, 'resolved, but the target had left before the call')];
+      return [violation(transfer, 'resolved, but the target had left before the call')];
     const next = terms[terms.indexOf(from) + 1];
     if (!next || next.candidacy === to || !isWaiting(to, next.electedAt, next.electedAt)) return [];
-    return [complaint(transfer, `resolved, but ${next.candidacy.value} is the next leader`)];
+    return [violation(transfer, `resolved, but ${next.candidacy.value} is the next leader`)];
   });
 }
 
 /**
- * Checks that a rejected transfer had a reason, and that its caller still leads. `judgeOrder` checks that it
+ * Checks that a rejected transfer had a reason, and that its caller still leads. `checkOrder` checks that it
  * did not change who leads next.
  */
-export function judgeRejectedTransfers({ transfers }: Succession): Violation[] {
+export function checkRejectedTransfers({ transfers }: Succession): Violation[] {
   return transfers.flatMap((transfer) => {
     const { error, from, to, invokedAt, settledAt } = transfer;
     if (error === undefined || from.isLost) return [];
     if (from.ticket.deletedAt < from.keptUntil)
-      return [complaint(transfer, `rejected with ${error}, but the caller no longer leads`)];
+      return [violation(transfer, `rejected with ${error}, but the caller no longer leads`)];
     if (from.keptUntil < settledAt) return [];
     if (error === 'NOT_FOUND' && isWaiting(to, invokedAt, settledAt))
-      return [complaint(transfer, 'rejected with NOT_FOUND, but the target was waiting')];
-    return reasons.has(error) ? [] : [complaint(transfer, `rejected with ${error} while the caller led`)];
+      return [violation(transfer, 'rejected with NOT_FOUND, but the target was waiting')];
+    return reasons.has(error) ? [] : [violation(transfer, `rejected with ${error} while the caller led`)];
   });
 }
 
@@ -63,7 +63,7 @@ const reasons: ReadonlySet<string> = new Set([
  * Checks that no candidate is elected while the callback of an earlier leader runs, unless that leader lost
  * its session. A callback that outlasts the drain timeout of `close` loses its session.
  */
-export function judgeOverlaps({ terms }: Succession): Violation[] {
+export function checkOverlaps({ terms }: Succession): Violation[] {
   return terms.flatMap(({ candidacy, callbackEndedAt = -Infinity, isLost }, i) => {
     const next = terms[i + 1];
     // A process that crashed during its callback loses its session too.
@@ -78,7 +78,7 @@ export function judgeOverlaps({ terms }: Succession): Violation[] {
  * priority and an earlier arrival, unless leadership was transferred to it. A higher priority that joins
  * later counts once the candidate has yielded, which it may not have time for.
  */
-export function judgeOrder({ candidacies, terms, transfers }: Succession): Violation[] {
+export function checkOrder({ candidacies, terms, transfers }: Succession): Violation[] {
   return terms.flatMap((term, i) => {
     const { candidacy, ticket, electedAt } = term;
     if (transfers.some((transfer) => mayExplain(transfer, term, terms[i - 1]))) return [];
@@ -107,7 +107,7 @@ function describe({ value, priority, joinedAt }: Candidacy): string {
   return `${value} (priority ${priority}, joined at ${joinedAt})`;
 }
 
-function complaint({ from, to, invokedAt }: Transfer, what: string): Violation {
+function violation({ from, to, invokedAt }: Transfer, what: string): Violation {
   const transfer = `the transfer from ${from.candidacy.value} to ${to.value} at ${invokedAt}`;
   return { rule: 'transfer', what: `${transfer} ${what}` };
 }

@@ -9,18 +9,18 @@ import type { Operation, Violation } from '../record.js';
  *
  * @param operations the operations on this lock only
  */
-export function judgeTokens(operations: readonly Operation[]): Violation[] {
+export function checkTokens(operations: readonly Operation[]): Violation[] {
   const violations: Violation[] = [];
-  const complain = (what: string): void => void violations.push({ rule: 'I2', what });
+  const report = (what: string): void => void violations.push({ rule: 'I2', what });
   const byKey = new Map<string, Grant>();
   const byToken = new Map<number, Grant>();
   for (const grant of grantsOf(operations)) {
     const same = byKey.get(grant.key);
     const other = byToken.get(grant.token);
     if (same && same.token !== grant.token)
-      complain(`${describeGrant(grant)} was first told of token ${same.token}`);
+      report(`${describeGrant(grant)} was first granted with token ${same.token}`);
     if (other && other.key !== grant.key)
-      complain(`${describeGrant(other)} and ${describeGrant(grant)} have one token`);
+      report(`${describeGrant(other)} and ${describeGrant(grant)} have the same token`);
     if (!same) byKey.set(grant.key, grant);
     if (!other) byToken.set(grant.token, grant);
   }
@@ -29,7 +29,7 @@ export function judgeTokens(operations: readonly Operation[]): Violation[] {
   });
   for (const { earlier, later } of outOfOrder(ranked)) {
     if (earlier.rank > later.rank)
-      complain(`${describeGrant(later.grant)} came after ${describeGrant(earlier.grant)}`);
+      report(`${describeGrant(later.grant)} came after ${describeGrant(earlier.grant)}`);
   }
   return violations;
 }
@@ -39,7 +39,7 @@ export function judgeTokens(operations: readonly Operation[]): Violation[] {
  * revision. Covers all calls of a run that return a revision. The only exception is the ticket of a lock,
  * which may be older than the call that acquires it if another task of the process left it behind.
  */
-export function judgeWitness(operations: readonly Operation[]): Violation[] {
+export function checkWitness(operations: readonly Operation[]): Violation[] {
   const reentrant = new Set<number>();
   const items = operations.flatMap((operation) => {
     const { outcome, output, invokedAt: from, returnedAt: to, call } = operation;
@@ -55,7 +55,7 @@ export function judgeWitness(operations: readonly Operation[]): Violation[] {
     .filter(({ later }) => later.operation.call !== 'acquire')
     .map(({ earlier, later }) => ({
       rule: 'revision witness',
-      what: `${describe(later)} began after ${describe(earlier)} had returned`,
+      what: `${describe(later)} started after ${describe(earlier)} had returned`,
     }));
 }
 

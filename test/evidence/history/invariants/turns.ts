@@ -1,4 +1,4 @@
-import { admissions, describeGrant, grantsOf, type LineEvidence, ticketsOf } from '../line.js';
+import { admissions, describeGrant, grantsOf, type WaitQueueEvidence, ticketsOf } from '../line.js';
 import type { Violation } from '../record.js';
 import { revisionBy } from '../witness.js';
 
@@ -6,7 +6,7 @@ import { revisionBy } from '../witness.js';
  * I4: checks first come, first served. When a client receives a grant, its ticket is already admitted: all
  * older tickets, including those of waiters, are deleted or leave enough capacity for it.
  */
-export function judgeTurns(evidence: LineEvidence): Violation[] {
+export function checkGrantOrder(evidence: WaitQueueEvidence): Violation[] {
   const { kind, operations } = evidence;
   const tickets = ticketsOf(evidence);
   const admitted = new Map<string, number>();
@@ -17,7 +17,7 @@ export function judgeTurns(evidence: LineEvidence): Violation[] {
     if (passed <= now) return [];
     const older = tickets.filter((each) => each.createRevision < grant.token && now < each.deleteRevision);
     const behind = older.map(({ key }) => key).join(', ');
-    const what = `${describeGrant(grant)} was told at revision ${now} that it holds, and stands behind ${behind}`;
+    const what = `${describeGrant(grant)} was granted at revision ${now} while queued behind ${behind}`;
     return [{ rule: 'I4', what }];
   });
 }

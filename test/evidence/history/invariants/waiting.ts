@@ -1,4 +1,4 @@
-import { admissions, describeGrant, grantsOf, type LineEvidence, ticketsOf } from '../line.js';
+import { admissions, describeGrant, grantsOf, type WaitQueueEvidence, ticketsOf } from '../line.js';
 import type { Violation } from '../record.js';
 
 /** The time limits within which clients must be notified after the last fault. */
@@ -22,8 +22,8 @@ export interface Bounds {
  * I9: checks that, once the faults have stopped, a waiter is notified soon after the rule admits it. The
  * wake-up must not come from the periodic resync, because that fallback would hide a lost wake-up.
  */
-export function judgeWakeUps(
-  evidence: LineEvidence,
+export function checkWakeUps(
+  evidence: WaitQueueEvidence,
   { healedAt = 0, boundMs }: Omit<Bounds, 'endedAt'>,
 ): Violation[] {
   const { kind, operations, changes } = evidence;
@@ -31,14 +31,14 @@ export function judgeWakeUps(
   const passedAt = new Map(
     [...admissions(kind, ticketsOf(evidence))].map(([{ key }, revision]) => [key, seenAt.get(revision)]),
   );
-  const told = new Set<string>();
+  const seen = new Set<string>();
   return grantsOf(operations).flatMap((grant) => {
     const { key, invokedAt, returnedAt } = grant;
     const passed = passedAt.get(key);
-    if (passed === undefined || told.has(key)) return []; // re-entrant
-    told.add(key);
+    if (passed === undefined || seen.has(key)) return []; // re-entrant
+    seen.add(key);
     if (returnedAt <= Math.max(passed, invokedAt, healedAt) + boundMs) return [];
-    const what = `${describeGrant(grant)} might pass from ${passed} on, and was told at ${returnedAt}`;
+    const what = `${describeGrant(grant)} was admitted at ${passed}, but not notified until ${returnedAt}`;
     return [{ rule: 'I9', what }];
   });
 }

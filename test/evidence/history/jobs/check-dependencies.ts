@@ -18,7 +18,7 @@ export function checkDependencies(history: JobHistory): Violation[] {
       { rule: 'dependency', what: `${describe(transition)} ${what}` },
     ];
     if (after.state === 'dead') {
-      const hasReason = prerequisites.some(({ mustComplete, past }) => mustComplete && past.some(isSetback));
+      const hasReason = prerequisites.some(({ mustComplete, past }) => mustComplete && past.some(isFailure));
       return hasReason ? [] : violation('was dead-lettered although no prerequisite failed');
     }
     if (!isUnfinished(after)) return [];
@@ -37,7 +37,7 @@ function isCompletion({ before, after }: Transition): boolean {
 }
 
 /** Returns whether a job finished without completing, or the record of its completion expired. */
-function isSetback(transition: Transition): boolean {
+function isFailure(transition: Transition): boolean {
   const { before, after } = transition;
   return isExpiry(transition) || (isUnfinished(before) && !isUnfinished(after) && !isCompletion(transition));
 }

@@ -2,7 +2,7 @@ import { textOf } from '../facts.js';
 import type { Operation, Violation } from '../record.js';
 import { describe, type JobHistory } from './job-history.js';
 
-/** Checks that a value is stored once if its producer was told so, and never if it was told otherwise. */
+/** Checks that a value is stored once if its enqueue was accepted, and never if it was rejected. */
 export function checkEnqueues(history: JobHistory): Violation[] {
   return [...history.calls('enqueue'), ...history.calls('change')].flatMap((call) => {
     const tag = textOf(call.input, 'tag');
@@ -10,14 +10,14 @@ export function checkEnqueues(history: JobHistory): Violation[] {
     const times = history.arrivalsOf(tag).length;
     const isAccepted = call.outcome === 'ok' && (call.output['isStored'] === true || isReplace(call));
     // A rejected batch may have been stored in part.
-    const isRefused = call.outcome === 'ok' ? !isAccepted : call.outcome === 'no' && !call.input['isBatch'];
+    const isRejected = call.outcome === 'ok' ? !isAccepted : call.outcome === 'no' && !call.input['isBatch'];
     const what = `${call.id} (${call.error ?? JSON.stringify(call.output)}): ${tag} was stored ${times} times`;
     if (isAccepted && times === 0 && !isCoalesced(history, call)) return [{ rule: 'lost', what }];
-    return times > (isRefused ? 0 : 1) ? [{ rule: 'result', what }] : [];
+    return times > (isRejected ? 0 : 1) ? [{ rule: 'result', what }] : [];
   });
 }
 
-/** Checks that the value of a `replace` call never takes the place of the value of a later call. */
+/** Checks that the value of a `replace` call never overwrites the value of a later call. */
 export function checkLatestWins(history: JobHistory): Violation[] {
   const replaces = history.calls('enqueue').filter((call) => isReplace(call) && call.outcome === 'ok');
   return replaces.flatMap((earlier) => {

@@ -4,7 +4,7 @@ import { describe, type JobHistory } from './job-history.js';
 import type { Transition } from './timeline.js';
 
 /** The tolerance for events at the same virtual time. */
-const instantMs = 1;
+const toleranceMs = 1;
 /** How long a prefetched job may wait for its handler, on a clock up to 10% slow. */
 const prefetchedMs = 250 / 0.9;
 
@@ -75,12 +75,12 @@ export function checkStarts(history: JobHistory, undisturbedUntil: number): Viol
   return history.notes('started').flatMap((start) => {
     const claim = claimOf(history, start);
     if (!claim) return [];
-    const justBefore = start.at - instantMs;
+    const justBefore = start.at - toleranceMs;
     const isLate = start.at < undisturbedUntil && claim.at < justBefore;
     const isStoppable = isLate && !start.facts['isBatched'];
     const job = history.transitionsOf(claim.id).findLast(({ at }) => at < justBefore)?.after;
     const isPrefetching = 'prefetch' in start.facts;
-    const obstacles = {
+    const blockers = {
       pause: isPaused(claim.at) || (isStoppable && isPaused(justBefore) && isPaused(start.at)),
       expiry: numberOf(start.facts, 'wallNow') > (claim.after.content?.options.expiresAt ?? Infinity),
       cancel: isLate && job?.isCancelRequested,
@@ -90,7 +90,7 @@ export function checkStarts(history: JobHistory, undisturbedUntil: number): Viol
         history.calls('clear').some((c) => claim.at < c.invokedAt && c.returnedAt < justBefore),
       'a long wait': isLate && isPrefetching && claim.at < justBefore - prefetchedMs,
     };
-    return Object.entries(obstacles)
+    return Object.entries(blockers)
       .filter(([, isPresent]) => isPresent)
       .map(([name]) => ({
         rule: 'start',
@@ -109,7 +109,7 @@ export function checkRate(
     .notes('started')
     .filter(({ at, facts }) => facts['hasRate'] && at < undisturbedUntil);
   return starts
-    .filter(({ at }, i) => at - (starts[i - max]?.at ?? -Infinity) < perMs / 1.1 - instantMs)
+    .filter(({ at }, i) => at - (starts[i - max]?.at ?? -Infinity) < perMs / 1.1 - toleranceMs)
     .map(({ at }) => ({
       rule: 'start',
       what: `more than ${max} handlers started in the ${perMs} ms before ${at}`,

@@ -77,7 +77,12 @@ describe('the checkers of job histories', () => {
     ['a waiting job that vanishes', 'lost', [enqueue, { 'job/j': null, 'ready/0/1-0/j': null }], []],
     ['an accepted job that is never stored', 'lost', [], call('enqueue', { tag: 't' }, { isStored: true })],
     ['an outbox row that is never enqueued', 'lost', [{ 'row/t': '' }], []],
-    ['a refused job that is stored', 'result', [enqueue], call('enqueue', { tag: 't' }, { isStored: false })],
+    [
+      'a rejected job that is stored',
+      'result',
+      [enqueue],
+      call('enqueue', { tag: 't' }, { isStored: false }),
+    ],
     ['an uncounted failure', 'table', [enqueue, claim, requeue({ ...record, because: 'failed' })], []],
     [
       'a crash of a live worker',

@@ -90,12 +90,12 @@ export function stateKeys(keys: readonly StoredKey[]): StoredKey[] {
 
 export function snapshotOf(keys: readonly StoredKey[]): Snapshot {
   const find = (kind: string): StoredKey | undefined => keys.find((each) => each.kind === kind);
-  const [place] = stateKeys(keys);
+  const [stateKey] = stateKeys(keys);
   return {
-    state: place?.json.state ?? states[place?.kind ?? ''] ?? 'absent',
-    key: place?.key,
-    content: contentOf(place?.json.body ?? find('job')?.json),
-    record: place?.json.record ?? place?.json ?? {},
+    state: stateKey?.json.state ?? states[stateKey?.kind ?? ''] ?? 'absent',
+    key: stateKey?.key,
+    content: contentOf(stateKey?.json.body ?? find('job')?.json),
+    record: stateKey?.json.record ?? stateKey?.json ?? {},
     nextRun: contentOf(find('held')?.json.next),
     isCancelRequested: find('cancel') !== undefined,
     token: find('claim')?.createRevision,

@@ -53,12 +53,12 @@ export function timelineOf(changes: readonly Change[], prefix: string): Timeline
 
 /** The loss of a claim is not a transition: the job is `running` until maintenance returns it. */
 function differs(before: Snapshot, after: Snapshot): boolean {
-  const essence = (job: Snapshot): unknown => ({
+  const comparable = (job: Snapshot): unknown => ({
     ...job,
     token: undefined,
     record: [job.record.failures, job.record.crashes],
   });
-  return before.key !== after.key || !isDeepStrictEqual(essence(before), essence(after));
+  return before.key !== after.key || !isDeepStrictEqual(comparable(before), comparable(after));
 }
 
 /** The existing keys of a queue, by the job that they belong to. */

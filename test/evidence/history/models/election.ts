@@ -62,7 +62,9 @@ export const electionModel: Model<ElectionState, ElectionCall> = {
     }
   },
   keyOf: ({ leader, term }) =>
-    leader ? `${leader.key ?? '?'} as ${leader.token ?? '?'} ${leader.value} | ${term}` : `nobody | ${term}`,
+    leader
+      ? `${leader.key ?? '?'} as ${leader.token ?? '?'} ${leader.value} | ${term}`
+      : `no leader | ${term}`,
   describe: (call) =>
     Object.entries(call)
       .map(([name, value]) => (name === 'kind' ? String(value) : `${name} ${String(value)}`))

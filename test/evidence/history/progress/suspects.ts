@@ -16,7 +16,7 @@ export class Suspects {
     this.#blamed = new Set(forcedIds);
   }
 
-  /** Records that a process has crashed, or cannot be told from one that has. */
+  /** Records that a process has crashed, or is indistinguishable from one that has. */
   markDown(client: string, until: number): void {
     this.#downUntil.set(client, Math.max(until, this.#downUntil.get(client) ?? 0));
   }

@@ -1,7 +1,7 @@
 import type { Facts } from '../record.js';
-import { type MadeUp, Stage } from './stage.js';
+import { type SyntheticHistory, HistoryBuilder } from './stage.js';
 
-export interface ElectionStory {
+export interface ElectionHistoryOptions {
   readonly seed: number;
   readonly rounds: number;
   /**
@@ -11,7 +11,7 @@ export interface ElectionStory {
    */
   readonly unknown?: number;
   /**
-   * The fraction of reigns that end because the leader's lease expires.
+   * The fraction of terms that end because the leader's lease expires.
    *
    * @default 0
    */
@@ -21,104 +21,109 @@ export interface ElectionStory {
 /**
  * Generates a history of the election `it`, with three candidates and two observers that miss some changes.
  */
-export function electionStory({ seed, unknown = 0, losses = 0, ...story }: ElectionStory): MadeUp {
-  const stage = new Stage(seed);
-  const { random } = stage;
-  const line: { readonly key: string; readonly token: number; value: string; onLead: () => void }[] = [];
-  let rounds = story.rounds;
-  let told = 0;
-  const tell = (id: string, output: Facts): boolean => {
+export function electionHistory({
+  seed,
+  unknown = 0,
+  losses = 0,
+  ...options
+}: ElectionHistoryOptions): SyntheticHistory {
+  const builder = new HistoryBuilder(seed);
+  const { random } = builder;
+  const tickets: { readonly key: string; readonly token: number; value: string; onLead: () => void }[] = [];
+  let rounds = options.rounds;
+  let notifiedAt = 0;
+  const respond = (id: string, output: Facts): boolean => {
     const isKnown = random.next() >= unknown;
-    stage.return(id, isKnown ? 'ok' : 'unknown', isKnown ? output : {});
+    builder.return(id, isKnown ? 'ok' : 'unknown', isKnown ? output : {});
     return isKnown;
   };
-  const lastTold = new Map<string, string>();
+  const lastNotified = new Map<string, string>();
   /** Notifies the observers with a delay, skipping some changes and never repeating one. */
   const observe = (): void => {
-    const [leader] = line;
+    const [leader] = tickets;
     const facts = leader ? { token: leader.token, value: leader.value } : {};
-    const { revision } = stage;
-    const at = (told = Math.max(told, stage.now) + 0.01);
+    const { revision } = builder;
+    const at = (notifiedAt = Math.max(notifiedAt, builder.now) + 0.01);
     for (const client of ['o1', 'o2']) {
-      if (random.next() >= 0.7 || lastTold.get(client) === JSON.stringify(facts)) continue;
-      lastTold.set(client, JSON.stringify(facts));
+      if (random.next() >= 0.7 || lastNotified.get(client) === JSON.stringify(facts)) continue;
+      lastNotified.set(client, JSON.stringify(facts));
       const note = { kind: 'note', at, client, what: 'leader', on: 'it' } as const;
-      stage.entries.push({ ...note, facts: { ...facts, revision } });
+      builder.entries.push({ ...note, facts: { ...facts, revision } });
     }
   };
-  const lead = (): void => line[0]?.onLead();
+  const lead = (): void => tickets[0]?.onLead();
   const gone = (key: string): void => {
-    const place = line.findIndex((each) => each.key === key);
-    if (place < 0) return;
-    stage.delete(key);
-    line.splice(place, 1);
+    const index = tickets.findIndex((each) => each.key === key);
+    if (index < 0) return;
+    builder.delete(key);
+    tickets.splice(index, 1);
     observe();
-    if (place === 0) lead();
+    if (index === 0) lead();
   };
 
   const campaign = (client: string): void => {
     if (rounds-- <= 0) return;
     const key = `conclave/election/it/${client}-${rounds}`;
     const value = `${client} ${rounds}`;
-    const call = stage.invoke(client, 'campaign', 'it', { value });
-    stage.later(1, () => {
-      const token = stage.put(key, { v: 1, value }, client);
+    const call = builder.invoke(client, 'campaign', 'it', { value });
+    builder.later(1, () => {
+      const token = builder.put(key, { v: 1, value }, client);
       const onLead = (): void =>
-        stage.later(1, () => {
-          if (tell(call, { key, token })) return reign(client, key, token);
-          stage.later(3, () => gone(key));
+        builder.later(1, () => {
+          if (respond(call, { key, token })) return state(client, key, token);
+          builder.later(3, () => gone(key));
           campaign(client);
         });
-      line.push({ key, token, value, onLead });
+      tickets.push({ key, token, value, onLead });
       observe();
-      if (line.length === 1) lead();
+      if (tickets.length === 1) lead();
     });
   };
 
-  const reign = (client: string, key: string, token: number): void => {
-    if (random.next() < losses) stage.later(4, () => gone(key));
-    stage.later(2, () => {
+  const state = (client: string, key: string, token: number): void => {
+    if (random.next() < losses) builder.later(4, () => gone(key));
+    builder.later(2, () => {
       const value = `${client} again`;
-      const call = stage.invoke(client, 'proclaim', 'it', { key, token, value });
-      stage.later(1, () => {
-        if (!stage.isLive(key)) {
-          stage.return(call, 'no');
+      const call = builder.invoke(client, 'proclaim', 'it', { key, token, value });
+      builder.later(1, () => {
+        if (!builder.isLive(key)) {
+          builder.return(call, 'no');
           return campaign(client);
         }
-        const revision = stage.put(key, { v: 1, value }, client);
-        for (const each of line) if (each.key === key) each.value = value;
+        const revision = builder.put(key, { v: 1, value }, client);
+        for (const each of tickets) if (each.key === key) each.value = value;
         observe();
-        stage.later(1, () => tell(call, { revision }));
-        stage.later(4, () => resign(client, key, token));
+        builder.later(1, () => respond(call, { revision }));
+        builder.later(4, () => resign(client, key, token));
       });
     });
   };
 
   const resign = (client: string, key: string, token: number): void => {
-    const call = stage.invoke(client, 'resign', 'it', { key, token });
-    stage.later(1, () => {
-      const isMine = stage.isLive(key);
+    const call = builder.invoke(client, 'resign', 'it', { key, token });
+    builder.later(1, () => {
+      const isMine = builder.isLive(key);
       gone(key);
-      stage.later(1, () => {
-        if (isMine) tell(call, {});
-        else stage.return(call, 'no');
+      builder.later(1, () => {
+        if (isMine) respond(call, {});
+        else builder.return(call, 'no');
         campaign(client);
       });
     });
   };
 
-  const look = (): void => {
+  const readLeader = (): void => {
     if (rounds <= 0) return;
-    const call = stage.invoke('viewer', 'leader', 'it');
-    stage.later(1, () => {
-      const [leader] = line;
+    const call = builder.invoke('viewer', 'leader', 'it');
+    builder.later(1, () => {
+      const [leader] = tickets;
       const seen = leader ? { token: leader.token, value: leader.value } : {};
-      stage.later(1, () => stage.return(call, 'ok', seen));
-      stage.later(3, look);
+      builder.later(1, () => builder.return(call, 'ok', seen));
+      builder.later(3, readLeader);
     });
   };
 
-  for (const client of ['c1', 'c2', 'c3']) stage.later(2, () => campaign(client));
-  stage.later(1, look);
-  return stage.play();
+  for (const client of ['c1', 'c2', 'c3']) builder.later(2, () => campaign(client));
+  builder.later(1, readLeader);
+  return builder.run();
 }

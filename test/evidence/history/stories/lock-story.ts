@@ -1,12 +1,12 @@
 import type { LockKind } from '../lock-kinds.js';
 import type { Facts } from '../record.js';
-import { type MadeUp, Stage } from './stage.js';
+import { type SyntheticHistory, HistoryBuilder } from './stage.js';
 
-export interface LockStory {
+export interface LockHistoryOptions {
   readonly seed: number;
   readonly kind: LockKind;
   /** The prefix of the tickets, such as `conclave/lock/m/`. */
-  readonly line: string;
+  readonly ticketPrefix: string;
   /** @default 8 */
   readonly clients?: number;
   /** The total number of acquires. */
@@ -34,19 +34,19 @@ interface Ticket {
 }
 
 /** Generates a history in which clients acquire a correct lock, write under it, and release or lose it. */
-export function lockStory({
+export function lockHistory({
   clients = 8,
   unknown = 0,
   losses = 0,
   kind,
-  line,
+  ticketPrefix,
   seed,
-  ...story
-}: LockStory): MadeUp {
-  const stage = new Stage(seed);
-  const { random } = stage;
+  ...options
+}: LockHistoryOptions): SyntheticHistory {
+  const builder = new HistoryBuilder(seed);
+  const { random } = builder;
   const tickets: Ticket[] = [];
-  let rounds = story.rounds;
+  let rounds = options.rounds;
   let written = 0;
   const admit = (): void => {
     let total = 0;
@@ -54,38 +54,38 @@ export function lockStory({
       if ((total += ticket.weight) > kind.capacity) break;
       if (ticket.isGranted) continue;
       ticket.isGranted = true;
-      stage.later(1, ticket.granted);
+      builder.later(1, ticket.granted);
     }
   };
   const leave = (ticket: Ticket): void => {
-    if (!stage.isLive(ticket.key)) return;
-    stage.delete(ticket.key);
+    if (!builder.isLive(ticket.key)) return;
+    builder.delete(ticket.key);
     tickets.splice(tickets.indexOf(ticket), 1);
     admit();
   };
-  const tell = (id: string, output: Facts): boolean => {
+  const respond = (id: string, output: Facts): boolean => {
     const isKnown = random.next() >= unknown;
-    stage.return(id, isKnown ? 'ok' : 'unknown', isKnown ? output : {});
+    builder.return(id, isKnown ? 'ok' : 'unknown', isKnown ? output : {});
     return isKnown;
   };
-  const again = (client: string): void => stage.later(3, () => round(client));
+  const again = (client: string): void => builder.later(3, () => round(client));
 
   const round = (client: string): void => {
     if (rounds-- <= 0) return;
-    const wish: Facts =
+    const demand: Facts =
       kind.name === 'semaphore'
         ? { permits: 1 + (random.uint32() % 3) }
         : { mode: random.next() < 0.7 ? 'read' : 'write' };
-    const acquire = stage.invoke(client, 'acquire', 'it', wish);
-    const key = `${line}${client}-${rounds}`;
-    stage.later(1, () => {
-      const token = stage.put(key, { v: 1, mode: wish['mode'], weight: wish['permits'] }, client);
+    const acquire = builder.invoke(client, 'acquire', 'it', demand);
+    const key = `${ticketPrefix}${client}-${rounds}`;
+    builder.later(1, () => {
+      const token = builder.put(key, { v: 1, mode: demand['mode'], weight: demand['permits'] }, client);
       const granted = (): void => {
-        if (tell(acquire, { key, token })) return hold(client, ticket);
-        stage.later(5, () => leave(ticket));
+        if (respond(acquire, { key, token })) return hold(client, ticket);
+        builder.later(5, () => leave(ticket));
         again(client);
       };
-      const ticket: Ticket = { key, token, weight: kind.weightOf(wish), granted, isGranted: false };
+      const ticket: Ticket = { key, token, weight: kind.weightOf(demand), granted, isGranted: false };
       tickets.push(ticket);
       admit();
     });
@@ -93,17 +93,17 @@ export function lockStory({
 
   const hold = (client: string, ticket: Ticket): void => {
     const { key, token } = ticket;
-    if (random.next() < losses) stage.later(1, () => lose(client, ticket));
-    stage.later(1, () => {
-      const write = stage.invoke(client, 'write', 'it', { key, token, register: 'app/it' });
-      stage.later(1, () => {
-        if (!stage.isLive(key)) {
-          stage.later(1, () => stage.return(write, 'no'));
+    if (random.next() < losses) builder.later(1, () => lose(client, ticket));
+    builder.later(1, () => {
+      const write = builder.invoke(client, 'write', 'it', { key, token, register: 'app/it' });
+      builder.later(1, () => {
+        if (!builder.isLive(key)) {
+          builder.later(1, () => builder.return(write, 'no'));
           return again(client);
         }
-        const revision = stage.put('app/it', { token, client, n: ++written });
-        stage.later(1, () => {
-          tell(write, { revision });
+        const revision = builder.put('app/it', { token, client, n: ++written });
+        builder.later(1, () => {
+          respond(write, { revision });
           release(client, ticket);
         });
       });
@@ -112,25 +112,25 @@ export function lockStory({
 
   const lose = (client: string, ticket: Ticket): void => {
     const { key, token } = ticket;
-    if (!stage.isLive(key)) return;
+    if (!builder.isLive(key)) return;
     leave(ticket);
-    stage.later(1, () => stage.note(client, 'lost', 'it', { key, token, reason: 'expired' }));
+    builder.later(1, () => builder.note(client, 'lost', 'it', { key, token, reason: 'expired' }));
   };
 
   const release = (client: string, ticket: Ticket): void => {
     const { key, token } = ticket;
-    const id = stage.invoke(client, 'release', 'it', { key, token });
-    stage.later(1, () => {
-      const isMine = stage.isLive(key);
+    const id = builder.invoke(client, 'release', 'it', { key, token });
+    builder.later(1, () => {
+      const isMine = builder.isLive(key);
       leave(ticket);
-      stage.later(1, () => {
-        if (isMine) tell(id, {});
-        else stage.return(id, 'no');
+      builder.later(1, () => {
+        if (isMine) respond(id, {});
+        else builder.return(id, 'no');
         again(client);
       });
     });
   };
 
-  for (let i = 0; i < clients; i++) stage.later(3, () => round(`c${i}`));
-  return stage.play();
+  for (let i = 0; i < clients; i++) builder.later(3, () => round(`c${i}`));
+  return builder.run();
 }

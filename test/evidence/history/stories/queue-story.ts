@@ -1,7 +1,7 @@
 import type { Facts } from '../record.js';
-import { type MadeUp, Stage } from './stage.js';
+import { type SyntheticHistory, HistoryBuilder } from './stage.js';
 
-export interface QueueStory {
+export interface QueueHistoryOptions {
   readonly seed: number;
   readonly jobs: number;
   /**
@@ -24,44 +24,44 @@ const queue = 'conclave/queue/q/';
  * Generates a history in which two producers and three workers use the queue `q` in the namespace `conclave`
  * until all jobs are done.
  */
-export function queueStory({ seed, jobs, unknown = 0, losses = 0 }: QueueStory): MadeUp {
-  const stage = new Stage(seed);
-  const { random } = stage;
+export function queueHistory({ seed, jobs, unknown = 0, losses = 0 }: QueueHistoryOptions): SyntheticHistory {
+  const builder = new HistoryBuilder(seed);
+  const { random } = builder;
   const ready: { readonly id: string; readonly attempt: number }[] = [];
-  let made = 0;
+  let created = 0;
   let done = 0;
   let leases = 0;
-  const tell = (id: string, output: Facts): boolean => {
+  const respond = (id: string, output: Facts): boolean => {
     const isKnown = random.next() >= unknown;
-    stage.return(id, isKnown ? 'ok' : 'unknown', isKnown ? output : {});
+    builder.return(id, isKnown ? 'ok' : 'unknown', isKnown ? output : {});
     return isKnown;
   };
 
   const produce = (client: string): void => {
-    if (made === jobs) return;
-    const id = `j${made++}`;
-    const call = stage.invoke(client, 'enqueue', 'q', { id, idempotent: true });
-    stage.later(1, () => {
-      stage.put(`${queue}job/${id}`, { v: 1 });
+    if (created === jobs) return;
+    const id = `j${created++}`;
+    const call = builder.invoke(client, 'enqueue', 'q', { id, idempotent: true });
+    builder.later(1, () => {
+      builder.put(`${queue}job/${id}`, { v: 1 });
       ready.push({ id, attempt: 1 });
-      stage.later(1, () => tell(call, { id, created: true }));
-      stage.later(4, () => produce(client));
+      builder.later(1, () => respond(call, { id, created: true }));
+      builder.later(4, () => produce(client));
     });
   };
 
   const work = (client: string, lease: string): void => {
     if (done === jobs) return;
-    const call = stage.invoke(client, 'receive', 'q');
-    stage.later(1, () => {
+    const call = builder.invoke(client, 'receive', 'q');
+    builder.later(1, () => {
       const job = ready.shift();
       if (!job) {
-        stage.return(call, 'ok');
-        return stage.later(5, () => work(client, lease));
+        builder.return(call, 'ok');
+        return builder.later(5, () => work(client, lease));
       }
-      const claim = `${queue}active/${job.id}/${lease}-${stage.revision}`;
-      const token = stage.put(claim, { v: 1 }, lease);
-      stage.later(1, () => {
-        if (tell(call, { id: job.id, token, attempt: job.attempt }) && random.next() >= losses)
+      const claim = `${queue}active/${job.id}/${lease}-${builder.revision}`;
+      const token = builder.put(claim, { v: 1 }, lease);
+      builder.later(1, () => {
+        if (respond(call, { id: job.id, token, attempt: job.attempt }) && random.next() >= losses)
           handle(client, lease, { ...job, token, claim });
         else lose(client, lease, { ...job, token, claim });
       });
@@ -77,18 +77,18 @@ export function queueStory({ seed, jobs, unknown = 0, losses = 0 }: QueueStory):
 
   const handle = (client: string, lease: string, { id, attempt, token, claim }: Delivery): void => {
     const isDone = random.next() < 0.8;
-    stage.later(3, () => {
-      const call = stage.invoke(client, isDone ? 'ack' : 'nack', 'q', { id, token });
-      stage.later(1, () => {
+    builder.later(3, () => {
+      const call = builder.invoke(client, isDone ? 'ack' : 'nack', 'q', { id, token });
+      builder.later(1, () => {
         if (isDone) {
-          stage.delete(claim, `${queue}job/${id}`);
+          builder.delete(claim, `${queue}job/${id}`);
           done++;
         } else {
-          stage.delete(claim);
+          builder.delete(claim);
           ready.push({ id, attempt: attempt + 1 });
         }
-        stage.later(1, () => {
-          tell(call, {});
+        builder.later(1, () => {
+          respond(call, {});
           work(client, lease);
         });
       });
@@ -96,8 +96,8 @@ export function queueStory({ seed, jobs, unknown = 0, losses = 0 }: QueueStory):
   };
 
   const lose = (client: string, lease: string, { id, attempt, claim }: Delivery): void => {
-    stage.later(3, () => {
-      stage.delete(sessionOf(lease), claim);
+    builder.later(3, () => {
+      builder.delete(sessionOf(lease), claim);
       ready.push({ id, attempt: attempt + 1 });
       open(client);
     });
@@ -105,13 +105,13 @@ export function queueStory({ seed, jobs, unknown = 0, losses = 0 }: QueueStory):
 
   const open = (client: string): void => {
     const lease = (0xabc00 + leases++).toString(16);
-    stage.put(sessionOf(lease), { v: 1 }, lease);
-    stage.later(1, () => work(client, lease));
+    builder.put(sessionOf(lease), { v: 1 }, lease);
+    builder.later(1, () => work(client, lease));
   };
 
-  for (const client of ['p1', 'p2']) stage.later(1, () => produce(client));
+  for (const client of ['p1', 'p2']) builder.later(1, () => produce(client));
   for (const client of ['w1', 'w2', 'w3']) open(client);
-  return stage.play();
+  return builder.run();
 }
 
 function sessionOf(lease: string): string {

@@ -2,13 +2,13 @@ import { Random } from '../../../../src/testing/random.js';
 import type { Change, Entry, Facts, Return } from '../record.js';
 
 /** A synthetic history for testing the checkers without a run. The same seed generates the same history. */
-export interface MadeUp {
+export interface SyntheticHistory {
   readonly entries: Entry[];
   readonly changes: Change[];
 }
 
 /** A minimal clock and key-value store for building synthetic histories. */
-export class Stage implements MadeUp {
+export class HistoryBuilder implements SyntheticHistory {
   readonly entries: Entry[] = [];
   readonly changes: Change[] = [];
   readonly random: Random;
@@ -16,7 +16,7 @@ export class Stage implements MadeUp {
   revision = 1;
   readonly #live = new Map<string, Pick<Change, 'createRevision' | 'version' | 'lease'>>();
   /** The scheduled actions, latest first. */
-  readonly #agenda: { readonly at: number; readonly what: () => void }[] = [];
+  readonly #scheduled: { readonly at: number; readonly what: () => void }[] = [];
   #calls = 0;
 
   constructor(seed: number) {
@@ -26,13 +26,13 @@ export class Stage implements MadeUp {
   /** Schedules an action after a random delay of about `ms` milliseconds. */
   later(ms: number, what: () => void): void {
     const at = this.now + this.random.between(0.1, 2 * ms);
-    let place = this.#agenda.length;
-    while (place > 0 && (this.#agenda[place - 1]?.at ?? 0) < at) place--;
-    this.#agenda.splice(place, 0, { at, what });
+    let index = this.#scheduled.length;
+    while (index > 0 && (this.#scheduled[index - 1]?.at ?? 0) < at) index--;
+    this.#scheduled.splice(index, 0, { at, what });
   }
 
-  play(): MadeUp {
-    for (let next = this.#agenda.pop(); next; next = this.#agenda.pop()) {
+  run(): SyntheticHistory {
+    for (let next = this.#scheduled.pop(); next; next = this.#scheduled.pop()) {
       this.now = next.at;
       next.what();
     }

@@ -1,6 +1,6 @@
 import { type Conclave, isConclaveError } from '../../../../src/index.js';
 import type { Facts } from '../../history/record.js';
-import type { Desk, Workload } from '../workload.js';
+import type { WorkloadContext, Workload } from '../workload.js';
 
 const maxAttempts = 5;
 
@@ -14,7 +14,7 @@ export const applicationSettings: Partial<Workload> = {
 
 /** One round of a program that uses a client: its concurrent tasks, their retries, and the client's end. */
 export class Application {
-  readonly desk: Desk;
+  readonly context: WorkloadContext;
   readonly conclave: Conclave;
   /** Identifies the client in the history. A process can have several. */
   readonly id: string;
@@ -23,32 +23,32 @@ export class Application {
   readonly #running: Promise<unknown>[] = [];
 
   /** Uses the process's own client, which stays open, so that a forgotten ticket stays too. */
-  static longLived(desk: Desk): Application {
-    return new Application(desk, desk.conclave, desk.name);
+  static longLived(context: WorkloadContext): Application {
+    return new Application(context, context.conclave, context.name);
   }
 
   /** Uses a client that replaces a lost session, and that is closed at any moment. */
-  static shortLived(desk: Desk): Application {
-    const { conclave, name, random } = desk;
-    return new Application(desk, conclave.inNamespace(conclave.namespace), `${name}/${random.uint32()}`);
+  static shortLived(context: WorkloadContext): Application {
+    const { conclave, name, random } = context;
+    return new Application(context, conclave.inNamespace(conclave.namespace), `${name}/${random.uint32()}`);
   }
 
   /** Uses a client with a single session, whose lease is its id, and that is closed at any moment. */
-  static async withSession(desk: Desk): Promise<Application> {
-    const conclave = await desk.conclave.withSession();
-    return new Application(desk, conclave, conclave.leaseId.toString(16));
+  static async withSession(context: WorkloadContext): Promise<Application> {
+    const conclave = await context.conclave.withSession();
+    return new Application(context, conclave, conclave.leaseId.toString(16));
   }
 
-  private constructor(desk: Desk, conclave: Conclave, id: string) {
-    this.desk = desk;
+  private constructor(context: WorkloadContext, conclave: Conclave, id: string) {
+    this.context = context;
     this.conclave = conclave;
     this.id = id;
-    this.#computes = this.chance(0.2);
+    this.#computes = this.withProbability(0.2);
   }
 
   /** Runs the tasks concurrently, and retries each of them after any error of the library. */
   async run(tasks: readonly (() => Promise<unknown>)[]): Promise<void> {
-    const stopping = this.desk.pause(this.desk.random.between(0, 700)).then(() => this.stop());
+    const stopping = this.context.pause(this.context.random.between(0, 700)).then(() => this.stop());
     const all = [stopping, ...tasks.map((task) => this.#retry(task))];
     await Promise.allSettled(all);
     while (this.#running.length > 0) await Promise.allSettled(this.#running.splice(0));
@@ -63,33 +63,33 @@ export class Application {
 
   /** Closes or shuts down the client, unless it is long-lived. The drain is sometimes too short. */
   async stop(): Promise<void> {
-    const { desk, conclave } = this;
-    if (conclave === desk.conclave) return;
-    const drainTimeoutMs = this.chance(0.2) ? desk.random.between(0, 100) : 2_000;
-    const how = this.chance(0.6) ? 'close' : 'shutdown';
+    const { context, conclave } = this;
+    if (conclave === context.conclave) return;
+    const drainTimeoutMs = this.withProbability(0.2) ? context.random.between(0, 100) : 2_000;
+    const how = this.withProbability(0.6) ? 'close' : 'shutdown';
     await this.call(how, {}, () => conclave[how]({ drainTimeoutMs }));
   }
 
   call<T>(call: string, input: Facts, work: () => Promise<T>, output?: (result: T) => Facts): Promise<T> {
-    return this.desk.call(call, this.id, input, work, output);
+    return this.context.call(call, this.id, input, work, output);
   }
 
   note(what: string, facts: Facts): void {
-    this.desk.note(what, this.id, facts);
+    this.context.note(what, this.id, facts);
   }
 
-  chance(share: number): boolean {
-    return this.desk.random.next() < share;
+  withProbability(share: number): boolean {
+    return this.context.random.next() < share;
   }
 
   pauseBriefly(): Promise<void> {
-    return this.desk.pause(this.desk.random.between(0, 150));
+    return this.context.pause(this.context.random.between(0, 150));
   }
 
   /** Sometimes blocks the event loop, for up to a session's TTL. */
   sometimesCompute(): void {
-    if (this.#computes && this.chance(0.3))
-      this.desk.compute?.(this.desk.random.between(0, this.chance(0.5) ? 100 : 3_000));
+    if (this.#computes && this.withProbability(0.3))
+      this.context.compute?.(this.context.random.between(0, this.withProbability(0.5) ? 100 : 3_000));
   }
 
   async #retry(task: () => Promise<unknown>): Promise<void> {
@@ -100,10 +100,10 @@ export class Application {
       } catch (error) {
         if (!isConclaveError(error)) throw error;
         if (this.conclave.stopping.aborted) return;
-        if (attempt === maxAttempts || this.desk.signal.aborted) throw error;
+        if (attempt === maxAttempts || this.context.signal.aborted) throw error;
         this.note('retry', { error: error.code });
       }
-      if (this.chance(0.5)) await this.pauseBriefly();
+      if (this.withProbability(0.5)) await this.pauseBriefly();
     }
   }
 }

@@ -1,7 +1,7 @@
 import type { BarrierEntry, WaitOptions } from '../../../../src/index.js';
 import { contextOf } from '../client-context.js';
 import { checkCallers } from '../../history/invariants/callers.js';
-import { patience } from '../patience.js';
+import { randomTimeoutMs } from '../patience.js';
 import type { Workload } from '../workload.js';
 import { Application, applicationSettings } from './application.js';
 import { work } from './locks.js';
@@ -30,23 +30,26 @@ function workloadOf(
     ...applicationSettings,
     name: workload,
     clients: parties,
-    async turn(desk) {
-      const { random, signal } = desk;
+    async runRound(context) {
+      const { random, signal } = context;
       // The other parties time out and retry while one is late.
-      if (random.next() < 0.3) await desk.pause(random.between(0, 2_000));
-      const app = random.next() < 0.8 ? Application.longLived(desk) : await Application.withSession(desk);
+      if (random.next() < 0.3) await context.pause(random.between(0, 2_000));
+      const app =
+        random.next() < 0.8 ? Application.longLived(context) : await Application.withSession(context);
       const taskOf = (caller: number) => () =>
-        app.call('arrive', { caller, parties }, () => arrive(app, { signal, timeoutMs: patience(random) }));
-      await app.run((app.chance(0.15) ? [0, 1] : [0]).map(taskOf));
+        app.call('arrive', { caller, parties }, () =>
+          arrive(app, { signal, timeoutMs: randomTimeoutMs(random) }),
+        );
+      await app.run((app.withProbability(0.15) ? [0, 1] : [0]).map(taskOf));
     },
     sometimes: ['retry', 'arrive: ok', 'arrive: WAIT_TIMEOUT', 'arrive: SESSION_LOST', 'arrive: CLOSED'],
-    judge: checkCallers,
+    check: checkCallers,
   };
 }
 
 /** Records and returns an id that a process shares with the process that replaces it after a crash. */
 function partyIdOf(app: Application): string {
-  const [id = ''] = app.desk.name.split('.');
+  const [id = ''] = app.context.name.split('.');
   app.note('party id', { id });
   return id;
 }
@@ -58,7 +61,7 @@ async function enterAndLeave(app: Application, wait: WaitOptions): Promise<void>
     app.note('callback', { key, isOverdue: !session || !key.includes(session.leaseId.toString(16)) });
     return work(app, undefined, { depth: 0, isInCallback: true });
   };
-  if (app.chance(0.6)) return barrier.run(callback, wait);
+  if (app.withProbability(0.6)) return barrier.run(callback, wait);
   const entry = await barrier.enter(wait);
   await work(app, undefined, { depth: 0, isInCallback: false }).finally(() => entry.leave(wait));
 }

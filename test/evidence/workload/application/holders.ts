@@ -1,7 +1,7 @@
 import { type Hold, isConclaveError, type Leadership } from '../../../../src/index.js';
 import { checkCallers } from '../../history/invariants/callers.js';
-import { whole } from '../locking.js';
-import { patience } from '../patience.js';
+import { randomInt } from '../locking.js';
+import { randomTimeoutMs } from '../patience.js';
 import type { Workload } from '../workload.js';
 import { Application, applicationSettings } from './application.js';
 import { type Kind, useLock, useManyLocks, work } from './locks.js';
@@ -17,7 +17,7 @@ export const applicationHolders: readonly Workload[] = [
   workloadOf('app-rw-lock', (app) => lock(app, 'rwLock')),
   workloadOf('app-semaphore', (app) => lock(app, 'semaphore')),
   workloadOf('app-multi-lock', (app) => lock(app, 'multiLock')),
-  workloadOf('app-election', (app) => (app.chance(0.5) ? campaign(app) : lead(app))),
+  workloadOf('app-election', (app) => (app.withProbability(0.5) ? campaign(app) : lead(app))),
   {
     ...workloadOf('app-queue', handleJobs),
     weight: 10,
@@ -29,27 +29,30 @@ function workloadOf(workload: string, task: (app: Application) => Promise<void>)
   return {
     ...applicationSettings,
     name: workload,
-    turn(desk) {
-      const app = desk.random.next() < 0.5 ? Application.longLived(desk) : Application.shortLived(desk);
-      return app.run(Array.from({ length: whole(desk, 1, 3) }, () => () => task(app)));
+    runRound(context) {
+      const app =
+        context.random.next() < 0.5 ? Application.longLived(context) : Application.shortLived(context);
+      return app.run(Array.from({ length: randomInt(context, 1, 3) }, () => () => task(app)));
     },
     sometimes: ['retry', 'callback', 'loss reported', 'close: ok', 'shutdown: ok', 'tryAcquire: ok'],
-    judge: checkCallers,
+    check: checkCallers,
   };
 }
 
 function lock(app: Application, kind: Kind): Promise<void> {
-  return app.chance(0.2) ? useManyLocks(app, kind) : useLock(app, kind, { depth: 0, isInCallback: false });
+  return app.withProbability(0.2)
+    ? useManyLocks(app, kind)
+    : useLock(app, kind, { depth: 0, isInCallback: false });
 }
 
 async function campaign(app: Application): Promise<void> {
-  const { signal, random } = app.desk;
+  const { signal, random } = app.context;
   const leadership = await app.conclave
     .election(name)
-    .campaign(app.id, { signal, timeoutMs: patience(random) });
+    .campaign(app.id, { signal, timeoutMs: randomTimeoutMs(random) });
   try {
     await section(app, leadership, { share: 1, isInCallback: false }, () =>
-      govern(app, leadership, { isInCallback: false }),
+      actAsLeader(app, leadership, { isInCallback: false }),
     );
   } finally {
     await releaseUnlessLost(app, leadership);
@@ -59,12 +62,12 @@ async function campaign(app: Application): Promise<void> {
 function lead(app: Application): Promise<void> {
   const callback = (leadership: Leadership): Promise<void> => {
     callbackStarts(app, leadership);
-    return section(app, leadership, exclusiveCallback, () => govern(app, leadership, exclusiveCallback));
+    return section(app, leadership, exclusiveCallback, () => actAsLeader(app, leadership, exclusiveCallback));
   };
   return forAWhile(app, (options) => app.conclave.election(name).lead(callback, options));
 }
 
-async function govern(
+async function actAsLeader(
   app: Application,
   leadership: Leadership,
   { isInCallback }: { isInCallback: boolean },
@@ -85,8 +88,12 @@ async function handleJobs(app: Application): Promise<void> {
   };
   await queue.enqueueAll([{ value: 1 }, { value: 2 }]);
   await forAWhile(app, (options) =>
-    app.chance(0.7)
-      ? queue.work((job) => handleAll([job]), { ...options, concurrency: 2, prefetch: whole(app.desk, 0, 1) })
+    app.withProbability(0.7)
+      ? queue.work((job) => handleAll([job]), {
+          ...options,
+          concurrency: 2,
+          prefetch: randomInt(app.context, 0, 1),
+        })
       : queue.workBatches(handleAll, { ...options, concurrency: 2, maxBatchSize: 2, maxWaitMs: 50 }),
   );
 }
@@ -99,13 +106,13 @@ interface LoopOptions {
 
 /** Runs a long-running call, and stops it at a random moment. */
 async function forAWhile(app: Application, loop: (options: LoopOptions) => Promise<void>): Promise<void> {
-  const { desk } = app;
+  const { context } = app;
   const stop = new AbortController();
   const unexpected: unknown[] = [];
   const onError = (error: unknown): void => {
-    if (!isConclaveError(error) && error !== desk.signal.reason) unexpected.push(error);
+    if (!isConclaveError(error) && error !== context.signal.reason) unexpected.push(error);
   };
-  void app.track(desk.pause(desk.random.between(0, 1_500)).then(() => stop.abort()));
-  await loop({ signal: stop.signal, drain: app.chance(0.5), onError });
+  void app.track(context.pause(context.random.between(0, 1_500)).then(() => stop.abort()));
+  await loop({ signal: stop.signal, drain: app.withProbability(0.5), onError });
   if (unexpected.length > 0) throw unexpected[0];
 }

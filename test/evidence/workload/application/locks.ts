@@ -1,6 +1,6 @@
 import { type Hold, type Lock, put, type ReadHold, type WriteHold } from '../../../../src/index.js';
-import { told, whole } from '../locking.js';
-import { patience } from '../patience.js';
+import { holdFacts, randomInt } from '../locking.js';
+import { randomTimeoutMs } from '../patience.js';
 import type { Application } from './application.js';
 import { assertNotLost, callbackStarts, callOn, releaseUnlessLost, section, type Use } from './section.js';
 
@@ -32,7 +32,7 @@ function targetOf(app: Application, kind: Kind, name: string): Target {
     case 'rwLock': {
       const { read, write } = conclave.rwLock(name);
       const prefixes = [`rw/${name}/`];
-      return app.chance(0.5)
+      return app.withProbability(0.5)
         ? { lock: read, prefixes, share: readerShare }
         : { lock: write, prefixes, share: 1 };
     }
@@ -43,7 +43,7 @@ function targetOf(app: Application, kind: Kind, name: string): Target {
         share: 1 / 2,
       };
     case 'multiLock': {
-      const names = [name, `${name}-${whole(app.desk, 0, 1)}`];
+      const names = [name, `${name}-${randomInt(app.context, 0, 1)}`];
       return { lock: conclave.multiLock(names), prefixes: names.map((each) => `lock/${each}/`), share: 1 };
     }
   }
@@ -51,22 +51,22 @@ function targetOf(app: Application, kind: Kind, name: string): Target {
 
 /** Runs one critical section under a lock, with `run`, `acquire` or `tryAcquire`. */
 export function useLock(app: Application, kind: Kind, { depth, isInCallback }: Scope): Promise<void> {
-  const { random, signal } = app.desk;
-  const name = `depth${depth}-${whole(app.desk, 0, 1)}`;
+  const { random, signal } = app.context;
+  const name = `depth${depth}-${randomInt(app.context, 0, 1)}`;
   const { lock, prefixes, share } = targetOf(app, kind, name);
-  const wait = { signal, timeoutMs: patience(random) };
+  const wait = { signal, timeoutMs: randomTimeoutMs(random) };
   const enter = (hold: Hold, use: Use): Promise<void> =>
     section(app, hold, use, async () => {
       await work(app, hold, { ...use, depth });
-      if (app.chance(0.03)) await forceRelease(app, hold, { kind, name });
+      if (app.withProbability(0.03)) await forceRelease(app, hold, { kind, name });
     });
   const callback = (hold: Hold): Promise<void> => {
     callbackStarts(app, hold);
     return enter(hold, { share, isInCallback: true });
   };
   return app.call('use', { prefixes }, async () => {
-    if (app.chance(0.4)) return lock.run(callback, wait);
-    let hold = await (app.chance(0.6)
+    if (app.withProbability(0.4)) return lock.run(callback, wait);
+    let hold = await (app.withProbability(0.6)
       ? lock.acquire(wait)
       : app.call(
           'tryAcquire',
@@ -87,7 +87,7 @@ export function useLock(app: Application, kind: Kind, { depth, isInCallback }: S
 
 /** Runs a synchronous callback under each of several uncontended locks, which etcd grants together. */
 export async function useManyLocks(app: Application, kind: Kind): Promise<void> {
-  const { name, signal } = app.desk;
+  const { name, signal } = app.context;
   const callback = (hold: Hold): void => {
     callbackStarts(app, hold);
     app.sometimesCompute();
@@ -101,18 +101,19 @@ export async function useManyLocks(app: Application, kind: Kind): Promise<void> 
 export async function work(app: Application, hold: Hold | undefined, scope: Scope): Promise<void> {
   app.sometimesCompute();
   await app.pauseBriefly();
-  if (hold && app.chance(0.4)) await callOn(app, hold, 'commit', () => hold.commit([put('app/data', '')]));
-  if (hold && app.chance(0.1)) await assertNotLost(app, hold);
-  if (scope.depth < 2 && app.chance(scope.depth === 0 ? 0.6 : 0.1)) {
-    const kind = app.chance(0.5) ? kinds[whole(app.desk, 0, kinds.length - 1)] : undefined;
+  if (hold && app.withProbability(0.4))
+    await callOn(app, hold, 'commit', () => hold.commit([put('app/data', '')]));
+  if (hold && app.withProbability(0.1)) await assertNotLost(app, hold);
+  if (scope.depth < 2 && app.withProbability(scope.depth === 0 ? 0.6 : 0.1)) {
+    const kind = app.withProbability(0.5) ? kinds[randomInt(app.context, 0, kinds.length - 1)] : undefined;
     await useLock(app, kind ?? 'mutex', { ...scope, depth: scope.depth + 1 });
   }
-  if (app.chance(0.05)) await app.stop().then(() => app.pauseBriefly());
+  if (app.withProbability(0.05)) await app.stop().then(() => app.pauseBriefly());
 }
 
 /** Sometimes upgrades a reader or downgrades a writer. */
 async function changeMode(app: Application, hold: Hold | ReadHold | WriteHold): Promise<Hold | undefined> {
-  if (app.chance(0.5)) return undefined;
+  if (app.withProbability(0.5)) return undefined;
   if ('downgrade' in hold) return callOn(app, hold, 'downgrade', () => hold.downgrade());
   return 'tryUpgrade' in hold ? callOn(app, hold, 'tryUpgrade', () => hold.tryUpgrade()) : undefined;
 }
@@ -124,8 +125,8 @@ async function forceRelease(
   { kind, name }: { kind: Kind; name: string },
 ): Promise<void> {
   const options = { ticket: hold.key, fencingToken: hold.fencingToken };
-  await app.call('forceRelease', told(hold), () =>
-    app.desk.conclave.forceRelease(kind === 'multiLock' ? 'mutex' : kind, name, options),
+  await app.call('forceRelease', holdFacts(hold), () =>
+    app.context.conclave.forceRelease(kind === 'multiLock' ? 'mutex' : kind, name, options),
   );
   await app.pauseBriefly();
 }

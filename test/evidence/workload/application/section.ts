@@ -1,6 +1,6 @@
 import { whenAborted } from '../../../../src/base/when-aborted.js';
 import { type Hold, isConclaveError, type MultiHold } from '../../../../src/index.js';
-import { told } from '../locking.js';
+import { holdFacts } from '../locking.js';
 import type { Application } from './application.js';
 
 /** How a critical section uses its resource. */
@@ -24,7 +24,7 @@ export async function section(
       app.note('session closed', { lease: leaseId.toString(16) });
   });
   const keys = 'keys' in hold ? hold.keys : [hold.key];
-  await app.track(app.call('section', { ...told(hold), ...use, keys }, work)).finally(forget);
+  await app.track(app.call('section', { ...holdFacts(hold), ...use, keys }, work)).finally(forget);
 }
 
 /** Records the start of a callback. It avoids `isHeld`, which would check the deadline for the library. */
@@ -46,7 +46,7 @@ export async function callOn<T>(
   } catch (error) {
     if (isConclaveError(error, 'HOLD_LOST', 'FENCED_OUT')) {
       reportedAsLost.add(hold);
-      app.note('loss reported', { ...told(hold), method, isSignaled: hold.signal.aborted });
+      app.note('loss reported', { ...holdFacts(hold), method, isSignaled: hold.signal.aborted });
     }
     throw error;
   }

@@ -3,7 +3,7 @@ import type { Payload, PayloadOptions } from '../../history/jobs/payload.js';
 import type { Facts } from '../../history/record.js';
 import { contextOf } from '../client-context.js';
 import type { Library } from '../library.js';
-import type { Desk } from '../workload.js';
+import type { WorkloadContext } from '../workload.js';
 
 export const queueName = 'mixed';
 /** The ids that all clients replace. There are few, so that calls collide. */
@@ -14,7 +14,7 @@ export const sharedFlow: readonly string[] = ['f0', 'f1', 'f2'];
 export interface ActorOptions {
   readonly library: Library;
   /** Whether to mutate values, fill jobs to their size limit, and ignore the promises of `progress`. */
-  readonly isCareless: boolean;
+  readonly misusesApi: boolean;
   /** @default the queue of the mixed workload */
   readonly queue?: Queue;
 }
@@ -23,25 +23,25 @@ const queues = new WeakMap<Conclave, Queue>();
 
 /** One client of the mixed workload: its queue, its randomness and its history. */
 export class Actor {
-  readonly desk: Desk;
+  readonly context: WorkloadContext;
   readonly library: Library;
-  readonly isCareless: boolean;
+  readonly misusesApi: boolean;
   readonly queue: Queue;
 
-  constructor(desk: Desk, { library, isCareless, queue }: ActorOptions) {
-    this.desk = desk;
+  constructor(context: WorkloadContext, { library, misusesApi, queue }: ActorOptions) {
+    this.context = context;
     this.library = library;
-    this.isCareless = isCareless;
-    this.queue = queue ?? queues.get(desk.conclave) ?? this.#openQueue();
+    this.misusesApi = misusesApi;
+    this.queue = queue ?? queues.get(context.conclave) ?? this.#openQueue();
   }
 
-  chance(probability: number): boolean {
-    return this.desk.random.next() < probability;
+  withProbability(probability: number): boolean {
+    return this.context.random.next() < probability;
   }
 
   /** Returns an integer from `low` to `high`, inclusive. */
   integer(low: number, high: number): number {
-    return Math.floor(this.desk.random.between(low, high + 1));
+    return Math.floor(this.context.random.between(low, high + 1));
   }
 
   pick<T>(choices: readonly T[]): T {
@@ -49,11 +49,11 @@ export class Actor {
   }
 
   uniqueName(): string {
-    return `${this.desk.name}-${this.desk.random.uint32().toString(36)}`;
+    return `${this.context.name}-${this.context.random.uint32().toString(36)}`;
   }
 
   wallNow(): number {
-    return contextOf(this.desk.conclave).runtime.wallNow();
+    return contextOf(this.context.conclave).runtime.wallNow();
   }
 
   /** Returns a new value with random options. */
@@ -61,9 +61,9 @@ export class Actor {
     const options: PayloadOptions = {
       priority: this.pick([0, 0, 5]),
       attempts: this.integer(1, 3),
-      ...(this.chance(0.35) && { group: this.pick(['a', 'a', 'b']) }),
-      ...(this.chance(0.15) && { expiresAt: Math.floor(this.wallNow()) + this.integer(0, 600) }),
-      ...(this.chance(0.15) && { timeoutMs: this.integer(20, 200) }),
+      ...(this.withProbability(0.35) && { group: this.pick(['a', 'a', 'b']) }),
+      ...(this.withProbability(0.15) && { expiresAt: Math.floor(this.wallNow()) + this.integer(0, 600) }),
+      ...(this.withProbability(0.15) && { timeoutMs: this.integer(20, 200) }),
     };
     return {
       tag: this.uniqueName(),
@@ -81,7 +81,7 @@ export class Actor {
     output?: (result: T) => Facts,
   ): Promise<T | undefined> {
     try {
-      return await this.desk.call(name, queueName, input, work, output);
+      return await this.context.call(name, queueName, input, work, output);
     } catch (error) {
       if (isConclaveError(error)) return undefined;
       throw error;
@@ -89,16 +89,16 @@ export class Actor {
   }
 
   note(what: string, facts: Facts): void {
-    this.desk.note(what, queueName, facts);
+    this.context.note(what, queueName, facts);
   }
 
   #openQueue(): Queue {
-    const queue = this.desk.conclave.queue(queueName, {
+    const queue = this.context.conclave.queue(queueName, {
       maxCrashes: 2,
       backoff: { minMs: 40, maxMs: 200 },
-      ...(this.library.isCurrent && { strictGroupOrder: this.chance(0.5) }),
+      ...(this.library.isCurrent && { strictGroupOrder: this.withProbability(0.5) }),
     });
-    queues.set(this.desk.conclave, queue);
+    queues.set(this.context.conclave, queue);
     return queue;
   }
 }

@@ -8,8 +8,8 @@ export const rate: Rate = { max: 2, perMs: 300 };
 
 /** Runs a worker with an erratic handler until `signal` aborts. */
 export async function work(actor: Actor, signal: AbortSignal): Promise<void> {
-  const hasRate = actor.chance(0.25);
-  const isBatched = actor.library.isCurrent && actor.chance(0.25);
+  const hasRate = actor.withProbability(0.25);
+  const isBatched = actor.library.isCurrent && actor.withProbability(0.25);
   const prefetch = hasRate || isBatched ? undefined : prefetchOf(actor);
   const options = {
     signal,
@@ -21,7 +21,7 @@ export async function work(actor: Actor, signal: AbortSignal): Promise<void> {
   const handler = async (delivery: Delivery): Promise<unknown> => {
     const tag = start(actor, delivery, { hasRate, isBatched, ...prefetch });
     // A worker prefetches only while its jobs are short.
-    await perform(actor, delivery, tag, prefetch && actor.chance(0.9) ? 40 : 250);
+    await perform(actor, delivery, tag, prefetch && actor.withProbability(0.9) ? 40 : 250);
     return settle(actor, delivery, tag);
   };
   if (isBatched) return workBatches(actor, handler, options);
@@ -55,7 +55,9 @@ export function completeAll(actor: Actor, signal: AbortSignal): Promise<void> {
 
 /** Returns the option for some of the workers. Released versions do not have it. */
 function prefetchOf(actor: Actor): { readonly prefetch: number } | undefined {
-  return actor.library.isCurrent && actor.chance(0.3) ? { prefetch: actor.integer(1, 6) } : undefined;
+  return actor.library.isCurrent && actor.withProbability(0.3)
+    ? { prefetch: actor.integer(1, 6) }
+    : undefined;
 }
 
 /** Records the start of a handler. @returns the tag of its value */
@@ -76,15 +78,16 @@ function start(actor: Actor, delivery: Delivery, worker: Facts): string {
 export async function perform(actor: Actor, delivery: Delivery, tag: string, maxMs: number): Promise<void> {
   const payload = delivery.value as Payload;
   // JSON cannot represent a bigint.
-  if (actor.isCareless && actor.chance(0.1))
+  if (actor.misusesApi && actor.withProbability(0.1))
     Object.assign(payload, { mutated: actor.pick([true, true, 1n]) });
-  if (sharedIds.includes(delivery.id) && actor.chance(0.2)) void replace(actor, delivery.id);
-  if (actor.chance(0.4)) await step(actor, delivery, tag);
+  if (sharedIds.includes(delivery.id) && actor.withProbability(0.2)) void replace(actor, delivery.id);
+  if (actor.withProbability(0.4)) await step(actor, delivery, tag);
   if (payload.padding !== undefined)
     for (const bytes of [500_000, 150_000, 20_000])
       await delivery.step(`${bytes} bytes`, () => 'x'.repeat(bytes));
-  if (actor.chance(0.6)) await actor.desk.pause(actor.integer(0, maxMs));
-  if (actor.isCareless && actor.chance(0.1)) for (const percent of [50, 100]) void delivery.progress(percent);
+  if (actor.withProbability(0.6)) await actor.context.pause(actor.integer(0, maxMs));
+  if (actor.misusesApi && actor.withProbability(0.1))
+    for (const percent of [50, 100]) void delivery.progress(percent);
 }
 
 async function step(actor: Actor, delivery: Delivery, tag: string): Promise<void> {
@@ -99,10 +102,10 @@ async function step(actor: Actor, delivery: Delivery, tag: string): Promise<void
 
 /** Ends an erratic handler in one of the possible ways. */
 export async function settle(actor: Actor, delivery: Delivery, tag: string): Promise<unknown> {
-  if (actor.chance(0.35)) return complete(actor, delivery, tag);
-  if (actor.chance(0.35)) {
+  if (actor.withProbability(0.35)) return complete(actor, delivery, tag);
+  if (actor.withProbability(0.35)) {
     const acking = ack(actor, delivery, tag);
-    return actor.chance(0.5) ? acking : tag;
+    return actor.withProbability(0.5) ? acking : tag;
   }
   const delayMs = actor.pick([0, 150]);
   const error = new Error('the handler failed');
@@ -112,7 +115,7 @@ export async function settle(actor: Actor, delivery: Delivery, tag: string): Pro
     release: () => delivery.release(),
     fail: () => delivery.fail(error),
   };
-  if (actor.chance(0.3)) throw error;
+  if (actor.withProbability(0.3)) throw error;
   const [name, settlement] = actor.pick(Object.entries(settlements));
   return actor.call(name, factsOf(delivery), settlement);
 }
@@ -124,7 +127,7 @@ function complete(actor: Actor, delivery: Delivery, tag: string): string {
 }
 
 function ack(actor: Actor, delivery: Delivery, tag: string): Promise<void> {
-  const value = actor.chance(0.6) ? actor.payload('enqueue') : undefined;
+  const value = actor.withProbability(0.6) ? actor.payload('enqueue') : undefined;
   const options = value && { next: actor.queue.nextJob(value, value.options) };
   const input = { ...factsOf(delivery), ...(value && { next: value.tag }) };
   return actor.call('ack', input, () => delivery.ack(complete(actor, delivery, tag), options));

@@ -14,11 +14,11 @@ export async function cancel(actor: Actor): Promise<void> {
 
 export async function change(actor: Actor): Promise<void> {
   const id = await pickJob(actor, ['ready', 'grouped', 'delayed', 'held']);
-  const value = actor.chance(0.6) ? actor.payload('change') : undefined;
+  const value = actor.withProbability(0.6) ? actor.payload('change') : undefined;
   const changes = {
     ...(value && { value }),
-    ...((!value || actor.chance(0.3)) && { delayMs: actor.pick([0, 200]) }),
-    ...(actor.library.isCurrent && actor.chance(0.4) && { priority: actor.pick([0, 5, 9]) }),
+    ...((!value || actor.withProbability(0.3)) && { delayMs: actor.pick([0, 200]) }),
+    ...(actor.library.isCurrent && actor.withProbability(0.4) && { priority: actor.pick([0, 5, 9]) }),
   };
   await actor.call(
     'change',
@@ -39,7 +39,7 @@ export async function forceRelease(actor: Actor): Promise<void> {
 
 export async function pauseBriefly(actor: Actor): Promise<void> {
   await actor.call('pause', {}, () => actor.queue.pause());
-  await actor.desk.pause(actor.integer(0, 400));
+  await actor.context.pause(actor.integer(0, 400));
   await resume(actor);
 }
 
@@ -55,7 +55,8 @@ export async function handleDeadLetter(actor: Actor): Promise<void> {
     return undefined;
   });
   if (id === undefined) return;
-  if (actor.chance(0.6)) await actor.call('retryDead', { id }, () => deadLetters.retry(id), resultOf);
+  if (actor.withProbability(0.6))
+    await actor.call('retryDead', { id }, () => deadLetters.retry(id), resultOf);
   else await actor.call('dropDead', { id }, () => deadLetters.drop(id), resultOf);
 }
 
@@ -65,12 +66,12 @@ export async function read(actor: Actor): Promise<void> {
   const job = await actor.call('get', { id }, () => actor.queue.get(id));
   if (job && 'value' in job) noteListed(actor, job);
   const added = ['waiting', 'dead', 'completed', 'cancelled'] as const;
-  await list(actor, actor.pick(actor.library.isCurrent && actor.chance(0.5) ? added : unfinished));
+  await list(actor, actor.pick(actor.library.isCurrent && actor.withProbability(0.5) ? added : unfinished));
 }
 
 /** Returns the id of a job in one of these states, or a shared id. */
 async function pickJob(actor: Actor, states: readonly Listable[]): Promise<string> {
-  const ids = actor.chance(0.7) ? await list(actor, actor.pick(states)) : [];
+  const ids = actor.withProbability(0.7) ? await list(actor, actor.pick(states)) : [];
   return actor.pick(ids.length > 0 ? ids : [...sharedIds, ...sharedFlow]);
 }
 

@@ -11,7 +11,7 @@ export async function insertRow(actor: Actor): Promise<void> {
   // The marker keeps a late duplicate request from inserting the row again.
   const marker = `app/outbox/inserted/${value.tag}`;
   await actor.call('insert', { tag: value.tag }, () =>
-    actor.desk.conclave.store.txn({
+    actor.context.conclave.store.txn({
       if: [compare.createRevision(marker, '=', 0n)],
       then: [put(marker, ''), put(rowPrefix + value.tag, JSON.stringify(value))],
     }),
@@ -20,7 +20,7 @@ export async function insertRow(actor: Actor): Promise<void> {
 
 /** Runs a relay until `signal` aborts. */
 export function relay(actor: Actor, signal: AbortSignal): Promise<void> {
-  const { store } = actor.desk.conclave;
+  const { store } = actor.context.conclave;
   return actor.call('relay', {}, () =>
     actor.library.relayOutbox({
       queue: actor.queue,
@@ -34,9 +34,9 @@ export function relay(actor: Actor, signal: AbortSignal): Promise<void> {
   );
 }
 
-export async function readRows({ desk }: Actor, limit: number): Promise<OutboxRow<Payload, string>[]> {
+export async function readRows({ context }: Actor, limit: number): Promise<OutboxRow<Payload, string>[]> {
   // A relay must read from the primary. The deletion makes this a write, which a lagging member cannot serve.
-  const { responses } = await desk.conclave.store.txn({
+  const { responses } = await context.conclave.store.txn({
     then: [get(prefix(rowPrefix), { limit }), remove('app/outbox/nothing')],
   });
   const kvs = responses.flatMap((response) => (response.kind === 'get' ? response.kvs : []));

@@ -8,7 +8,7 @@ const largeBytes = 899_000;
 
 /** Enqueues a job with a generated id, a new id, or an id that other jobs have used. */
 export async function enqueue(actor: Actor): Promise<void> {
-  const isReuse = actor.chance(0.25);
+  const isReuse = actor.withProbability(0.25);
   const id = isReuse ? actor.pick(sharedIds) : actor.pick([undefined, actor.uniqueName(), ...sharedIds]);
   const payload = actor.payload(isReuse ? 'reuseId' : 'enqueue', paddingOf(actor, largeBytes));
   await enqueueOne(actor, payload, { ...(id !== undefined && { id }), reuseId: isReuse, ...delayOf(actor) });
@@ -24,11 +24,11 @@ export async function enqueueAll(actor: Actor): Promise<void> {
 
 /** Enqueues a flow with new ids, or the shared flow again. */
 export async function enqueueFlow(actor: Actor): Promise<void> {
-  const reuseId = actor.chance(0.6);
+  const reuseId = actor.withProbability(0.6);
   const ids = reuseId ? sharedFlow : sharedFlow.map(() => actor.uniqueName());
   const jobs = ids.map((id, i) => {
     const value = actor.payload(reuseId ? 'reuseId' : 'enqueue');
-    const after = ids.slice(0, i).filter(() => actor.chance(0.8));
+    const after = ids.slice(0, i).filter(() => actor.withProbability(0.8));
     const dependentsIfFailed = actor.pick(['hold', 'fail', 'run'] as const);
     return { id, value, ...value.options, ...delayOf(actor), after, reuseId, dependentsIfFailed };
   });
@@ -48,12 +48,12 @@ export async function replace(
   const results = await Promise.all(
     values.map((value) => {
       const delay = delayOf(actor);
-      const hasMaxWait = actor.library.isCurrent && 'delayMs' in delay && actor.chance(0.5);
+      const hasMaxWait = actor.library.isCurrent && 'delayMs' in delay && actor.withProbability(0.5);
       return enqueueOne(actor, value, { id, replace: true, ...delay, ...(hasMaxWait && { maxWaitMs: 500 }) });
     }),
   );
   if (results.at(-1)?.reason !== 'running') return;
-  if (actor.chance(0.2)) return clear(actor);
+  if (actor.withProbability(0.2)) return clear(actor);
   await actor.call(
     'waitFor',
     { id, tag: values.at(-1)?.tag },
@@ -88,10 +88,10 @@ async function recordBatch(
 }
 
 function delayOf(actor: Actor): { readonly delayMs?: number } {
-  return actor.chance(0.3) ? { delayMs: actor.integer(1, 400) } : {};
+  return actor.withProbability(0.3) ? { delayMs: actor.integer(1, 400) } : {};
 }
 
 /** Large values are rare because they are slow. */
 function paddingOf(actor: Actor, bytes: number): number {
-  return actor.isCareless && actor.chance(0.004) ? bytes : 0;
+  return actor.misusesApi && actor.withProbability(0.004) ? bytes : 0;
 }

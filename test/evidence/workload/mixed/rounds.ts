@@ -33,15 +33,18 @@ const weights: readonly (readonly [Action, number])[] = [
 const actions = weights.flatMap(([action, weight]) => Array.from({ length: weight }, () => action));
 
 /** Runs a few concurrent actions, beside a worker and sometimes an outbox relay. */
-export async function playRound(actor: Actor): Promise<void> {
+export async function runRound(actor: Actor): Promise<void> {
   const stop = new AbortController();
-  const services = [work(actor, stop.signal), ...(actor.chance(0.15) ? [relay(actor, stop.signal)] : [])];
+  const services = [
+    work(actor, stop.signal),
+    ...(actor.withProbability(0.15) ? [relay(actor, stop.signal)] : []),
+  ];
   const act = async (): Promise<void> => {
     // Few distinct delays, so that actions often start at the same instant.
-    await actor.desk.pause(actor.pick([0, 150, 300]));
+    await actor.context.pause(actor.pick([0, 150, 300]));
     await actor.pick(actions)(actor);
   };
-  const acting = Promise.all([act(), act(), act(), actor.desk.pause(500)]).finally(() => stop.abort());
+  const acting = Promise.all([act(), act(), act(), actor.context.pause(500)]).finally(() => stop.abort());
   await Promise.all([acting, ...services]);
 }
 
@@ -55,7 +58,7 @@ export async function drain(actor: Actor): Promise<void> {
     ...((await hasRows()) ? [relay(actor, stop.signal)] : []),
   ];
   for (let waitedMs = 0, pauseMs = 100; waitedMs < 150_000; pauseMs = Math.min(2 * pauseMs, 10_000)) {
-    await actor.desk.pause(pauseMs);
+    await actor.context.pause(pauseMs);
     waitedMs += pauseMs;
     await actor.call('dropDead', {}, () => actor.queue.deadLetters.dropAll());
     if (await hasRows()) continue;

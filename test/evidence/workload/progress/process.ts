@@ -2,7 +2,7 @@ import type { Random } from '../../../../src/testing/random.js';
 import type { CheckedQueue, WorkerEvent } from '../../history/progress/check-progress.js';
 import { currentLibrary } from '../library.js';
 import { Actor } from '../mixed/actor.js';
-import type { Desk } from '../workload.js';
+import type { WorkloadContext } from '../workload.js';
 
 /** A queue on whose options all services and scripts agree. */
 export interface QueueSpec extends CheckedQueue {
@@ -12,7 +12,7 @@ export interface QueueSpec extends CheckedQueue {
 }
 
 /** The environment of one process of a fleet. Its `signal` aborts when the fleet should stop adding work. */
-export interface FleetProcess extends Desk {
+export interface FleetProcess extends WorkloadContext {
   readonly queues: readonly QueueSpec[];
   /** The longest time that a handler takes. */
   readonly maxJobMs: number;
@@ -24,19 +24,19 @@ export interface FleetProcess extends Desk {
 }
 
 export function drawQueues(random: Random): QueueSpec[] {
-  const chance = (probability: number): boolean => random.next() < probability;
+  const withProbability = (probability: number): boolean => random.next() < probability;
   const upTo = (max: number): number => 1 + Math.floor(random.between(0, max));
   return Array.from({ length: upTo(2) }, (_, i) => {
-    const isOnlyPolled = chance(0.15);
+    const isOnlyPolled = withProbability(0.15);
     const groupConcurrency = upTo(2);
     return {
       name: `q${i}`,
       isOnlyPolled,
       groupConcurrency,
-      strictGroupOrder: groupConcurrency === 1 && chance(0.5),
+      strictGroupOrder: groupConcurrency === 1 && withProbability(0.5),
       maxCrashes: 1 + upTo(2),
-      ...(chance(0.25) && { maxRunning: upTo(4) }),
-      ...(!isOnlyPolled && chance(0.2) && { rate: { max: upTo(12), perMs: 300 } }),
+      ...(withProbability(0.25) && { maxRunning: upTo(4) }),
+      ...(!isOnlyPolled && withProbability(0.2) && { rate: { max: upTo(12), perMs: 300 } }),
     };
   });
 }
@@ -56,11 +56,11 @@ export function openQueue(process: FleetProcess, spec: QueueSpec): Actor {
     ...(process.random.next() < 0.2 && { maxSize: 1_000 }),
     ...(process.random.next() < 0.2 && { schema }),
   });
-  return new Actor(process, { library: currentLibrary, isCareless: false, queue });
+  return new Actor(process, { library: currentLibrary, misusesApi: false, queue });
 }
 
 /** Opens a queue as the CLI does, which does not know the application's options. */
 export function openQueueAsCli(process: FleetProcess, { name }: QueueSpec): Actor {
   const queue = process.conclave.queue(name);
-  return new Actor(process, { library: currentLibrary, isCareless: false, queue });
+  return new Actor(process, { library: currentLibrary, misusesApi: false, queue });
 }

@@ -83,15 +83,15 @@ export async function runScript(process: FleetProcess): Promise<void> {
 /** Enqueues jobs with the same options, which succeed unless one of them is a poison job. */
 async function enqueueBurst(actor: Actor, { maxJobMs }: FleetProcess): Promise<void> {
   const options = {
-    ...(actor.chance(0.5) && { group: actor.pick(['a', 'b', 'c']) }),
-    ...(actor.chance(0.2) && { runAt: Math.floor(actor.wallNow()) + actor.integer(0, 1_500) }),
+    ...(actor.withProbability(0.5) && { group: actor.pick(['a', 'b', 'c']) }),
+    ...(actor.withProbability(0.2) && { runAt: Math.floor(actor.wallNow()) + actor.integer(0, 1_500) }),
   };
   const durations = actor.pick([[0, 5], [5, 5, 5, 600], [100, 300], [maxJobMs]]);
   const jobs = Array.from({ length: actor.pick([1, 2, 4, 8]) }, () => {
     const value: TimedPayload = {
       ...actor.payload('enqueue'),
       ms: actor.pick(durations),
-      isPoison: actor.chance(0.08),
+      isPoison: actor.withProbability(0.08),
     };
     return { value, ...options };
   });
@@ -101,11 +101,11 @@ async function enqueueBurst(actor: Actor, { maxJobMs }: FleetProcess): Promise<v
 async function relayRow(actor: Actor): Promise<void> {
   const stop = new AbortController();
   await insertRow(actor);
-  await Promise.all([relay(actor, stop.signal), actor.desk.pause(100).then(() => stop.abort())]);
+  await Promise.all([relay(actor, stop.signal), actor.context.pause(100).then(() => stop.abort())]);
 }
 
 async function schedule(actor: Actor): Promise<void> {
   const when = { everyMs: actor.integer(1_000, 3_000) };
-  const options = actor.chance(0.5) ? { group: 'a' } : {};
+  const options = actor.withProbability(0.5) ? { group: 'a' } : {};
   await actor.call('schedule', {}, () => actor.queue.schedule('s', when, actor.payload('enqueue'), options));
 }

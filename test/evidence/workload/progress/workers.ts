@@ -30,7 +30,13 @@ export function work(
   const kind = actor.pick(kinds);
   const worker = new ReportingWorker(process, spec, actor, kind);
   const concurrency = actor.pick([1, 1, 2, 4]);
-  const options = { signal, concurrency, drain: actor.chance(0.7), onError: () => {}, ...(rate && { rate }) };
+  const options = {
+    signal,
+    concurrency,
+    drain: actor.withProbability(0.7),
+    onError: () => {},
+    ...(rate && { rate }),
+  };
   const stopping = AbortSignal.any([signal, process.conclave.stopping]);
   for (const each of [signal, process.conclave.stopping])
     each.addEventListener('abort', () => worker.report('stopping'));
