@@ -7,7 +7,7 @@ import type { Election } from '../../src/election/election.js';
 import type { Leadership } from '../../src/election/leadership.js';
 import { put } from '../../src/store/model/operations.js';
 import { Recorder } from '../evidence/chaos/recorder.js';
-import { lifetimesOf } from '../evidence/history/lives.js';
+import { lifetimesOf } from '../evidence/history/lifetimes.js';
 import { outcome } from '../lock/fixture.js';
 import { Client } from '../support/rig/client.js';
 import { Cluster } from '../support/rig/cluster.js';

@@ -1,12 +1,12 @@
 import type { Violation } from '../history/record.js';
 import { guardedRegister, lockKey } from './loads/etcd3-lock.js';
-import { checkRun } from './judge.js';
+import { checkRun } from './check-run.js';
 import { stopHolders } from './scenarios/stopped-holders.js';
 import type { Scenario } from './scenarios/scenario.js';
 import { until } from './scenarios/until.js';
 import { phantomOf } from './server-locks.js';
-import { Testbed } from './stage.js';
-import { earlyGrant } from './told-early.js';
+import { Testbed } from './testbed.js';
+import { earlyGrant } from './early-grant.js';
 
 /** A positive control: a known bug that the checkers must detect. */
 interface Control {

@@ -1,7 +1,7 @@
 // npm run chaos -- --workload mutex --nemesis 'a client killed,the leader killed' --seconds 30 --seed 7 --tier loopback
 import { checkTtl } from '../../../src/client/conclave.js';
 import { argumentsOf, numberOf, oneOf, orUsage } from '../../project/arguments.js';
-import { holdCoverage, isVacuous } from './judge.js';
+import { holdCoverage, isVacuous } from './check-run.js';
 import { workloadNamed } from './loads.js';
 import { checkNemeses, run, type RunOptions } from './run.js';
 

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { argumentsOf, orUsage } from '../../project/arguments.js';
 import { Archive } from './archive.js';
-import { holdCoverage, checkRun } from './judge.js';
+import { holdCoverage, checkRun } from './check-run.js';
 import { workloadNamed } from './loads.js';
 
 const { positionals } = argumentsOf({ allowPositionals: true });

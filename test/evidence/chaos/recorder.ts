@@ -6,7 +6,7 @@ import { EtcdTransport } from '../../../src/transport/etcd/transport.js';
 import { Conclave, CompactedError, prefix } from '../../../src/index.js';
 import type { StoreEvent } from '../../../src/store/model/results.js';
 import { type Change, changeOf } from '../history/record.js';
-import { monotonicMs } from './client/paper.js';
+import { monotonicMs } from './client/history-file.js';
 import type { Login } from './role.js';
 
 const endKey = 'recorder/end';

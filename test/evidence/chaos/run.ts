@@ -1,14 +1,14 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Violation } from '../history/record.js';
 import { Random } from '../../../src/testing/random.js';
-import { targetedNames, targetedNemeses, targetedNemesis, isTargeted } from './aimed.js';
+import { targetedNames, targetedNemeses, targetedNemesis, isTargeted } from './targeted.js';
 import type { InjectedFault } from './archive.js';
-import { monotonicMs } from './client/paper.js';
-import { checkRun } from './judge.js';
+import { monotonicMs } from './client/history-file.js';
+import { checkRun } from './check-run.js';
 import { nemeses as allNemeses } from './nemesis/nemeses.js';
 import { skipReasonOf, MissedError, type Nemesis } from './nemesis/nemesis.js';
 import { pick } from './nemesis/targets.js';
-import { Testbed, type TestbedOptions } from './stage.js';
+import { Testbed, type TestbedOptions } from './testbed.js';
 import type { Evidence } from '../workload/workload.js';
 
 export interface RunOptions extends TestbedOptions {

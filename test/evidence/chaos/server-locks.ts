@@ -1,11 +1,11 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { textOf } from '../history/facts.js';
-import { checkGrantOrder } from '../history/invariants/turns.js';
-import { lifetimesOf } from '../history/lives.js';
+import { checkGrantOrder } from '../history/invariants/grant-order.js';
+import { lifetimesOf } from '../history/lifetimes.js';
 import { election, mutex } from '../history/lock-kinds.js';
 import { type Entry, type Facts, operationsOf, type Violation } from '../history/record.js';
-import { HistoryWriter } from '../workload/scribe.js';
-import { monotonicMs } from './client/paper.js';
+import { HistoryWriter } from '../workload/history-writer.js';
+import { monotonicMs } from './client/history-file.js';
 import { Recorder } from './recorder.js';
 import { callGateway } from './rig/gateway.js';
 import { Rig } from './rig/rig.js';

@@ -1,6 +1,6 @@
 import { numberOf, parseFacts, textOf } from './facts.js';
-import { grantsOf } from './line.js';
-import { type Lifetime, lifetimesOf, lifetimesDirectlyUnder } from './lives.js';
+import { grantsOf } from './wait-queue.js';
+import { type Lifetime, lifetimesOf, lifetimesDirectlyUnder } from './lifetimes.js';
 import { type Change, type Entry, type Operation, operationsOf } from './record.js';
 
 /** One attempt to become the leader. It has a new ticket each time it yields. */

@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest';
 import { electionCalls } from './election-calls.js';
-import { checkObservers, leaderStatesIn } from './invariants/reigns.js';
-import { lifetimesOf } from './lives.js';
+import { checkObservers, leaderStatesIn } from './invariants/observers.js';
+import { lifetimesOf } from './lifetimes.js';
 import { electionModel } from './models/election.js';
 import { type Entry, type Facts, notesOf, operationsOf } from './record.js';
-import { electionHistory } from './stories/election-story.js';
-import { type SyntheticHistory, HistoryBuilder } from './stories/stage.js';
+import { electionHistory } from './synthetic/election-history.js';
+import { type SyntheticHistory, HistoryBuilder } from './synthetic/history-builder.js';
 import { linearize } from './wgl.js';
 
 function verdict({ entries, changes }: SyntheticHistory): string {

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { mutex } from './lock-kinds.js';
 import type { Change } from './record.js';
 import { checkReplay } from './replay.js';
-import { lockHistory } from './stories/lock-story.js';
+import { lockHistory } from './synthetic/lock-history.js';
 
 const { changes } = lockHistory({
   seed: 1,

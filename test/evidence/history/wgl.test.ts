@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { lockCalls } from './lock-calls.js';
 import { type LockKind, mutex, rwLock, semaphore } from './lock-kinds.js';
-import { lockHistory, type LockHistoryOptions } from './stories/lock-story.js';
+import { lockHistory, type LockHistoryOptions } from './synthetic/lock-history.js';
 import { type LockCall, lockModel } from './models/lock.js';
 import { type Change, type Operation, operationsOf } from './record.js';
 import { linearize, type Timed } from './wgl.js';

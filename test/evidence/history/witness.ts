@@ -1,5 +1,5 @@
 import { numberOf } from './facts.js';
-import { revisionAt } from './lives.js';
+import { revisionAt } from './lifetimes.js';
 import type { Change, Operation } from './record.js';
 
 /**

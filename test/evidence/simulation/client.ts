@@ -2,12 +2,12 @@ import { type Conclave, get, isConclaveError, type Hold } from '../../../src/ind
 import type { Peer, World } from '../../../src/testing/index.js';
 import type { Random } from '../../../src/testing/random.js';
 import type { Change, Entry } from '../history/record.js';
-import { checkLeaseDeadline } from './lease-judge.js';
+import { checkLeaseDeadline } from './check-lease.js';
 import type { Plan } from './plan.js';
 import { ProcessRuntime } from './process-runtime.js';
-import { checkStallLimit } from './stall-judge.js';
+import { checkStallLimit } from './check-stalls.js';
 import type { Library } from '../workload/library.js';
-import { HistoryWriter } from '../workload/scribe.js';
+import { HistoryWriter } from '../workload/history-writer.js';
 import type { WorkloadContext, Workload } from '../workload/workload.js';
 
 export interface ClientParts {

@@ -14,13 +14,13 @@ import { textOf } from '../history/facts.js';
 import { type Entry, operationsOf, type Violation } from '../history/record.js';
 import { drawQueues, type FleetProcess, type QueueSpec } from '../workload/progress/process.js';
 import { runScript, runService } from '../workload/progress/programs.js';
-import { HistoryWriter } from '../workload/scribe.js';
+import { HistoryWriter } from '../workload/history-writer.js';
 import { Dump } from './dump.js';
 import type { Fault } from './faults.js';
 import type { Plan } from './plan.js';
 import { ProcessRuntime, RuntimeWithoutResyncs } from './process-runtime.js';
 import { namespace, type Outcome, strictClock } from './run.js';
-import { type FaultContext, injectFault } from './strike.js';
+import { type FaultContext, injectFault } from './inject-fault.js';
 
 export interface FleetOptions {
   /** Whether services shut down gracefully and are replaced. */

@@ -1,7 +1,7 @@
 import { queryObjects } from 'node:v8';
 import { isConclaveError } from '../../../src/index.js';
 import { Random, World } from '../../../src/testing/index.js';
-import { HistoryWriter } from '../workload/scribe.js';
+import { HistoryWriter } from '../workload/history-writer.js';
 import type { WorkloadContext, Workload } from '../workload/workload.js';
 
 const rounds = 15;

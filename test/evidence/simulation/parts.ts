@@ -1,13 +1,13 @@
 import { availableParallelism } from 'node:os';
 import type { Probe } from '../../../src/base/probes.js';
-import { runEnduranceTests } from '../connections/play.js';
+import { runEnduranceTests } from '../connections/run.js';
 import type { Workload } from '../workload/workload.js';
 import { checkLeaks } from './check-leaks.js';
 import type { Check } from './check.js';
 import { runScenarios } from './clusters.js';
 import { runCorpus } from './corpus.js';
 import { checkDeterminism } from './determinism.js';
-import { runPermanentFaults } from './lasting.js';
+import { runPermanentFaults } from './permanent-faults.js';
 import { runMonth } from './month.js';
 import { runPlacements } from './placements.js';
 import { runSeeds } from './seeds.js';

@@ -11,8 +11,8 @@ import { Dump } from './dump.js';
 import type { Plan } from './plan.js';
 import type { SimulatedWorkload } from './simulated-workload.js';
 import { abandonedTickets, sweptTickets } from './abandoned-tickets.js';
-import { checkHarmless } from './stall-judge.js';
-import { type FaultContext, injectFault } from './strike.js';
+import { checkHarmless } from './check-stalls.js';
+import { type FaultContext, injectFault } from './inject-fault.js';
 
 /** The result of a run. */
 export interface Outcome {

@@ -1,6 +1,6 @@
 import { type Evidence, type Workload } from './workload.js';
 import { checkRounds } from './rounds.js';
-import { randomTimeoutMs } from './patience.js';
+import { randomTimeoutMs } from './random-timeout.js';
 import { sometimesClosing } from './sometimes-closing.js';
 
 const name = 'b';

@@ -4,11 +4,11 @@ import { textOf } from '../history/facts.js';
 import { checkHolding } from '../history/invariants/holding.js';
 import { checkUnexpectedErrors } from '../history/invariants/reasons.js';
 import { checkRegister } from '../history/invariants/register.js';
-import { checkLeftovers } from '../history/invariants/remains.js';
-import { ticketPrefixOf } from '../history/judge-lock.js';
+import { checkLeftovers } from '../history/invariants/leftovers.js';
+import { ticketPrefixOf } from '../history/check-lock.js';
 import { election, type LockKind, mutex } from '../history/lock-kinds.js';
 import { notesOf, type Violation } from '../history/record.js';
-import { indexEvidence } from './judge-lines.js';
+import { indexEvidence } from './check-wait-queues.js';
 import { count, holdFacts, randomInt } from './locking.js';
 import type { WorkloadContext, Evidence, Workload } from './workload.js';
 

@@ -3,7 +3,7 @@ import { textOf } from '../history/facts.js';
 import { checkUnexpectedErrors } from '../history/invariants/reasons.js';
 import { notesOf, operationsOf, type Operation } from '../history/record.js';
 import { grouped } from './grouped.js';
-import { mayHaveLostHistory } from './struck.js';
+import { mayHaveLostHistory } from './injected-faults.js';
 import type { WorkloadContext, Workload } from './workload.js';
 
 const name = 'c';

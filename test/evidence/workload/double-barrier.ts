@@ -2,7 +2,7 @@ import { whenAborted } from '../../../src/base/when-aborted.js';
 import { isConclaveError } from '../../../src/index.js';
 import type { Evidence, Workload } from './workload.js';
 import { checkRounds } from './rounds.js';
-import { randomTimeoutMs } from './patience.js';
+import { randomTimeoutMs } from './random-timeout.js';
 import { sometimesClosing } from './sometimes-closing.js';
 
 const name = 'd';

@@ -1,7 +1,7 @@
 import { parseFacts } from '../history/facts.js';
 import type { Violation } from '../history/record.js';
 import { Jobs } from './jobs.js';
-import { checkJobs } from './jobs-judge.js';
+import { checkJobs } from './check-jobs.js';
 import { storedJobs } from './stored-jobs.js';
 import type { WorkloadContext, Evidence, Workload } from './workload.js';
 

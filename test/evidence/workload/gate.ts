@@ -1,8 +1,8 @@
 import { operationsOf } from '../history/record.js';
 import { statesDuring, statesOf } from '../history/states.js';
 import { checkUnexpectedErrors } from '../history/invariants/reasons.js';
-import { randomTimeoutMs } from './patience.js';
-import { mayHaveReadStale } from './struck.js';
+import { randomTimeoutMs } from './random-timeout.js';
+import { mayHaveReadStale } from './injected-faults.js';
 import type { Workload } from './workload.js';
 
 const name = 'g';

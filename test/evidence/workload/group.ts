@@ -4,8 +4,8 @@ import { checkMembers, checkWatch, membersOf } from '../history/invariants/membe
 import { checkUnexpectedErrors } from '../history/invariants/reasons.js';
 import { grouped } from './grouped.js';
 import { randomInt } from './locking.js';
-import { randomTimeoutMs } from './patience.js';
-import { mayHaveLostHistory } from './struck.js';
+import { randomTimeoutMs } from './random-timeout.js';
+import { mayHaveLostHistory } from './injected-faults.js';
 import type { WorkloadContext, Workload } from './workload.js';
 
 const name = 'g';

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import type { Lifetime } from '../history/lives.js';
+import type { Lifetime } from '../history/lifetimes.js';
 import type { Entry, Operation } from '../history/record.js';
-import type { JobsEvidence } from './jobs-judge.js';
+import type { JobsEvidence } from './check-jobs.js';
 import { checkOrder } from './jobs-order.js';
 
 /** The start time on a machine that has been up for about half a day. */

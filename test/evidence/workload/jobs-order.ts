@@ -1,13 +1,13 @@
 import { numberOf, textOf } from '../history/facts.js';
 import type { QueueCall } from '../history/models/fifo.js';
-import type { Lifetime } from '../history/lives.js';
+import type { Lifetime } from '../history/lifetimes.js';
 import { queuePatterns } from '../history/queue-patterns.js';
 import type { Operation, Violation } from '../history/record.js';
 import type { Timed } from '../history/wgl.js';
-import type { JobsEvidence } from './jobs-judge.js';
+import type { JobsEvidence } from './check-jobs.js';
 import { byTag, type Phase, type StoredJob } from './stored-jobs.js';
 import { grouped } from './grouped.js';
-import { healedAt, wasInjected, mayHaveReadStale } from './struck.js';
+import { healedAt, wasInjected, mayHaveReadStale } from './injected-faults.js';
 
 /** Once the faults have stopped, a ready job must reach a waiting worker within this time. */
 const wakeUpMs = 2_000;

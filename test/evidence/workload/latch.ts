@@ -1,11 +1,11 @@
 import { isConclaveError } from '../../../src/index.js';
 import { numberOf, textOf } from '../history/facts.js';
 import { checkUnexpectedErrors } from '../history/invariants/reasons.js';
-import { lifetimesOf } from '../history/lives.js';
+import { lifetimesOf } from '../history/lifetimes.js';
 import { operationsOf } from '../history/record.js';
 import { statesDuring, statesOf } from '../history/states.js';
-import { randomTimeoutMs } from './patience.js';
-import { mayHaveReadStale } from './struck.js';
+import { randomTimeoutMs } from './random-timeout.js';
+import { mayHaveReadStale } from './injected-faults.js';
 import type { Workload } from './workload.js';
 
 const name = 'l';

@@ -1,6 +1,6 @@
 import type { Conclave } from '../../../src/index.js';
 import { Jobs } from './jobs.js';
-import { checkJobs } from './jobs-judge.js';
+import { checkJobs } from './check-jobs.js';
 import type { WorkloadContext, Evidence, Workload } from './workload.js';
 
 const keepMs = 1_000;

@@ -3,7 +3,7 @@ import type { Hold } from '../../../src/index.js';
 import { textOf } from '../history/facts.js';
 import { mutex as kind } from '../history/lock-kinds.js';
 import type { Facts, Operation } from '../history/record.js';
-import { indexEvidence, type CheckedWaitQueue, checkWaitQueues } from './judge-lines.js';
+import { indexEvidence, type CheckedWaitQueue, checkWaitQueues } from './check-wait-queues.js';
 import { acquire, count, release, randomWait, expectedLockEvents, randomInt } from './locking.js';
 import type { WorkloadContext, Workload } from './workload.js';
 

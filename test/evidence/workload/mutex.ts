@@ -2,7 +2,7 @@ import { delayKey } from '../../../src/base/keys.js';
 import type { LockOptions } from '../../../src/index.js';
 import { checkDelays } from '../history/invariants/delays.js';
 import * as kinds from '../history/lock-kinds.js';
-import { indexEvidence, type CheckedWaitQueue, checkWaitQueues } from './judge-lines.js';
+import { indexEvidence, type CheckedWaitQueue, checkWaitQueues } from './check-wait-queues.js';
 import { acquire, count, release, randomWait, expectedLockEvents } from './locking.js';
 import type { WorkloadContext, Workload } from './workload.js';
 

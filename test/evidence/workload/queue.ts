@@ -1,5 +1,5 @@
 import { Jobs } from './jobs.js';
-import { checkJobs } from './jobs-judge.js';
+import { checkJobs } from './check-jobs.js';
 import type { Evidence, Workload } from './workload.js';
 
 const keepMs = 1_000;

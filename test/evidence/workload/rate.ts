@@ -3,7 +3,7 @@ import { numberOf } from '../history/facts.js';
 import { type Entry, operationsOf, type Violation } from '../history/record.js';
 import { expectAvailable, checkAvailability, withNewClient } from './availability.js';
 import { randomInt } from './locking.js';
-import { wasInjected } from './struck.js';
+import { wasInjected } from './injected-faults.js';
 import type { WorkloadContext, Workload } from './workload.js';
 
 const name = 'r';

@@ -1,13 +1,13 @@
 import type { SemaphoreState } from '../../../src/index.js';
 import { numberOf } from '../history/facts.js';
 import { checkUnexpectedErrors } from '../history/invariants/reasons.js';
-import { checkLeftovers } from '../history/invariants/remains.js';
-import { describeGrant, grantsOf, weightIn } from '../history/line.js';
-import { existsAt, type Lifetime, lifetimesDirectlyUnder } from '../history/lives.js';
+import { checkLeftovers } from '../history/invariants/leftovers.js';
+import { describeGrant, grantsOf, weightIn } from '../history/wait-queue.js';
+import { existsAt, type Lifetime, lifetimesDirectlyUnder } from '../history/lifetimes.js';
 import { semaphore } from '../history/lock-kinds.js';
 import type { Change, Facts, Operation, Violation } from '../history/record.js';
 import { revisionBy } from '../history/witness.js';
-import { indexEvidence } from './judge-lines.js';
+import { indexEvidence } from './check-wait-queues.js';
 import { acquire, release, randomWait, randomInt } from './locking.js';
 import type { Workload } from './workload.js';
 

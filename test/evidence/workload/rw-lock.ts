@@ -1,6 +1,6 @@
 import { isConclaveError, type ReadHold, type RwLock, type WriteHold } from '../../../src/index.js';
 import { rwLock as kind } from '../history/lock-kinds.js';
-import { indexEvidence, checkWaitQueues } from './judge-lines.js';
+import { indexEvidence, checkWaitQueues } from './check-wait-queues.js';
 import {
   acquire,
   count,

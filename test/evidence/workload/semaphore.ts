@@ -1,5 +1,5 @@
 import * as kinds from '../history/lock-kinds.js';
-import { indexEvidence, type CheckedWaitQueue, checkWaitQueues } from './judge-lines.js';
+import { indexEvidence, type CheckedWaitQueue, checkWaitQueues } from './check-wait-queues.js';
 import { acquire, count, release, randomWait, expectedLockEvents, randomInt } from './locking.js';
 import type { Violation } from '../history/record.js';
 import type { WorkloadContext, Evidence, Workload } from './workload.js';

@@ -2,9 +2,9 @@ import { type Hold, put } from '../../../src/index.js';
 import { textOf } from '../history/facts.js';
 import { checkPlans, readStoredPlan } from '../history/invariants/plans.js';
 import { checkUnexpectedErrors } from '../history/invariants/reasons.js';
-import { type Lifetime, lifetimesOf, lifetimesDirectlyUnder } from '../history/lives.js';
+import { type Lifetime, lifetimesOf, lifetimesDirectlyUnder } from '../history/lifetimes.js';
 import { type Change, type Entry, notesOf, operationsOf } from '../history/record.js';
-import { withUniqueKeys } from '../history/own-names.js';
+import { withUniqueKeys } from '../history/unique-keys.js';
 import { holdFacts, randomInt } from './locking.js';
 import type { WorkloadContext, Workload } from './workload.js';
 

@@ -1,7 +1,7 @@
 import { idIn } from '../../../src/queue/model/lane.js';
 import { QueueLayout } from '../../../src/queue/model/keys.js';
 import { parseFacts } from '../history/facts.js';
-import { type Lifetime, lifetimesOf } from '../history/lives.js';
+import { type Lifetime, lifetimesOf } from '../history/lifetimes.js';
 import type { Change, Facts } from '../history/record.js';
 import { grouped } from './grouped.js';
 

@@ -3,12 +3,12 @@ import { Conclave, type Election, isConclaveError, type Leadership } from '../..
 import { successionOf } from '../history/candidacies.js';
 import { checkHolding } from '../history/invariants/holding.js';
 import { checkUnexpectedErrors, checkReasons } from '../history/invariants/reasons.js';
-import { checkLeftovers } from '../history/invariants/remains.js';
+import { checkLeftovers } from '../history/invariants/leftovers.js';
 import { checkResolvedTransfers, checkSuccession } from '../history/invariants/succession.js';
-import { ticketPrefixOf } from '../history/judge-lock.js';
+import { ticketPrefixOf } from '../history/check-lock.js';
 import { election } from '../history/lock-kinds.js';
 import { type Note, notesOf, type Violation } from '../history/record.js';
-import { indexEvidence } from './judge-lines.js';
+import { indexEvidence } from './check-wait-queues.js';
 import type { Library } from './library.js';
 import { holdFacts, randomInt } from './locking.js';
 import type { WorkloadContext, Evidence, Workload } from './workload.js';

@@ -3,7 +3,7 @@ import { type Conclave, isConclaveError, type Mutex } from '../../../src/index.j
 import { checkDelays } from '../history/invariants/delays.js';
 import * as kinds from '../history/lock-kinds.js';
 import { expectAvailable, checkAvailability, withNewClient } from './availability.js';
-import { indexEvidence, type CheckedWaitQueue, checkWaitQueues } from './judge-lines.js';
+import { indexEvidence, type CheckedWaitQueue, checkWaitQueues } from './check-wait-queues.js';
 import { acquire, count, release } from './locking.js';
 import type { WorkloadContext, Workload } from './workload.js';
 

@@ -4,10 +4,10 @@ import { once, setMaxListeners } from 'node:events';
 import { workloadNamed } from '../loads.js';
 import { Clock } from './clock.js';
 import { collectGarbage } from './memory.js';
-import type { Trigger, ClientOptions, Command, Report } from './orders.js';
-import { HistoryFile } from './paper.js';
+import type { Trigger, ClientOptions, Command, Report } from './protocol.js';
+import { HistoryFile } from './history-file.js';
 import { Probes, pauseProcess } from './probes.js';
-import { WorkloadClient } from './seat.js';
+import { WorkloadClient } from './workload-client.js';
 
 /**
  * The abort reason when the run stops its clients. Pending calls reject with it, and histories record it as

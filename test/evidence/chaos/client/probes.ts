@@ -1,4 +1,4 @@
-import type { Trigger } from './orders.js';
+import type { Trigger } from './protocol.js';
 
 interface Pending {
   readonly trigger: Trigger;

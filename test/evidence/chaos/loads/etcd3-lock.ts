@@ -1,7 +1,7 @@
 import { Etcd3, EtcdLockFailedError } from 'etcd3';
 import { parseFacts } from '../../history/facts.js';
 import { checkRegister } from '../../history/invariants/register.js';
-import { lifetimesOf } from '../../history/lives.js';
+import { lifetimesOf } from '../../history/lifetimes.js';
 import { mutex } from '../../history/lock-kinds.js';
 import { operationsOf } from '../../history/record.js';
 import type { WorkloadContext, Workload } from '../../workload/workload.js';

@@ -1,5 +1,5 @@
 import { Jobs } from '../../workload/jobs.js';
-import { checkJobs } from '../../workload/jobs-judge.js';
+import { checkJobs } from '../../workload/check-jobs.js';
 import type { WorkloadContext, Workload } from '../../workload/workload.js';
 
 /** The number of client slots that enqueue jobs. They come first; the remaining slots are workers. */

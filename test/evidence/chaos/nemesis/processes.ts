@@ -1,5 +1,5 @@
 import type { Undo } from '../rig/links.js';
-import type { Subprocess } from '../rig/launched.js';
+import type { Subprocess } from '../rig/subprocess.js';
 import type { Nemesis, FaultContext } from './nemesis.js';
 import { anyClient, anyMember, holder, leader, type Target } from './targets.js';
 

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
 import { asset } from './assets.js';
-import type { Subprocess } from './launched.js';
+import type { Subprocess } from './subprocess.js';
 import type { Rig } from './rig.js';
 
 export type RequestResult = 'responded' | 'silence' | 'cut';

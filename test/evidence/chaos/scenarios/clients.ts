@@ -2,7 +2,7 @@ import { systemRuntime } from '../../../../src/base/runtime.js';
 import { EtcdTransport } from '../../../../src/transport/etcd/transport.js';
 import { Conclave, type ConclaveOptions } from '../../../../src/index.js';
 import { RecordingTransport } from '../../../support/rig/recording-transport.js';
-import { namespace } from '../stage.js';
+import { namespace } from '../testbed.js';
 
 /** An in-process client whose requests and probe points can be observed. */
 export class Watched implements AsyncDisposable {

@@ -1,6 +1,6 @@
 import { between, client, member } from '../rig/node.js';
 import { Rig } from '../rig/rig.js';
-import { namespace } from '../stage.js';
+import { namespace } from '../testbed.js';
 import { Watched } from './clients.js';
 import type { Scenario } from './scenario.js';
 import { until } from './until.js';

@@ -1,6 +1,6 @@
 import { operationsOf } from '../../history/record.js';
 import { run } from '../run.js';
-import { deathsIn } from './estates.js';
+import { deathsIn } from './orphaned-tickets.js';
 import type { Scenario, ScenarioReport } from './scenario.js';
 import { expectCoverage, expectInjected } from './under-faults.js';
 

@@ -7,7 +7,7 @@ import { kills, manyKills } from './kills.js';
 import { allKilled, compactions, leaderless, rollingRestart, soak } from './long.js';
 import { lossyNetwork } from './lossy-network.js';
 import { lossyQueue } from './lossy-queue.js';
-import { lostResponses } from './lost-answers.js';
+import { lostResponses } from './lost-responses.js';
 import { multiLocks } from './multi-locks.js';
 import { phantom } from './phantom.js';
 import { elections, permits, readersAndWriters } from './primitives.js';

@@ -1,10 +1,10 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { operationsOf } from '../../history/record.js';
-import { monotonicMs } from '../client/paper.js';
-import { checkRun } from '../judge.js';
+import { monotonicMs } from '../client/history-file.js';
+import { checkRun } from '../check-run.js';
 import { client, from, member } from '../rig/node.js';
 import { range } from '../nemesis/targets.js';
-import { Testbed } from '../stage.js';
+import { Testbed } from '../testbed.js';
 import type { Scenario } from './scenario.js';
 import { expectCoverage } from './under-faults.js';
 

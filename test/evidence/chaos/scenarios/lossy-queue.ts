@@ -4,12 +4,12 @@ import { EtcdTransport } from '../../../../src/transport/etcd/transport.js';
 import { Conclave, type Delivery } from '../../../../src/index.js';
 import type { Op, TxnOp } from '../../../../src/store/model/operations.js';
 import { Random } from '../../../../src/testing/random.js';
-import { lifetimesOf, lifetimesDirectlyUnder } from '../../history/lives.js';
+import { lifetimesOf, lifetimesDirectlyUnder } from '../../history/lifetimes.js';
 import { LossyTransport } from '../../../support/rig/lossy-transport.js';
 import { range } from '../nemesis/targets.js';
 import { Rig } from '../rig/rig.js';
 import { Recorder } from '../recorder.js';
-import { namespace } from '../stage.js';
+import { namespace } from '../testbed.js';
 import type { Scenario } from './scenario.js';
 import { until } from './until.js';
 

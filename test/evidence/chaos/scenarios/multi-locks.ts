@@ -1,4 +1,4 @@
-import { lifetimesOf } from '../../history/lives.js';
+import { lifetimesOf } from '../../history/lifetimes.js';
 import type { Evidence } from '../../workload/workload.js';
 import type { Scenario } from './scenario.js';
 import { crashesAndPauses, runUnderFaults } from './under-faults.js';

@@ -3,7 +3,7 @@ import { connect, isConclaveError, type SessionConclave } from '../../../../src/
 import { between, client, member } from '../rig/node.js';
 import { range } from '../nemesis/targets.js';
 import { Rig } from '../rig/rig.js';
-import { namespace } from '../stage.js';
+import { namespace } from '../testbed.js';
 import type { Scenario } from './scenario.js';
 import { type Settled, settled, guardMs, until } from './until.js';
 

@@ -1,13 +1,13 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect } from '../../../../src/index.js';
-import { type Lifetime, lifetimesOf, lifetimesDirectlyUnder } from '../../history/lives.js';
+import { type Lifetime, lifetimesOf, lifetimesDirectlyUnder } from '../../history/lifetimes.js';
 import { type Operation, operationsOf } from '../../history/record.js';
 import type { Evidence } from '../../workload/workload.js';
 import { range } from '../nemesis/targets.js';
 import { Rig } from '../rig/rig.js';
 import { run } from '../run.js';
-import { namespace } from '../stage.js';
-import { agesOf, orphanedTicketsIn } from './estates.js';
+import { namespace } from '../testbed.js';
+import { agesOf, orphanedTicketsIn } from './orphaned-tickets.js';
 import type { Scenario, ScenarioReport } from './scenario.js';
 import { deaths, deathsOfMembers, expectInjected, runUnderFaults } from './under-faults.js';
 import { settled, guardMs } from './until.js';

@@ -2,11 +2,11 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { operationsOf } from '../../history/record.js';
 import { Random } from '../../../../src/testing/random.js';
 import { storedJobs } from '../../workload/stored-jobs.js';
-import { checkRun } from '../judge.js';
+import { checkRun } from '../check-run.js';
 import { producers, queueName } from '../loads/many-jobs.js';
 import { anyMember } from '../nemesis/targets.js';
-import { namespace, Testbed } from '../stage.js';
-import { deathsIn } from './estates.js';
+import { namespace, Testbed } from '../testbed.js';
+import { deathsIn } from './orphaned-tickets.js';
 import type { Scenario, ScenarioReport } from './scenario.js';
 import { deaths, deathsOfMembers, lossesIn, runUnderFaults } from './under-faults.js';
 

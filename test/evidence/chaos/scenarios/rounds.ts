@@ -1,10 +1,10 @@
-import { lifetimesOf, lifetimesDirectlyUnder } from '../../history/lives.js';
+import { lifetimesOf, lifetimesDirectlyUnder } from '../../history/lifetimes.js';
 import { type Operation, operationsOf } from '../../history/record.js';
 import { Random } from '../../../../src/testing/random.js';
 import { anyClient } from '../nemesis/targets.js';
-import { checkRun } from '../judge.js';
-import { namespace, Testbed } from '../stage.js';
-import { deathsIn } from './estates.js';
+import { checkRun } from '../check-run.js';
+import { namespace, Testbed } from '../testbed.js';
+import { deathsIn } from './orphaned-tickets.js';
 import type { Scenario, ScenarioReport } from './scenario.js';
 import { deathsOfMembers, runUnderFaults } from './under-faults.js';
 import { until } from './until.js';

@@ -1,7 +1,7 @@
 import { connect } from '../../../../src/index.js';
 import { manyLocks, nameOf } from '../loads/many-locks.js';
 import { range } from '../nemesis/targets.js';
-import { namespace, Testbed } from '../stage.js';
+import { namespace, Testbed } from '../testbed.js';
 import type { Scenario } from './scenario.js';
 import { guardMs, until } from './until.js';
 

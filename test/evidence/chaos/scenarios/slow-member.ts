@@ -1,8 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Entry, type Operation, operationsOf } from '../../history/record.js';
-import { monotonicMs } from '../client/paper.js';
-import { checkRun } from '../judge.js';
-import { Testbed } from '../stage.js';
+import { monotonicMs } from '../client/history-file.js';
+import { checkRun } from '../check-run.js';
+import { Testbed } from '../testbed.js';
 import type { Scenario, ScenarioReport } from './scenario.js';
 import { expectCoverage, lossesIn } from './under-faults.js';
 import { until } from './until.js';

@@ -1,12 +1,12 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { lifetimesOf } from '../../history/lives.js';
+import { lifetimesOf } from '../../history/lifetimes.js';
 import { notesOf, type Operation, operationsOf } from '../../history/record.js';
 import type { Evidence } from '../../workload/workload.js';
 import { Random } from '../../../../src/testing/random.js';
-import { checkRun } from '../judge.js';
-import { monotonicMs } from '../client/paper.js';
+import { checkRun } from '../check-run.js';
+import { monotonicMs } from '../client/history-file.js';
 import { nemesisNamed } from '../nemesis/nemeses.js';
-import { Testbed } from '../stage.js';
+import { Testbed } from '../testbed.js';
 import type { Scenario } from './scenario.js';
 import { expectCoverage } from './under-faults.js';
 import { until } from './until.js';

@@ -1,10 +1,10 @@
-import { existsAt, lifetimesOf } from '../../history/lives.js';
+import { existsAt, lifetimesOf } from '../../history/lifetimes.js';
 import { type Note, notesOf, operationsOf, type Violation } from '../../history/record.js';
 import type { Evidence } from '../../workload/workload.js';
-import { checkRun } from '../judge.js';
+import { checkRun } from '../check-run.js';
 import { clientsPerLock, lockOf, registerOf } from '../loads/register.js';
-import type { ClientProcess } from '../player.js';
-import { namespace, Testbed } from '../stage.js';
+import type { ClientProcess } from '../client-process.js';
+import { namespace, Testbed } from '../testbed.js';
 import type { Scenario, ScenarioReport } from './scenario.js';
 import { expectCoverage } from './under-faults.js';
 import { until } from './until.js';

@@ -1,6 +1,6 @@
 import { type Entry, type Note, notesOf, operationsOf } from '../../history/record.js';
 import type { InjectedFault } from '../archive.js';
-import { holdCoverage, isVacuous } from '../judge.js';
+import { holdCoverage, isVacuous } from '../check-run.js';
 import { run, type RunOptions, type RunResult } from '../run.js';
 import type { Evidence } from '../../workload/workload.js';
 import type { ScenarioReport } from './scenario.js';

@@ -1,5 +1,5 @@
 import { numberOf } from '../../history/facts.js';
-import { lifetimesOf, lifetimesDirectlyUnder } from '../../history/lives.js';
+import { lifetimesOf, lifetimesDirectlyUnder } from '../../history/lifetimes.js';
 import { type Operation, operationsOf } from '../../history/record.js';
 import { storedJobs } from '../../workload/stored-jobs.js';
 import type { Evidence } from '../../workload/workload.js';

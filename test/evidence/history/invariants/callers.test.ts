@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { Facts } from '../record.js';
-import { HistoryBuilder } from '../stories/stage.js';
+import { HistoryBuilder } from '../synthetic/history-builder.js';
 import { checkCallers } from './callers.js';
 
 let builder: HistoryBuilder;

@@ -5,7 +5,7 @@
 import { grouped } from '../../workload/grouped.js';
 import type { Evidence } from '../../workload/workload.js';
 import { numberOf, parseFacts, textOf } from '../facts.js';
-import { type Lifetime, lifetimesOf } from '../lives.js';
+import { type Lifetime, lifetimesOf } from '../lifetimes.js';
 import { type Facts, type Note, notesOf, type Operation, operationsOf, type Violation } from '../record.js';
 
 interface History extends Evidence {

@@ -1,4 +1,4 @@
-import type { Lifetime } from '../lives.js';
+import type { Lifetime } from '../lifetimes.js';
 import type { Change, Violation } from '../record.js';
 
 /** Clocks run at most 10% too fast. */

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { textOf } from '../facts.js';
-import { lifetimesOf } from '../lives.js';
+import { lifetimesOf } from '../lifetimes.js';
 import { type Change, type Entry, operationsOf } from '../record.js';
-import { queueHistory } from '../stories/queue-story.js';
-import type { SyntheticHistory } from '../stories/stage.js';
+import { queueHistory } from '../synthetic/queue-history.js';
+import type { SyntheticHistory } from '../synthetic/history-builder.js';
 import { checkDelivery } from './delivery.js';
 
 function problems({ entries, changes }: SyntheticHistory): string[] {

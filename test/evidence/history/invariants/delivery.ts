@@ -1,5 +1,5 @@
 import { numberOf, textOf } from '../facts.js';
-import type { Lifetime } from '../lives.js';
+import type { Lifetime } from '../lifetimes.js';
 import type { Operation, Violation } from '../record.js';
 import { type Claim, type Job, jobsOf } from './jobs.js';
 

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { type Lifetime, lifetimesOf } from '../lives.js';
+import { type Lifetime, lifetimesOf } from '../lifetimes.js';
 import { mutex } from '../lock-kinds.js';
 import { type Entry, type Note, notesOf, operationsOf } from '../record.js';
-import { lockHistory } from '../stories/lock-story.js';
-import { HistoryBuilder } from '../stories/stage.js';
+import { lockHistory } from '../synthetic/lock-history.js';
+import { HistoryBuilder } from '../synthetic/history-builder.js';
 import { checkLosses } from './losses.js';
-import { checkLeftovers } from './remains.js';
+import { checkLeftovers } from './leftovers.js';
 import { checkWitness } from './tokens.js';
 
 const { entries, changes } = lockHistory({

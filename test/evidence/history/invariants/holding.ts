@@ -5,8 +5,8 @@ import {
   type WaitQueueEvidence,
   ticketsByKey,
   weightIn,
-} from '../line.js';
-import type { Lifetime } from '../lives.js';
+} from '../wait-queue.js';
+import type { Lifetime } from '../lifetimes.js';
 import type { Violation } from '../record.js';
 import { revisionBy } from '../witness.js';
 

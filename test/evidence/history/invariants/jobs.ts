@@ -1,7 +1,7 @@
 import { sessionKey } from '../../../../src/base/keys.js';
 import { idIn } from '../../../../src/queue/model/lane.js';
 import { QueueLayout } from '../../../../src/queue/model/keys.js';
-import type { Lifetime } from '../lives.js';
+import type { Lifetime } from '../lifetimes.js';
 
 /** A job as etcd recorded it: all keys that were ever stored under its id. */
 export interface Job {

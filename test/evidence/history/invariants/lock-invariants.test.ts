@@ -1,15 +1,15 @@
 import { describe, expect, it } from 'vitest';
 import { Random } from '../../../../src/testing/random.js';
-import { checkLock, ticketPrefixOf } from '../judge-lock.js';
-import type { WaitQueueEvidence } from '../line.js';
-import { lifetimesOf } from '../lives.js';
+import { checkLock, ticketPrefixOf } from '../check-lock.js';
+import type { WaitQueueEvidence } from '../wait-queue.js';
+import { lifetimesOf } from '../lifetimes.js';
 import { type LockKind, mutex, rwLock, semaphore } from '../lock-kinds.js';
 import { type Change, type Entry, type Facts, operationsOf, type Return, type Violation } from '../record.js';
-import { lockHistory } from '../stories/lock-story.js';
-import { type SyntheticHistory, HistoryBuilder } from '../stories/stage.js';
+import { lockHistory } from '../synthetic/lock-history.js';
+import { type SyntheticHistory, HistoryBuilder } from '../synthetic/history-builder.js';
 import { Witness } from '../witness.js';
 import { coverageOf, checkHolding } from './holding.js';
-import { checkGrantOrder } from './turns.js';
+import { checkGrantOrder } from './grant-order.js';
 
 const namespace = 'conclave';
 const name = 'it';

@@ -1,7 +1,7 @@
 import { grouped } from '../../workload/grouped.js';
 import { textOf } from '../facts.js';
-import { describeGrant, type Grant, grantsOf } from '../line.js';
-import type { Lifetime } from '../lives.js';
+import { describeGrant, type Grant, grantsOf } from '../wait-queue.js';
+import type { Lifetime } from '../lifetimes.js';
 import { type Entry, type Note, notesOf, type Operation, operationsOf, type Violation } from '../record.js';
 import type { Bounds } from './waiting.js';
 

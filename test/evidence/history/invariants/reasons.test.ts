@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { lifetimesOf } from '../lives.js';
+import { lifetimesOf } from '../lifetimes.js';
 import type { Change, Operation } from '../record.js';
 import { checkDelays } from './delays.js';
 import { checkHandovers } from './handovers.js';

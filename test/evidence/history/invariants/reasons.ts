@@ -1,5 +1,5 @@
 import { textOf } from '../facts.js';
-import type { Lifetime } from '../lives.js';
+import type { Lifetime } from '../lifetimes.js';
 import type { Change, Operation, Violation } from '../record.js';
 
 /**

@@ -1,6 +1,6 @@
 import { numberOf, parseFacts, textOf } from '../facts.js';
-import { admissions, type WaitQueueEvidence, ticketsOf, weightIn } from '../line.js';
-import { versionAt, type Lifetime } from '../lives.js';
+import { admissions, type WaitQueueEvidence, ticketsOf, weightIn } from '../wait-queue.js';
+import { versionAt, type Lifetime } from '../lifetimes.js';
 import type { Change, Facts, Operation, Violation } from '../record.js';
 
 /**

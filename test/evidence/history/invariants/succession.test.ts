@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { successionOf } from '../candidacies.js';
 import type { Facts } from '../record.js';
-import { HistoryBuilder } from '../stories/stage.js';
+import { HistoryBuilder } from '../synthetic/history-builder.js';
 import { checkSuccession } from './succession.js';
 
 interface CandidateState {

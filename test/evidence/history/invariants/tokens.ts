@@ -1,5 +1,5 @@
 import { numberOf } from '../facts.js';
-import { describeGrant, type Grant, grantsOf } from '../line.js';
+import { describeGrant, type Grant, grantsOf } from '../wait-queue.js';
 import { outOfOrder } from '../real-time.js';
 import type { Operation, Violation } from '../record.js';
 

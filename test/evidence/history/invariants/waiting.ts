@@ -1,4 +1,4 @@
-import { admissions, describeGrant, grantsOf, type WaitQueueEvidence, ticketsOf } from '../line.js';
+import { admissions, describeGrant, grantsOf, type WaitQueueEvidence, ticketsOf } from '../wait-queue.js';
 import type { Violation } from '../record.js';
 
 /** The time limits within which clients must be notified after the last fault. */

@@ -1,7 +1,7 @@
 import type { BarrierEntry, WaitOptions } from '../../../../src/index.js';
 import { contextOf } from '../client-context.js';
 import { checkCallers } from '../../history/invariants/callers.js';
-import { randomTimeoutMs } from '../patience.js';
+import { randomTimeoutMs } from '../random-timeout.js';
 import type { Workload } from '../workload.js';
 import { Application, applicationSettings } from './application.js';
 import { work } from './locks.js';

@@ -1,7 +1,7 @@
 import { type Hold, isConclaveError, type Leadership } from '../../../../src/index.js';
 import { checkCallers } from '../../history/invariants/callers.js';
 import { randomInt } from '../locking.js';
-import { randomTimeoutMs } from '../patience.js';
+import { randomTimeoutMs } from '../random-timeout.js';
 import type { Workload } from '../workload.js';
 import { Application, applicationSettings } from './application.js';
 import { type Kind, useLock, useManyLocks, work } from './locks.js';

@@ -1,6 +1,6 @@
 import { type Hold, type Lock, put, type ReadHold, type WriteHold } from '../../../../src/index.js';
 import { holdFacts, randomInt } from '../locking.js';
-import { randomTimeoutMs } from '../patience.js';
+import { randomTimeoutMs } from '../random-timeout.js';
 import type { Application } from './application.js';
 import { assertNotLost, callbackStarts, callOn, releaseUnlessLost, section, type Use } from './section.js';
 

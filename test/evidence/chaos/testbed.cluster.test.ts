@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest';
 import { putByGateway } from './rig/gateway.js';
-import { Testbed } from './stage.js';
+import { Testbed } from './testbed.js';
 
 it('a run that throws keeps its archive, so that it can be rechecked', async () => {
   const log = vi.spyOn(console, 'log').mockImplementation(() => {});

@@ -1,6 +1,6 @@
 import type { LockKind } from '../lock-kinds.js';
 import type { Facts } from '../record.js';
-import { type SyntheticHistory, HistoryBuilder } from './stage.js';
+import { type SyntheticHistory, HistoryBuilder } from './history-builder.js';
 
 export interface LockHistoryOptions {
   readonly seed: number;

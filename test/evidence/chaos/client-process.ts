@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Trigger, ClientOptions, Command, Report } from './client/orders.js';
-import type { Subprocess } from './rig/launched.js';
+import type { Trigger, ClientOptions, Command, Report } from './client/protocol.js';
+import type { Subprocess } from './rig/subprocess.js';
 import type { Rig } from './rig/rig.js';
 
 const program = join(import.meta.dirname, 'client/main.js');

@@ -1,18 +1,18 @@
 import { isPersistentKey } from '../../../src/base/keys.js';
 import { checkLosses } from '../history/invariants/losses.js';
-import { checkOwnPositions, checkSharedPositions } from '../history/invariants/places.js';
+import { checkOwnPositions, checkSharedPositions } from '../history/invariants/positions.js';
 import { checkUnexpectedErrors, checkReasons } from '../history/invariants/reasons.js';
-import { checkLeftovers } from '../history/invariants/remains.js';
+import { checkLeftovers } from '../history/invariants/leftovers.js';
 import { checkWitness } from '../history/invariants/tokens.js';
 import { type Bounds, checkWakeUps } from '../history/invariants/waiting.js';
-import { checkLock } from '../history/judge-lock.js';
-import type { WaitQueueEvidence } from '../history/line.js';
-import { type Lifetime, lifetimesOf } from '../history/lives.js';
+import { checkLock } from '../history/check-lock.js';
+import type { WaitQueueEvidence } from '../history/wait-queue.js';
+import { type Lifetime, lifetimesOf } from '../history/lifetimes.js';
 import type { LockKind } from '../history/lock-kinds.js';
 import { type Entry, notesOf, type Operation, operationsOf, type Violation } from '../history/record.js';
-import { withUniqueKeys } from '../history/own-names.js';
+import { withUniqueKeys } from '../history/unique-keys.js';
 import { Witness } from '../history/witness.js';
-import { healedAt, wasInjected, stallsOf } from './struck.js';
+import { healedAt, wasInjected, stallsOf } from './injected-faults.js';
 import type { Evidence } from './workload.js';
 
 /** One lock or election of a workload. */

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { HistoryBuilder } from '../history/stories/stage.js';
+import { HistoryBuilder } from '../history/synthetic/history-builder.js';
 import { barrier } from './barrier.js';
 import { election } from './election.js';
 import { mutex } from './mutex.js';

@@ -1,7 +1,7 @@
 import { type Coverage, coverageOf } from '../history/invariants/holding.js';
 import { notesOf, type Violation } from '../history/record.js';
 import { checkReplay } from '../history/replay.js';
-import { indexEvidence } from '../workload/judge-lines.js';
+import { indexEvidence } from '../workload/check-wait-queues.js';
 import type { Evidence, Workload } from '../workload/workload.js';
 
 /** Runs all checkers on the evidence of a run, and returns the violations. */

@@ -2,15 +2,15 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { connect, put } from '../../../src/index.js';
 import type { Entry, Facts, Violation } from '../history/record.js';
 import { holdFacts } from '../workload/locking.js';
-import { HistoryWriter } from '../workload/scribe.js';
+import { HistoryWriter } from '../workload/history-writer.js';
 import { evidenceOf } from './archive.js';
-import { monotonicMs } from './client/paper.js';
-import { checkRun } from './judge.js';
+import { monotonicMs } from './client/history-file.js';
+import { checkRun } from './check-run.js';
 import { register, registerOf } from './loads/register.js';
 import { Recorder } from './recorder.js';
 import { Rig } from './rig/rig.js';
 import { until } from './scenarios/until.js';
-import { namespace } from './stage.js';
+import { namespace } from './testbed.js';
 
 const lock = 'm0';
 /** How long both clients claim to hold the lock. */

@@ -2,7 +2,7 @@ import { connect, type Conclave, prefix } from '../../../../src/index.js';
 import { Cluster } from '../../../support/rig/cluster.js';
 import { Proxy } from '../../../support/rig/proxy.js';
 import { type Method, TransportError } from '../../../../src/store/transport.js';
-import { namespace } from '../stage.js';
+import { namespace } from '../testbed.js';
 import { Watched } from './clients.js';
 import type { Scenario, ScenarioReport } from './scenario.js';
 import { until } from './until.js';

@@ -1,6 +1,6 @@
 import { numberOf, parseFacts, textOf } from '../facts.js';
-import { admissions, ticketsOf } from '../line.js';
-import type { Lifetime } from '../lives.js';
+import { admissions, ticketsOf } from '../wait-queue.js';
+import type { Lifetime } from '../lifetimes.js';
 import { election } from '../lock-kinds.js';
 import type { Note, Violation } from '../record.js';
 

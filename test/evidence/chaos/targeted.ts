@@ -1,11 +1,11 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { MissedError, type Nemesis } from './nemesis/nemesis.js';
 import { pick, range } from './nemesis/targets.js';
-import type { ClientProcess } from './player.js';
+import type { ClientProcess } from './client-process.js';
 import { callGateway } from './rig/gateway.js';
 import { between, client, member } from './rig/node.js';
 import { guardMs, until } from './scenarios/until.js';
-import type { Testbed } from './stage.js';
+import type { Testbed } from './testbed.js';
 
 /** The probe points at which a client pause or crash does the most harm. */
 export const criticalProbes: readonly string[] = [

@@ -1,7 +1,7 @@
 import { grouped } from '../../workload/grouped.js';
 import { parseFacts, textOf } from '../facts.js';
-import { grantsOf, type WaitQueueEvidence, ticketsOf } from '../line.js';
-import type { Lifetime } from '../lives.js';
+import { grantsOf, type WaitQueueEvidence, ticketsOf } from '../wait-queue.js';
+import type { Lifetime } from '../lifetimes.js';
 import type { Entry, Facts, Violation } from '../record.js';
 
 /** Entries recorded at one moment of virtual time are less than this far apart. Timers are farther apart. */

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { mutex } from '../workload/mutex.js';
-import { HistoryBuilder } from './stories/stage.js';
+import { HistoryBuilder } from './synthetic/history-builder.js';
 
 /**
  * Builds a history from steps: `a+` acquires the lock and `a-` releases it. Each client reuses its ticket

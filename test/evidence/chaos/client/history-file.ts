@@ -1,6 +1,6 @@
 import { openSync, writeSync } from 'node:fs';
 import type { Entry } from '../../history/record.js';
-import type { HistorySink } from '../../workload/scribe.js';
+import type { HistorySink } from '../../workload/history-writer.js';
 
 /** Milliseconds of CLOCK_MONOTONIC, which all processes of a machine share. */
 export const monotonicMs = (): number => Number(process.hrtime.bigint()) / 1e6;

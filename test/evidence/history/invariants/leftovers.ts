@@ -1,5 +1,5 @@
 import { isPersistentKey } from '../../../../src/base/keys.js';
-import type { Lifetime } from '../lives.js';
+import type { Lifetime } from '../lifetimes.js';
 import type { Violation } from '../record.js';
 
 /** The state that remains after all clients have exited. */

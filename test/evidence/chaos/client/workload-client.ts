@@ -3,10 +3,10 @@ import { Conclave, type Hold, isConclaveError } from '../../../../src/index.js';
 import type { Runtime } from '../../../../src/base/runtime.js';
 import { EtcdTransport } from '../../../../src/transport/etcd/transport.js';
 import { Random } from '../../../../src/testing/random.js';
-import { type HistorySink, HistoryWriter } from '../../workload/scribe.js';
+import { type HistorySink, HistoryWriter } from '../../workload/history-writer.js';
 import type { Workload } from '../../workload/workload.js';
 import type { ClusterContext } from '../loads.js';
-import type { ClientOptions } from './orders.js';
+import type { ClientOptions } from './protocol.js';
 
 export interface WorkloadClientOptions {
   readonly options: ClientOptions;

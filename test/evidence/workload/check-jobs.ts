@@ -2,12 +2,12 @@ import { QueueLayout } from '../../../src/queue/model/keys.js';
 import { numberOf, textOf } from '../history/facts.js';
 import { checkDelivery } from '../history/invariants/delivery.js';
 import { checkUnexpectedErrors } from '../history/invariants/reasons.js';
-import { existsAt, type Lifetime, lifetimesOf } from '../history/lives.js';
+import { existsAt, type Lifetime, lifetimesOf } from '../history/lifetimes.js';
 import { notesOf, operationsOf, type Operation, type Violation } from '../history/record.js';
 import { grouped } from './grouped.js';
 import { checkOrder } from './jobs-order.js';
 import { byTag, type StoredJob, storedJobs } from './stored-jobs.js';
-import { wasInjected } from './struck.js';
+import { wasInjected } from './injected-faults.js';
 import type { Evidence } from './workload.js';
 
 /** The name of a queue and the options that it was created with. */

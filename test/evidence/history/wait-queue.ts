@@ -1,5 +1,5 @@
 import { numberOf, parseFacts, textOf } from './facts.js';
-import { type Lifetime, lifetimesDirectlyUnder } from './lives.js';
+import { type Lifetime, lifetimesDirectlyUnder } from './lifetimes.js';
 import type { LockKind } from './lock-kinds.js';
 import type { Operation } from './record.js';
 import type { RevisionEvidence } from './witness.js';

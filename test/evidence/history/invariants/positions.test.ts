@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { lifetimesOf } from '../lives.js';
+import { lifetimesOf } from '../lifetimes.js';
 import { operationsOf, type Return } from '../record.js';
-import { HistoryBuilder } from '../stories/stage.js';
-import { checkOwnPositions, checkSharedPositions } from './places.js';
+import { HistoryBuilder } from '../synthetic/history-builder.js';
+import { checkOwnPositions, checkSharedPositions } from './positions.js';
 
 const ticketPrefix = 'conclave/lock/m/';
 const sessions = 'conclave/session/';

@@ -1,5 +1,5 @@
 import { textOf } from '../../history/facts.js';
-import { type Lifetime, lifetimesOf } from '../../history/lives.js';
+import { type Lifetime, lifetimesOf } from '../../history/lifetimes.js';
 import { notesOf } from '../../history/record.js';
 import { type Evidence, nemesis } from '../../workload/workload.js';
 

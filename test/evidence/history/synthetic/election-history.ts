@@ -1,5 +1,5 @@
 import type { Facts } from '../record.js';
-import { type SyntheticHistory, HistoryBuilder } from './stage.js';
+import { type SyntheticHistory, HistoryBuilder } from './history-builder.js';
 
 export interface ElectionHistoryOptions {
   readonly seed: number;
