@@ -427,19 +427,19 @@ describe('a round', () => {
   it('leaves only a few keys regardless of how many rounds run #barrier-11', async () => {
     await using world = await World.open();
     const members = await three(world);
-    let most = 0;
+    let peak = 0;
     const loop = async ({ barrier }: Member, i: number): Promise<void> => {
       for (let round = 0; round < 40; round++) {
         await barrier.wait();
         if (i > 0) continue;
         const kept = (await keysBelow(world, cyclicAt('b'))).filter((key) => key.startsWith('out/'));
-        most = Math.max(most, kept.length);
+        peak = Math.max(peak, kept.length);
       }
     };
     for (const { client } of members) world.latency(client, { requestMs: [0, 9], replyMs: [0, 9] });
     await world.run(Promise.all(members.map(loop)));
-    expect(most).toBeGreaterThan(0);
-    expect(most).toBeLessThan(5);
+    expect(peak).toBeGreaterThan(0);
+    expect(peak).toBeLessThan(5);
     for (const { client } of members) world.latency(client, {});
     await world.advance(5_000);
     expect(await keysBelow(world, cyclicAt('b'))).toEqual([]);

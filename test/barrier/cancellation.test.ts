@@ -16,7 +16,7 @@ const probes: readonly Probe[] = [
   'barrier.proposed',
 ];
 
-/** What a party was told: `passed`, `left`, or the code of an error. */
+/** The results that a party received: `passed`, `left`, or the code of an error. */
 type Log = string[];
 interface Party {
   readonly client: Conclave;
@@ -66,7 +66,7 @@ interface Case {
   readonly lagMs: number;
 }
 
-/** @returns what both parties were told, or undefined if the call had ended before the point */
+/** @returns the results of both parties, or undefined if the call had ended before the point */
 async function interruptAt({ scenario, mode, lagMs }: Case, points: Points, nth: number) {
   await using world = await World.open();
   const [client, other] = [await opened(world, ttlMs), await opened(world, ttlMs)];

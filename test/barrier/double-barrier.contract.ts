@@ -46,18 +46,18 @@ export function doubleBarrierContract(start: () => Promise<Backend>): void {
     it('runs the callbacks concurrently in every round', async () => {
       const { one, other, untilGone } = at(3);
       let inside = 0;
-      const most: number[] = [];
+      const peak: number[] = [];
       const work = async (): Promise<void> => {
         inside++;
         // Once one party is inside, all the others are inside or about to enter.
         await until(() => Promise.resolve(inside), 3);
-        most.push(inside);
+        peak.push(inside);
       };
       for (let round = 0; round < 3; round++) {
         inside = 0;
         await Promise.all([one.run(work), one.run(work), other.run(work)]);
       }
-      expect(most).toEqual(Array.from({ length: 9 }, () => 3));
+      expect(peak).toEqual(Array.from({ length: 9 }, () => 3));
       await untilGone();
     });
 

@@ -144,10 +144,10 @@ describe('a waiter at a gate', () => {
     expect(waiting.every(({ isResolved }) => isResolved)).toBe(true);
     expect(world.watches(b)).toEqual([]);
     // It reads and watches the exact key, not a prefix.
-    const requested = world
+    const requests = world
       .calls(b)
       .map(({ method, request }) => [method, 'range' in request && request.range.end === undefined]);
-    expect(requested).toEqual([
+    expect(requests).toEqual([
       ['get', true],
       ['watch', true],
     ]);

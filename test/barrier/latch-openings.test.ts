@@ -73,7 +73,7 @@ describe('a waiter at a latch that opens and is reset', () => {
     expect(early.isResolved).toBe(true);
   });
 
-  it('passes even if its read is answered after that of a later waiter #latch-slow-read', async () => {
+  it('passes even if its read returns after the read of a later waiter #latch-slow-read', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world), await opened(world)];
     const latch = a.latch('l', { count: 1 });

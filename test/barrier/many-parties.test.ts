@@ -156,7 +156,7 @@ describe('parties in a single process', () => {
     const first = wait(client);
     await world.settle();
     world.delayRequest(other, { method: 'txn', where: isProposal, ms: 1_000, isSilent: true });
-    const gaveUp = all(2, () => wait(other, stop.signal));
+    const aborted = all(2, () => wait(other, stop.signal));
     await world.advance(10);
     world.lagWatches(client, 500);
     stop.abort('enough');
@@ -166,7 +166,7 @@ describe('parties in a single process', () => {
     const second = wait(client);
     await world.advance(2_000);
 
-    expect(await gaveUp).toEqual(['enough', 'enough']);
+    expect(await aborted).toEqual(['enough', 'enough']);
     const rounds = await world.run(Promise.all([first, second, wait(other)]));
     expect(rounds).toMatchObject([{ index: 0 }, { index: 1 }, { index: 2 }]);
   });
@@ -211,7 +211,7 @@ describe('parties in a single process', () => {
     const wait = (party: Conclave, signal?: AbortSignal): Promise<unknown> =>
       outcome(party.cyclicBarrier('b', { parties: 3 }).wait({ signal }));
     const stop = new AbortController();
-    const gaveUp = wait(client, stop.signal);
+    const aborted = wait(client, stop.signal);
     void wait(crashed);
     await world.settle();
     // One party stops waiting, but its watch stays open for the next, whose ticket is still in flight.
@@ -223,7 +223,7 @@ describe('parties in a single process', () => {
     world.latency(client, {});
     await world.expireSession(crashed);
 
-    await world.run(gaveUp);
+    await world.run(aborted);
 
     const rounds = await world.run(Promise.all([next, wait(other), wait(other)]));
     expect(rounds).toMatchObject([{ index: 0 }, { index: 1 }, { index: 2 }]);

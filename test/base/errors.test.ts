@@ -36,7 +36,7 @@ describe('a diagnostic event', () => {
     const listener = (message: unknown): void => void received.push(message);
     const payload = (): { lagMs: number } => ({ lagMs: 7 });
     report(name, () => {
-      throw new Error('computed for nobody');
+      throw new Error('computed without a subscriber');
     });
     subscribe(name, listener);
     report(name, payload);

@@ -9,11 +9,11 @@ import { systemRuntime } from '../../src/base/runtime.js';
  */
 const echo = `
   const { parentPort, workerData } = require('node:worker_threads');
-  const tell = () => {
+  const notify = () => {
     Atomics.store(workerData, 0, 1);
     Atomics.notify(workerData, 0);
   };
-  const server = require('node:net').createServer((socket) => socket.on('data', (piece) => socket.write(piece, tell)));
+  const server = require('node:net').createServer((socket) => socket.on('data', (piece) => socket.write(piece, notify)));
   server.listen(0, '127.0.0.1', () => parentPort.postMessage(server.address().port));
 `;
 
@@ -28,7 +28,7 @@ it('a response that arrived while the event loop was blocked is delivered before
   const socket: Socket = connect(port, '127.0.0.1');
   await once(socket, 'connect');
   const events: string[] = [];
-  socket.once('data', () => events.push('answer'));
+  socket.once('data', () => events.push('response'));
   const ended = new Promise<void>((resolve) => {
     systemRuntime.setTimer(20, () => events.push('alarm'));
     systemRuntime.setTimer(
@@ -47,7 +47,7 @@ it('a response that arrived while the event loop was blocked is delivered before
   await ended;
   socket.destroy();
   await worker.terminate();
-  expect(events).toEqual(['alarm', 'answer', 'limit']);
+  expect(events).toEqual(['alarm', 'response', 'limit']);
 });
 
 it('a timeout can be canceled until it fires', async () => {

@@ -74,14 +74,14 @@ it("conclave lock NAME -- sh -c 'a & b' leaves the background process running af
 
 it('conclave lock NAME -- nginx forwards SIGHUP only to the main process, which treats it as a reload', async () => {
   const go = join(folder, 'go');
-  const a = `sh -c 'echo ready; while [ ! -e ${go} ]; do sleep 0.05; done; echo a goes on'`;
+  const a = `sh -c 'echo ready; while [ ! -e ${go} ]; do sleep 0.05; done; echo a continues'`;
   const script = `trap "echo reads them" HUP; ${a} & wait; wait`;
   await using program = cli.start('lock', cli.name, '--', 'sh', '-c', script);
   await program.printed('ready');
   program.child.kill('SIGHUP');
   await program.printed('reads them');
   writeFileSync(go, '');
-  expect(await program.ended).toMatchObject({ status: 0, stdout: 'ready\nreads them\na goes on\n' });
+  expect(await program.ended).toMatchObject({ status: 0, stdout: 'ready\nreads them\na continues\n' });
 });
 
 it('conclave lock NAME in a terminal lets Ctrl-C and Ctrl-Z reach its command', async () => {

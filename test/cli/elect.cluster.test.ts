@@ -43,7 +43,7 @@ it('a waiting candidate becomes leader as soon as the lease of a killed leader i
   await using leader = elect(cli.name, 'first', ...waitingCommand);
   await leader.printed('ready');
   await using standby = elect(cli.name, 'second', '--timeout', '60s', ...waitingCommand);
-  await until(async () => (await candidates()) === 2, 'the second one stands');
+  await until(async () => (await candidates()) === 2, 'the second one campaigns');
   await observer.printed('first');
   leader.child.kill('SIGKILL');
   await cli.revokeLeaseOf(/ready (\S+)/.exec(leader.stdout)![1]!);
@@ -69,14 +69,14 @@ it('a candidate yields to a candidate with higher priority', async () => {
   await using leader = elect(cli.name, 'first', ...waitingCommand);
   await leader.printed('ready');
   await using low = elect(cli.name, 'low', ...waitingCommand);
-  await until(async () => (await candidates()) === 2, 'low stands');
+  await until(async () => (await candidates()) === 2, 'low campaigns');
   await using high = elect(cli.name, 'high', '--priority', '5', ...waitingCommand);
-  await until(async () => (await candidates()) === 3, 'high stands');
+  await until(async () => (await candidates()) === 3, 'high campaigns');
   const inspect = (): Promise<ExitResult> => cli.run('inspect', cli.name, '--kind', 'election', '--json');
   await until(async () => {
     const { waiters } = JSON.parse((await inspect()).stdout) as { waiters: { value: string }[] };
     return waiters.map(({ value }) => value).join() === 'high,low';
-  }, 'low has gone behind high');
+  }, 'low is queued behind high');
   leader.feed('\n');
   await high.printed('ready');
   expect(low.stdout).toBe('');
@@ -91,7 +91,7 @@ it('gives up after --timeout, and leaves the wait queue immediately on a signal'
   expect(late).toMatchObject({ status: 75, stdout: '' });
   expect(late.stderr).toMatch(mentioning(cli.name));
   await using waiter = elect(cli.name, ...waitingCommand);
-  await until(async () => (await candidates()) === 2, 'it stands');
+  await until(async () => (await candidates()) === 2, 'it campaigns');
   waiter.child.kill('SIGTERM');
   expect(await waiter.ended).toMatchObject({ status: 143, stdout: '', stderr: '' });
   expect(await candidates()).toBe(1);

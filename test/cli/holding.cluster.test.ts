@@ -28,7 +28,7 @@ describe('conclave rwlock', () => {
     for (const mode of ['--read', '--write'])
       expect((await cli.run('rwlock', cli.name, mode, '--try', '--', 'echo', 'ran')).status).toBe(75);
     await using reader = cli.start('rwlock', cli.name, '--read', '--timeout', '60s', '--', 'echo', 'my turn');
-    await until(async () => (await keysOf('rw')).length === 2, 'the reader stands in line');
+    await until(async () => (await keysOf('rw')).length === 2, 'the reader is queued');
     writer.feed('\n');
     expect(await reader.ended).toMatchObject({ status: 0, stdout: 'my turn\n' });
   });
@@ -50,11 +50,11 @@ describe('conclave semaphore', () => {
     await one.printed('ready');
     await using two = cli.start('semaphore', ...args, ...waitingCommand);
     await two.printed('ready');
-    const refused = await cli.run('semaphore', ...args, '--try', '--', 'echo', 'ran');
-    expect(refused).toMatchObject({ status: 75, stdout: '' });
-    expect(refused.stderr).toMatch(mentioning(cli.name, one.child.pid!));
+    const rejected = await cli.run('semaphore', ...args, '--try', '--', 'echo', 'ran');
+    expect(rejected).toMatchObject({ status: 75, stdout: '' });
+    expect(rejected.stderr).toMatch(mentioning(cli.name, one.child.pid!));
     await using three = cli.start('semaphore', ...args, '--timeout', '60s', '--', 'echo', 'my turn');
-    await until(async () => (await keysOf('semaphore')).length === 4, 'the third stands in line');
+    await until(async () => (await keysOf('semaphore')).length === 4, 'the third is queued');
     expect((await two.feed('\n').ended).status).toBe(7);
     expect(await three.ended).toMatchObject({ status: 0, stdout: 'my turn\n' });
   });

@@ -91,7 +91,7 @@ describe('conclave lock', () => {
     await using holder = lock([], 'sh', '-c', 'echo ready; read line');
     await holder.printed('ready');
     await using next = lock(['--timeout', '60s'], 'echo', 'my turn');
-    await until(async () => (await keysOf()).length === 2, 'the next one stands in line');
+    await until(async () => (await keysOf()).length === 2, 'the next one is queued');
     holder.feed('\n');
     expect(await next.ended).toMatchObject({ status: 0, stdout: 'my turn\n' });
   });
@@ -121,7 +121,7 @@ describe('conclave lock', () => {
     await using holder = lock([], 'sh', '-c', 'echo ready; read line');
     await holder.printed('ready');
     await using waiter = lock([], 'echo', 'ran');
-    await until(async () => (await keysOf()).length === 2, 'it stands in line');
+    await until(async () => (await keysOf()).length === 2, 'it is queued');
     waiter.child.kill('SIGINT');
     expect(await waiter.ended).toMatchObject({ status: 130, stdout: '', stderr: '' });
     expect(await keysOf()).toHaveLength(1);
@@ -166,9 +166,9 @@ describe('conclave lock', () => {
       status: 127,
       stderr: expect.stringContaining('./nowhere') as string,
     });
-    const refused = await run([], '/');
-    expect(refused.status).toBe(126);
-    expect(refused.stderr).toContain('EACCES');
+    const rejected = await run([], '/');
+    expect(rejected.status).toBe(126);
+    expect(rejected.stderr).toContain('EACCES');
     await expectFreeSoon();
   });
 });

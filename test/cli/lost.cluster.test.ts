@@ -93,7 +93,7 @@ it('kills the command immediately when conclave resumes from a pause after the l
   await using held = await holdUnder(ignoreSignal, '3s');
   const { program, pid, key } = held;
   program.child.kill('SIGSTOP');
-  await until(async () => (await cluster.etcdctl('get', key)) === '', 'etcd gives the lock away');
+  await until(async () => (await cluster.etcdctl('get', key)) === '', 'another client acquires the lock');
   expect(isRunning(pid)).toBe(true); // The paused conclave could not stop it, so its writes must be fenced.
   program.child.kill('SIGCONT');
   const { status, stdout } = await program.ended;
@@ -117,7 +117,7 @@ it('exits on a signal even if etcd is unavailable and the lock cannot be release
   const { program, pid } = held;
   cluster.stop(0);
   program.child.kill('SIGTERM');
-  await until(() => !isRunning(pid), 'the command ends');
+  await until(() => !isRunning(pid), 'the command exits');
   // Until conclave has seen the command exit, it forwards signals instead of exiting.
   await until(() => !program.child.kill('SIGTERM'), 'conclave exits');
   const { status } = await program.ended;

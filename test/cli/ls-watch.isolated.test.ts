@@ -57,10 +57,10 @@ it('conclave ls --watch stops immediately, even while etcd is unresponsive', asy
 });
 
 it('reports a lock when its holder or waiters change and when it becomes free', () => {
-  const before = [entry('same'), entry('passed on'), entry('wanted'), entry('given back')];
+  const before = [entry('same'), entry('passed on'), entry('wanted'), entry('released')];
   const now = [entry('same'), entry('passed on', 2n), entry('wanted', 1n, 1), entry('new')];
   expect(changes(before, now).map(({ name, holders }) => [name, holders.length])).toEqual([
-    ['given back', 0],
+    ['released', 0],
     ['passed on', 1],
     ['wanted', 1],
     ['new', 1],

@@ -90,7 +90,7 @@ describe('conclave queue push', () => {
   it('enqueues the complete lines while stdin is idle, and stops on a signal', async () => {
     await using program = start('push', '-', '--json');
     program.child.stdin?.write('one\ntwo\nthr');
-    await until(() => program.stdout.split('\n').length === 3, 'two are put');
+    await until(() => program.stdout.split('\n').length === 3, 'two jobs are enqueued');
     program.child.kill('SIGINT');
     const { status, stderr } = await program.ended;
     expect(status).toBe(130);

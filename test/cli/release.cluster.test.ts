@@ -31,7 +31,7 @@ it('exits with 75 and names the holder if the lock is still held after the deadl
   expect(status).toBe(75);
   expect(stdout).toMatch(linePattern('asked'));
   expect(stderr).toMatch(mentioning('other', process.pid, '--force'));
-  await until(() => hold.releaseRequested.aborted, 'it is asked');
+  await until(() => hold.releaseRequested.aborted, 'the release is requested');
   expect([hold.isHeld(), hold.releaseRequested.aborted]).toEqual([true, true]);
   expect(
     (await cli.cluster.etcdctl('get', '--prefix', '--keys-only', 'conclave/session/')).includes('/ask/'),
@@ -53,7 +53,7 @@ it('sends the request to all holders, for every kind of resource', async () => {
   await using leader = await cli.other.election(cli.name).campaign('me');
   await release('--kind', 'election', '--deadline', '0');
   for (const { releaseRequested } of [reader, other, permit, leader])
-    await until(() => releaseRequested.aborted, 'it is asked');
+    await until(() => releaseRequested.aborted, 'the release is requested');
 });
 
 it('prints JSON with --json', async () => {
@@ -91,7 +91,7 @@ it('--force force-releases the lock, prints the holder and passes the reason to 
   const { status, stdout, stderr } = await release('--force', '--reason', 'stuck since noon');
   expect([status, stderr]).toEqual([0, '']);
   expect(stdout).toMatch(linePattern('released by force'));
-  await until(() => hold.signal.aborted, 'the holder is told');
+  await until(() => hold.signal.aborted, 'the holder is notified');
   expect((hold.signal.reason as Error).message).toContain('stuck since noon');
 });
 

@@ -91,7 +91,7 @@ it('conclave inspect shows how long a lock has been held and how long its waiter
       const { holder, waiters } = await report.inspect();
       return holder?.heldSince !== undefined && waiters.length === 1;
     };
-    await until(isSettled, 'one says since when it holds, and one waits', 60_000);
+    await until(isSettled, 'the holder has recorded its grant time, and a waiter is queued', 60_000);
     await using terminal = new Terminal('inspect report', [server.address]);
     await terminal.ended;
     const [, header = '', holder = '', waiting = ''] = terminal.shown.trimEnd().split(/\r?\n/);

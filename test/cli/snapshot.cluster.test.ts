@@ -31,9 +31,9 @@ it('save writes a snapshot and prints its size', async () => {
 
 it('save overwrites a file only with --force, and prints one object with --json', async () => {
   writeFileSync(file, 'precious');
-  const refused = await snapshot('save', file);
-  expect(refused).toMatchObject({ status: 73, stdout: '' });
-  expect(refused.stderr).toContain('--force');
+  const rejected = await snapshot('save', file);
+  expect(rejected).toMatchObject({ status: 73, stdout: '' });
+  expect(rejected.stderr).toContain('--force');
   expect(readFileSync(file, 'utf8')).toBe('precious');
   const { stdout } = await snapshot('save', file, '--force', '--json');
   const { size } = statSync(file);

@@ -28,12 +28,12 @@ function rootCause(error: Error): string {
 describe('connect without a reachable etcd', { timeout: guardMs }, () => {
   const dialTimeoutMs = 1_000;
 
-  it.each(['nothing listens', 'nothing answers'])(
+  it.each(['nothing listens', 'nothing responds'])(
     '(%s) rejects with UNAVAILABLE and lists the endpoints',
     async (description) => {
       const [port] = await freePorts(1);
       await using proxy = await Proxy.start(`http://127.0.0.1:${port}`);
-      await proxy.set(description === 'nothing answers' ? 'silent' : 'refuse');
+      await proxy.set(description === 'nothing responds' ? 'silent' : 'refuse');
       const endpoints = [proxy.endpoint, `http://127.0.0.1:${port}`];
       const { error, afterMs } = await failure({ endpoints, dialTimeoutMs });
       figure(`unavailable since ${description}, dial timeout 1000 ms`, afterMs);
@@ -69,11 +69,11 @@ describe('connect without a reachable etcd', { timeout: guardMs }, () => {
     await using proxy = await Proxy.start(cluster.endpoints[0]!);
     await proxy.set('refuse');
     const messages: string[] = [];
-    const etcdIsBack = (error: Error): void => {
+    const restoreEtcd = (error: Error): void => {
       messages.push(error.message);
       void proxy.set('pass');
     };
-    const noTimeout = { dialTimeoutMs, connectTimeoutMs: Infinity, onUnavailable: etcdIsBack };
+    const noTimeout = { dialTimeoutMs, connectTimeoutMs: Infinity, onUnavailable: restoreEtcd };
     await using conclave = await connect({ endpoints: [proxy.endpoint], ...noTimeout });
     await conclave.mutex(randomUUID()).run(async () => {});
     expect(messages[0]).toContain(proxy.endpoint);

@@ -11,7 +11,7 @@ describe('connect while no member responds', () => {
     readonly messages: readonly string[];
   }
 
-  /** Does what `connect` does once it has a transport. `ending` resolves to the error, or to "answered". */
+  /** Does what `connect` does once it has a transport. `ending` resolves to the error, or to "succeeded". */
   function start(world: World, options: FirstAnswerOptions & { readonly dialTimeoutMs?: number }): Attempt {
     const peer = world.peer();
     const { runtime, transport } = peer;
@@ -27,7 +27,7 @@ describe('connect while no member responds', () => {
       onUnavailable,
       ...options,
     })
-      .then(() => 'answered')
+      .then(() => 'succeeded')
       .catch((error: unknown) => error)
       .finally(() => conclave.close());
     return { peer, ending, messages };
@@ -46,7 +46,7 @@ describe('connect while no member responds', () => {
 
     world.heal(peer);
     await world.advance(2_000);
-    expect(await ending).toBe('answered');
+    expect(await ending).toBe('succeeded');
   });
 
   it('times out after `connectTimeoutMs`, which defaults to `dialTimeoutMs`', async () => {

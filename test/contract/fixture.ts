@@ -11,7 +11,7 @@ import { VirtualClock } from '../../src/testing/virtual-clock.js';
 import { Tap } from './tap.js';
 
 export interface Backend {
-  /** Returns a transport to the store, which the scene does not close. */
+  /** Returns a transport to the store, which the fixture does not close. */
   readonly transport: (runtime: Runtime) => Transport;
   /** Lets a little real time pass. */
   readonly pause: () => Promise<unknown>;

@@ -11,7 +11,7 @@ const dialTimeoutMs = 5_000;
 const graceMs = 5_000;
 const outageMs = 25_000;
 /** The leased keys that are meant to outlive a call. */
-const lasting = /\/(session|did|keepers|result|interrupted)\//;
+const longLivedKeys = /\/(session|did|keepers|result|interrupted)\//;
 
 const partitions: Record<Outage['network'], PartitionOptions> = {
   'refuses connections': { refuses: true },
@@ -29,7 +29,7 @@ export const outages: readonly Outage[] = Object.keys(partitions).flatMap((netwo
   Object.keys(sessionTtls).map((session) => ({ network, session }) as Outage),
 );
 
-interface Ended {
+interface Settled {
   readonly tookMs: number;
   readonly error: Error | undefined;
 }
@@ -54,7 +54,7 @@ export async function checkOutage(
   const losesSession = hasSession && session !== 'survives';
 
   world.partition(client, partitions[network]);
-  const ended: Ended[] = [];
+  const ended: Settled[] = [];
   const calls: Promise<unknown>[] = [];
   for (let id = 0; id < count; id++) {
     if (id === count / 2) await world.advance(1_000);
@@ -83,14 +83,14 @@ export async function checkOutage(
 
   const errors = ended.flatMap(({ error }) => (error === undefined ? [] : [error]));
   for (const error of errors) assert.ok(!keepsWaiting && isConclaveError(error, ...codes), String(error));
-  const left = (await leasedKeys()).filter((key) => !before.includes(key) && !lasting.test(key));
+  const left = (await leasedKeys()).filter((key) => !before.includes(key) && !longLivedKeys.test(key));
   assert.deepEqual(left, []);
   const applied = method.applied ? await world.run(method.applied(client)) : 0;
   const mayBeApplied = count - errors.filter((error) => !isUnknown(error)).length;
   assert.ok(applied <= mayBeApplied, `${applied} calls were applied, but only ${mayBeApplied} admit it`);
 }
 
-/** Makes `count` calls at once, at a latency at which serving them one by one takes many timeouts. */
+/** Makes `count` concurrent calls, at a latency at which serving them one by one takes many timeouts. */
 export async function checkBurst(method: Method, count: number): Promise<void> {
   await using world = await World.open({ trace: false });
   const client = await world.client();

@@ -15,7 +15,7 @@ export interface Participant {
   error?: unknown;
 }
 
-/** The participants of one scene. Their work lasts until `finishWork`. */
+/** The participants of one fixture. Their work lasts until `finishWork`. */
 export class Participants {
   readonly #fixture: Fixture;
   readonly #row: Row;

@@ -7,7 +7,7 @@ export interface Turn {
   /** The participant's number, counted from 0. */
   readonly id: number;
   readonly signal: AbortSignal;
-  /** Stands for the application's work. Resolves when the contract says so, or when the hold is lost. */
+  /** Simulates the application's work. Resolves when the contract finishes it, or when the hold is lost. */
   readonly work: (hold?: Hold) => Promise<void>;
 }
 

@@ -11,7 +11,7 @@ import { containerOf, documentedCommands, services } from './compose.js';
 import { Hosts, type Running } from './hosts.js';
 import { revisionBump } from './revision-bump.js';
 
-const lacking = lacksTool('netns') ?? lacks('3.6');
+const skipReason = lacksTool('netns') ?? lacks('3.6');
 const names = Object.keys(services);
 
 let folder: string;
@@ -20,7 +20,7 @@ let conclave: CommandLine;
 let members: readonly Running[] = [];
 
 beforeAll(async () => {
-  if (lacking !== undefined) return;
+  if (skipReason !== undefined) return;
   folder = mkdtempSync(join(tmpdir(), 'conclave-deploy-'));
   await run('sh', [join(root, 'deploy/certificates.sh')], { cwd: folder });
   hosts = await Hosts.create(folder, [...names.map((name) => [name]), ['program']]);
@@ -28,10 +28,10 @@ beforeAll(async () => {
   conclave = new CommandLine(hosts, names.length, folder, endpoints);
 });
 beforeEach((context) => {
-  if (lacking !== undefined) context.skip(lacking);
+  if (skipReason !== undefined) context.skip(skipReason);
 });
 afterAll(async () => {
-  if (lacking !== undefined) return;
+  if (skipReason !== undefined) return;
   await hosts[Symbol.asyncDispose]();
   rmSync(folder, { recursive: true, force: true });
 });

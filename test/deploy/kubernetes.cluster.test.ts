@@ -11,7 +11,7 @@ import { Hosts, type Running } from './hosts.js';
 import { type CronJob, manifest, patched, Pod, type PodSpec, type StatefulSet } from './kubernetes.js';
 import { revisionBump } from './revision-bump.js';
 
-const lacking = lacksTool('netns') ?? lacks('3.6');
+const skipReason = lacksTool('netns') ?? lacks('3.6');
 const { spec } = manifest('etcd.yaml', 'StatefulSet') as StatefulSet;
 const names = Array.from({ length: spec.replicas }, (_, ordinal) => `etcd-${ordinal}`);
 /** The index of the host that runs the etcd clients. It follows the members' hosts. */
@@ -23,7 +23,7 @@ let conclave: CommandLine;
 let members: Running[];
 
 beforeAll(async () => {
-  if (lacking !== undefined) return;
+  if (skipReason !== undefined) return;
   folder = mkdtempSync(join(tmpdir(), 'conclave-deploy-'));
   await run('sh', [join(root, 'deploy/certificates.sh'), 'shop'], { cwd: folder });
   // The bare service name may resolve to any member.
@@ -34,10 +34,10 @@ beforeAll(async () => {
   members = await start(spec.template.spec);
 });
 beforeEach((context) => {
-  if (lacking !== undefined) context.skip(lacking);
+  if (skipReason !== undefined) context.skip(skipReason);
 });
 afterAll(async () => {
-  if (lacking !== undefined) return;
+  if (skipReason !== undefined) return;
   await hosts[Symbol.asyncDispose]();
   rmSync(folder, { recursive: true, force: true });
 });

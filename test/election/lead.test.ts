@@ -62,7 +62,7 @@ class Work {
 }
 
 function isPending(promise: Promise<unknown>): Promise<boolean> {
-  const pending = Symbol('still');
+  const pending = Symbol('pending');
   return Promise.race([promise, Promise.resolve(pending)]).then((first) => first === pending);
 }
 
@@ -791,10 +791,10 @@ describe('lead, when etcd denies permission,', () => {
   it('rejects with AuthError', async () => {
     await using world = await World.open();
     const client = await world.client();
-    const refused = new AuthError('permission denied');
+    const rejected = new AuthError('permission denied');
     const election = client.election('e');
-    election.campaign = () => Promise.reject(refused);
+    election.campaign = () => Promise.reject(rejected);
 
-    expect(await outcome(election.lead(() => {}))).toBe(refused);
+    expect(await outcome(election.lead(() => {}))).toBe(rejected);
   });
 });

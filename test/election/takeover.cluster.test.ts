@@ -59,7 +59,7 @@ async function contest(): Promise<{ leader: Client; led: SerializedHold; next: P
 async function expectTakeover(
   { key, fencingToken }: SerializedHold,
   next: Leadership,
-  reason: 'its lease has ended' | 'it was deleted',
+  reason: 'its lease expired' | 'it was deleted',
 ): Promise<void> {
   const { header, succeeded } = await conclave.store.txn({ if: next.guard() });
   expect(succeeded).toBe(true);
@@ -73,7 +73,7 @@ async function expectTakeover(
   const session = lifetimes.find(
     (lifetime) => lifetime.key.startsWith('conclave/session/') && lifetime.lease === old.lease,
   )!;
-  if (reason === 'its lease has ended') expect(session.deleteRevision).toBe(old.deleteRevision);
+  if (reason === 'its lease expired') expect(session.deleteRevision).toBe(old.deleteRevision);
   else expect(session.deleteRevision).toBeGreaterThan(old.deleteRevision);
 }
 
@@ -85,7 +85,7 @@ describe('a leader', { timeout: 10 * takeoverMs + 2 * guardMs }, () => {
     await leader.kill();
     await using leadership = await next;
     figure(`takeover after SIGKILL, TTL ${ttlMs} ms`, performance.now() - killedAt);
-    await expectTakeover(led, leadership, 'its lease has ended');
+    await expectTakeover(led, leadership, 'its lease expired');
   });
 
   it('that is killed together with the etcd leader is still replaced', async () => {
@@ -96,7 +96,7 @@ describe('a leader', { timeout: 10 * takeoverMs + 2 * guardMs }, () => {
     try {
       await using leadership = await next;
       figure(`takeover after SIGKILL of leader and member, TTL ${ttlMs} ms`, performance.now() - killedAt);
-      await expectTakeover(led, leadership, 'its lease has ended');
+      await expectTakeover(led, leadership, 'its lease expired');
     } finally {
       await cluster.restart(member);
     }
@@ -111,7 +111,7 @@ describe('a leader', { timeout: 10 * takeoverMs + 2 * guardMs }, () => {
     const stoppedAt = performance.now();
     await using leadership = await next;
     figure(`takeover after SIGSTOP, TTL ${ttlMs} ms`, performance.now() - stoppedAt);
-    await expectTakeover(led, leadership, 'its lease has ended');
+    await expectTakeover(led, leadership, 'its lease expired');
 
     stopped.signal('SIGCONT');
     expect(await report).toMatchObject({
@@ -143,7 +143,7 @@ describe('a leader', { timeout: 10 * takeoverMs + 2 * guardMs }, () => {
       figure(`takeover after a partition, TTL ${ttlMs} ms`, performance.now() - cutAt);
       expect(heldBy).toEqual([false, true]);
       expect(old.signal.reason).toMatchObject({ code: 'HOLD_LOST', cause: { code: 'SESSION_LOST' } });
-      await expectTakeover(old.toJSON(), leadership, 'its lease has ended');
+      await expectTakeover(old.toJSON(), leadership, 'its lease expired');
 
       for (const proxy of proxies) await proxy.set('pass');
       const late = { if: guard, then: [put(`marks/${name}`, 'late')] };

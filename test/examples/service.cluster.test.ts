@@ -98,7 +98,7 @@ it('a rolling deploy under load fails no request, and cuts off or repeats no job
   }
 
   expect(load.failures).toEqual([]);
-  expect(carrier.calls.filter(({ state }) => state !== 'answered')).toEqual([]);
+  expect(carrier.calls.filter(({ state }) => state !== 'completed')).toEqual([]);
   expect(idsSentTo('parcels')).toEqual([...load.orders].sort());
   expect(idsSentTo('notifications')).toEqual(notified);
 

@@ -16,7 +16,7 @@ export class Harness {
   #backend: Backend | undefined;
   readonly #opened: Conclave[] = [];
 
-  /** Creates a stage that opens before the tests of the current `describe` and closes after them. */
+  /** Creates a harness that opens before the tests of the current `describe` and closes after them. */
   static on(start: () => Promise<Backend>): Harness {
     const harness = new Harness(start);
     beforeAll(() => harness.#open());

@@ -19,10 +19,10 @@ it.each(several)(
     const client = await opened(world, 60_000);
     world.latency(client, { requestMs: 1, replyMs: 1 });
     const before = world.calls(client).length;
-    let most = 0;
+    let peak = 0;
     let done = 0;
     const work = async (): Promise<void> => {
-      most = Math.max(most, (await storedTickets(world, waitQueue)).length);
+      peak = Math.max(peak, (await storedTickets(world, waitQueue)).length);
       done++;
     };
     const lock = of(client);
@@ -31,7 +31,7 @@ it.each(several)(
     await world.run(all, { limitMs: 60_000 });
 
     expect(done).toBe(300);
-    expect(most).toBeLessThanOrEqual(limit + 2 * 16);
+    expect(peak).toBeLessThanOrEqual(limit + 2 * 16);
     expect(world.calls(client).length - before).toBeLessThan(630); // one request to acquire and one to release per task
   },
 );

@@ -192,18 +192,18 @@ export function multiLockContract(start: () => Promise<Backend>): void {
     it.each([
       [60, {}],
       [30, { lockDelayMs: 20 }],
-    ])('accepts at most %i locks with the options %j #lock-73', async (most, options) => {
-      const many = Array.from({ length: most }, newPlace);
+    ])('accepts at most %i locks with the options %j #lock-73', async (max, options) => {
+      const many = Array.from({ length: max }, newPlace);
       const all = harness.one.multiLock(many, options);
-      const blocker = await harness.other.mutex(many[most - 1]!).acquire();
+      const blocker = await harness.other.mutex(many[max - 1]!).acquire();
       expect(await all.tryAcquire()).toBeUndefined();
       const waiting = all.acquire();
       await untilTickets(many[0]!, 1);
       await blocker.release();
 
       const hold = await waiting;
-      expect(hold.keys).toHaveLength(most);
-      expect((await all.inspect()).size).toBe(most);
+      expect(hold.keys).toHaveLength(max);
+      expect((await all.inspect()).size).toBe(max);
       await hold.commit([put(`done/${randomUUID()}`, '')]);
       await hold.release();
       await using again = await all.tryAcquire();

@@ -237,9 +237,9 @@ export function roundTrips(start: () => Promise<Backend>): void {
       let again: Awaited<ReturnType<NonNullable<typeof reader>['tryUpgrade']>>;
       await once(one, async () => (again = await reader?.tryUpgrade()));
       const second = await again!.downgrade();
-      await using siblingsOf = await other.conclave.rwLock(name).read.acquire();
+      await using otherReader = await other.conclave.rwLock(name).read.acquire();
       expect(await requests(one, () => second.tryUpgrade())).toEqual(['txn']);
-      expect(siblingsOf.isHeld()).toBe(true);
+      expect(otherReader.isHeld()).toBe(true);
       await second.release();
     });
 

@@ -70,8 +70,8 @@ describe.each(networkFaults)('a request for permits %s', (_, inject) => {
     await using hold = await other.semaphore('s', { limit: 1 }).acquire();
     inject(world, client, { method: 'txn', where: isTicketCreation });
 
-    const refused = outcome(client.semaphore('s', { limit: 2 }).acquire());
-    expect(await world.run(refused)).toMatchObject({ code: 'CONFLICT' });
+    const rejected = outcome(client.semaphore('s', { limit: 2 }).acquire());
+    expect(await world.run(rejected)).toMatchObject({ code: 'CONFLICT' });
     await other.semaphore('s').resize(2); // the limit would now match
     await world.advance(30_000);
 
@@ -371,12 +371,12 @@ describe('a waiter for permits', () => {
     await using world = await World.open();
     const clients = [await opened(world), await opened(world)];
     let acquired = 0;
-    let most = 0;
+    let peak = 0;
     const uses = Array.from({ length: 80 }, (_, i) =>
       clients[i % 2]!.semaphore('s', { limit: 5 }).run(
         async () => {
           const permits = (i % 3) + 1;
-          most = Math.max(most, (acquired += permits));
+          peak = Math.max(peak, (acquired += permits));
           await world.store.get('elsewhere');
           acquired -= permits;
         },
@@ -384,7 +384,7 @@ describe('a waiter for permits', () => {
       ),
     );
     await Promise.all(uses);
-    expect([most, acquired]).toEqual([5, 0]);
+    expect([peak, acquired]).toEqual([5, 0]);
     expect(await weights(world)).toEqual([]);
   });
 });

@@ -258,11 +258,11 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       const place = newPlace();
       const { one, other, untilTickets } = at({ limit: 4 }, place);
       let acquired = 0;
-      let most = 0;
+      let peak = 0;
       const use = async (semaphore: Semaphore, count: number): Promise<void> =>
         semaphore.run(
           async () => {
-            most = Math.max(most, (acquired += count));
+            peak = Math.max(peak, (acquired += count));
             await harness.one.store.get('elsewhere');
             acquired -= count;
           },
@@ -272,7 +272,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
 
       await Promise.all(uses);
 
-      expect(most).toBe(4);
+      expect(peak).toBe(4);
       await untilTickets(0);
     });
   });

@@ -208,7 +208,7 @@ describe('a waiter that reuses the watch on its predecessor', () => {
   });
 });
 
-it('a take sorts the wait queue only if it had at most 64 tickets #turns-long-queue', async () => {
+it('creating a ticket sorts the wait queue only if it had at most 64 tickets #turns-long-queue', async () => {
   expect(await sortsAfterWaitingAmong(64)).toBe(true);
   expect(await sortsAfterWaitingAmong(65)).toBe(false);
 });

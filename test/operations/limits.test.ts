@@ -38,13 +38,13 @@ it('each limit in docs/reference/limits.md is exact: the limit is accepted, and 
     const id = idOf(row);
     const [, limit = '', rejection = ''] = row;
     const use = async (count: number): Promise<unknown> => uses[id]?.(client, count);
-    const most = Number(limit.replaceAll(',', ''));
+    const max = Number(limit.replaceAll(',', ''));
 
-    const accepted = await world.run(outcome(use(most)));
-    const refused = await world.run(outcome(use(most + 1)));
+    const accepted = await world.run(outcome(use(max)));
+    const rejected = await world.run(outcome(use(max + 1)));
 
     expect({ id, accepted: accepted instanceof Error && accepted.message }).toEqual({ id, accepted: false });
-    expect({ id, refused: (refused as Error).constructor.name }).toEqual({
+    expect({ id, refused: (rejected as Error).constructor.name }).toEqual({
       id,
       refused: rejection.replaceAll('`', ''),
     });

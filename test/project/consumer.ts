@@ -16,9 +16,9 @@ export class Consumer {
 
   /** Runs `npm install`, preferring npm's cache to the network. */
   async install(...args: readonly string[]): Promise<void> {
-    const quietly = ['--prefer-offline', '--no-audit', '--no-fund'];
+    const quietFlags = ['--prefer-offline', '--no-audit', '--no-fund'];
     // Without `--prefix`, npm searches the parent folders for a project.
-    await this.run('npm', ['install', '--prefix', this.folder, ...quietly, ...args], 300_000);
+    await this.run('npm', ['install', '--prefix', this.folder, ...quietFlags, ...args], 300_000);
   }
 
   /** Packs the package into this folder, using the existing `dist` from `npm run build`. */

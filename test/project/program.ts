@@ -11,14 +11,14 @@ export const root: string = fileURLToPath(new URL('../..', import.meta.url)).rep
 
 /**
  * Creates a folder for test programs. It is inside the package, so importing `conclave` resolves to `dist`.
- * It contains a `conclave` executable for the PATH, which runs the CLI of `folderOfPackage`. The caller must
+ * It contains a `conclave` executable for the PATH, which runs the CLI of `packageFolder`. The caller must
  * remove the folder.
  */
-export function programFolder(folderOfPackage: string = root): string {
+export function programFolder(packageFolder: string = root): string {
   const parent = join(root, '.cache', 'snippets');
   mkdirSync(parent, { recursive: true });
   const folder = mkdtempSync(join(parent, 'run-'));
-  const program = `#!/bin/sh\nexec node "${folderOfPackage}/dist/cli/main.js" "$@"\n`;
+  const program = `#!/bin/sh\nexec node "${packageFolder}/dist/cli/main.js" "$@"\n`;
   writeFileSync(join(folder, 'conclave'), program, { mode: 0o755 });
   return folder;
 }

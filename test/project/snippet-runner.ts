@@ -44,7 +44,7 @@ export function checkOutput(
   printed: string,
 ): void {
   if (output === undefined || isPrinted(output, printed)) return;
-  throw new Error(`${file}:${line} says that this is printed:\n${output}\nbut it was:\n${printed}`);
+  throw new Error(`${file}:${line} documents this output:\n${output}\nbut it was:\n${printed}`);
 }
 
 function commandFor({ language }: Snippet, code: string, folder: string): [string, string[]] {

@@ -13,7 +13,7 @@ function only(text: string): Snippet {
 
 describe('the documents', () => {
   it('mark every snippet as run, or give a reason why it is not', () => {
-    const unmarked = documented.filter((snippet) => intentOf(snippet) === 'unsaid');
+    const unmarked = documented.filter((snippet) => intentOf(snippet) === 'unmarked');
     expect(unmarked.map((snippet) => `${snippet.file}:${snippet.line}`)).toEqual([]);
   });
 });
@@ -58,14 +58,14 @@ describe('a snippet', () => {
     ];
     const snippet = only(separated.join('\n'));
     expect(snippet.output).toBeUndefined();
-    expect(intentOf(snippet)).toBe('unsaid');
+    expect(intentOf(snippet)).toBe('unmarked');
   });
 
   it('requires a reason to be marked as not run', () => {
     expect(intentOf({ ...only(`${fence}js\n${fence}`), comments: ['not run: it never ends'] })).toBe(
       'not run',
     );
-    expect(intentOf({ ...only(`${fence}js\n${fence}`), comments: ['not run:'] })).toBe('unsaid');
+    expect(intentOf({ ...only(`${fence}js\n${fence}`), comments: ['not run:'] })).toBe('unmarked');
   });
 
   it.each([

@@ -79,12 +79,12 @@ function blocksOf(text: string): Block[] {
   return blocks;
 }
 
-export type Intent = 'run' | 'run on etcd' | 'not run' | 'unsaid';
+export type Intent = 'run' | 'run on etcd' | 'not run' | 'unmarked';
 
 export function intentOf({ comments }: Snippet): Intent {
   if (comments.includes('run')) return 'run';
   if (comments.includes('run: etcd')) return 'run on etcd';
-  return comments.some((comment) => /^not run: \S/.test(comment)) ? 'not run' : 'unsaid';
+  return comments.some((comment) => /^not run: \S/.test(comment)) ? 'not run' : 'unmarked';
 }
 
 /** Whether a program's output matches the documented output. */

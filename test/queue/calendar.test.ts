@@ -149,7 +149,7 @@ it.each<[string, unknown, Error]>([
   ['both', { cron: '* * * * *', everyMs: 1_000 }, errorMatching(TypeError, /cron.*everyMs/)],
   ['an unknown option', { cron: '* * * * *', tz: 'UTC' }, errorMatching(TypeError, '"tz"')],
   ['an interval that is too short', { everyMs: 999 }, errorMatching(RangeError, /everyMs.*\b1000\b/)],
-  ['an interval that is no number', { everyMs: '5m' }, errorMatching(TypeError, 'everyMs')],
+  ['an interval that is not a number', { everyMs: '5m' }, errorMatching(TypeError, 'everyMs')],
   [
     'a time zone without cron',
     { everyMs: 5_000, timeZone: 'UTC' },
@@ -160,7 +160,11 @@ it.each<[string, unknown, Error]>([
     { cron: '* * * * *', timeZone: 'Mars/Base' },
     errorMatching(RangeError, 'Mars/Base'),
   ],
-  ['a time zone that is no text', { cron: '* * * * *', timeZone: 1 }, errorMatching(TypeError, 'timeZone')],
+  [
+    'a time zone that is not a string',
+    { cron: '* * * * *', timeZone: 1 },
+    errorMatching(TypeError, 'timeZone'),
+  ],
   ['four fields', { cron: '* * * *' }, errorMatching(RangeError, '"* * * *"')],
   ['seven fields', { cron: '0 0 0 1 1 * 2020' }, errorMatching(RangeError, '0 0 0 1 1 * 2020')],
   ['a date', { cron: '2027-01-01T00:00:00' }, errorMatching(RangeError, '2027-01-01T00:00:00')],
@@ -169,9 +173,9 @@ it.each<[string, unknown, Error]>([
     { cron: '61 * * * *' },
     errorMatching(RangeError, /"61 \* \* \* \*".*minute/),
   ],
-  ['what is no text', { cron: 5 }, errorMatching(TypeError, 'cron')],
-  ['a day that never comes', { cron: '0 0 30 2 *' }, errorMatching(RangeError, '0 0 30 2 *')],
-  ['a time that is none', { cron: '@reboot' }, errorMatching(RangeError, '@reboot')],
+  ['a value that is not a string', { cron: 5 }, errorMatching(TypeError, 'cron')],
+  ['a date that never occurs', { cron: '0 0 30 2 *' }, errorMatching(RangeError, '0 0 30 2 *')],
+  ['an invalid time', { cron: '@reboot' }, errorMatching(RangeError, '@reboot')],
 ])('a schedule with %s is rejected', async (_, timing, error) => {
   await expect(checkTiming(timing as Timing, 0, 'here')).rejects.toThrow(error);
 });

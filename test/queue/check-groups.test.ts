@@ -10,7 +10,7 @@ async function keysOf(world: World): Promise<readonly string[]> {
 
 /** Starts the only client that runs maintenance for the queue. */
 async function startMaintainer(world: World): Promise<Conclave> {
-  const maintainer = await world.client({ name: 'keeper' });
+  const maintainer = await world.client({ name: 'maintainer' });
   await maintainer.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x');
   await world.advance(1_000);
   return maintainer;

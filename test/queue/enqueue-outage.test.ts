@@ -143,7 +143,7 @@ describe('the error of a call that stored some jobs', () => {
   it.each([
     ['small', 120, 0, 100, 80],
     ['large', 4, 600_000, 4, 2],
-  ])('says which, for %s values', async (_name, count, bytes, maxSize, stored) => {
+  ])('reports which, for %s values', async (_name, count, bytes, maxSize, stored) => {
     await using world = await World.open({ trace: false });
     const { queue } = await producer(world, maxSize);
 

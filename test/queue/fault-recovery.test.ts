@@ -109,8 +109,8 @@ describe('an enqueue', () => {
 
 describe('work', () => {
   it.each([
-    ['has no text', Object.create(null) as unknown],
-    ['has a text that is none', { toString: () => Symbol('text') }],
+    ['has no toString', Object.create(null) as unknown],
+    ['has a toString that returns no string', { toString: () => Symbol('text') }],
   ])('records a failure if the thrown value %s', async (_, thrown) => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { attempts: 1 });

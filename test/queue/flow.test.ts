@@ -4,13 +4,13 @@ import { errorMatching } from '../support/error-matching.js';
 
 describe('enqueueFlow rejects before any I/O', () => {
   const bad: readonly (readonly [string, unknown, Error])[] = [
-    ['what is no list', { id: 'a', value: 1 }, errorMatching(TypeError, '{ id, value, after')],
+    ['a value that is not an array', { id: 'a', value: 1 }, errorMatching(TypeError, '{ id, value, after')],
     ['a job without an id', [{ value: 1 }], errorMatching(TypeError, /\bid\b/)],
     ['an id twice', [job('a'), job('a')], errorMatching(TypeError, '"a"')],
-    ['a job that is not there', [job('a', 'b')], errorMatching(TypeError, /"a".*"b"/)],
+    ['a missing job', [job('a', 'b')], errorMatching(TypeError, /"a".*"b"/)],
     ['the same job twice', [job('a'), job('b', 'a', 'a')], errorMatching(TypeError, /"b".*after/)],
     [
-      'a text instead of a list',
+      'a string instead of an array',
       [job('a'), { ...job('b'), after: 'a' }],
       errorMatching(TypeError, /"b".*after/),
     ],

@@ -149,10 +149,10 @@ describe('a priority queue shared with a Go program', { timeout: 2 * guardMs }, 
     const fill = async (program: GoProgram, name: string): Promise<void> => {
       for (let i = 0; i < 15; i++) await program.request(`enqueue-priority 5 ${name}${i}`);
     };
-    const fillHere = async (): Promise<void> => {
+    const enqueueInNode = async (): Promise<void> => {
       for (let i = 0; i < 15; i++) await ours.priorityQueue(path).enqueue(`ours${i}`, 5);
     };
-    await Promise.all([fill(theirs, 'theirs'), fill(others, 'others'), fillHere()]);
+    await Promise.all([fill(theirs, 'theirs'), fill(others, 'others'), enqueueInNode()]);
     const dequeued: string[] = [];
     for (let i = 0; i < 45; i++) dequeued.push(await text(ours.priorityQueue(path).dequeue()));
     for (const name of ['ours', 'theirs', 'others']) {

@@ -170,7 +170,7 @@ it.each<[string, number, (queue: Queue) => Promise<unknown>]>([
     );
     const queue = maintainer.queue('q');
     await (await queue.enqueue(0).then(() => queue.receive())).ack();
-    await queue.enqueue('so that it goes on looking after the queue', { delayMs: 86_400_000 });
+    await queue.enqueue('keeps the maintenance running', { delayMs: 86_400_000 });
     await world.advance(120_000);
     await world.run(use(other.queue('q')));
     world.crash(other);

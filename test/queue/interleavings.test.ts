@@ -8,10 +8,10 @@ type Txn = RequestTo<'txn'>;
 type TxnMatcher = (request: Txn) => boolean;
 
 const kinds: readonly (readonly [string, TxnMatcher])[] = [
-  ['a look', requests.isRead],
+  ['a read', requests.isRead],
   ['an enqueue', requests.isEnqueue],
   ['a claim', requests.isClaim],
-  ['a worker that stands in line', requests.isWorkerTicketCreation],
+  ['a worker that joins the wait queue', requests.isWorkerTicketCreation],
   ['a settlement', requests.isSettlement],
   ['the promotion of a delayed job', requests.isPromotion],
   ['a group that is filled', requests.isFill],
@@ -19,7 +19,7 @@ const kinds: readonly (readonly [string, TxnMatcher])[] = [
   ['a pause', requests.isPause],
 ];
 
-const values = ['plain', 'fails', 'given back', 'later', 'g1', 'g2', 'urgent'];
+const values = ['plain', 'fails', 'returned', 'later', 'g1', 'g2', 'urgent'];
 
 /** Takes jobs through every state transition once. Calls that fail or have an unknown outcome are retried. */
 class JobLifecycle {
@@ -41,7 +41,7 @@ class JobLifecycle {
       persist(() => queue.enqueue(value, { id: value, backoff: { minMs: 100 }, ...options }));
     await put('plain');
     await put('fails');
-    await put('given back');
+    await put('returned');
     await put('later', { runAt: 1_700_000_000_000 + this.#world.now() + 2_000 });
     await put('g1', { group: 'g' });
     await put('g2', { group: 'g' });
@@ -72,7 +72,7 @@ class JobLifecycle {
     const attempt = (this.#attempts.get(value) ?? 0) + 1;
     this.#attempts.set(value, attempt);
     if (value === 'fails' && attempt === 1) return delivery.retry();
-    if (value === 'given back' && attempt === 1) return delivery.release();
+    if (value === 'returned' && attempt === 1) return delivery.release();
     await delivery.ack().then(
       () => this.done.push(value),
       (error: unknown) => isConclaveError(error, 'OUTCOME_UNKNOWN') && this.unknown.push(value),

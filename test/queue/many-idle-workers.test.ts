@@ -239,7 +239,7 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
     await (await world.run(receiving, { limitMs: 20 })).ack();
   });
 
-  it('the job of a woken worker that leaves goes to the next worker at once #idle-woken-leaves', async () => {
+  it('the job of a woken worker that leaves goes to the next worker immediately #idle-woken-leaves', async () => {
     await using world = await World.open({ trace: false });
     const { workers, started, enqueue } = await startWorkers(world, 10);
     world.lagWatches(workers[1]!, 10_000);

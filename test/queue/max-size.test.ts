@@ -53,9 +53,9 @@ it('an enqueue fails with UNAVAILABLE if other producers always win the race', a
   // Before each attempt, simulate another process that enqueues and completes a job.
   world.onProbe('once.send', () => void world.store.put('conclave/queue/q/puts', ''));
 
-  const refused = await world.run(outcome(queue.enqueue('x')));
+  const rejected = await world.run(outcome(queue.enqueue('x')));
 
-  expect(refused).toMatchObject({ code: 'UNAVAILABLE' });
+  expect(rejected).toMatchObject({ code: 'UNAVAILABLE' });
   expect(await queue.inspect()).toMatchObject({ ready: 0 });
 });
 

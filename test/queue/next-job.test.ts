@@ -65,8 +65,8 @@ describe('a next job', () => {
       Array.from({ length: 41 }, () => queue.nextJob('x')),
       { value: 'x' } as never,
     ]) {
-      const refused = await outcome(delivery.ack(undefined, { next }));
-      expect(refused instanceof TypeError || refused instanceof RangeError, String(refused)).toBe(true);
+      const rejected = await outcome(delivery.ack(undefined, { next }));
+      expect(rejected instanceof TypeError || rejected instanceof RangeError, String(rejected)).toBe(true);
     }
     expect(delivery.isHeld()).toBe(true);
     await delivery.ack();
@@ -94,8 +94,8 @@ it('an ack takes effect with its result even if the handler does not await it', 
   const queue = (await world.client()).queue('q');
   await queue.enqueue('a', { id: 'a' });
   const stop = new AbortController();
-  const working = queue.work((delivery) => void delivery.ack('told'), { signal: stop.signal });
-  expect(await world.run(queue.waitFor('a'))).toEqual({ state: 'completed', result: 'told' });
+  const working = queue.work((delivery) => void delivery.ack('explicit'), { signal: stop.signal });
+  expect(await world.run(queue.waitFor('a'))).toEqual({ state: 'completed', result: 'explicit' });
   stop.abort();
   await world.run(working);
 });

@@ -11,9 +11,9 @@ interface Fixture {
   readonly maintainer: Conclave;
   /** The queue of another client. */
   readonly queue: Queue;
-  /** The number of events that the keeper's watches received. It drops them while `isDropping` is set. */
+  /** The number of events that the maintainer's watches received. It drops them while `isDropping` is set. */
   readonly watches: { events: number; isDropping: boolean };
-  /** Returns how often the keeper has read all running jobs. */
+  /** Returns how often the maintainer has read all running jobs. */
   readonly scans: () => number;
 }
 

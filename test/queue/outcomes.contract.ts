@@ -111,7 +111,7 @@ export function outcomesContract(harness: Harness): void {
     expect(both.sort()).toEqual([false, true]);
     expect(await one.deadLetters.retry('job')).toBe(false);
     await expectNothing(one);
-    expect(await one.enqueue('anew', { id: 'job' })).toEqual({ id: 'job', created: true });
-    expect(await completeAll(other, 1)).toEqual(['anew']);
+    expect(await one.enqueue('fresh', { id: 'job' })).toEqual({ id: 'job', created: true });
+    expect(await completeAll(other, 1)).toEqual(['fresh']);
   });
 }

@@ -341,9 +341,9 @@ describe('settling in the background', () => {
     await using world = await World.open();
     await fill(world, 100);
     const unsettled = new Set<Delivery>();
-    let most = 0;
+    let peak = 0;
     const onStart = (delivery: Delivery): void => {
-      most = Math.max(most, unsettled.size);
+      peak = Math.max(peak, unsettled.size);
       unsettled.add(delivery);
       const forget = (): boolean => unsettled.delete(delivery);
       delivery.retry({ delayMs: 0 }).then(forget, forget);
@@ -359,7 +359,7 @@ describe('settling in the background', () => {
 
     await advanceUntil(world, () => worker.started.length >= 100);
 
-    expect(most).toBe(8);
+    expect(peak).toBe(8);
     await worker.stop();
   });
 

@@ -78,13 +78,13 @@ describe('a queue', () => {
     const client = await world.client();
     const queue = client.queue('q', { groupConcurrency: 2 });
     let running = 0;
-    let most = 0;
+    let peak = 0;
     const stop = new AbortController();
     const done: unknown[] = [];
     await queue.enqueueAll(Array.from({ length: 10 }, (_, i) => ({ value: i, group: 'g' })));
     const working = queue.work(
       async (delivery) => {
-        most = Math.max(most, ++running);
+        peak = Math.max(peak, ++running);
         await world.sleep(client, 10);
         running--;
         done.push(delivery.value);
@@ -93,7 +93,7 @@ describe('a queue', () => {
     );
     await world.advance(2_000);
     expect(done).toHaveLength(10);
-    expect(most).toBe(2);
+    expect(peak).toBe(2);
     stop.abort();
     await working;
   });

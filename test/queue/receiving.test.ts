@@ -63,14 +63,14 @@ describe('a receive', () => {
     const queue = one!.queue('q');
     await one!.mutex('warm-up').run(() => {});
     world.delayReply(one!, { method: 'txn', where: isRead, ms: 200 });
-    const givesUp = new AbortController();
-    const waiting = outcome(queue.receive({ signal: givesUp.signal }));
+    const controller = new AbortController();
+    const waiting = outcome(queue.receive({ signal: controller.signal }));
     await world.advance(100); // the read has been executed, but its response has not arrived
     await other!.queue('q').enqueue('x');
     await other!.queue('q').enqueue('y');
 
     const shortWait = queue.receive({ timeoutMs: 0 });
-    givesUp.abort();
+    controller.abort();
     const delivery = await world.run(shortWait, { limitMs: 1_000 });
 
     expect(delivery.value).toBe('x');
@@ -84,11 +84,11 @@ describe('a receive', () => {
     await one!.mutex('warm-up').run(() => {});
     world.lagWatches(one!, 300);
     const queue = one!.queue('q');
-    const givesUp = new AbortController();
-    const last = outcome(queue.receive({ signal: givesUp.signal }));
+    const controller = new AbortController();
+    const last = outcome(queue.receive({ signal: controller.signal }));
     await world.advance(100);
 
-    givesUp.abort();
+    controller.abort();
     const next = outcome(queue.receive());
     await world.advance(1_000);
     await other!.queue('q').enqueue('x');
@@ -146,12 +146,12 @@ describe('a receive', () => {
     };
     await (await world.client()).queue('q').enqueue('x');
     const queue = client.queue('q', { schema });
-    const givesUp = new AbortController();
-    const one = outcome(queue.receive({ signal: givesUp.signal }));
+    const controller = new AbortController();
+    const one = outcome(queue.receive({ signal: controller.signal }));
     await world.settle(); // the job is claimed and being validated
     const other = queue.receive();
     await world.settle();
-    givesUp.abort(new Error('enough'));
+    controller.abort(new Error('enough'));
     await world.expireSession(client);
 
     open();
@@ -323,7 +323,7 @@ describe('jobs that are enqueued in a burst', () => {
 
   it.each([
     ['', {}],
-    [', also if only so many may run', { maxRunning: 20 }],
+    [', even with maxRunning', { maxRunning: 20 }],
   ])('are spread across idle processes%s #queue-20', async (_, options) => {
     await using world = await World.open();
     const { got } = await startWorkers(world, 5, options);

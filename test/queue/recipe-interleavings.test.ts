@@ -15,10 +15,10 @@ type InjectFault = (
 
 /** The faults that can affect a request or its response. */
 const networkFaults: readonly (readonly [string, InjectFault])[] = [
-  ['whose request got lost', (world, { peer }, where) => world.dropRequest(peer, { method: 'txn', where })],
-  ['whose answer got lost', (world, { peer }, where) => world.dropReply(peer, { method: 'txn', where })],
+  ['whose request is lost', (world, { peer }, where) => world.dropRequest(peer, { method: 'txn', where })],
+  ['whose response is lost', (world, { peer }, where) => world.dropReply(peer, { method: 'txn', where })],
   [
-    'that is done once more much later',
+    'that is duplicated much later',
     (world, { peer }, where) => world.repeatRequest(peer, { method: 'txn', where, ms: 20_000 }),
   ],
   [
@@ -481,36 +481,28 @@ describe('before any request', () => {
   });
 
   it.each([
-    [
-      'a value that is none',
-      (at: SimulatedClient) => at.queue('q').enqueue(5 as unknown as string),
-      TypeError,
-    ],
+    ['an invalid value', (at: SimulatedClient) => at.queue('q').enqueue(5 as unknown as string), TypeError],
     ['a lone surrogate', (at: SimulatedClient) => at.priorityQueue('q').enqueue('\ud800', 5), TypeError],
     [
       'no priority',
       (at: SimulatedClient) => at.priorityQueue('q').enqueue('a', undefined as unknown as number),
       TypeError,
     ],
-    ['a priority that is none', (at: SimulatedClient) => at.priorityQueue('q').enqueue('a', 1.5), RangeError],
+    ['an invalid priority', (at: SimulatedClient) => at.priorityQueue('q').enqueue('a', 1.5), RangeError],
     ['a negative priority', (at: SimulatedClient) => at.priorityQueue('q').enqueue('a', -1), RangeError],
     [
-      'a priority too great for Go',
+      'a priority too large for Go',
       (at: SimulatedClient) => at.priorityQueue('q').enqueue('a', 65_536),
       RangeError,
     ],
-    [
-      'options that are none',
-      (at: SimulatedClient) => at.queue('q').dequeue(null as unknown as object),
-      TypeError,
-    ],
+    ['invalid options', (at: SimulatedClient) => at.queue('q').dequeue(null as unknown as object), TypeError],
     [
       'an unknown option',
       (at: SimulatedClient) => at.queue('q').dequeue({ timeout: 5 } as object),
       TypeError,
     ],
     [
-      'a timeout that is none',
+      'an invalid timeout',
       (at: SimulatedClient) => at.priorityQueue('q').dequeue({ timeoutMs: NaN }),
       RangeError,
     ],

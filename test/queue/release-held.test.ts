@@ -87,7 +87,7 @@ it('dependent jobs start regardless of when the maintenance process crashes #que
 });
 
 describe.each([
-  ['the note that a job has ended', isDependencyUpdate],
+  ['the record that a dependency finished', isDependencyUpdate],
   ['the release of jobs', isRelease],
 ])('%s', (_, where) => {
   it.each(networkFaults)('%s #queue-40', async (_fault, inject) => {
@@ -137,7 +137,7 @@ describe('when job outcomes are not retained', () => {
     world.lagWatches(maintainer, 2_000);
     await queue.deadLetters.retry('charge');
     const again = await queue.receive();
-    await world.advance(1_000); // the keeper sees the retry after the job has completed, but before it sees the ack
+    await world.advance(1_000); // the maintainer sees the retry after the job has completed, but before it sees the ack
     await again.ack();
 
     expect((await world.run(queue.receive())).value).toBe('ship');
@@ -258,7 +258,7 @@ it('the dependency notes of a canceled job do not apply to a later job with the 
   await (await queue.receive()).ack();
   await world.settle();
   expect((await world.store.get(prefix('conclave/queue/q/ended/'))).count).toBe(1);
-  world.lagWatches(maintainer, 5_000); // so that the keeper cannot delete the notes in between
+  world.lagWatches(maintainer, 5_000); // so that the maintainer cannot delete those records in between
   await queue.cancel('c');
   await world.store.put('conclave/queue/q/ended/c/a', ''); // as the cancel of an older release leaves it
   await queue.enqueueFlow(flow);

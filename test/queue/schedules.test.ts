@@ -276,14 +276,14 @@ describe('a schedule', () => {
   });
 
   it.each([
-    ['of another program', 'hello'],
-    ['of a newer version', '{"v":2}'],
+    ['from another application', 'hello'],
+    ['from a newer version', '{"v":2}'],
     [
       'with a timing that this version cannot read',
       '{"v":1,"timing":{"cron":"? # %","timeZone":"UTC"},"catchUp":"last","job":{"priority":0},"since":0,"upTo":0}',
     ],
     [
-      'that is spoilt',
+      'that is corrupt',
       '{"v":1,"timing":{"everyMs":1000},"catchUp":"last","job":null,"since":1700000000000,"upTo":1700000000000}',
     ],
   ])('%s does not stop other schedules from firing', async (_, stored) => {

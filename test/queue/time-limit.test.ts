@@ -9,7 +9,7 @@ describe('a job with a timeout', () => {
   it.each([
     ['of its own', {}, { timeoutMs: 5_000 }],
     ['of the queue of its worker', { timeoutMs: 5_000 }, {}],
-    ['of its own, which counts more', { timeoutMs: 3_600_000 }, { timeoutMs: 5_000 }],
+    ['of its own, which takes precedence', { timeoutMs: 3_600_000 }, { timeoutMs: 5_000 }],
   ])(
     '%s fails when the timeout elapses, whatever its handler does, and its group continues',
     async (_, queueOptions, jobOptions) => {

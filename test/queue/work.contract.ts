@@ -12,10 +12,10 @@ export function workContract(harness: Harness): void {
     const stop = new AbortController();
     const done: unknown[] = [];
     let running = 0;
-    let most = 0;
+    let peak = 0;
     const working = other.work(
       async ({ value }) => {
-        most = Math.max(most, ++running);
+        peak = Math.max(peak, ++running);
         await harness.other.store.get('any');
         running--;
         done.push(value);
@@ -28,7 +28,7 @@ export function workContract(harness: Harness): void {
     await working;
     expect(outcomes).toEqual([10, 20, 30].map((result) => ({ state: 'completed', result })));
     expect(done).toEqual([1, 2, 3]);
-    expect(most).toBe(1);
+    expect(peak).toBe(1);
   });
 
   it('prefetches jobs, and returns them in order when the queue is paused', async () => {
@@ -98,10 +98,10 @@ export function workContract(harness: Harness): void {
     const stop = new AbortController();
     const threeRunning = mark();
     let running = 0;
-    let most = 0;
+    let peak = 0;
     const working = other.work(
       async () => {
-        most = Math.max(most, ++running);
+        peak = Math.max(peak, ++running);
         if (running === 3) threeRunning.reach();
         await threeRunning.reached;
         await harness.other.store.get('any');
@@ -113,7 +113,7 @@ export function workContract(harness: Harness): void {
     await untilState(one, { ready: 0, running: [] });
     stop.abort();
     await working;
-    expect(most).toBe(3);
+    expect(peak).toBe(3);
   });
 
   it('retries a job whose handler throws, reports each error and eventually dead-letters the job', async () => {
@@ -209,17 +209,17 @@ export function workContract(harness: Harness): void {
     const { one, other } = pairOn(harness);
     const { id } = await one.enqueue('x');
     const stop = new AbortController();
-    const mayEnd = mark();
+    const mayFinish = mark();
     await other.work(
       async () => {
         stop.abort();
-        await mayEnd.reached;
+        await mayFinish.reached;
         return 'late';
       },
       { signal: stop.signal, drainTimeoutMs: 10 },
     );
     expect(await one.inspect()).toMatchObject({ running: [{ id, isOrphan: false }] });
-    mayEnd.reach();
+    mayFinish.reach();
     expect(await one.waitFor(id)).toEqual({ state: 'completed', result: 'late' });
   });
 

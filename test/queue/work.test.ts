@@ -38,12 +38,12 @@ circular.self = circular;
 describe('a handler that returns', () => {
   it.each([
     ['a bigint', 42n],
-    ['a bigint within', { count: 42n }],
+    ['a nested bigint', { count: 42n }],
     ['a circle', circular],
-    ['more than fits', 'x'.repeat(1_000_000)],
+    ['an oversized value', 'x'.repeat(1_000_000)],
     ['a function', () => {}],
     [
-      'what throws when it is asked for its JSON',
+      'an object whose toJSON throws',
       {
         toJSON: () => {
           throw new Error('no');
@@ -83,13 +83,13 @@ describe('a value that a handler throws', () => {
   it.each([
     ['an object', { code: 402, why: 'card refused' }, '{"code":402,"why":"card refused"}'],
     ['a list', [{ path: 'to' }], '[{"path":"to"}]'],
-    ['an object that JSON cannot carry', { count: 1n }, '{ count: 1n }'],
+    ['an object that JSON cannot represent', { count: 1n }, '{ count: 1n }'],
     [
-      'an object whose JSON is nothing',
+      'an object whose toJSON returns undefined',
       { toJSON: () => undefined, why: 1 },
       expect.stringContaining('why: 1'),
     ],
-    ['a text', 'no', 'no'],
+    ['a string', 'no', 'no'],
     ['an error', new RangeError('no'), 'RangeError: no'],
   ])('is stored as a string: %s', async (_, thrown: unknown, error: string) => {
     await using world = await World.open();

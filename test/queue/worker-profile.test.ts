@@ -356,15 +356,15 @@ it('the profile stays in the claim and the permit of a job that runs for a long 
 });
 
 it('the largest profile is within the bytes that a claim reserves for it', () => {
-  const most = Number.MAX_SAFE_INTEGER;
+  const max = Number.MAX_SAFE_INTEGER;
   const worker: Required<WorkerProfile> = {
-    concurrency: most * most,
-    maxRunning: most,
-    rate: { max: most, perMs: 604_799_999.9999999 },
-    usualMs: most,
-    longestMs: most,
-    failures: most,
-    failureStreak: most,
+    concurrency: max * max,
+    maxRunning: max,
+    rate: { max, perMs: 604_799_999.9999999 },
+    usualMs: max,
+    longestMs: max,
+    failures: max,
+    failureStreak: max,
     lastError: '\0'.repeat(maxErrorLength),
   };
 

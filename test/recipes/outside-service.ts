@@ -12,7 +12,7 @@ export interface Call {
   readonly body: string;
   /** The calls that were still open when this call arrived. */
   readonly concurrent: readonly Call[];
-  state: 'open' | 'answered' | 'cut off';
+  state: 'open' | 'completed' | 'cut off';
 }
 
 /** Withholds the response to one call. */
@@ -71,7 +71,7 @@ export class OutsideService implements Disposable {
     });
     await [...this.#delays].find(([matches]) => matches(call))?.[1](call);
     if (call.state !== 'open') return;
-    call.state = 'answered';
+    call.state = 'completed';
     response.end(JSON.stringify(this.#resultOf(call)));
   }
 

@@ -22,7 +22,7 @@ export function withTtl(ttlMs: number): Readonly<Record<string, string>> {
   return { [longTtl]: `sessionTtlMs: ${ttlMs}` };
 }
 
-/** Replaces a program's delay, so that the test decides when it is over: by writing to stdin. */
+/** Replaces a program's delay, so that the test decides when it ends, by writing to stdin. */
 export const delayEndedByStdin = "new Promise((resolve) => process.stdin.once('data', resolve))";
 
 /** Applies text replacements to a program, and throws if one of them does not match. */

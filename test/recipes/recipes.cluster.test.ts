@@ -47,19 +47,19 @@ describe('while processes start, pause and crash', () => {
         replicas.flatMap(({ stdout }) => [...stdout.matchAll(/^invoices@(\S+Z)/gm)].map(([, at]) => at!));
       const chores = conclave.queue('chores');
       await until(async () => (await chores.inspect()).workers === 3, 'all three have started');
-      await until(() => occurrences().length >= 2, 'two instants are worked on');
+      await until(() => occurrences().length >= 2, 'two occurrences have run');
 
       // Kill it between jobs, because a job that was printed but not yet acknowledged would correctly run
       // again.
       await chores.pause();
-      await until(async () => (await chores.inspect()).running.length === 0, 'none is at work');
+      await until(async () => (await chores.inspect()).running.length === 0, 'none is running');
       const [first, ...others] = replicas.sort((a, b) => b.stdout.length - a.stdout.length);
       first!.child.kill('SIGKILL');
       await first!.ended;
       await revokeSessions(conclave, first!);
       const before = occurrences().length;
       await chores.resume();
-      await until(() => occurrences().length >= before + 2, 'the others go on');
+      await until(() => occurrences().length >= before + 2, 'the others continue');
 
       expect(occurrences()).toEqual([...new Set(occurrences())]);
       for (const { child } of others) child.kill('SIGTERM');
@@ -132,7 +132,7 @@ describe('while processes start, pause and crash', () => {
       const start = () => programs.start('jobs', { MAIL_URL: service.url }, quickly);
       const [first, second] = [start(), start()];
       await mails.enqueueAll(['busy', 'slow', 'bob'].map((to) => ({ value: { to }, id: `welcome/${to}` })));
-      await until(() => first.stderr.includes('conclave queue dead mails'), 'somebody is told');
+      await until(() => first.stderr.includes('conclave queue dead mails'), 'the failure is reported');
       await vi.waitFor(
         () => expect(first.stderr + second.stderr).toMatch(/welcome\/bob .*no such address/),
         patience,
@@ -170,7 +170,7 @@ describe('while processes start, pause and crash', () => {
       await until(async () => {
         responders.add(await request().catch(() => ''));
         return pids.every((pid) => responders.has(`250 cents, from ${pid}`));
-      }, 'all three answer');
+      }, 'all three respond');
 
       instances[2]!.child.kill('SIGKILL');
       for (let turn = 0; turn < 10; turn++) expect(await request()).toMatch(/^250 cents, from \d+$/);
@@ -210,7 +210,7 @@ describe('a deploy lets a running request finish', () => {
     delay.end();
 
     expect(await worker.ended).toMatchObject({ status: 0, stderr: '' });
-    expect(service.calls).toMatchObject([{ state: 'answered' }]);
+    expect(service.calls).toMatchObject([{ state: 'completed' }]);
     expect(await deploy.queue('mails').get('welcome/ann')).toMatchObject({ state: 'completed' });
   });
 
@@ -226,7 +226,7 @@ describe('a deploy lets a running request finish', () => {
     delay.end();
 
     expect(await leader.ended).toEqual({ status: 0, stdout: 'stopping\n7: seven\n', stderr: '' });
-    expect(feed.calls).toMatchObject([{ state: 'answered' }]);
+    expect(feed.calls).toMatchObject([{ state: 'completed' }]);
     expect(toText((await conclave.store.get('feed/seen')).kvs[0]!.value)).toBe('7');
   });
 

@@ -32,7 +32,7 @@ describe('revoking access', () => {
     await watch.next();
 
     await etcd.withdraw('ann', 'ann/');
-    const refused = [
+    const rejected = [
       ann.mutex('other').acquire(),
       ann.mutex('another').tryAcquire(),
       ann.election('e').campaign('x'),
@@ -47,7 +47,7 @@ describe('revoking access', () => {
       hold.commit([]),
       hold.release(),
     ].map(codeOf);
-    expect(new Set(await Promise.all(refused))).toEqual(new Set(['AUTH']));
+    expect(new Set(await Promise.all(rejected))).toEqual(new Set(['AUTH']));
 
     await etcd.grant('ann', 'Readwrite', 'ann/');
     await (await waiting).release();

@@ -239,8 +239,8 @@ export function storeContract(start: () => Promise<Backend>): void {
       await store.remove(at('a'));
       await store.put(at('b'), 'changed');
       for (const serializable of [false, true]) {
-        const past = await store.get(all(), { revision: header.revision, serializable });
-        expect(pairs(past)).toEqual(['a=3', 'aa=2', 'b=1', 'c=0']);
+        const historical = await store.get(all(), { revision: header.revision, serializable });
+        expect(pairs(historical)).toEqual(['a=3', 'aa=2', 'b=1', 'c=0']);
       }
       expect(pairs(await store.get(all()))).toEqual(['aa=2', 'b=changed', 'c=0']);
     });
@@ -570,8 +570,8 @@ export function storeContract(start: () => Promise<Backend>): void {
 
     it('can start at a past or future revision', async () => {
       const last = await putAll({ a: '1', b: '2', c: '3' });
-      const past = await read({ startRevision: last - 1n }, seen(2));
-      expect(summarize(eventsOf(past))).toEqual(['b=2', 'c=3']);
+      const historical = await read({ startRevision: last - 1n }, seen(2));
+      expect(summarize(eventsOf(historical))).toEqual(['b=2', 'c=3']);
       const future = await read({ startRevision: last + 2n }, seen(1), () => putAll({ d: '4', e: '5' }));
       expect(summarize(eventsOf(future))).toEqual(['e=5']);
     });

@@ -7,10 +7,10 @@ it('a client keeps its locks when it is denied the renewal of another lease #sto
   const hold = await client.mutex('m').acquire();
   const { id } = await client.store.lease.grant({ ttlSeconds: 600 });
   world.engine.forbiddenLeases.add(id);
-  const refused = client.store.lease.keepAlive(id).next();
-  await expect(world.run(refused)).rejects.toMatchObject({ code: 'AUTH' });
+  const rejected = client.store.lease.keepAlive(id).next();
+  await expect(world.run(rejected)).rejects.toMatchObject({ code: 'AUTH' });
   await world.advance(10_000);
   expect(hold.isHeld()).toBe(true);
-  expect(new Set(world.calls(client).map(({ endpoint }) => endpoint)).size, 'no member is to blame').toBe(1);
+  expect(new Set(world.calls(client).map(({ endpoint }) => endpoint)).size, 'no member is penalized').toBe(1);
   await client.store.lease.revoke(id);
 });

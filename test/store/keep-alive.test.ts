@@ -68,7 +68,7 @@ function keep(id: bigint, ttl = ttlMs): TrackedLease {
 }
 
 const stream = (): KeepAliveStream => transport.keepAliveStreams.at(-1)!;
-const checks = (): string[] => transport.keepAliveStreams.map(({ endpoint }) => endpoint);
+const contacted = (): string[] => transport.keepAliveStreams.map(({ endpoint }) => endpoint);
 
 describe('a lease that is kept alive', () => {
   it('is renewed every third of its TTL, all on one stream', async () => {
@@ -80,7 +80,7 @@ describe('a lease that is kept alive', () => {
       stream().renewed(1n, 6);
     }
     expect(kept.renewals.map(({ sentAt }) => sentAt)).toEqual([2_000, 4_000, 6_000]);
-    expect(checks()).toEqual(['a']);
+    expect(contacted()).toEqual(['a']);
   });
 
   it('counts as renewed from the send time on both clocks, however late the response is', async () => {
@@ -106,7 +106,7 @@ describe('a lease that is kept alive', () => {
     stream().renewed(1n, 6);
     expect(one.renewals.map(({ sentAt }) => sentAt)).toEqual([0, 100]);
     stream().renewed(1n, 6);
-    expect(one.renewals, 'an answer to nothing proves nothing').toHaveLength(2);
+    expect(one.renewals, 'an unsolicited response proves nothing').toHaveLength(2);
   });
 
   it('is renewed according to the TTL that etcd last reported', async () => {
@@ -231,9 +231,9 @@ describe('a stream', () => {
       keep(1n, ttl);
       keep(2n, 600_000);
       await runtime.advance(ttl / 3 + silence - 1);
-      expect(checks()).toEqual(['a']);
+      expect(contacted()).toEqual(['a']);
       await runtime.advance(1);
-      expect(checks()).toEqual(['a', 'b']);
+      expect(contacted()).toEqual(['a', 'b']);
       expect(transport.resets).toEqual(['a']);
       expect(stream().leases, 'all leases are sent again').toEqual([1n, 2n]);
     },
@@ -246,7 +246,7 @@ describe('a stream', () => {
       await runtime.advance(15); // the last one waits for 1.5 s
       stream().renewed(lease, 3);
     }
-    expect([checks(), transport.resets]).toEqual([['a'], []]);
+    expect([contacted(), transport.resets]).toEqual([['a'], []]);
   });
 
   it('that replaces another stream first renews the lease that expires soonest', async () => {
@@ -278,7 +278,7 @@ describe('a stream', () => {
     expect(foreign.rejections).toMatchObject([{ code: 'AUTH' }]);
     await runtime.advance(0);
     expect([stream().leases, own.rejections, own.renewals.length]).toEqual([[2n], [], 3]);
-    expect(new Set(checks()), 'the member is not to blame').toEqual(new Set(['a']));
+    expect(new Set(contacted()), 'the member is not penalized').toEqual(new Set(['a']));
   });
 
   it('that keeps failing because two leases are denied is reopened with backoff #store-23', async () => {
@@ -303,7 +303,7 @@ describe('a stream', () => {
       ),
     );
     await runtime.advance(0);
-    expect(checks()).toEqual(['a', 'b']);
+    expect(contacted()).toEqual(['a', 'b']);
     expect(stream().leases).toEqual([1n]);
   });
 
@@ -313,17 +313,17 @@ describe('a stream', () => {
     kept.lease.renewNow();
     stream().end();
     await runtime.advance(0);
-    expect(checks()).toEqual(['a', 'b']);
+    expect(contacted()).toEqual(['a', 'b']);
     stream().end();
     await runtime.advance(39);
-    expect(checks()).toEqual(['a', 'b']);
+    expect(contacted()).toEqual(['a', 'b']);
     await runtime.advance(1);
-    expect(checks()).toEqual(['a', 'b', 'c']);
+    expect(contacted()).toEqual(['a', 'b', 'c']);
     expect(stream().leases).toEqual([1n]);
     stream().renewed(1n, 6);
     stream().end();
     await runtime.advance(0);
-    expect(checks(), 'an answer makes the next failure the first').toHaveLength(4);
+    expect(contacted(), 'a response resets the failure count').toHaveLength(4);
   });
 
   it('is replaced at a bounded rate, however long etcd is unavailable', async () => {
@@ -349,7 +349,7 @@ describe('a stream', () => {
     old.renewed(1n, 6);
     old.renewed(1n, 0);
     old.end();
-    expect([kept.renewals, kept.goneCount, checks()]).toEqual([[], 0, ['a', 'b']]);
+    expect([kept.renewals, kept.goneCount, contacted()]).toEqual([[], 0, ['a', 'b']]);
     stream().renewed(1n, 6);
     expect(kept.renewals).toHaveLength(1);
   });
@@ -375,7 +375,7 @@ describe('a stream', () => {
     stream().renewed(2n, 0, 4n);
     expect([one.renewals, two.goneCount, verifications]).toEqual([[], 0, 1]);
     await runtime.advance(0);
-    expect(checks()).toEqual(['a', 'b']);
+    expect(contacted()).toEqual(['a', 'b']);
     stream().renewed(1n, 6, 5n);
     expect(one.renewals).toHaveLength(1);
   });
@@ -439,7 +439,7 @@ it('renews 1,000 leases on one stream on schedule', async () => {
     for (const { lease } of all) stream().renewed(lease.id, 6);
   }
   expect(all.every(({ renewals }) => renewals.length === 3)).toBe(true);
-  expect(checks()).toEqual(['a']);
+  expect(contacted()).toEqual(['a']);
   expect(new Set(all.map((kept) => kept.checks)), 'each is visited once per renewal').toEqual(new Set([3]));
 });
 
@@ -468,5 +468,5 @@ it('renews nothing after close()', async () => {
   kept.lease.renewNow();
   await runtime.advance(60_000);
   expect(kept.renewals).toEqual([]);
-  expect(checks()).toHaveLength(1);
+  expect(contacted()).toHaveLength(1);
 });

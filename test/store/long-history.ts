@@ -72,7 +72,7 @@ export class Reader implements AsyncDisposable {
   readonly seen: Map<bigint, string> = new Map();
   readonly skips: Skip[] = [];
   /** Impossible observations: a revision out of order, or a revision with more than one event. */
-  readonly nonsense: string[] = [];
+  readonly anomalies: string[] = [];
   /** Rejects if the watch fails for any reason other than a compaction. */
   readonly ended: Promise<void>;
   readonly #client: Conclave;
@@ -139,7 +139,7 @@ export class Reader implements AsyncDisposable {
       const pairs = notice.events.map(({ kv }) => `${toText(kv.key)}=${toText(kv.value)}`);
       const isNext = notice.revision === this.#next && notice.events[0]?.kv.modRevision === this.#next;
       if (!isNext || pairs.length !== 1)
-        this.nonsense.push(`after ${this.#next - 1n} came ${notice.revision}: ${pairs.join(' ')}`);
+        this.anomalies.push(`after ${this.#next - 1n} came ${notice.revision}: ${pairs.join(' ')}`);
       this.seen.set(notice.revision, pairs.join(' '));
       this.#next = notice.revision + 1n;
     }

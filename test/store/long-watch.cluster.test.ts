@@ -102,7 +102,7 @@ class LongRun implements AsyncDisposable {
   }
 
   /** Compacts revisions that every reader except the sleeper has seen. */
-  async compactAboveTheSleeper(): Promise<void> {
+  async compactPastSleeper(): Promise<void> {
     const asleep = this.#sleeper.next;
     const beyond = asleep + 5_000n; // far beyond what the sleeper has already received
     await vi.waitFor(() => {
@@ -123,7 +123,7 @@ class LongRun implements AsyncDisposable {
     const last = header.revision;
     const [one, other] = this.#readers;
     const { acknowledged, uncertain } = this.#writers;
-    expect(this.readers.flatMap(({ nonsense }) => nonsense)).toEqual([]);
+    expect(this.readers.flatMap(({ anomalies }) => anomalies)).toEqual([]);
 
     expect([one.skips, other.skips]).toEqual([[], []]);
     expect(one.seen.size).toBe(Number(last - this.#first) + 1);
@@ -156,7 +156,7 @@ class LongRun implements AsyncDisposable {
   async #replay(seen: ReadonlyMap<bigint, string>, last: bigint): Promise<void> {
     await using late = await Reader.start(this.#cluster.endpoints, this.#compacted);
     await this.#untilAt([late], last);
-    expect([late.nonsense, late.skips]).toEqual([[], []]);
+    expect([late.anomalies, late.skips]).toEqual([[], []]);
     expect(differences(late.seen, seen)).toEqual([]);
     expect(late.seen.size).toBe(Number(last - this.#compacted) + 1);
   }
@@ -223,7 +223,7 @@ async function separately(run: LongRun): Promise<void> {
   }
   await run.stage(() => run.compact());
   run.sleep();
-  await run.stage(() => run.compactAboveTheSleeper());
+  await run.stage(() => run.compactPastSleeper());
   await run.stage(() => run.wake());
   await run.stage(() => run.compact());
 }
@@ -242,7 +242,7 @@ async function together(run: LongRun): Promise<void> {
   run.sleep();
   await run.stage(
     () => run.kill(0),
-    () => run.compactAboveTheSleeper(),
+    () => run.compactPastSleeper(),
   );
   await run.stage(
     () => run.stop(1),

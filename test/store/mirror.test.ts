@@ -169,11 +169,11 @@ describe('a mirror of a range', () => {
 
   it.each<readonly [string, put: bigint | undefined, shown: RangeState, isConfirmed: boolean]>([
     ['that nothing has changed', undefined, stateAt(9n, 5n), true],
-    ['the change that was told', 7n, stateAt(9n, 5n, 7n), true],
-    ['what was before the change that was told', 10n, stateAt(9n, 5n), true],
+    ['the reported change', 7n, stateAt(9n, 5n, 7n), true],
+    ['the state before the reported change', 10n, stateAt(9n, 5n), true],
     ['another key', undefined, stateAt(9n, 5n, 8n), false],
     ['that a key is gone', undefined, stateAt(9n), false],
-    ['that a key was gone before the change that was told', 10n, stateAt(9n), false],
+    ['that a key was gone before the reported change', 10n, stateAt(9n), false],
   ])(
     'calls onConfirmed only for a consistent read, given a read that shows %s',
     async (_, put, shown, isConfirmed) => {
@@ -194,9 +194,9 @@ describe('a mirror of a range', () => {
   it('fails with AuthError when permission for the read or the watch is revoked', async () => {
     await using world = await World.open();
     const { runtime } = world.peer();
-    const refused = new AuthError('permission denied');
+    const rejected = new AuthError('permission denied');
     async function* watch(): AsyncGenerator<never> {
-      await Promise.reject(refused);
+      await Promise.reject(rejected);
     }
     const get = (): Promise<unknown> => Promise.resolve({ header: { revision: 5n }, kvs: [] });
     const read = async (store: object): Promise<void> => {
@@ -205,7 +205,7 @@ describe('a mirror of a range', () => {
         expect(kvs).toEqual([]);
     };
 
-    await expect(read({ get: () => Promise.reject(refused), watch })).rejects.toBe(refused);
-    await expect(read({ get, watch })).rejects.toBe(refused);
+    await expect(read({ get: () => Promise.reject(rejected), watch })).rejects.toBe(rejected);
+    await expect(read({ get, watch })).rejects.toBe(rejected);
   });
 });

@@ -44,7 +44,7 @@ describe.each(selectVersions(versionsForLongSuites).map((version) => ({ version,
         if (data === 'restored') cpSync(backup, folder, { recursive: true });
         await cluster!.restart(0);
 
-        expect(isConclaveError(await watched, 'COMPACTED'), 'a watch says so').toBe(true);
+        expect(isConclaveError(await watched, 'COMPACTED'), 'a watch reports it').toBe(true);
         await vi.waitUntil(() => lost.signal.aborted, patience);
         const held = await lock.acquire({ timeoutMs: guardMs });
         await nextRenewal();

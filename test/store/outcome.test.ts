@@ -209,7 +209,7 @@ describe('an etcd that is over quota #store-46', () => {
 describe('an endpoint #store-47', () => {
   it.each<[TransportStatus, string, boolean]>([
     ['unavailable', 'connection lost', true],
-    ['deadline-exceeded', 'no answer', true],
+    ['deadline-exceeded', 'no response', true],
     ['unavailable', 'etcdserver: rpc not supported for learner', true],
     ['resource-exhausted', 'etcdserver: mvcc: database space exceeded', false],
     ['unknown', 'etcdserver: too many requests', false],

@@ -101,7 +101,7 @@ describe('retry', () => {
     const pending = retry(runtime, () => new Promise<string>((resolve) => (respond = resolve)), options);
     await settled();
     abort.abort('enough');
-    respond('an answer that came together with the abort');
+    respond('a response that arrived with the abort');
     await ended;
     expect(await pending).toContain('together');
     expect(runtime.pendingTimers).toBe(0);

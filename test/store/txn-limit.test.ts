@@ -153,11 +153,11 @@ describe.each([64, 32])('with --max-txn-ops=%i', (limit) => {
 });
 
 describe.each([
-  { limit: 64, who: 'without a login', clientOf: (world: World) => world.client() },
-  { limit: 32, who: 'without a login', clientOf: (world: World) => world.client() },
-  { limit: 64, who: 'as a user of etcd 3.4.23', clientOf: userOf },
-  { limit: 32, who: 'as a user of etcd 3.4.23', clientOf: userOf },
-])('with --max-txn-ops=$limit, $who', ({ limit, clientOf }) => {
+  { limit: 64, login: 'without a login', clientOf: (world: World) => world.client() },
+  { limit: 32, login: 'without a login', clientOf: (world: World) => world.client() },
+  { limit: 64, login: 'as a user of etcd 3.4.23', clientOf: userOf },
+  { limit: 32, login: 'as a user of etcd 3.4.23', clientOf: userOf },
+])('with --max-txn-ops=$limit, $login', ({ limit, clientOf }) => {
   it('many concurrent waits for locks succeed', async () => {
     await using world = await worldWith(limit);
     const [first, second] = [await clientOf(world), await clientOf(world)];

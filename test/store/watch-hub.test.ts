@@ -116,7 +116,7 @@ describe('a watch', () => {
     const { watch: opened } = watch('k');
     expect([startOf('k'), opened.nextRevision]).toEqual([0n, 0n]);
     await breakAndReconnect();
-    expect(startOf('k'), 'the store has not answered').toBe(0n);
+    expect(startOf('k'), 'etcd has not responded').toBe(0n);
     stream().created('k', 10n);
     await breakAndReconnect();
     expect([startOf('k'), opened.nextRevision]).toEqual([11n, 11n]);
@@ -193,7 +193,7 @@ describe('a watch', () => {
     stream().emit({ watchId: stream().idOf('k'), canceled: true, compactRevision: 20n });
     expect(gone.error).toBeInstanceOf(CompactedError);
     expect(gone.error).toMatchObject({ compactRevision: 20n });
-    expect(stream().commands.at(-1), 'or etcd would not say any more how far it is').toMatchObject({
+    expect(stream().commands.at(-1), 'otherwise etcd would stop reporting progress').toMatchObject({
       kind: 'cancel',
     });
     stream().created('other', 30n);
@@ -267,7 +267,7 @@ describe('a stream', () => {
     one.watch.cancel();
     expect(runtime.pendingTimers).toBe(0);
     const two = watch('two');
-    expect(contacted(), 'a new watch does not wait for an old pause').toEqual(['a', 'b']);
+    expect(contacted(), 'a new watch does not wait for an earlier backoff').toEqual(['a', 'b']);
     two.watch.cancel();
   });
 
@@ -286,7 +286,7 @@ describe('a stream', () => {
     stream().created('k', 10n);
     stream().end();
     await runtime.advance(20);
-    expect(contacted(), 'a success makes the pause short again').toHaveLength(9);
+    expect(contacted(), 'a success resets the backoff').toHaveLength(9);
   });
 
   it('that fails while its watches are being created loses none of them', async () => {
@@ -396,7 +396,7 @@ describe('the heartbeat', () => {
       responded = stream().commands.length;
     }
     expect([contacted(), transport.resets]).toEqual([['a'], []]);
-    expect(stream().commands.length, 'at most one a second').toBeLessThanOrEqual(61);
+    expect(stream().commands.length, 'at most one per second').toBeLessThanOrEqual(61);
     const probes = stream().creates.slice(1);
     expect(probes.length).toBeGreaterThan(10);
     for (const { range, exclude, startRevision } of probes)

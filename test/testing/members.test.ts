@@ -53,7 +53,7 @@ it('a lagging member delays watch events, even for clients that connect later', 
 });
 
 it.each([
-  ['a lease has ended', (world: World) => void world.engine.expireLease(1n)],
+  ['a lease expired', (world: World) => void world.engine.expireLease(1n)],
   ['the test itself wrote', (world: World) => void world.engine.execute('put', put('app', 'new'))],
 ])('a lagging member catches up within its lag, even when %s', async (_, inject) => {
   await using world = await World.open({ members: 1 });

@@ -4,7 +4,7 @@ import type { KeepAliveMessage, WatchMessage } from '../../src/store/transport.j
 import { type Peer, World } from '../../src/testing/index.js';
 import { Inbox, keysSeen, ttlsSeen, watchOf } from './inbox.js';
 
-/** One put. Its `outcome` becomes `answered` or the status of its error. */
+/** One put. Its `outcome` becomes `succeeded` or the status of its error. */
 class PendingWrite {
   outcome = 'none';
   readonly #caller = new AbortController();
@@ -12,7 +12,7 @@ class PendingWrite {
   constructor({ transport }: Peer, key: string, endpoint = 'member-1') {
     const options = { signal: this.#caller.signal, requireLeader: true };
     transport.unary(endpoint, 'put', put(key, ''), options).then(
-      () => (this.outcome = 'answered'),
+      () => (this.outcome = 'succeeded'),
       (error: unknown) => (this.outcome = (error as { status: string }).status),
     );
   }
@@ -45,7 +45,7 @@ describe('a partition', () => {
 
     world.heal(peer);
     await world.settle();
-    expect([writing.outcome, await countOf(world, 'a')]).toEqual(['answered', 1]);
+    expect([writing.outcome, await countOf(world, 'a')]).toEqual(['succeeded', 1]);
   });
 
   it('rejects a canceled call immediately, but executes its request once healed', async () => {
@@ -78,7 +78,7 @@ describe('a partition', () => {
     expect([writing.outcome, await countOf(world, 'a')]).toEqual(['none', 1]);
     world.heal(peer);
     await world.settle();
-    expect(writing.outcome).toBe('answered');
+    expect(writing.outcome).toBe('succeeded');
   });
 
   it('that blocks only requests lets the responses to earlier requests through', async () => {
@@ -87,10 +87,10 @@ describe('a partition', () => {
     world.partition(peer, { blocks: 'requests' });
     const late = new PendingWrite(peer, 'b');
     await world.advance(100);
-    expect([early.outcome, late.outcome]).toEqual(['answered', 'none']);
+    expect([early.outcome, late.outcome]).toEqual(['succeeded', 'none']);
     world.heal(peer);
     await world.settle();
-    expect(late.outcome).toBe('answered');
+    expect(late.outcome).toBe('succeeded');
   });
 
   it('from one member does not affect other members or clients', async () => {
@@ -98,7 +98,7 @@ describe('a partition', () => {
     const [cut, open] = [new PendingWrite(peer, 'a'), new PendingWrite(peer, 'b', 'member-2')];
     const other = new PendingWrite(world.peer(), 'c');
     await world.settle();
-    expect([cut.outcome, open.outcome, other.outcome]).toEqual(['none', 'answered', 'answered']);
+    expect([cut.outcome, open.outcome, other.outcome]).toEqual(['none', 'succeeded', 'succeeded']);
   });
 
   it('that refuses connections fails in-flight calls and streams, and rejects new ones as never sent', async () => {
@@ -150,10 +150,10 @@ describe('a silent member', () => {
       new PendingWrite(peer, 'c', 'member-3'),
     ];
     await world.advance(30_000);
-    expect(writes.map(({ outcome }) => outcome)).toEqual(['none', 'none', 'answered']);
+    expect(writes.map(({ outcome }) => outcome)).toEqual(['none', 'none', 'succeeded']);
     world.wake('member-1');
     await world.settle();
-    expect(writes.map(({ outcome }) => outcome)).toEqual(['answered', 'answered', 'answered']);
+    expect(writes.map(({ outcome }) => outcome)).toEqual(['succeeded', 'succeeded', 'succeeded']);
   });
 
   it('stays unreachable for a partitioned client after it wakes', async () => {
@@ -165,7 +165,7 @@ describe('a silent member', () => {
     expect(writing.outcome).toBe('none');
     world.heal(peer);
     await world.settle();
-    expect(writing.outcome).toBe('answered');
+    expect(writing.outcome).toBe('succeeded');
   });
 });
 

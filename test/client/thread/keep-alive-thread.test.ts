@@ -355,7 +355,7 @@ describe('when the two threads learn of a new term in different orders, renewals
       world.mend();
       return world.run(conclave.close());
     };
-    return { peer, session, say: emit, renew, term: world.engine.raftTerm, [Symbol.asyncDispose]: close };
+    return { peer, session, emit, renew, term: world.engine.raftTerm, [Symbol.asyncDispose]: close };
   }
 
   it('extend the session only until the new term is known #session-19', async () => {
@@ -376,7 +376,7 @@ describe('when the two threads learn of a new term in different orders, renewals
     await using script = await scripted();
     world.latency(script.peer, { replyMs: 100 });
     await world.advance(1_050);
-    script.say(script.term + 1n, { kind: 'new-term' });
+    script.emit(script.term + 1n, { kind: 'new-term' });
     await world.advance(60);
     expect(script.session.isValid()).toBe(false);
   });

@@ -48,10 +48,10 @@ afterEach(async () => {
 
 /**
  * Starts a transaction whose request or response is lost, then ends the session. All further reads and
- * transactions fail until `mend` is called, so the outcome cannot be determined before then.
+ * transactions fail until `restore` is called, so the outcome cannot be determined before then.
  */
 async function commitAndEndSession(
-  lost: 'request' | 'answer',
+  lost: 'request' | 'response',
 ): Promise<{ readonly committing: Promise<unknown> }> {
   const cut = new AbortController();
   const lose = (method: Method): void => {
@@ -73,15 +73,15 @@ async function commitAndEndSession(
   return { committing };
 }
 
-function mend(): void {
+function restore(): void {
   transport.onCall = transport.onResponse = () => {};
 }
 
 // guarantees.md: resize-once
 it('a transaction that etcd applied before its session ended is reported as applied', async () => {
-  const { committing } = await commitAndEndSession('answer');
+  const { committing } = await commitAndEndSession('response');
   await admin.put('other', 'later');
-  mend();
+  restore();
 
   const result = await committing;
 
@@ -92,7 +92,7 @@ it('a transaction that etcd applied before its session ended is reported as appl
 
 it('a transaction that etcd did not apply before its session ended is applied in the next session', async () => {
   const { committing } = await commitAndEndSession('request');
-  mend();
+  restore();
 
   expect(await committing).toMatchObject({ isDone: true, responses: [{ kind: 'put' }] });
   expect((await admin.get('mark')).kvs).toMatchObject([{ version: 1n }]);
@@ -100,10 +100,10 @@ it('a transaction that etcd did not apply before its session ended is applied in
 });
 
 it('the outcome of an applied transaction stays unknown if etcd has compacted the end of its session', async () => {
-  const { committing } = await commitAndEndSession('answer');
+  const { committing } = await commitAndEndSession('response');
   const { header } = await admin.put('other', 'later');
   await admin.compact(header.revision);
-  mend();
+  restore();
 
   expect(await committing).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
 });

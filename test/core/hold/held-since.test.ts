@@ -11,7 +11,7 @@ async function inspectOnly(world: World, kind: 'mutex' | 'rwLock' | 'semaphore' 
     await observer.close();
     return { holders, waiters };
   }
-  throw new Error('nobody is there');
+  throw new Error('no wait queue was found');
 }
 
 const cases: readonly (readonly [

@@ -78,7 +78,7 @@ describe.each(signals)('a listener on the signal of %s', (_, signalOf, end) => {
       expect(isClosed).toBe(false); // close waits for this callback
     });
 
-    await world.run(closed ?? Promise.reject(new Error('it was not told')));
+    await world.run(closed ?? Promise.reject(new Error('the listener was not called')));
     world.allowKeys('conclave/queue/');
   });
 });

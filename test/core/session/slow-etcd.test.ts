@@ -18,7 +18,7 @@ it.each([
     const before = writes();
     const startedAt = world.now();
     await world.run(Promise.all([client.mutex('second').acquire(), first.release()]), { limitMs: 60_000 });
-    expect(world.now() - startedAt, 'a few tries, each more patient').toBeLessThan(6 * writeMs);
+    expect(world.now() - startedAt, 'a few attempts with growing timeouts').toBeLessThan(6 * writeMs);
     expect(writes() - before, 'each of three members is tried').toBeLessThanOrEqual(15);
     world.mend();
   },

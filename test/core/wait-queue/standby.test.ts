@@ -235,24 +235,21 @@ describe('a waiter on standby', () => {
     expect(admitted(slow)).toBe(1);
   });
 
-  it.each(networkFaults)(
-    'is woken by a mark %s, which is written once #standby-mark',
-    async (_, faultKind) => {
-      await using world = await World.open();
-      const { waiters, semaphore } = await addWaiters(world, 13, 1);
-      for (const { client } of waiters.slice(1, 12)) world.pause(client);
-      const fault = faultKind(world, waiters[0]!.client, { method: 'txn', where: isMarking });
+  it.each(networkFaults)('is woken by a mark %s, which is written once #standby-mark', async (_, inject) => {
+    await using world = await World.open();
+    const { waiters, semaphore } = await addWaiters(world, 13, 1);
+    for (const { client } of waiters.slice(1, 12)) world.pause(client);
+    const fault = inject(world, waiters[0]!.client, { method: 'txn', where: isMarking });
 
-      await semaphore.resize(14);
-      await world.advance(8_000);
+    await semaphore.resize(14);
+    await world.advance(8_000);
 
-      expect([fault.hasFired, waiters[12]!.call.isResolved]).toEqual([true, true]);
-      await world.advance(15_000);
-      const { kvs } = await world.store.get(prefix(permitPrefix('s')), { sort: ['create', 'ascend'] });
-      expect(kvs[12]?.version).toBe(2n);
-      world.mend();
-    },
-  );
+    expect([fault.hasFired, waiters[12]!.call.isResolved]).toEqual([true, true]);
+    await world.advance(15_000);
+    const { kvs } = await world.store.get(prefix(permitPrefix('s')), { sort: ['create', 'ascend'] });
+    expect(kvs[12]?.version).toBe(2n);
+    world.mend();
+  });
 });
 
 describe('a waiter does not stand by', () => {

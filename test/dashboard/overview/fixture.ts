@@ -104,7 +104,7 @@ export class Fixture {
 }
 
 /**
- * Sets up a scene for each test. Call it once per file. A test fails if the overview leaks a watch or a
+ * Sets up a fixture for each test. Call it once per file. A test fails if the overview leaks a watch or a
  * timer.
  */
 export function fixtureForEach(): Fixture {

@@ -28,7 +28,7 @@ public class JavaClient {
 
     var events = new LinkedBlockingQueue<WatchEvent>();
     var fromNext = WatchOption.builder().withRevision(found.getHeader().getRevision() + 1).build();
-    try (var watcher = etcd.getWatchClient().watch(key, fromNext, news -> events.addAll(news.getEvents()))) {
+    try (var watcher = etcd.getWatchClient().watch(key, fromNext, response -> events.addAll(response.getEvents()))) {
       var txn = kv.txn()
           .If(new Cmp(key, Cmp.Op.EQUAL, CmpTarget.value(bytes("hello"))))
           .Then(Op.put(key, bytes("from Java"), PutOption.DEFAULT));

@@ -56,9 +56,9 @@ describe('a file-backed engine', () => {
 
 describe('openData rejects and does not modify', () => {
   it.each([
-    ['a file that is something else', '{"name":"shop"}\n', 'dev.data'],
-    ['one that is not even text', '\0\0\0\0', 'dev.data'],
-    ['one of a newer version', '{"conclave":"data","v":2,"new":1}\n', /dev.data.*version/],
+    ['a file in another format', '{"name":"shop"}\n', 'dev.data'],
+    ['a binary file', '\0\0\0\0', 'dev.data'],
+    ['a file from a newer version', '{"conclave":"data","v":2,"new":1}\n', /dev.data.*version/],
   ])('%s', async (_, content, message) => {
     await using files = await Files.create();
     await writeFile(files.path, content);

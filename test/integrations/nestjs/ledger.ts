@@ -5,14 +5,14 @@ import { json } from 'node:stream/consumers';
 
 interface Entry {
   readonly replica: string;
-  readonly what: string;
+  readonly action: string;
   readonly token?: number;
 }
 
 /** The shop's database. It rejects stale fencing tokens and can stall a replica in the middle of its work. */
 export class Ledger implements Disposable {
   readonly entries: Entry[] = [];
-  readonly refused: Entry[] = [];
+  readonly rejected: Entry[] = [];
   readonly #stalled = new Map<string, ServerResponse[]>();
   #token = 0;
   readonly #server: Server = createServer((request, response) => {
@@ -29,7 +29,9 @@ export class Ledger implements Disposable {
   }
 
   written(pattern: RegExp): string[] {
-    return this.entries.map(({ replica, what }) => `${replica} ${what}`).filter((line) => pattern.test(line));
+    return this.entries
+      .map(({ replica, action }) => `${replica} ${action}`)
+      .filter((line) => pattern.test(line));
   }
 
   /** Withholds the response to the first write of each payment and mail from `replica`. */
@@ -43,17 +45,17 @@ export class Ledger implements Disposable {
   }
 
   #write(entry: Entry, response: ServerResponse): void {
-    const { replica, what, token = this.#token } = entry;
+    const { replica, action, token = this.#token } = entry;
     response.setHeader('connection', 'close');
     if (token < this.#token) {
-      this.refused.push(entry);
+      this.rejected.push(entry);
       response.writeHead(409).end();
       return;
     }
     this.#token = token;
     this.entries.push(entry);
     const stalled = this.#stalled.get(replica);
-    if (stalled && /^(paying|sending)/.test(what)) stalled.push(response);
+    if (stalled && /^(paying|sending)/.test(action)) stalled.push(response);
     else response.end();
   }
 

@@ -45,7 +45,7 @@ export function nestContract(): void {
       expect(process.listeners('SIGTERM')).toEqual(listeners);
     };
   });
-  describe('the module', theModule);
+  describe('the module', moduleContract);
   describe('a shutdown with drain: true', draining);
   describe('@Locked', locked);
   describe('handlers', handlers);
@@ -57,7 +57,7 @@ function start(...providers: Provider[]): Promise<INestApplicationContext> {
   return fleet.start({ providers });
 }
 
-function theModule(): void {
+function moduleContract(): void {
   it('reads its options from another provider', async () => {
     const configured = ConclaveModule.forRootAsync({
       imports: [moduleOf({ providers: [{ provide: 'name', useValue: 'shop' }], exports: ['name'] })],
@@ -541,10 +541,10 @@ function cronOnce(): void {
 
   it('accepts every CronExpression', async () => {
     const queue = (await start()).get(Conclave).queue('q');
-    const refused: string[] = [];
+    const rejected: string[] = [];
     for (const cron of Object.values(CronExpression))
-      await queue.schedule('s', { cron }, null).catch(() => refused.push(cron));
-    expect(refused).toEqual([]);
+      await queue.schedule('s', { cron }, null).catch(() => rejected.push(cron));
+    expect(rejected).toEqual([]);
   });
 }
 

@@ -48,14 +48,14 @@ class Replica extends ConclaveProgram {
   }
 
   /** Pays an order. All orders belong to the same account. */
-  async pay(order: string): Promise<number | 'no answer'> {
+  async pay(order: string): Promise<number | 'no response'> {
     const request = fetch(`${await this.url()}/account/${order}`, {
       method: 'POST',
       headers: { connection: 'close' },
     });
     return request.then(
       ({ status }) => status,
-      () => 'no answer',
+      () => 'no response',
     );
   }
 }
@@ -143,13 +143,13 @@ it.concurrent.for([11, 12] as const)(
     await finishNightlyJob();
     // b must become leader before c, so it has to campaign again before c starts.
     const scheduler = conclave.election('scheduler');
-    await until(async () => (await scheduler.candidates()).length === 2, 'b stands again', guardMs);
+    await until(async () => (await scheduler.candidates()).length === 2, 'b campaigns again', guardMs);
     const killed = await occupy(a, 'a', 'killed');
     a.child.kill('SIGKILL');
     await a.ended;
     await revokeSessions(conclave, a);
     await using c = start('c', 'main.mjs', false);
-    expect(await killed.response).toBe('no answer');
+    expect(await killed.response).toBe('no response');
     expect(await pay(b, 'afterwards')).toBe(201);
     await c.url();
 
@@ -178,7 +178,7 @@ it.concurrent.for([11, 12] as const)(
     await d.url();
     await allSent();
     expect(ledger.written(/nightly/)).toHaveLength(1);
-    expect(ledger.refused.map(({ what }) => what)).toEqual(['paid frozen']);
+    expect(ledger.rejected.map(({ action }) => action)).toEqual(['paid frozen']);
     const payments = ledger.written(/ (paying|paid) /);
     for (const [i, line] of payments.entries())
       if (line.includes('paid')) expect(payments[i - 1]).toBe(line.replace('paid', 'paying'));

@@ -46,7 +46,7 @@ describe('exactly-once relay', () => {
     expect([shop.rows, shop.errors]).toEqual([[], []]);
   });
 
-  it.each(['was paused', 'has not heard of it'])(
+  it.each(['was paused', 'has not noticed'])(
     'ignores stale rows from a deposed leader that %s',
     async (mode) => {
       await using shop = await Shop.open();
@@ -141,15 +141,15 @@ describe('the database', () => {
     ['remove fails', { remove: fail }, 'database is down'],
     ['read hangs', { read: hang }, /^WaitTimeoutError: .*"mails".*\bread\b.*\b1000\b/],
     ['remove hangs', { remove: hang }, /^WaitTimeoutError: .*"mails".*\bremove\b.*\b1000\b/],
-    ['read gives no array', { read: () => ({ rows: [] }) as never }, /^TypeError: .*read.*{ id, value }/],
-    ['read gives other columns', { read: () => [{ id: 1, payload: 1 }] as never }, '"payload"'],
+    ['read returns no array', { read: () => ({ rows: [] }) as never }, /^TypeError: .*read.*{ id, value }/],
+    ['read returns other columns', { read: () => [{ id: 1, payload: 1 }] as never }, '"payload"'],
     [
-      'read gives a rounded id',
+      'read returns a rounded id',
       { read: () => [{ id: 2 ** 53, value: 1 }] },
       /^TypeError: .*9007199254740992/,
     ],
     [
-      'read gives a row twice',
+      'read returns a row twice',
       { read: () => [1, 1].map((id) => ({ id, value: id })) },
       /^TypeError: .*\bid\b.*\b1\b/,
     ],

@@ -18,12 +18,12 @@ const recording = releases.find(({ commit }) => commit === process.env['CONCLAVE
 /** `follow N CMD` terminates CMD with a signal once it has printed N lines. */
 const follow = `#!/bin/bash
 lines=$1; shift
-told=$(mktemp)
-"$@" >"$told" & program=$!
-while kill -0 $program 2>/dev/null && [ "$(wc -l <"$told")" -lt "$lines" ]; do sleep 0.02; done
+output=$(mktemp)
+"$@" >"$output" & program=$!
+while kill -0 $program 2>/dev/null && [ "$(wc -l <"$output")" -lt "$lines" ]; do sleep 0.02; done
 kill $program 2>/dev/null
 wait $program; status=$?
-cat "$told"; rm "$told"
+cat "$output"; rm "$output"
 exit $status
 `;
 

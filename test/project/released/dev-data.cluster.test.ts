@@ -54,8 +54,8 @@ it.each(releasesSince('eed2243'))('conclave dev resumes from the --data file of 
     expect(kvs).toEqual(before.kvs);
     expect(header.clusterId).toBe(before.header.clusterId);
     expect(header.revision).toBeGreaterThanOrEqual(before.header.revision);
-    const past = await store.get('k/text', { revision: before.compacted });
-    expect(past.kvs.map(({ value }) => toText(value))).toEqual(['first']);
+    const historical = await store.get('k/text', { revision: before.compacted });
+    expect(historical.kvs.map(({ value }) => toText(value))).toEqual(['first']);
     await expect(store.get('k/text', { revision: before.compacted - 1n })).rejects.toMatchObject({
       code: 'COMPACTED',
     });

@@ -50,18 +50,18 @@ it('a method whose signature differs between releases accepts the uses of each, 
 });
 
 /** An edit to the declarations of a type, which replaces `from` with `to` in a file. */
-type Change = readonly [what: string, type: string, file: string, from: string, to: string];
+type Change = readonly [description: string, type: string, file: string, from: string, to: string];
 
 describe('the generated program', () => {
   const losses: readonly Change[] = [
     ['a name', 'import', 'index', 'CyclicBarrier, Trip', 'CyclicBarrier'],
     ['a name at run time', 'FailJob', 'index', 'FailJob', 'type FailJob'],
     ['an option', 'WaitOptions', 'base/wait', 'readonly timeoutMs?: number | undefined;', ''],
-    ['an option that is declared on the spot', 'Conclave', 'conclave', 'readonly ttlMs?: number;', ''],
+    ['an option that is declared inline', 'Conclave', 'conclave', 'readonly ttlMs?: number;', ''],
     ['an option of that type', 'SemaphoreOptions', 'lock/semaphore', 'limit?: number', 'limit?: bigint'],
-    ['the choice to leave out an option', 'CloseGateOptions', 'barrier/gate', 'whileAlive?', 'whileAlive'],
+    ['the ability to omit an option', 'CloseGateOptions', 'barrier/gate', 'whileAlive?', 'whileAlive'],
     ['an argument of that type', 'Counter', 'counter/counter', 'amount?: bigint | number', 'amount?: bigint'],
-    ['the choice to leave out an argument', 'CountDownLatch', 'barrier/latch', 'id?: string', 'id: string'],
+    ['the ability to omit an argument', 'CountDownLatch', 'barrier/latch', 'id?: string', 'id: string'],
     ['its use as a callback', 'Election', 'election/election', 'leader()', 'leader(name?: string)'],
     [
       'the parameters of its last overload',
@@ -86,7 +86,13 @@ describe('the generated program', () => {
     ],
     ['a method', 'Gate', 'barrier/gate', 'open(): Promise<void>;', ''],
     ['a field', 'Roll', 'membership/roll', 'readonly revision: bigint;', ''],
-    ['a result that is always there', 'Ids', 'counter/ids', 'Promise<bigint>', 'Promise<bigint | undefined>'],
+    [
+      'a result that is always present',
+      'Ids',
+      'counter/ids',
+      'Promise<bigint>',
+      'Promise<bigint | undefined>',
+    ],
     ['a word', 'LineKind', 'session/line-kinds', " | 'election'", ''],
     ['a kind', 'JobHappening', 'queue/happenings', "kind: 'returned'", "kind: 'back'"],
     ['what it inherits', 'MultiLock', 'lock/multi-lock', 'inspect()', 'run(name: string): void; inspect()'],

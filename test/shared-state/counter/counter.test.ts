@@ -181,9 +181,9 @@ describe('a counter', () => {
     await using world = await World.open();
     const counter = (await harness(world)).counter('c');
     expect(await counter.add(7)).toBe(7n);
-    const mend = fromTheFuture(world);
+    const restore = fromTheFuture(world);
     await counter.get();
-    mend();
+    restore();
     expect(await counter.add()).toBe(8n);
     expect(await stored(world)).toBe('8');
   });
@@ -281,13 +281,13 @@ describe('a counter', () => {
       const client = await harness(world);
       await world.store.put(key, text);
       const counter = client.counter('c');
-      for (const refused of [
+      for (const rejected of [
         counter.add(),
         counter.get(),
         counter.compareAndSet(0, 1),
         counter.observe().next(),
       ])
-        expect(await outcome(refused)).toMatchObject({ code: 'CONFLICT' });
+        expect(await outcome(rejected)).toMatchObject({ code: 'CONFLICT' });
       expect(await stored(world)).toBe(text);
     },
   );
@@ -309,8 +309,8 @@ describe('a counter', () => {
     async (amount) => {
       await using world = await World.open();
       const client = await harness(world);
-      const refused = await outcome(client.counter('c').add(amount as number));
-      expect(refused instanceof TypeError || refused instanceof RangeError).toBe(true);
+      const rejected = await outcome(client.counter('c').add(amount as number));
+      expect(rejected instanceof TypeError || rejected instanceof RangeError).toBe(true);
       expect(world.calls(client)).toEqual([]);
     },
   );

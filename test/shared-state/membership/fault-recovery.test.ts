@@ -231,12 +231,12 @@ describe('shards', () => {
     const oldest = new Worker(one);
     await world.advance(1_000);
     // The delayed response keeps this client's ticket in place for a while before it sees the other workers.
-    const refused = await world.client();
+    const rejected = await world.client();
     const isCampaign = (request: RequestTo<'txn'>): boolean =>
       isTicketCreation(request) && keyPut(request).includes('/election/');
-    world.delayReply(refused, { method: 'txn', where: isCampaign, ms: 1_000 });
+    world.delayReply(rejected, { method: 'txn', where: isCampaign, ms: 1_000 });
     const planned = await planOf('g');
-    const wrong = new Worker(refused, { shards: 16 });
+    const wrong = new Worker(rejected, { shards: 16 });
     await world.advance(500);
     expect(await planOf('g')).toEqual(planned);
     const right = new Worker(other);

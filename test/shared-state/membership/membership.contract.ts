@@ -30,8 +30,8 @@ export function membershipContract(start: () => Promise<Backend>): void {
     it('has at most one member per id at a time', async () => {
       const name = randomUUID();
       const first = await harness.one.group(name).join('1', { id: 'a' });
-      const refused = harness.other.group(name).join('2', { id: 'a', timeoutMs: 0 });
-      expect(await outcome(refused)).toMatchObject({ code: 'WAIT_TIMEOUT' });
+      const rejected = harness.other.group(name).join('2', { id: 'a', timeoutMs: 0 });
+      expect(await outcome(rejected)).toMatchObject({ code: 'WAIT_TIMEOUT' });
       const next = harness.other.group(name).join('3', { id: 'a' });
       await first.leave();
       const second = await next;
@@ -128,11 +128,11 @@ export function membershipContract(start: () => Promise<Backend>): void {
           { signal: stop.signal },
         );
       await until(() => expect(owned).toBe(2));
-      const refused = harness.other
+      const rejected = harness.other
         .group(name)
         .shards(3)
         .run(() => {});
-      expect(await outcome(refused)).toMatchObject({ code: 'CONFLICT' });
+      expect(await outcome(rejected)).toMatchObject({ code: 'CONFLICT' });
       stop.abort();
       await running;
     });

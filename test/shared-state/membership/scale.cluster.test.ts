@@ -31,7 +31,7 @@ it(
 
     let plan: Plan = [];
     let plans = 0n;
-    let most = 0;
+    let peak = 0;
     const change = async (ms: number, now: number): Promise<void> => {
       await world.advance(ms);
       const states = (await clients[1]!.group('g').shards(shards).inspect()).shards;
@@ -42,7 +42,7 @@ it(
       const { version = 0n } = (await world.store.get('conclave/shards/g')).kvs[0] ?? {};
       if (plans > 0n) {
         expect(version).toBe(plans + 1n);
-        most = Math.max(most, moves(plan, next));
+        peak = Math.max(peak, moves(plan, next));
       }
       [plan, plans] = [next, version];
     };
@@ -60,7 +60,7 @@ it(
 
     stop.abort();
     await world.run(Promise.all(running.values()));
-    figure('most shards that moved at one change', String(most));
+    figure('most shards that moved at one change', String(peak));
     figure(`${shards} shards among ${members} members in virtual time`, performance.now() - startedAt);
   },
 );

@@ -31,7 +31,7 @@ class Uses {
   }
 
   /** Returns the largest number of tokens taken in any sliding window of one period. */
-  most({ perMs }: Rate = rate): number {
+  peak({ perMs }: Rate = rate): number {
     const sorted = [...this.at].sort((a, b) => a - b);
     return Math.max(...sorted.map((from) => sorted.filter((at) => at >= from && at < from + perMs).length));
   }
@@ -49,7 +49,7 @@ describe('a rate limiter', () => {
     const clients = await Promise.all(Array.from({ length: 5 }, () => world.client()));
     const uses = new Uses(world);
     await world.run(Promise.all(clients.map((client) => uses.take(client))));
-    expect(uses.most()).toBe(10);
+    expect(uses.peak()).toBe(10);
     expect(uses.at.length).toBeGreaterThan(90);
   });
 
@@ -73,7 +73,7 @@ describe('a rate limiter', () => {
       if (mode === 'closed') await world.run(client.close());
       else world.crash(client);
     }
-    expect(uses.most()).toBe(10);
+    expect(uses.peak()).toBe(10);
     await world.advance(5_000); // only keys attached to their leases remain
     const client = await world.client();
     await world.run(uses.take(client, { forMs: 300 }));
@@ -90,7 +90,7 @@ describe('a rate limiter', () => {
       world.jumpWall(client, (i - 1) * 300_000);
     }
     await world.run(taking);
-    expect(uses.most()).toBe(10);
+    expect(uses.peak()).toBe(10);
     expect(uses.at.length).toBeGreaterThan(80);
   });
 

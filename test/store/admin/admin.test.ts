@@ -152,15 +152,15 @@ interface Request {
 class ScriptedCluster extends ScriptedTransport {
   readonly requests: Request[] = [];
   readonly admitted: string[] = [];
-  respond: (requests: Request) => unknown = () => ({ header: header(1n) });
+  respond: (request: Request) => unknown = () => ({ header: header(1n) });
   readonly admin: AdminTransport = {
     unary: async (endpoint, method, _request, { requireLeader, signal }) => {
-      const requests = { endpoint, method, requireLeader };
-      this.requests.push(requests);
+      const request = { endpoint, method, requireLeader };
+      this.requests.push(request);
       const cancelled = new Promise((_, reject) =>
         whenAborted(signal, () => reject(new TransportError('cancelled', 'by the caller'))),
       );
-      return (await Promise.race([this.respond(requests), cancelled])) as never;
+      return (await Promise.race([this.respond(request), cancelled])) as never;
     },
     snapshot: async function* () {},
     admit: (endpoint) => {
@@ -193,9 +193,9 @@ describe.each(methods)('$name', ({ name, right, wrong }) => {
     const runtime = new ManualRuntime();
     const store = new Store(new MemoryTransport(new Engine({ runtime })), { runtime });
     for (const call of [right, ...wrong]) {
-      const refused = call(store);
-      await expect(refused).rejects.toBeInstanceOf(UnsupportedError);
-      await expect(refused).rejects.toThrow(name);
+      const rejected = call(store);
+      await expect(rejected).rejects.toBeInstanceOf(UnsupportedError);
+      await expect(rejected).rejects.toThrow(name);
     }
     await store.close();
   });
@@ -246,7 +246,7 @@ describe('a mutating call', () => {
 describe('defragment', () => {
   it('has no timeout and goes to one member, even if its options are explicitly undefined', async () => {
     const { cluster, store, runtime } = scripted('http://a:1', 'http://b:1');
-    let finish: (respond: unknown) => void = () => {};
+    let finish: (response: unknown) => void = () => {};
     cluster.respond = () => new Promise((resolve) => (finish = resolve));
     const done = store.maintenance.defragment({ timeoutMs: undefined, endpoint: undefined });
     await runtime.advance(3_600_000);
@@ -449,10 +449,10 @@ describe('sync', () => {
   it('does not adopt the revision or raft term of another cluster that responds #store-1', async () => {
     const { cluster, store } = synced([member(1n, 'http://a:1', 'http://b:1')]);
     const { respond } = cluster;
-    cluster.respond = (requests) =>
-      requests.endpoint === 'http://b:1'
+    cluster.respond = (request) =>
+      request.endpoint === 'http://b:1'
         ? { header: { ...header(900n, 9n), clusterId: 2n } }
-        : respond(requests);
+        : respond(request);
     const { ignored } = await store.cluster.sync();
     expect(ignored).toEqual([{ endpoint: 'http://b:1', reason: 'other-cluster' }]);
     const reading = store.get('k');

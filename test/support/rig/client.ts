@@ -64,7 +64,7 @@ export class Client implements AsyncDisposable {
     this.#ended = once(this.#process, 'close').then(([code, signal]) => {
       process.off('exit', this.#onExit);
       this.#guard.kill('SIGKILL');
-      const error = new Error(`the client process has ended (${String(signal ?? code)})\n${this.#errors}`);
+      const error = new Error(`the client process exited (${String(signal ?? code)})\n${this.#errors}`);
       for (const { reject } of this.#waiting.values()) reject(error);
       this.#emitter.emit('event');
       return { code: code as number | null, signal: signal as NodeJS.Signals | null };

@@ -95,7 +95,7 @@ export class GoProgram implements AsyncDisposable {
     const signal = AbortSignal.timeout(timeoutMs);
     while (this.output.length < count) {
       if (this.#hasExited)
-        throw new Error(`the Go program has ended; it said ${JSON.stringify(this.output)}`);
+        throw new Error(`the Go program exited; it printed ${JSON.stringify(this.output)}`);
       await once(this.#process, 'line', { signal });
     }
     return this.output;

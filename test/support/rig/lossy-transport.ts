@@ -40,6 +40,6 @@ export class LossyTransport extends RecordingTransport {
     const kind = method === 'txn' ? kindOf(request as TxnOp) : undefined;
     if (kind === undefined || random.next() >= share) return response;
     this.lost[kind] = (this.lost[kind] ?? 0) + 1;
-    throw new TransportError('unavailable', 'the answer was lost');
+    throw new TransportError('unavailable', 'the response was lost');
   }
 }

@@ -12,9 +12,12 @@ export const installTimeoutMs = 600_000;
 
 /** @returns the folder that contains their `node_modules` */
 export function fromNpm(...packages: readonly string[]): Promise<string> {
-  const quietly = ['--ignore-scripts', '--no-audit', '--no-fund', '--prefer-offline'];
+  const quietFlags = ['--ignore-scripts', '--no-audit', '--no-fund', '--prefer-offline'];
   return installOnce(['npm', ...packages], (cwd) =>
-    run('npm', ['install', '--prefix', cwd, ...quietly, ...packages], { cwd, timeoutMs: installTimeoutMs }),
+    run('npm', ['install', '--prefix', cwd, ...quietFlags, ...packages], {
+      cwd,
+      timeoutMs: installTimeoutMs,
+    }),
   );
 }
 

@@ -48,14 +48,14 @@ describe('users', () => {
     await users.add('twice', { password: 'p' });
     await expect(users.add('twice', { password: 'p' })).rejects.toThrow(AlreadyExistsError);
     await users.remove('twice');
-    for (const refused of [
+    for (const rejected of [
       () => users.remove('nobody'),
       () => users.get('nobody'),
       () => users.changePassword('nobody', 'p'),
       () => users.grantRole('nobody', 'r'),
       () => users.revokeRole('nobody', 'r'),
     ])
-      await expect(refused()).rejects.toThrow(NotFoundError);
+      await expect(rejected()).rejects.toThrow(NotFoundError);
   });
 });
 
@@ -96,7 +96,7 @@ describe('roles', () => {
     await roles.add('twice');
     await users.add('someone', { password: 'p' });
     await expect(roles.add('twice')).rejects.toThrow(AlreadyExistsError);
-    for (const refused of [
+    for (const rejected of [
       () => roles.remove('nobody'),
       () => roles.get('nobody'),
       () => roles.grantPermission('nobody', 'k', 'read'),
@@ -105,7 +105,7 @@ describe('roles', () => {
       () => users.grantRole('someone', 'nobody'),
       () => users.revokeRole('someone', 'twice'),
     ])
-      await expect(refused()).rejects.toThrow(NotFoundError);
+      await expect(rejected()).rejects.toThrow(NotFoundError);
     await roles.remove('twice');
     await users.remove('someone');
   });

@@ -137,7 +137,7 @@ describe('a response that etcd would not send produces a descriptive error:', ()
       { status: 'unknown', detail: expect.stringMatching(/\b200\b.*text\/html/) as string },
     ],
     [
-      'one that is longer than it may be, before it is there',
+      'the prefix of an oversized message',
       (stream) => {
         stream.respond(grpc);
         stream.write(Buffer.from([0, 0x7f, 0xff, 0xff, 0xff]));
@@ -148,24 +148,24 @@ describe('a response that etcd would not send produces a descriptive error:', ()
       },
     ],
     [
-      'one that is compressed',
+      'a compressed message',
       (stream) => reply(stream, Buffer.from([1, 0, 0, 0, 1, 0])),
       { status: 'internal', detail: expect.stringMatching(/compress/) as string },
     ],
     [
-      'one that ends early',
+      'a truncated message',
       (stream) => reply(stream, Buffer.concat([response(), response().subarray(0, 8)])),
       { status: 'internal' },
     ],
     ['two', (stream) => reply(stream, Buffer.concat([response(), response()])), { status: 'internal' }],
     ['none', (stream) => reply(stream, Buffer.alloc(0)), { status: 'internal' }],
     [
-      'bytes without a meaning',
+      'malformed bytes',
       (stream) => reply(stream, Buffer.from([0, 0, 0, 0, 2, 0x0a, 0x70])),
       { status: 'internal', cause: expect.any(MalformedMessage) as unknown },
     ],
     [
-      'a status with a text in another script',
+      'a status with a non-ASCII message',
       (stream) =>
         reply(stream, Buffer.alloc(0), { 'grpc-status': 5, 'grpc-message': 'nicht gef%C3%BCllt 100%' }),
       { status: 'not-found', detail: 'nicht gef%C3%BCllt 100%' },

@@ -11,7 +11,7 @@ import { rejectionOf, settled, TestWatch } from './support.js';
 
 const kept = 1_000;
 /** The engine compacts 100 revisions at a time. */
-const most = kept + 100;
+const max = kept + 100;
 
 const open = (): { engine: Engine; store: Store } => {
   const runtime = new ManualRuntime();
@@ -46,8 +46,8 @@ describe('an engine with keptRevisions', () => {
     engine.execute('put', put('config', 'stays'));
     for (let i = 0; i < 5_000; i++) use(engine, ticket(i));
 
-    expect(keysIn(engine)).toBeLessThanOrEqual(most / 2 + 1);
-    const oldest = revisionOf(engine) - BigInt(most);
+    expect(keysIn(engine)).toBeLessThanOrEqual(max / 2 + 1);
+    const oldest = revisionOf(engine) - BigInt(max);
     expect(rejectionOf(() => engine.execute('get', get('config', { revision: oldest })))).toMatch(
       /compacted$/,
     );
@@ -72,7 +72,7 @@ describe('an engine with keptRevisions', () => {
     const { engine } = open();
     for (let i = 0; i < 5_000; i++) engine.execute('put', put(`job/${i}`, ''));
     engine.execute('remove', remove(prefix('job/')));
-    const left = Array.from({ length: 2 * most }, () => {
+    const left = Array.from({ length: 2 * max }, () => {
       engine.execute('put', put('n', ''));
       return keysIn(engine);
     });
@@ -90,13 +90,13 @@ describe('a watch on an engine with keptRevisions', () => {
     const now = revisionOf(engine);
 
     const within = new TestWatch(engine).create(prefix(''), { startRevision: now - BigInt(kept) + 1n });
-    const before = new TestWatch(engine).create(prefix(''), { startRevision: now - BigInt(most) });
+    const before = new TestWatch(engine).create(prefix(''), { startRevision: now - BigInt(max) });
     await settled();
 
     expect(within.events.flat()).toHaveLength(kept);
     expect(before.events).toEqual([]);
     expect(before.inbox.messages.at(-1)).toMatchObject({ canceled: true });
-    expect(before.inbox.messages.at(-1)?.compactRevision).toBeGreaterThan(now - BigInt(most));
+    expect(before.inbox.messages.at(-1)?.compactRevision).toBeGreaterThan(now - BigInt(max));
   });
 
   it('misses no events while its reader pauses, or fails with CompactedError if it would', async () => {

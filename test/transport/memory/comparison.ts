@@ -135,7 +135,7 @@ export class Comparison {
     for (let pause = 0; !condition(); pause = Math.min(pause + 1, 10)) {
       if (performance.now() > deadline) {
         this.#compareLogs(description, { finished: true });
-        throw this.#difference(this.index, description, 'an answer', `none in ${timeoutMs} ms`);
+        throw this.#difference(this.index, description, 'a response', `none in ${timeoutMs} ms`);
       }
       await delay(pause);
     }

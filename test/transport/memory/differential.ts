@@ -235,7 +235,7 @@ class Differential {
 
   async #mark(): Promise<bigint> {
     const written = await this.#write('put', put('marker', ''));
-    if (!('header' in written)) throw new Error('the marker was refused');
+    if (!('header' in written)) throw new Error('the marker was rejected');
     return written.header.revision;
   }
 

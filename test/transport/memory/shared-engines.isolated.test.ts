@@ -31,8 +31,8 @@ it('two copies of the package share a named engine, including its locks, watches
   await hold.release();
   const next = await waiting;
   expect(next.fencingToken).toBeGreaterThan(hold.fencingToken);
-  const refused = await outcome(other.store.get('key', { revision: 1_000n }));
-  expect(refused).toBeInstanceOf(second.FutureRevisionError);
+  const rejected = await outcome(other.store.get('key', { revision: 1_000n }));
+  expect(rejected).toBeInstanceOf(second.FutureRevisionError);
 
   await one.close(); // the client that created the engine
   await next.commit([second.put('key', 'value')]);

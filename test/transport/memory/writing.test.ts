@@ -112,14 +112,14 @@ describe('a transaction', () => {
 
   it('cannot put a key twice, or put and delete it, at any nesting level of one path', () => {
     const { engine } = open();
-    const refused = [
+    const rejected = [
       txn({ then: [put('a', ''), put('a', '')] }),
       txn({ else: [put('a', ''), remove(prefix('a'))] }),
       txn({ then: [remove('a'), txn({ else: [put('a', '')] })] }),
       txn({ then: [txn({ then: [put('a', '')] }), txn({ then: [put('a', '')] })] }),
       txn({ then: [txn({ then: [remove('a')] }), put('a', '')] }),
     ];
-    for (const attempt of refused)
+    for (const attempt of rejected)
       expect(rejectionOf(() => engine.execute('txn', attempt))).toBe(duplicateKey);
     expect(revisionOf(engine)).toBe(1n);
   });
@@ -165,12 +165,12 @@ describe('a comparison', () => {
   it.each([
     ['holds over a range if every key satisfies it', compare.version(prefix('a/'), '=', 1n), true],
     ['fails over a range if one key does not', compare.modRevision(prefix('a/'), '>', 2n), false],
-    ['takes an absent key as never written', compare.createRevision('b', '=', 0n), true],
-    ['takes an empty range as one absent key', compare.modRevision(range('b', 'c'), '<', 1n), true],
+    ['treats an absent key as never written', compare.createRevision('b', '=', 0n), true],
+    ['treats an empty range as one absent key', compare.modRevision(range('b', 'c'), '<', 1n), true],
     ['of values holds over a range', compare.value(prefix('a/'), '=', 'x'), true],
     ['of the value of an absent key is false', compare.value('b', '!=', 'x'), false],
     ['sees leases', compare.lease('a/2', '=', 7n), true],
-    ['knows not equal', compare.lease('a/1', '!=', 0n), false],
+    ['supports not equal', compare.lease('a/1', '!=', 0n), false],
   ])('%s', (_, condition, holds) => {
     expect(engine.execute('txn', txn({ if: [condition] })).succeeded).toBe(holds);
   });

@@ -24,7 +24,7 @@ export function requestReleaseContract(start: () => Promise<Backend>): void {
     });
   const aborted = (signal: AbortSignal): Promise<void> => eventually(() => expect(signal.aborted).toBe(true));
   /** Counts the release messages that are still stored under session keys. */
-  const output = async (): Promise<number> => {
+  const countMessages = async (): Promise<number> => {
     const { kvs } = await requester.store.get(prefix(`${namespace}/session/`), { keysOnly: true });
     return kvs.filter(({ key }) => /\/(ask|forced)\//.test(Buffer.from(key).toString())).length;
   };
@@ -46,9 +46,9 @@ export function requestReleaseContract(start: () => Promise<Backend>): void {
     await aborted(hold.releaseRequested);
     expect(hold.releaseRequested.reason).toMatchObject({ by: { name: 'requester' }, reason: 'deploy' });
     expect(hold.isHeld()).toBe(true);
-    expect(await output()).toBe(1);
+    expect(await countMessages()).toBe(1);
     await hold.release();
-    await eventually(async () => expect(await output()).toBe(0)); // removed in the background
+    await eventually(async () => expect(await countMessages()).toBe(0)); // removed in the background
     expect(await requester.requestRelease('mutex', 'm', { reason: 'deploy' })).toEqual([]);
   });
 
@@ -61,7 +61,7 @@ export function requestReleaseContract(start: () => Promise<Backend>): void {
       expect((hold.releaseRequested.reason as ReleaseRequest).reason).toBe('first');
       await hold.release();
     }
-    await eventually(async () => expect(await output()).toBe(0)); // removed in the background
+    await eventually(async () => expect(await countMessages()).toBe(0)); // removed in the background
   });
 
   it('a release request on a shared path reaches a Conclave holder but not another application', async () => {
@@ -72,8 +72,8 @@ export function requestReleaseContract(start: () => Promise<Backend>): void {
     await hold.release();
 
     await requester.store.put(`${path}/694d`, '');
-    const refused = await outcome(requester.requestRelease('mutex', { path }, { reason: 'deploy' }));
-    expect(refused).toBeInstanceOf(UnsupportedError);
+    const rejected = await outcome(requester.requestRelease('mutex', { path }, { reason: 'deploy' }));
+    expect(rejected).toBeInstanceOf(UnsupportedError);
     const hit = await requester.forceRelease('mutex', { path }, { reason: 'stuck' });
     expect(hit?.key).toBe(`${path}/694d`);
     expect((await requester.store.get(prefix(path))).count).toBe(0);
@@ -91,7 +91,7 @@ export function requestReleaseContract(start: () => Promise<Backend>): void {
     expect(hold.signal.reason).toBeInstanceOf(HoldLostError);
     expect(hold.signal.reason).toMatchObject({ cause: { by: { name: 'requester' }, reason: 'stuck' } });
     await next.release();
-    await eventually(async () => expect(await output()).toBe(0));
+    await eventually(async () => expect(await countMessages()).toBe(0));
     expect(await requester.forceRelease('mutex', 'm', { reason: 'stuck' })).toBeUndefined();
   });
 
@@ -112,7 +112,7 @@ export function requestReleaseContract(start: () => Promise<Backend>): void {
     });
     expect(hold.isHeld()).toBe(true);
     await hold.release();
-    await eventually(async () => expect(await output()).toBe(0)); // removed in the background
+    await eventually(async () => expect(await countMessages()).toBe(0)); // removed in the background
   });
 
   it('a multi-lock can be asked to release, or be force-released, through any of its locks', async () => {
@@ -123,7 +123,7 @@ export function requestReleaseContract(start: () => Promise<Backend>): void {
     await aborted(hold.signal);
     const next = await requester.multiLock(['b', 'a']).acquire();
     await next.release();
-    await eventually(async () => expect(await output()).toBe(0)); // removed in the background
+    await eventually(async () => expect(await countMessages()).toBe(0)); // removed in the background
   });
 
   it('health reports a responsive etcd and the session', async () => {

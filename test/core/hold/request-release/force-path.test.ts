@@ -3,9 +3,9 @@ import { type Conclave, type Hold, type LineKind, prefix } from '../../../../src
 import { World } from '../../../../src/testing/index.js';
 import { outcome } from '../../../lock/observe.js';
 
-const location = { path: '/p' };
+const place = { path: '/p' };
 const cause = { name: 'ForcedRelease', reason: 'stuck' };
-const campaign = (client: Conclave): Promise<Hold> => client.election(location).campaign('me');
+const campaign = (client: Conclave): Promise<Hold> => client.election(place).campaign('me');
 
 describe.each(['conclave', 'other/team'])(
   'forceRelease at a path, of a client in namespace %s',
@@ -13,9 +13,9 @@ describe.each(['conclave', 'other/team'])(
     // guarantees.md: force-release
     it.each<[LineKind, (client: Conclave) => Promise<Hold>]>([
       ['election', campaign],
-      ['mutex', (client) => client.mutex(location).acquire()],
-      ['rwLock', (client) => client.rwLock(location).write.acquire()],
-      ['semaphore', (client) => client.semaphore(location, { limit: 1 }).acquire()],
+      ['mutex', (client) => client.mutex(place).acquire()],
+      ['rwLock', (client) => client.rwLock(place).write.acquire()],
+      ['semaphore', (client) => client.semaphore(place, { limit: 1 }).acquire()],
     ])('immediately notifies a waiter and the holder: %s #forced-path', async (kind, acquire) => {
       await using world = await World.open();
       world.allowKeys('/p/');
@@ -26,9 +26,9 @@ describe.each(['conclave', 'other/team'])(
       const { kvs } = await world.store.get(prefix('/p/'), { sort: ['create', 'descend'] });
       const ticket = Buffer.from(kvs[0]?.key ?? []).toString();
 
-      await operator.forceRelease(kind, location, { reason: 'stuck', ticket });
+      await operator.forceRelease(kind, place, { reason: 'stuck', ticket });
       expect(await waiting).toMatchObject({ code: 'CONFLICT', cause });
-      await operator.forceRelease(kind, location, { reason: 'stuck' });
+      await operator.forceRelease(kind, place, { reason: 'stuck' });
       await world.settle();
 
       expect(hold.signal.reason).toMatchObject({ code: 'HOLD_LOST', cause });
@@ -43,7 +43,7 @@ describe.each(['conclave', 'other/team'])(
       const leadership = await campaign(busy);
       await world.settle();
       world.stall(busy);
-      await (await world.client()).forceRelease('election', location);
+      await (await world.client()).forceRelease('election', place);
       await world.settle();
       const areHeld = [leadership.isHeld(), other.isHeld()];
       world.resume(busy);
@@ -57,7 +57,7 @@ it('a leader at a path can be removed without permission for its namespace #forc
   const leadership = await campaign(await world.client({ namespace: 'other' }));
   const operator = await world.client();
   world.deny(operator, 'other/');
-  expect(await operator.forceRelease('election', location)).toMatchObject({ key: leadership.key });
+  expect(await operator.forceRelease('election', place)).toMatchObject({ key: leadership.key });
   await world.advance(15_000);
   expect(leadership.isHeld()).toBe(false);
 });

@@ -323,9 +323,9 @@ describe('a release request', () => {
     const { holder, requester } = await two(world);
     world.allowKeys('/raw');
     await world.store.put('/raw/694d', '');
-    const refused = await outcome(requester.requestRelease('mutex', { path: '/raw' }, releaseOptions));
-    expect(refused).toBeInstanceOf(UnsupportedError);
-    expect(refused).toMatchObject({
+    const rejected = await outcome(requester.requestRelease('mutex', { path: '/raw' }, releaseOptions));
+    expect(rejected).toBeInstanceOf(UnsupportedError);
+    expect(rejected).toMatchObject({
       message: expect.stringMatching(/\/raw\/694d\b.*forceRelease/) as unknown,
     });
 

@@ -65,7 +65,7 @@ describe('the first screen', () => {
     expect(charts.y + charts.height).toBeLessThanOrEqual(768);
   });
 
-  it('says in one line that a healthy store has no problems', async () => {
+  it('reports in one line that a healthy store has no problems', async () => {
     const page = await openHome(homeWith([]));
     expect(await page.getByRole('heading', { level: 1 }).innerText()).toBe('No problems found');
     expect(await page.locator('.problems').isVisible()).toBe(false);

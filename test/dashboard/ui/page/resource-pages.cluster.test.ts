@@ -152,7 +152,7 @@ it.each<[string, string, View]>([
     'no session',
     { view: 'process', summary: sample.summary(), process: { ...api7, namespaces: [] } },
   ],
-])('%s says "%s" if etcd has nothing for it', async (hash, text, view) => {
+])('%s shows "%s" if etcd has nothing for it', async (hash, text, view) => {
   ui.server.show(() => view);
   const page = await ui.open(hash);
   expect(await page.locator('.lead').innerText()).toContain(text);

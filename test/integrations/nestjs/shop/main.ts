@@ -21,9 +21,9 @@ const { replica, ledger, night, hasHooks, connection } = JSON.parse(process.argv
 class Database {
   private isOpen = true;
 
-  async write(what: string, token?: bigint): Promise<void> {
+  async write(action: string, token?: bigint): Promise<void> {
     if (!this.isOpen) throw new Error('the database is closed');
-    const body = JSON.stringify({ replica, what, token: token && Number(token) });
+    const body = JSON.stringify({ replica, action, token: token && Number(token) });
     const { ok } = await fetch(ledger, { method: 'POST', body });
     if (!ok) throw new Error('fenced out');
   }

@@ -47,8 +47,8 @@ export function getRow(surface: Surface): void {
   });
 
   it('reads at an old revision', async () => {
-    const past = await surface.store.get(surface.all, { revision: revisions[2]! });
-    expect(surface.pairs(past)).toEqual(['a=3', 'b=0', 'c=1']);
+    const historical = await surface.store.get(surface.all, { revision: revisions[2]! });
+    expect(surface.pairs(historical)).toEqual(['a=3', 'b=0', 'c=1']);
     expect(surface.pairs(await surface.store.get(surface.all))).toEqual(['a=3', 'b=2', 'c=1']);
   });
 

@@ -29,8 +29,8 @@ export function hotConfigurationRow(surface: Surface): void {
   });
 
   it.each([
-    ['is no JSON', '{ "config1": '],
-    ['is refused by the schema', '{ "config1": 1, "config2": "four" }'],
+    ['is not JSON', '{ "config1": '],
+    ['is rejected by the schema', '{ "config1": 1, "config2": "four" }'],
   ])('a value that %s is reported, and the last valid value is kept', async (_, bad) => {
     const errors = config.errors();
     const next = errors.next();
