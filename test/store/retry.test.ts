@@ -81,6 +81,23 @@ describe('retry', () => {
     },
   );
 
+  it.each([
+    [error, false],
+    [new TypeError('a bug'), false],
+    [new TypeError('a bug'), true],
+    ['text', false],
+    ['text', true],
+    [undefined, false],
+  ])('rejects with the unchanged %o of a retry if shouldRetry returns %s', async (thrown, isRetryable) => {
+    const runtime = new ManualRuntime();
+    const attempt = vi.fn<() => Promise<void>>().mockRejectedValueOnce(tryAgain).mockRejectedValue(thrown);
+    const shouldRetry = vi.fn(() => isRetryable);
+    const result = Promise.allSettled([retry(runtime, attempt, { shouldRetry })]);
+    await runtime.advance(1_000);
+    expect(await result).toEqual([{ status: 'rejected', reason: thrown }]);
+    expect(shouldRetry.mock.calls).toEqual([[thrown, 2]]);
+  });
+
   it('rejects with the error that shouldRetry throws', async () => {
     const again = (): never => {
       throw new RangeError('better');

@@ -87,7 +87,14 @@ export function backoffMs(
 }
 
 /**
- * Runs `attempt` until it resolves or `shouldRetry` returns false, using exponential backoff.
+ * What p-retry sees instead of the value that an attempt threw. It would otherwise skip `shouldRetry` for a
+ * TypeError, and replace a value that is not an error, as an abort reason may be.
+ */
+const attemptFailed = new Error('the attempt failed');
+
+/**
+ * Runs `attempt` until it resolves or `shouldRetry` returns false, using exponential backoff. A retry that
+ * throws a TypeError or a non-error is the last one, so that a bug cannot cause an endless loop.
  *
  * p-retry drives the loop with a delay of 0 ms. The actual backoff uses the Runtime, so that it follows
  * virtual time. The `signal` option of p-retry is not used, because it would discard a result that arrives
@@ -98,8 +105,6 @@ export async function retry<T>(
   attempt: () => Promise<T>,
   options: RetryOptions = {},
 ): Promise<T> {
-  // p-retry wraps values that are not errors, but an abort reason can be any value and must be rethrown
-  // unchanged.
   let thrown: unknown;
   // Fast path: the first attempt almost always succeeds, and p-retry would account for a third of the
   // per-request cost above the transport.
@@ -109,28 +114,31 @@ export async function retry<T>(
     thrown = error;
   }
   const { shouldRetry = () => false, backoff = defaultBackoff, until = Infinity } = options;
-  const backOffOrThrow = async (failures: number): Promise<void> => {
-    if (thrown !== tryAgain && !shouldRetry(thrown, failures)) throw thrown;
+  const backOffIfRetryable = async (failures: number): Promise<boolean> => {
+    if (thrown !== tryAgain && !shouldRetry(thrown, failures)) return false;
     const remainingMs = Math.max(0, until - runtime.now());
     const { signal, isBackground: background = false } = options;
-    await sleep(runtime, Math.min(backoffMs(runtime, failures - 1, backoff), remainingMs), {
-      signal,
-      background,
-    });
+    const delayMs = Math.min(backoffMs(runtime, failures - 1, backoff), remainingMs);
+    await sleep(runtime, delayMs, { signal, background });
+    return true;
   };
-  await backOffOrThrow(1);
+  if (!(await backOffIfRetryable(1))) throw thrown;
   const recording = async (): Promise<T> => {
     try {
       return await attempt();
     } catch (error) {
       thrown = error;
-      throw error;
+      throw attemptFailed;
     }
   };
   return pRetry(recording, {
     retries: Infinity,
     minTimeout: 0,
-    maxTimeout: 0,
-    onFailedAttempt: ({ attemptNumber }) => backOffOrThrow(attemptNumber + 1),
+    shouldRetry: async ({ attemptNumber }) =>
+      (await backOffIfRetryable(attemptNumber + 1)) &&
+      thrown instanceof Error &&
+      !(thrown instanceof TypeError),
+  }).catch((error: unknown) => {
+    throw error === attemptFailed ? thrown : error;
   });
 }
