@@ -1,25 +1,13 @@
 import { isConclaveError, NotFoundError } from '../../base/errors.js';
+import { dequeueReads, type PendingRead, type Reading } from '../../store/read/read-batcher.js';
 import { fastBackoff, isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import type { Runtime } from '../../base/runtime.js';
 import { raceSignal } from '../../base/wait.js';
 import { compare, get, type GetOp, type NumberCompare, put } from '../../store/model/operations.js';
 import type { GetResult, KeyValue } from '../../store/model/results.js';
+import { defaultMaxOps } from '../../store/request/txn-limit.js';
 import type { Store } from '../../store/store.js';
 import type { Origin } from './open-lease.js';
-
-/** The results of reads at a single revision. */
-export interface FencedRead {
-  readonly revision: bigint;
-  readonly results: readonly GetResult[];
-}
-
-interface PendingRead {
-  readonly ops: readonly GetOp[];
-  readonly resolve: (fencedRead: FencedRead | Promise<FencedRead>) => void;
-}
-
-/** The number of reads that fit in a transaction along with the put. The server's limit is 128 operations. */
-const readsPerBump = 127;
 
 /**
  * Resolves the outcome of requests whose response was lost.
@@ -102,7 +90,7 @@ export class Epoch {
    * @throws SessionLostError if the session is lost first; no request that depends on the session's lease can
    *   be applied after that
    */
-  fenceThenRead(ops: readonly GetOp[]): Promise<FencedRead> {
+  fenceThenRead(ops: readonly GetOp[]): Promise<Reading> {
     const fenced = this.fenceThenTryRead(ops).catch(() => this.#bump(ops, isOpen));
     return raceSignal(fenced, this.#ended);
   }
@@ -114,8 +102,8 @@ export class Epoch {
    *   have been applied, but none can be applied later.
    * @throws SessionLostError
    */
-  async fenceThenTryRead(ops: readonly GetOp[]): Promise<FencedRead> {
-    const fenced = new Promise<FencedRead>((resolve) => this.#pending.push({ ops, resolve }));
+  async fenceThenTryRead(ops: readonly GetOp[]): Promise<Reading> {
+    const fenced = new Promise<Reading>((resolve) => this.#pending.push({ ops, resolve }));
     if (!this.#bumping) void this.#drain();
     return raceSignal(fenced, this.#ended);
   }
@@ -123,20 +111,13 @@ export class Epoch {
   async #drain(): Promise<void> {
     this.#bumping = true;
     while (this.#pending.length > 0 && !this.#ended.aborted) {
-      const batch = this.#nextBatch();
+      const batch = dequeueReads(this.#pending, defaultMaxOps - 1); // the fence is one operation
       // Rejects only if the store is closed or the session is lost, which callers detect through `#ended`.
       await this.#serveTogether(batch)
         .catch(() => this.#serveSeparately(batch))
         .catch(() => {});
     }
     this.#bumping = false;
-  }
-
-  /** Dequeues as many pending reads as fit in one transaction, and always at least one. */
-  #nextBatch(): readonly PendingRead[] {
-    let reads = 0;
-    const tooMany = this.#pending.findIndex(({ ops }) => (reads += ops.length) > readsPerBump);
-    return this.#pending.splice(0, tooMany < 0 ? this.#pending.length : Math.max(1, tooMany));
   }
 
   async #serveTogether(batch: readonly PendingRead[]): Promise<void> {
@@ -158,7 +139,7 @@ export class Epoch {
     for (const { ops, resolve } of batch) resolve(this.#bump(ops, isUnavailableOrUnknown));
   }
 
-  async #bump(reads: readonly GetOp[], shouldRetry: (error: unknown) => boolean): Promise<FencedRead> {
+  async #bump(reads: readonly GetOp[], shouldRetry: (error: unknown) => boolean): Promise<Reading> {
     this.#ended.throwIfAborted();
     const response = await retry(
       this.#runtime,

@@ -11,6 +11,7 @@ import type { Link, LinkedList } from '../../base/linked-list.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
 import { get, prefix, type TxnOp } from '../../store/model/operations.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
+import { maxBatchOps } from '../../store/request/txn-limit.js';
 import type { Store } from '../../store/store.js';
 import type { Watch } from '../../store/watch/watch.js';
 import type { Task } from './tasks.js';
@@ -49,7 +50,6 @@ export interface Note {
 
 /** The minimum interval between periodic resyncs. */
 const minIntervalMs = 10_000;
-const keysPerBatch = 100;
 
 export interface SessionMonitorOptions {
   readonly key: string;
@@ -95,16 +95,16 @@ export class SessionMonitor {
   }
 
   /**
-   * Checks that all keys still exist and reports the missing ones, using one read-only transaction per 100
-   * keys. Never rejects.
+   * Checks that all keys still exist and reports the missing ones, using one read-only transaction per batch
+   * of keys. Never rejects.
    *
    * @returns the revision of the response, or undefined if there was no usable response
    */
   async resync(): Promise<bigint | undefined> {
     const dependents = this.#options.dependents.links();
     let revision: bigint | undefined;
-    for (let from = 0; from === 0 || from < dependents.length; from += keysPerBatch) {
-      revision = await this.#resyncBatch(dependents.slice(from, from + keysPerBatch));
+    for (let from = 0; from === 0 || from < dependents.length; from += maxBatchOps) {
+      revision = await this.#resyncBatch(dependents.slice(from, from + maxBatchOps));
       if (revision === undefined) return undefined;
     }
     return revision;

@@ -1,5 +1,6 @@
 import type { Signal } from '../../base/cancellation.js';
 import { raceSignal } from '../../base/wait.js';
+import { maxBatchOps } from '../../store/request/txn-limit.js';
 import type { Session } from '../session/session.js';
 import { compare, get, put, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
@@ -58,9 +59,6 @@ export async function standBy(
   }
 }
 
-/** etcd allows 128 operations per transaction, including those of a nested one. */
-const maxMarksPerRequest = 100;
-
 /**
  * Rewrites tickets unchanged, which wakes the sessions that stand by behind them. A duplicate request has no
  * effect. Makes one attempt and never rejects, because the check for stalls finds missing marks.
@@ -74,7 +72,7 @@ export async function markTickets(session: Session, tickets: readonly KeyValue[]
     }),
   );
   while (marks.length > 0) {
-    const request = txn({ then: marks.splice(0, maxMarksPerRequest) });
+    const request = txn({ then: marks.splice(0, maxBatchOps) });
     await store.commitAlone(request, { timeoutMs: session.requestTimeoutMs, signal }).catch(() => {});
   }
 }

@@ -3,7 +3,7 @@ import { isConclaveError } from '../../base/errors.js';
 import { get, type GetOp, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { ReadPacer } from '../../store/read/read-pacer.js';
-import { readTogether } from '../../store/read/read-together.js';
+import { readInBatches } from '../../store/read/read-together.js';
 import { type Move, type Sized, splitForTransactions } from '../model/batch.js';
 import { floorsIn, lanesOf, type LanePosition, readFloors } from '../model/floors.js';
 import type { QueueLayout } from '../model/keys.js';
@@ -87,10 +87,7 @@ export async function readEach(
   { client, signal }: MaintenanceContext,
   reads: readonly GetOp[],
 ): Promise<readonly (KeyValue | undefined)[]> {
-  const found: (KeyValue | undefined)[] = [];
-  for (const chunk of chunks(reads, 100))
-    found.push(...(await readTogether(client.store, chunk, { signal })).results.map(({ kvs }) => kvs[0]));
-  return found;
+  return (await readInBatches(client.store, reads, signal)).map(({ kvs }) => kvs[0]);
 }
 
 /** Deletes the record of a job whose body another application deleted or overwrote. */

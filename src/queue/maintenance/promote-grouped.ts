@@ -7,6 +7,7 @@ import { get, prefix, txn } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
+import { maxBatchOps } from '../../store/request/txn-limit.js';
 import { transition } from '../model/transition.js';
 import { runningAt } from '../model/location.js';
 import { combineMoves, type Move } from '../model/batch.js';
@@ -18,8 +19,6 @@ import { ifReadable } from './if-readable.js';
 const maxPromoted = 16;
 /** The number of consecutive conflicts after which the rest is left to the next call. */
 const maxConflicts = 5;
-/** The number of groups or jobs that one transaction reads. */
-const perRead = 100;
 
 /** The groups of one queue that a client is filling. `Queue` objects that count the same slots share a key. */
 interface PendingFills {
@@ -84,7 +83,7 @@ export class GroupPromotion {
   /** Calls `promote` for the groups that have a free slot, without a request for each of the others. */
   async promoteUnlessFull(groups: readonly string[], signal: AbortSignal): Promise<void> {
     const { client, layout } = this.#context;
-    for (const chunk of chunks(groups, perRead)) {
+    for (const chunk of chunks(groups, maxBatchOps)) {
       const reads = chunk.map((group) => get(prefix(layout.slotsOf(group)), { limit: 1 }));
       const { results } = await readTogether(client.store, reads, { signal });
       const holders = results.flatMap(({ kvs }) => kvs.map(({ value }) => toText(value)));
@@ -194,7 +193,7 @@ async function slotsOfWorkers(
   ids: readonly string[],
   signal: AbortSignal,
 ): Promise<number> {
-  const reads = ids.slice(0, perRead).flatMap((id) => ifReadable(() => get(layout.activeOf(id))) ?? []);
+  const reads = ids.slice(0, maxBatchOps).flatMap((id) => ifReadable(() => get(layout.activeOf(id))) ?? []);
   const { results } = await readTogether(client.store, reads, { signal });
   return Math.max(
     0,

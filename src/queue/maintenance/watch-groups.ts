@@ -3,6 +3,7 @@ import { chunks } from '../../base/chunks.js';
 import { get, prefix } from '../../store/model/operations.js';
 import type { StoreEvent } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
+import { maxBatchOps } from '../../store/request/txn-limit.js';
 import { lanesIn, promoteAllWaiting, promoteWaiting } from './group-lanes.js';
 import { ifReadable } from './if-readable.js';
 import type { TaskLoop } from './reconcile.js';
@@ -72,7 +73,7 @@ export class GroupWatch {
       await promoteAllWaiting(context);
       return;
     }
-    for (const groups of chunks([...new Set(this.#changed.splice(0))], 100)) {
+    for (const groups of chunks([...new Set(this.#changed.splice(0))], maxBatchOps)) {
       const reads = groups.flatMap(
         (group) => ifReadable(() => get(prefix(layout.group(group).floors))) ?? [],
       );

@@ -2,10 +2,8 @@ import { isConclaveError } from '../../base/errors.js';
 import { get, type KeyRange } from '../model/operations.js';
 import { readTogether } from '../read/read-together.js';
 import type { GetResult } from '../model/results.js';
+import { maxBatchOps } from '../request/txn-limit.js';
 import type { Store } from '../store.js';
-
-/** The maximum number of reads per transaction. */
-const maxReadsPerTxn = 100;
 
 interface Read {
   readonly range: KeyRange;
@@ -50,7 +48,7 @@ export class SnapshotReader {
   async #drain(): Promise<void> {
     this.#isBusy = true;
     await Promise.resolve(); // lets reads that start in the same tick join the batch
-    while (this.#waiting.length > 0) await this.#readAll(this.#waiting.splice(0, maxReadsPerTxn));
+    while (this.#waiting.length > 0) await this.#readAll(this.#waiting.splice(0, maxBatchOps));
     this.#isBusy = false;
   }
 

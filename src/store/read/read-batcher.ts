@@ -1,21 +1,19 @@
 import { isConclaveError } from '../../base/errors.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { GetOp } from '../model/operations.js';
+import { maxBatchOps } from '../request/txn-limit.js';
 import { readTogether } from './read-together.js';
 import type { GetResult } from '../model/results.js';
 import type { Store } from '../store.js';
-
-/** The server allows 128 operations per transaction. */
-const maxReads = 120;
 
 export interface Reading {
   readonly revision: bigint;
   readonly results: readonly GetResult[];
 }
 
-interface PendingRead {
+export interface PendingRead {
   readonly ops: readonly GetOp[];
-  readonly resolve: (reading: Promise<Reading>) => void;
+  readonly resolve: (reading: Reading | Promise<Reading>) => void;
 }
 
 /**
@@ -50,9 +48,7 @@ export class ReadBatcher {
    * would block the event loop.
    */
   #flush(): void {
-    let count = 0;
-    const tooMany = this.#pending.findIndex(({ ops }) => (count += ops.length) > maxReads);
-    const next = this.#pending.splice(0, tooMany < 0 ? Infinity : Math.max(1, tooMany));
+    const next = dequeueReads(this.#pending, maxBatchOps);
     if (this.#pending.length > 0) this.#runtime.afterArrivals?.(() => this.#flush());
     this.#send(next);
   }
@@ -77,4 +73,11 @@ export class ReadBatcher {
       pendingRead.resolve(own);
     }
   }
+}
+
+/** Dequeues as many pending reads as fit in `maxOps` operations, and always at least one. */
+export function dequeueReads(pending: PendingRead[], maxOps: number): readonly PendingRead[] {
+  let count = 0;
+  const tooMany = pending.findIndex(({ ops }) => (count += ops.length) > maxOps);
+  return pending.splice(0, tooMany < 0 ? Infinity : Math.max(1, tooMany));
 }

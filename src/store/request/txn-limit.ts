@@ -6,7 +6,12 @@ import { depthOf, regroup } from './nesting.js';
 import { hasTooManyOps } from './rejections.js';
 
 /** The default of etcd's `--max-txn-ops`, for which the library's batches are sized. */
-const defaultMaxOps = 128;
+export const defaultMaxOps = 128;
+/**
+ * How many independent operations to send in one transaction, with room for a few others or for nesting. It
+ * needs no scaling, because `TxnLimit` nests such a list if etcd has a lower limit.
+ */
+export const maxBatchOps: number = defaultMaxOps - 8;
 /** The room for the parts of a transaction that do not shrink with its batch, such as guards and nesting. */
 const fixedOps = 16;
 

@@ -4,6 +4,7 @@ import type { Runtime, Timer } from '../../base/runtime.js';
 import type { GetOp } from '../model/operations.js';
 import { readTogether } from '../read/read-together.js';
 import type { GetResult } from '../model/results.js';
+import { maxBatchOps } from '../request/txn-limit.js';
 import type { Store } from '../store.js';
 
 /**
@@ -16,7 +17,7 @@ export const resyncIntervalMs = 15_000;
  * below etcd's limit of 128 operations per transaction. It also keeps responses small, because a response
  * with thousands of keys would block the event loop.
  */
-const maxKeysPerRead = 120;
+const maxKeysPerRead = maxBatchOps;
 
 /** The reads that one watcher contributes to a resync. */
 export interface ResyncRead {

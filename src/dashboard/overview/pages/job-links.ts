@@ -1,8 +1,8 @@
 import { QueueLayout } from '../../../queue/model/keys.js';
 import { knownStateIn, knownStateReads } from '../../../queue/model/locate.js';
 import { get } from '../../../store/model/operations.js';
+import { readInBatches } from '../../../store/read/read-together.js';
 import type { Store } from '../../../store/store.js';
-import { readInBatches } from '../queues/read-in-batches.js';
 import { resourceOf } from '../resource-id.js';
 import type { JobLink } from '../views.js';
 

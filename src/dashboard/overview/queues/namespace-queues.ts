@@ -3,14 +3,13 @@ import { isConclaveError } from '../../../base/errors.js';
 import { decodeName } from '../../../base/keys.js';
 import { whenAborted } from '../../../base/when-aborted.js';
 import { get, type KeyRange, prefix, prefixEnd, range } from '../../../store/model/operations.js';
-import { readTogether } from '../../../store/read/read-together.js';
+import { readInBatches, readTogether } from '../../../store/read/read-together.js';
 import type { Store } from '../../../store/store.js';
 import type { Watch } from '../../../store/watch/watch.js';
 import { isValidName } from '../resources/decode-entries.js';
 import { ObservedQueue } from './observed-queue.js';
 import type { PolledQueue } from './queue-state.js';
 import { Rates } from './rates.js';
-import { readInBatches } from './read-in-batches.js';
 
 /** A queue is counted at one revision, with 25 of the 128 operations that a transaction may have. */
 const queuesPerRead = 4;

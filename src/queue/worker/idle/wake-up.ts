@@ -1,10 +1,9 @@
 import { chunks } from '../../../base/chunks.js';
 import { compare, type Compare, prefix, put, txn, type TxnOp } from '../../../store/model/operations.js';
 import type { KeyValue } from '../../../store/model/results.js';
+import { maxBatchOps } from '../../../store/request/txn-limit.js';
 import type { QueueContext } from '../../model/context.js';
 import { maxNeighbors, type IdlePosition, ticketVersions } from './position.js';
-
-const rewritesPerRequest = 100;
 
 /**
  * Wakes a successor of the first worker for each `count` jobs that its claim leaves. The last of these workers
@@ -34,7 +33,7 @@ export async function wakeAll({ client: { store }, layout }: QueueContext, revis
   // A transaction can write a key only once.
   for (const version of [ticketVersions.woken, ticketVersions.stalled]) {
     const rewrites = kvs.filter((each) => each.version < version).map((each) => advance(each, version));
-    for (const then of chunks(rewrites, rewritesPerRequest)) await store.commitAlone({ then });
+    for (const then of chunks(rewrites, maxBatchOps)) await store.commitAlone({ then });
   }
 }
 
