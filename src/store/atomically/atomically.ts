@@ -85,7 +85,7 @@ export async function runAtomically<T>(
   const wait = Wait.start(runtime, { timeoutMs: timeoutMs ?? Infinity, signal }, 'atomically');
   let conflicts = 0;
   try {
-    return await retry(runtime, () => attempt(committer, body, wait.signal), {
+    return await retry(runtime, () => attempt(committer, body, wait), {
       signal: wait.signal,
       backoff: fastBackoff,
       shouldRetry: (error) => {
@@ -120,10 +120,11 @@ class AttemptConflict extends Error {
 async function attempt<T>(
   { store, commit: commitChange }: Committer,
   body: (txn: Transaction) => T | Promise<T>,
-  signal: AbortSignal,
+  wait: Wait,
 ): Promise<T> {
+  const { signal } = wait;
   signal.throwIfAborted();
-  const snapshot = new SnapshotReader(store, signal);
+  const snapshot = new SnapshotReader(store, wait);
   const staged = new Staged(snapshot, signal);
   let result: T;
   let change: ChangeSet | undefined;

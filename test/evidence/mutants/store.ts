@@ -109,8 +109,8 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'atomically: each key is read at the latest revision instead of the snapshot',
     file: 'src/store/atomically/snapshot-reader.ts',
-    find: 'get(range, { revision: this.#revision })',
-    replace: 'get(range)',
+    find: 'get(input, { revision: this.#revision })',
+    replace: 'get(input)',
     test: 'store-2',
   },
   {
