@@ -1,13 +1,14 @@
 import { callListener } from './call-listener.js';
 import { Cancellation, type Signal } from './cancellation.js';
 import { LinkedList } from './linked-list.js';
+import { weakMemo } from './weak-memo.js';
 
 /** The library's listeners for one signal. Node sees them as a single listener. */
 class AbortListeners extends LinkedList<() => void> {
   readonly onAbort = (): void => this.forEach(callListener);
 }
 
-const listenersBySignal = new WeakMap<AbortSignal, AbortListeners>();
+const listenersOf = weakMemo<AbortSignal, AbortListeners>(() => new AbortListeners());
 
 /**
  * Calls `listener` when `signal` aborts, or immediately if it is already aborted.
@@ -24,8 +25,7 @@ export function whenAborted(signal: Signal, listener: () => void): () => void {
     return () => {};
   }
   if (signal instanceof Cancellation) return signal.whenAborted(listener);
-  const listeners = listenersBySignal.get(signal) ?? new AbortListeners();
-  listenersBySignal.set(signal, listeners);
+  const listeners = listenersOf(signal);
   if (listeners.isEmpty) signal.addEventListener('abort', listeners.onAbort, { once: true });
   const link = listeners.add(listener);
   return () => {

@@ -10,7 +10,7 @@ import { Caller, type CallOptions, describe, type Request, requestOf } from './r
 import { Cluster } from './admin/cluster.js';
 import type { StoreContext } from './request/context.js';
 import { Endpoints } from './request/endpoints.js';
-import { type Apart, GroupCommit } from './request/group-commit.js';
+import { GroupCommit, type GroupOptions } from './request/group-commit.js';
 import { HighWater } from './request/high-water.js';
 import { ClusterIdentity } from './identity/cluster-identity.js';
 import { GuardedTransport } from './identity/guarded-transport.js';
@@ -67,31 +67,12 @@ export interface StoreOptions {
   readonly watchHeartbeatMs?: number;
 }
 
-export interface CommitOptions extends CallOptions {
-  /**
-   * Key ranges that no other transaction in the same batch may read or write, regardless of what this
-   * transaction does with them. For example, two tickets in one wait queue must have different revisions.
-   *
-   * @default []
-   */
-  readonly apart?: Apart | undefined;
+export interface CommitOptions extends CallOptions, GroupOptions {
   /**
    * Whether another client is waiting for this transaction, which then bypasses batching if possible.
    * @default false
    */
   readonly isUrgent?: boolean;
-  /**
-   * Waits until the end of this event loop iteration, to be batched with other transactions expected in it.
-   * @default false
-   */
-  readonly withTurn?: boolean | undefined;
-  /**
-   * A key range whose reads stay correct whether or not they see the writes of the other transactions in the
-   * batch. Those reads cause no conflict.
-   *
-   * @default none
-   */
-  readonly unordered?: KeyRange | undefined;
 }
 
 const call = ['signal', 'timeoutMs'];

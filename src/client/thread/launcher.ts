@@ -24,7 +24,7 @@ interface Library {
 }
 
 /**
- * Starts the keep-alive threads of one connection, one at a time, and supplies them with the password and
+ * Starts the keep-alive threads of one client, one at a time, and supplies them with the password and
  * certificates.
  */
 export class Launcher {

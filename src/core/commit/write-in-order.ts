@@ -5,7 +5,7 @@ import type { ClientContext } from '../context/client-context.js';
 import { type QueuedCall, type TimedWork, withBacklogTimeout } from '../context/with-store-timeout.js';
 
 export interface OrderedWrite extends QueuedCall {
-  /** @default the call order of the connection */
+  /** @default the call order of the client */
   readonly callOrder?: CallOrder | undefined;
 }
 

@@ -2,7 +2,7 @@ import { isConclaveError, type OutcomeUnknownError } from '../../base/errors.js'
 import type { Probe } from '../../base/probes.js';
 import type { Compare, KeyRange, Op } from '../../store/model/operations.js';
 import { kvsOf, type OpResult } from '../../store/model/results.js';
-import type { Apart } from '../../store/request/group-commit.js';
+import type { GroupOptions } from '../../store/request/group-commit.js';
 import { tryAgain } from '../../store/request/retry.js';
 import type { Session } from './session.js';
 
@@ -17,19 +17,13 @@ export interface CommitResponse {
  * A transaction that writes a key whose presence later proves that the transaction was applied: a ticket (a
  * key in a wait queue), a job claim, or a receipt (see `Receipts`).
  */
-export interface SettledCommit<Result> {
+export interface SettledCommit<Result> extends GroupOptions {
   /** The probes to fire before the request is sent and after the response arrives. */
   readonly probes: readonly [sending: Probe, responded: Probe];
   readonly if: readonly Compare[];
   readonly then: readonly Op[];
   /** The reads to run if the comparisons fail. */
   readonly else: readonly Op[];
-  /** Key ranges that no other transaction may read or write at the same revision. @default [] */
-  readonly apart?: Apart;
-  /** Passed to `Store.commit`. @default false */
-  readonly withTurn?: boolean | undefined;
-  /** Passed to `Store.commit`. @default none */
-  readonly unordered?: KeyRange | undefined;
   /** Whether `then` refers to leases other than the session's lease. @default false */
   readonly namesOtherLeases?: boolean;
   /**

@@ -1,6 +1,6 @@
-import { isConclaveError, NotFoundError } from '../../base/errors.js';
+import { NotFoundError } from '../../base/errors.js';
 import { dequeueReads, type PendingRead, type Reading } from '../../store/read/read-batcher.js';
-import { fastBackoff, isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
+import { fastBackoff, isStoreOpen, isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import type { Runtime } from '../../base/runtime.js';
 import { raceSignal } from '../../base/wait.js';
 import { compare, get, type GetOp, type NumberCompare, put } from '../../store/model/operations.js';
@@ -91,7 +91,7 @@ export class Epoch {
    *   be applied after that
    */
   fenceThenRead(ops: readonly GetOp[]): Promise<Reading> {
-    const fenced = this.fenceThenTryRead(ops).catch(() => this.#bump(ops, isOpen));
+    const fenced = this.fenceThenTryRead(ops).catch(() => this.#bump(ops, isStoreOpen));
     return raceSignal(fenced, this.#ended);
   }
 
@@ -135,7 +135,7 @@ export class Epoch {
    * reads caused it.
    */
   async #serveSeparately(batch: readonly PendingRead[]): Promise<void> {
-    await this.#bump([], isOpen);
+    await this.#bump([], isStoreOpen);
     for (const { ops, resolve } of batch) resolve(this.#bump(ops, isUnavailableOrUnknown));
   }
 
@@ -168,11 +168,6 @@ export class Epoch {
     if (revision > this.#modRevision) this.#modRevision = revision;
     return { revision, results: response.responses.slice(1) as readonly GetResult[] };
   }
-}
-
-/** Checks whether the store can still send requests after this error. */
-function isOpen(error: unknown): boolean {
-  return !isConclaveError(error, 'CLOSED');
 }
 
 export interface EpochOptions {

@@ -1,7 +1,6 @@
-import { isConclaveError } from '../../base/errors.js';
 import { messageKey, ticketNameIn } from '../../base/keys.js';
 import { compare, remove, txn } from '../../store/model/operations.js';
-import { type BackoffPolicy, isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
+import { type BackoffPolicy, isStoreOpen, isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import type { TicketRequest } from './ticket.js';
 
 /** The backoff grows long, because a user who never had the permission is denied until the session ends. */
@@ -42,7 +41,7 @@ export async function removeAbandoned(
       signal,
       backoff: deniedBackoff,
       isBackground: true,
-      shouldRetry: (error) => !isConclaveError(error, 'CLOSED'),
+      shouldRetry: isStoreOpen,
     });
     session.revived.ignoreDuring(keys, removal).catch(() => {});
   }

@@ -1,7 +1,7 @@
 import { toBytes } from '../../base/bytes.js';
 import type { Signal } from '../../base/cancellation.js';
-import { isConclaveError, ResourceExhaustedError } from '../../base/errors.js';
-import { fastBackoff, isUnavailable, retry } from '../../store/request/retry.js';
+import { ResourceExhaustedError } from '../../base/errors.js';
+import { fastBackoff, isStoreOpen, isUnavailable, retry } from '../../store/request/retry.js';
 import { compare, type Compare, type Op, put } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
@@ -211,7 +211,7 @@ async function keepOverQuota(
   const reads = strategy.readsToFind(request.waitQueues, keys);
   const seen = await retry(options.runtime, () => readTogether(store, reads, { signal }), {
     signal,
-    shouldRetry: (error) => !isConclaveError(error, 'CLOSED'),
+    shouldRetry: isStoreOpen,
   });
   return strategy.ticketFromFind(seen, request, keys) ?? undoOverQuota(request, keys, cause);
 }

@@ -11,6 +11,7 @@ import { isSpaceExceeded } from '../../store/request/outcome.js';
 import {
   type BackoffPolicy,
   fastBackoff,
+  isStoreOpen,
   isUnavailableOrUnknown,
   retry,
   type RetryOptions,
@@ -90,7 +91,10 @@ export class Proposal {
       const { options, signal: lost, requestTimeoutMs: graceMs } = this.#session;
       try {
         return await withGrace(options.runtime, { signal, graceMs }, async (grace) => {
-          const { receipt, revision: goneAt } = await this.#remove({ signal: grace, shouldRetry: isOpen });
+          const { receipt, revision: goneAt } = await this.#remove({
+            signal: grace,
+            shouldRetry: isStoreOpen,
+          });
           const outcome = this.#outcomeOf(
             receipt ?? (await this.#findDeletedReceipt(revision, goneAt, grace)),
           );
@@ -113,7 +117,9 @@ export class Proposal {
 
   /** Keeps trying to withdraw the proposal until the session ends. */
   withdrawInBackground(): void {
-    this.#remove({ signal: this.#session.signal, shouldRetry: isOpen, isBackground: true }).catch(() => {});
+    this.#remove({ signal: this.#session.signal, shouldRetry: isStoreOpen, isBackground: true }).catch(
+      () => {},
+    );
   }
 
   async #post(signal: AbortSignal): Promise<ExactlyOnceResult> {
@@ -270,10 +276,6 @@ export class Proposal {
 
 function isTransient(error: unknown): boolean {
   return isUnavailableOrUnknown(error) && !isSpaceExceeded(error);
-}
-
-function isOpen(error: unknown): boolean {
-  return !isConclaveError(error, 'CLOSED');
 }
 
 function ignoreCompacted(error: unknown): undefined {

@@ -11,11 +11,14 @@ import type { Answer, TxnResult } from '../model/results.js';
 import { type Transport, TransportError, type UnaryOptions } from '../transport.js';
 import type { TxnLimit } from './txn-limit.js';
 
-/** Key ranges, such as wait queues, that no other transaction in the same batch may read or write. */
-export type Apart = readonly { readonly range: KeyRange }[];
-
 export interface GroupOptions {
-  readonly apart?: Apart | undefined;
+  /**
+   * Key ranges that no other transaction in the same batch may read or write, regardless of what this
+   * transaction does with them. For example, two tickets in one wait queue must have different revisions.
+   *
+   * @default []
+   */
+  readonly apart?: readonly { readonly range: KeyRange }[] | undefined;
   /**
    * Waits until the end of this event loop iteration, to be batched with other transactions expected in it.
    * @default false
@@ -116,7 +119,7 @@ export class GroupCommit {
     this.#nestedPermissions = permissions;
   }
 
-  /** Sends a transaction like `Transport.unary`, possibly in a batch. See `CommitOptions` for the options. */
+  /** Sends a transaction like `Transport.unary`, possibly in a batch. */
   async send(
     endpoint: string,
     op: TxnOp,

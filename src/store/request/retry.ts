@@ -62,6 +62,11 @@ export function isUnavailableOrUnknown(error: unknown): boolean {
   return isConclaveError(error, 'UNAVAILABLE', 'OUTCOME_UNKNOWN');
 }
 
+/** Checks whether the store can still send requests after this error. */
+export function isStoreOpen(error: unknown): boolean {
+  return !isConclaveError(error, 'CLOSED');
+}
+
 /** Returns the options to retry while etcd is unavailable, until `signal` aborts. */
 export function whileUnavailable(signal: Signal): RetryOptions {
   return { signal, shouldRetry: (error) => !signal.aborted && isUnavailable(error) };

@@ -23,7 +23,7 @@ const noWatchId = -1n;
 const maxProbeTimeoutMs = 60_000;
 
 /**
- * Multiplexes all watches of a connection over one stream.
+ * Multiplexes all watches of a store over one stream.
  *
  * Each watch receives every matching event after its start exactly once and in order, grouped by revision,
  * even across reconnects to other members. Otherwise it fails with an error; it never ends silently. An
