@@ -1,6 +1,6 @@
 import { isConclaveError, type OutcomeUnknownError } from '../../base/errors.js';
 import type { Probe } from '../../base/probes.js';
-import type { Compare, KeyRange, Op } from '../../store/model/operations.js';
+import type { Compare, Op } from '../../store/model/operations.js';
 import { kvsOf, type OpResult } from '../../store/model/results.js';
 import type { GroupOptions } from '../../store/request/group-commit.js';
 import { tryAgain } from '../../store/request/retry.js';

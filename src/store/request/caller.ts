@@ -10,6 +10,7 @@ import type { StoreContext } from './context.js';
 import type { Endpoints } from './endpoints.js';
 import { Failover } from './failover.js';
 import type { HighWater } from './high-water.js';
+import { hasWrites } from './nesting.js';
 import { blamesEndpoint, isSpaceExceeded, outcomeOf, toConclaveError } from './outcome.js';
 import type { TxnOp } from '../model/operations.js';
 import { type Proof, proofOf, raftNoOpTxn } from './proof.js';
@@ -358,11 +359,6 @@ const reads: ReadonlySet<Method> = new Set<Method>(['get', 'status', 'leaseList'
 
 export function isMutation(method: Method, request: Calls[Method]['request']): boolean {
   return method === 'txn' ? hasWrites(request as TxnOp) : !reads.has(method);
-}
-
-/** Returns whether any branch writes. A transaction without writes is treated as a read. */
-function hasWrites(txn: TxnOp): boolean {
-  return [...txn.then, ...txn.else].some((op) => op.kind !== 'get' && (op.kind !== 'txn' || hasWrites(op)));
 }
 
 /**

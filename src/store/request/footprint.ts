@@ -1,6 +1,7 @@
 import { countWhile } from '../../base/count-while.js';
 import { contains, keyText, type KeyText, type Span, spanOf } from '../model/key-text.js';
 import type { KeyRange, Op, TxnOp } from '../model/operations.js';
+import { depthOf } from './nesting.js';
 
 /**
  * A set of keys and key ranges. The ranges are kept sorted and disjoint, because a large batch is checked
@@ -85,7 +86,8 @@ export class Footprint {
   static of(op: TxnOp, unordered?: KeyRange): Footprint {
     const footprint = new Footprint();
     footprint.#unordered = unordered && spanOf(unordered);
-    footprint.#depth = footprint.#visit(op);
+    footprint.#depth = depthOf(op);
+    footprint.#visit(op);
     return footprint;
   }
 
@@ -94,10 +96,7 @@ export class Footprint {
     return this.#bytes;
   }
 
-  /**
-   * The sum, over all nesting levels, of the longest list of operations or comparisons. This is the number
-   * that the server limits.
-   */
+  /** The greatest `depthOf` among the transactions. */
   get depth(): number {
     return this.#depth;
   }
@@ -133,25 +132,20 @@ export class Footprint {
     this.#depth = Math.max(this.#depth, other.#depth);
   }
 
-  /** @returns the depth of the transaction */
-  #visit({ if: compares, then, else: otherwise }: TxnOp): number {
+  #visit({ if: compares, then, else: otherwise }: TxnOp): void {
     for (const { range, operand } of compares) {
       this.#note(this.#reads, range);
       if (typeof operand !== 'bigint') this.#bytes += operand.length;
     }
-    let below = 0;
-    for (const op of then) below = Math.max(below, this.#visitOp(op));
-    for (const op of otherwise) below = Math.max(below, this.#visitOp(op));
-    return Math.max(compares.length, then.length, otherwise.length) + below;
+    for (const op of then) this.#visitOp(op);
+    for (const op of otherwise) this.#visitOp(op);
   }
 
-  /** @returns the depth that the operation adds */
-  #visitOp(op: Op): number {
+  #visitOp(op: Op): void {
     if (op.kind === 'txn') return this.#visit(op);
     this.#note(op.kind === 'get' ? this.#reads : this.#writes, op.kind === 'put' ? op : op.range);
     if (op.kind === 'put') this.#bytes += op.value.length;
     if (op.kind === 'get' && op.revision !== 0n) this.#readsHistory = true;
-    return 0;
   }
 
   #note(keys: KeySet, range: KeyRange): void {

@@ -22,6 +22,7 @@ export function depthOf({ if: compares, then, else: otherwise }: TxnOp): number 
   return Math.max(compares.length, then.length, otherwise.length) + below;
 }
 
+/** Returns whether any branch writes. A transaction without writes is treated as a read. */
 export function hasWrites({ then, else: otherwise }: TxnOp): boolean {
   const writes = (op: Op): boolean => (op.kind === 'txn' ? hasWrites(op) : op.kind !== 'get');
   return then.some(writes) || otherwise.some(writes);
