@@ -84,7 +84,7 @@ const starts: Readonly<Record<keyof Activities, Channel>> = {
 const ends = channel('conclave:activity:end');
 
 /** An operation in progress whose end is reported to subscribers. */
-export class Activity<Facts extends object> {
+export class TracedActivity<Facts extends object> {
   readonly facts: Facts;
   readonly #runtime: Runtime;
   readonly #startedAt: number;
@@ -100,9 +100,9 @@ export class Activity<Facts extends object> {
     name: Name,
     runtime: Runtime,
     facts: () => Activities[Name],
-  ): Activity<Activities[Name]> | undefined {
+  ): TracedActivity<Activities[Name]> | undefined {
     if (!starts[name].hasSubscribers) return undefined;
-    const activity = new Activity(facts(), runtime);
+    const activity = new TracedActivity(facts(), runtime);
     outsideCallbacks(() => starts[name].publish(activity.facts));
     return activity;
   }
@@ -154,7 +154,7 @@ export class Activity<Facts extends object> {
 }
 
 /** Runs the callback in the context that a subscriber attached to the activity, if any. */
-export function within<T>(activity: Activity<Scope> | undefined, callback: () => T): T {
+export function within<T>(activity: TracedActivity<Scope> | undefined, callback: () => T): T {
   const around = activity?.facts.around;
   return around ? around(callback) : callback();
 }

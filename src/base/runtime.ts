@@ -66,28 +66,28 @@ export interface Timer {
 export const maxTimerMs: number = 2 ** 31 - 1;
 
 /** How long calls that need no I/O may starve the event loop, in milliseconds. */
-const maxTurnMs = 10;
+const maxIterationMs = 10;
 
 /** Captured at load time, because a test may later replace the globals with fakes. */
 const realSetImmediate = setImmediate;
 const realHrtime = process.hrtime;
 
-/** How many waiting calls resume per event loop turn. Resuming all of them would starve the loop again. */
-const maxResumedPerTurn = 100;
+/** How many waiting calls resume per event loop iteration. Resuming all would starve the loop again. */
+const maxResumedPerIteration = 100;
 
-/** The current event loop turn, tracked from the first call that needs no I/O. */
-let turn: Turn | undefined;
+/** The current event loop iteration, tracked from the first call that needs no I/O. */
+let iteration: LoopIteration | undefined;
 
-interface Turn {
+interface LoopIteration {
   readonly startedAt: number;
-  /** The calls to resume in a later turn, in arrival order. */
+  /** The calls to resume in a later iteration, in arrival order. */
   readonly waiting: (() => void)[];
 }
 
-function startTurn(waiting: Turn['waiting']): Turn {
+function startIteration(waiting: LoopIteration['waiting']): LoopIteration {
   realSetImmediate(() => {
-    const next = waiting.splice(0, maxResumedPerTurn);
-    turn = waiting.length > 0 ? startTurn(waiting) : undefined;
+    const next = waiting.splice(0, maxResumedPerIteration);
+    iteration = waiting.length > 0 ? startIteration(waiting) : undefined;
     for (const resume of next) resume();
   });
   return { startedAt: performance.now(), waiting };
@@ -116,8 +116,8 @@ export const systemRuntime: Runtime = {
   },
   probe: () => {},
   untilLoopTurns: () => {
-    const { startedAt, waiting } = (turn ??= startTurn([]));
-    if (waiting.length === 0 && performance.now() - startedAt < maxTurnMs) return undefined;
+    const { startedAt, waiting } = (iteration ??= startIteration([]));
+    if (waiting.length === 0 && performance.now() - startedAt < maxIterationMs) return undefined;
     return new Promise((resume) => waiting.push(resume));
   },
   afterArrivals: (callback) => void realSetImmediate(callback),

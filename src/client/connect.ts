@@ -224,8 +224,8 @@ function withEventLoopYields(transport: Transport, runtime: Runtime, onClosed: (
   return {
     endpoints: transport.endpoints,
     unary: async (endpoint, method, request, options) => {
-      const turning = runtime.untilLoopTurns?.();
-      if (turning) await turning;
+      const yielding = runtime.untilLoopTurns?.();
+      if (yielding) await yielding;
       return transport.unary(endpoint, method, request, options);
     },
     watchStream: (endpoint, listener) => transport.watchStream(endpoint, listener),

@@ -64,7 +64,7 @@ async function exchange(ticket: Ticket, nextKey: string, seen: Seen): Promise<Ti
     {
       timeoutMs: session.requestTimeoutMs,
       signal: session.signal,
-      apart: request.waitQueues,
+      exclusiveRanges: request.waitQueues,
       isUrgent: true,
     },
   );

@@ -6,11 +6,11 @@ import type { Clock, Runtime } from '../base/runtime.js';
 import { serializableResponse, staysInternal } from '../base/serializable.js';
 import { AdminCaller } from './admin/admin-caller.js';
 import { Auth } from './admin/auth.js';
-import { Caller, type CallOptions, describe, type Request, requestOf } from './request/caller.js';
+import { Caller, type CallOptions, describeRequest, type Request, requestOf } from './request/caller.js';
 import { Cluster } from './admin/cluster.js';
 import type { StoreContext } from './request/context.js';
 import { Endpoints } from './request/endpoints.js';
-import { GroupCommit, type GroupOptions } from './request/group-commit.js';
+import { GroupCommit, type GroupCommitOptions } from './request/group-commit.js';
 import { HighWater } from './request/high-water.js';
 import { ClusterIdentity } from './identity/cluster-identity.js';
 import { GuardedTransport } from './identity/guarded-transport.js';
@@ -67,7 +67,7 @@ export interface StoreOptions {
   readonly watchHeartbeatMs?: number;
 }
 
-export interface CommitOptions extends CallOptions, GroupOptions {
+export interface CommitOptions extends CallOptions, GroupCommitOptions {
   /**
    * Whether another client is waiting for this transaction, which then bypasses batching if possible.
    * @default false
@@ -166,8 +166,8 @@ export class Store {
   }
 
   /** The minimum time to wait for the response to a write, based on etcd's current latency. @hidden */
-  get writePatienceMs(): number {
-    return this.#endpoints.writePatienceMs;
+  get minWriteTimeoutMs(): number {
+    return this.#endpoints.minWriteTimeoutMs;
   }
 
   /**
@@ -274,7 +274,7 @@ export class Store {
    */
   commit(op: TxnOp, options: CommitOptions = {}): Promise<Answer<TxnResult>> {
     const request: Request<Answer<TxnResult>> = {
-      what: (maxKeys) => describe('txn', op, maxKeys),
+      what: (maxKeys) => describeRequest('txn', op, maxKeys),
       isMutation: true,
       isRecoverable: true,
       requireLeader: true,

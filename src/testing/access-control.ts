@@ -1,6 +1,6 @@
 import type { Engine } from '../transport/memory/engine.js';
 import { etcdError } from '../transport/memory/etcd-error.js';
-import { type Span, spanOf } from '../store/model/key-text.js';
+import { type KeySpan, spanOf } from '../store/model/key-text.js';
 import { type KeyRange, type Op, prefix } from '../store/model/operations.js';
 import {
   type Calls,
@@ -30,7 +30,7 @@ export class AccessControl implements Transport {
   isPasswordStale = false;
   readonly #inner: Transport;
   readonly #engine: Engine;
-  readonly #denied = new Map<string, Span>();
+  readonly #denied = new Map<string, KeySpan>();
 
   constructor(inner: Transport, engine: Engine) {
     this.endpoints = inner.endpoints;

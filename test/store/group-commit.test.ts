@@ -333,7 +333,7 @@ describe('batched transactions', () => {
   });
 
   it('never include two that must stay apart, such as two tickets in one wait queue #store-18', async () => {
-    await gathered([writing('line/1'), writing('line/2')], { apart: [{ range: prefix('line/') }] });
+    await gathered([writing('line/1'), writing('line/2')], { exclusiveRanges: [{ range: prefix('line/') }] });
     await respondToFirst();
     expect(sentTogether()).toEqual([['line/1'], ['line/2']]);
     await respondToAll();

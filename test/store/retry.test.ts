@@ -6,7 +6,7 @@ import {
   isUnavailable,
   isUnavailableOrUnknown,
   retry,
-  type RetryOptions,
+  type RetryLoopOptions,
   tryAgain,
   whileUnavailable,
 } from '../../src/store/request/retry.js';
@@ -15,7 +15,7 @@ import { ManualRuntime, settled } from './manual-runtime.js';
 const error = new Error('no');
 
 /** Returns the times of all attempts within one minute. Every attempt fails. */
-async function attempts(runtime: ManualRuntime, options: Partial<RetryOptions>): Promise<number[]> {
+async function attempts(runtime: ManualRuntime, options: Partial<RetryLoopOptions>): Promise<number[]> {
   const times: number[] = [];
   const attempt = (): Promise<never> => {
     times.push(runtime.now());

@@ -12,7 +12,7 @@ import { readFinalValue } from '../session/read-final-value.js';
 import { type Receipt, staleSlot, type Witness } from '../session/receipts.js';
 import type { Session } from '../session/session.js';
 
-export interface ExactlyOnceParts extends Pick<SettledCommit<unknown>, 'withTurn' | 'unordered'> {
+export interface ExactlyOnceParts extends Pick<SettledCommit<unknown>, 'waitsForBatch' | 'unordered'> {
   readonly if: readonly Compare[];
   readonly then: readonly Op[];
   /** The reads to run if the conditions fail. @default [] */
@@ -122,8 +122,8 @@ async function attempt(
     if: [compare.modRevision(receipt.key, '=', receipt.modRevision), ...parts.if],
     then: [put(receipt.key, receipt.value, { lease: session.leaseId }), ...parts.then],
     else: [get(receipt.key), ...(parts.else ?? [])],
-    namesOtherLeases: true,
-    withTurn: parts.withTurn,
+    usesOtherLeases: true,
+    waitsForBatch: parts.waitsForBatch,
     unordered: parts.unordered,
     done: ({ revision, responses }) => ({ isDone: true, revision, responses: responses.slice(1) }),
     doneBefore: ({ responses }) => resultFromReceipt(receipt, kvsOf(responses.slice(0, 1))[0]),

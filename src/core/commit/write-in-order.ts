@@ -12,7 +12,7 @@ export interface OrderedWrite extends QueuedCall {
 /** Runs the writes for one key sequentially, each with the timeout and errors of `withBacklogTimeout`. */
 export function writeInOrder<T>(client: ClientContext, call: OrderedWrite, write: TimedWork<T>): Promise<T> {
   return withBacklogTimeout(client, call, (wait, backlog) =>
-    inTurn(client, call, wait, () => write(wait, backlog)),
+    afterEarlierWrites(client, call, wait, () => write(wait, backlog)),
   );
 }
 
@@ -32,7 +32,7 @@ export function writeValidatedInOrder<Input, Output>(
       () => (isValid = true),
       (error: unknown) => wait.ended.abort(error),
     );
-    return inTurn(client, call, wait, async () => {
+    return afterEarlierWrites(client, call, wait, async () => {
       wait.waitReason = '; the schema has not finished validating the value';
       const input = await (isValid ? validating : backlog.runCallback(() => wait.race(validating)));
       wait.waitReason = '';
@@ -41,7 +41,7 @@ export function writeValidatedInOrder<Input, Output>(
   });
 }
 
-function inTurn<T>(
+function afterEarlierWrites<T>(
   client: ClientContext,
   { key, callOrder = client.callOrder }: OrderedWrite,
   wait: Wait,

@@ -31,11 +31,11 @@ export interface StopSignals {
 }
 
 /** Decides when a long-running call that was stopped interrupts its callbacks, and how long it waits. */
-export class Drain implements StopSignals {
+export class CallbackDrain implements StopSignals {
   readonly stopping: AbortSignal;
   readonly ending: AbortSignal;
   readonly outlastsClose: boolean;
-  readonly #ender = new AbortController();
+  readonly #endingController = new AbortController();
   readonly #client: ClientContext;
   readonly #options: DrainOptions;
 
@@ -50,7 +50,7 @@ export class Drain implements StopSignals {
     options: DrainOptions & { readonly callbacks: 'finite' | 'endless' },
   ) {
     this.stopping = stopping;
-    this.ending = this.#ender.signal;
+    this.ending = this.#endingController.signal;
     this.outlastsClose = options.drain === true;
     this.#client = client;
     this.#options = options;
@@ -81,7 +81,7 @@ export class Drain implements StopSignals {
   }
 
   #interrupt(): void {
-    this.#ender.abort(this.stopping.reason);
+    this.#endingController.abort(this.stopping.reason);
   }
 }
 

@@ -1,4 +1,4 @@
-import { Activity, type LockFacts } from '../../base/activity.js';
+import { TracedActivity, type LockFacts } from '../../base/activity.js';
 import { AlreadyHeldError, UnavailableError, WaitTimeoutError } from '../../base/errors.js';
 import { checkOptions, Wait, type WaitOptions } from '../../base/wait.js';
 import { whenAborted } from '../../base/when-aborted.js';
@@ -108,7 +108,7 @@ export class Acquirer {
   #reported<H extends Hold | undefined>(acquire: () => Promise<H>): Promise<H> {
     const lock = this.#lock;
     const waiting =
-      lock && Activity.start('wait', this.client.runtime, () => ({ ...lock, isGranted: false }));
+      lock && TracedActivity.start('wait', this.client.runtime, () => ({ ...lock, isGranted: false }));
     const acquiring = acquire();
     waiting?.endWith(acquiring, (hold) => (waiting.facts.isGranted = hold !== undefined));
     return acquiring;
@@ -219,7 +219,7 @@ export class Acquirer {
   #request(session: Session, spec: TicketSpec): TicketRequest {
     const { waitQueues, title, views = this.client.views } = this.#options;
     const home =
-      waitQueues.length > 1 ? session.names.homeAmong(waitQueues.map(({ prefix }) => prefix)) : undefined;
+      waitQueues.length > 1 ? session.names.mostRecentOf(waitQueues.map(({ prefix }) => prefix)) : undefined;
     return { waitQueues, home, title, session, spec, views, lock: this.#lock };
   }
 

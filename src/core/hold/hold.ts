@@ -1,4 +1,4 @@
-import { Activity, type Scope, within } from '../../base/activity.js';
+import { TracedActivity, type Scope, within } from '../../base/activity.js';
 import { boundMethod } from '../../base/bound-method.js';
 import { Cancellation, type Signal } from '../../base/cancellation.js';
 import { report } from '../../base/diagnostics.js';
@@ -111,7 +111,7 @@ export class Hold implements AsyncDisposable {
   #succession: { latest: Hold } | undefined;
   /** The number of `commit` requests that have no response and may still be applied. */
   #commitsInFlight = 0;
-  #activity: Activity<Scope> | undefined;
+  #activity: TracedActivity<Scope> | undefined;
 
   /**
    * @internal Holds are created by the primitives.
@@ -153,7 +153,7 @@ export class Hold implements AsyncDisposable {
     report('conclave:acquired', () => ({ key: this.key, fencingToken: this.fencingToken, waitedMs }));
     this.#activity =
       lock &&
-      Activity.start('hold', session.options.runtime, () => ({
+      TracedActivity.start('hold', session.options.runtime, () => ({
         ...lock,
         hold: this,
         key: this.key,
@@ -292,7 +292,7 @@ export class Hold implements AsyncDisposable {
   }
 
   /** Sets the activity in which the callback runs. The activity ends with the hold. @internal */
-  protected reportAs(activity: Activity<Scope>): void {
+  protected reportAs(activity: TracedActivity<Scope>): void {
     this.#activity = activity;
     if (this.#loss) activity.fail(this.#loss);
     if (this.#state !== 'held') activity.end();

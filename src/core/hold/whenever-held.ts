@@ -4,7 +4,7 @@ import { sleep } from '../../base/runtime.js';
 import { checkTimeout, raceSignal, Wait } from '../../base/wait.js';
 import { warn } from '../../base/warnings.js';
 import type { ClientContext } from '../context/client-context.js';
-import { checkDrainOptions, Drain, isCausedByDrain } from '../context/drain.js';
+import { checkDrainOptions, CallbackDrain, isCausedByDrain } from '../context/drain.js';
 import type { Hold } from './hold.js';
 import { isTransient } from '../context/is-transient.js';
 import { backoffMs } from '../../store/request/retry.js';
@@ -95,7 +95,7 @@ export async function wheneverHeld<H extends Hold>(
   const { runtime } = client;
   const lifetime = Wait.start(runtime, { signal }, title);
   lifetime.abortOn(clientStop);
-  const drain = new Drain(client, lifetime.signal, { ...options, callbacks: 'endless' });
+  const drain = new CallbackDrain(client, lifetime.signal, { ...options, callbacks: 'endless' });
   /** The number of consecutive errors. */
   let failures = 0;
   const backOff = (shortestMs: number): Promise<void> => {
@@ -135,7 +135,7 @@ async function runWhileHeld<H extends Hold>(
   client: ClientContext,
   hold: H,
   { title, work, awaitsCallback, outlastsDrain }: WheneverHeldParts<H>,
-  drain: Drain,
+  drain: CallbackDrain,
 ): Promise<HoldOutcome> {
   let outcome: HoldOutcome = 'done';
   const callback = (): unknown => inOwnContext(() => work(hold));

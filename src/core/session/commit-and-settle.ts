@@ -2,7 +2,7 @@ import { isConclaveError, type OutcomeUnknownError } from '../../base/errors.js'
 import type { Probe } from '../../base/probes.js';
 import type { Compare, Op } from '../../store/model/operations.js';
 import { kvsOf, type OpResult } from '../../store/model/results.js';
-import type { GroupOptions } from '../../store/request/group-commit.js';
+import type { GroupCommitOptions } from '../../store/request/group-commit.js';
 import { tryAgain } from '../../store/request/retry.js';
 import type { Session } from './session.js';
 
@@ -17,7 +17,7 @@ export interface CommitResponse {
  * A transaction that writes a key whose presence later proves that the transaction was applied: a ticket (a
  * key in a wait queue), a job claim, or a receipt (see `Receipts`).
  */
-export interface SettledCommit<Result> extends GroupOptions {
+export interface SettledCommit<Result> extends GroupCommitOptions {
   /** The probes to fire before the request is sent and after the response arrives. */
   readonly probes: readonly [sending: Probe, responded: Probe];
   readonly if: readonly Compare[];
@@ -25,7 +25,7 @@ export interface SettledCommit<Result> extends GroupOptions {
   /** The reads to run if the comparisons fail. */
   readonly else: readonly Op[];
   /** Whether `then` refers to leases other than the session's lease. @default false */
-  readonly namesOtherLeases?: boolean;
+  readonly usesOtherLeases?: boolean;
   /**
    * Builds the result of a successful transaction. If it throws, the caller is responsible for undoing the
    * writes.
@@ -68,7 +68,7 @@ export async function commitAndSettle<Result>(
   commit: SettledCommit<Result>,
 ): Promise<Result> {
   const { runtime } = session.options;
-  const { apart, withTurn, unordered } = commit;
+  const { exclusiveRanges, waitsForBatch, unordered } = commit;
   const [sending, responded] = commit.probes;
   session.assertAlive();
   runtime.probe(sending);
@@ -81,7 +81,7 @@ export async function commitAndSettle<Result>(
         then: commit.then,
         else: [session.epoch.read, ...commit.else],
       },
-      { timeoutMs: session.requestTimeoutMs, apart, withTurn, unordered },
+      { timeoutMs: session.requestTimeoutMs, exclusiveRanges, waitsForBatch, unordered },
     );
     runtime.probe(responded);
     const { revision } = response.header;
@@ -102,7 +102,7 @@ export async function commitAndSettle<Result>(
       throw tryAgain;
     }
     if (isConclaveError(error, 'NOT_FOUND')) {
-      if (commit.namesOtherLeases) await session.confirm();
+      if (commit.usesOtherLeases) await session.confirm();
       else session.gone();
     }
     session.assertAlive();

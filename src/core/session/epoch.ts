@@ -7,7 +7,7 @@ import { compare, get, type GetOp, type NumberCompare, put } from '../../store/m
 import type { GetResult, KeyValue } from '../../store/model/results.js';
 import { defaultMaxOps } from '../../store/request/txn-limit.js';
 import type { Store } from '../../store/store.js';
-import type { Origin } from './open-lease.js';
+import type { SessionKeyRevisions } from './open-lease.js';
 
 /**
  * Resolves the outcome of requests whose response was lost.
@@ -174,7 +174,7 @@ export interface EpochOptions {
   readonly key: string;
   readonly leaseId: bigint;
   /** The revisions of the session key at creation. */
-  readonly kv: Origin;
+  readonly kv: SessionKeyRevisions;
   /** Returns how long to wait for the response to an epoch bump before resending it. */
   readonly requestTimeoutMs: () => number;
   /** Aborts when the session is lost or closed. */

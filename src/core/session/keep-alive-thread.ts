@@ -3,7 +3,7 @@ import type { Timer } from '../../base/runtime.js';
 import { backoffMs, type BackoffPolicy, restartBackoff } from '../../store/request/retry.js';
 import type { Store } from '../../store/store.js';
 import { SessionInThread, type SessionToKeep } from './session-in-thread.js';
-import type { Command, FromThread, StartThread, Thread } from './thread-protocol.js';
+import type { ThreadCommand, FromThread, StartThread, Thread } from './thread-protocol.js';
 
 export interface KeepAliveThreadOptions {
   readonly startThread: StartThread;
@@ -94,10 +94,10 @@ export class KeepAliveThread {
     this.#sessions.get(message.leaseId)?.handleEvent(message);
   }
 
-  #send(command: Command): void {
+  #send(command: ThreadCommand): void {
     const { generation, endpoints, identity, context } = this.#store;
-    const knowledge = { generation, endpoints, clusterId: identity.id, mark: context.highWater.latest };
-    this.#thread?.send({ ...command, knowledge });
+    const cluster = { generation, endpoints, clusterId: identity.id, mark: context.highWater.latest };
+    this.#thread?.send({ ...command, cluster });
   }
 
   /**

@@ -5,7 +5,7 @@ import { Store } from '../../store/store.js';
 import type { Transport } from '../../store/transport.js';
 import { type MonitoredKey, SessionMonitor } from './session-monitor.js';
 import type {
-  Command,
+  ThreadCommand,
   FromThread,
   KeeperSettings,
   ClusterView,
@@ -47,7 +47,7 @@ export class Keeper {
   }
 
   receive(message: ToThread): void {
-    const store = this.#syncStore(message.knowledge);
+    const store = this.#syncStore(message.cluster);
     if (message.kind === 'heartbeat') return this.#expectHeartbeat();
     if (message.kind === 'keep') return this.#keep(store, message);
     if (message.kind === 'learn') return;
@@ -93,7 +93,7 @@ export class Keeper {
     return store;
   }
 
-  #keep(store: Store, command: Extract<Command, { kind: 'keep' }>): void {
+  #keep(store: Store, command: Extract<ThreadCommand, { kind: 'keep' }>): void {
     const { runtime, send, maxClockLagMs = 0 } = this.#options;
     const { leaseId, key, createRevision, ttlMs } = command;
     const { generation, context } = store;
@@ -101,7 +101,7 @@ export class Keeper {
       send({ ...event, leaseId, raftTerm: context.highWater.latest.raftTerm });
     const onGone = (): void => this.#end(leaseId, { kind: 'gone' });
     const lease = store.lease.keep(leaseId, command, {
-      renewed: (renewal) => emit({ kind: 'renewed', renewal, answeredAt: runtime.now() + maxClockLagMs }),
+      renewed: (renewal) => emit({ kind: 'renewed', renewal, respondedAt: runtime.now() + maxClockLagMs }),
       doubted: () => (store.generation === generation ? emit({ kind: 'new-term' }) : onGone()),
       gone: onGone,
       refused: () => {}, // the main thread gets the same rejection and records the reason

@@ -31,7 +31,7 @@ export interface SessionOptions {
 }
 
 /** The revisions of the session key at creation: its create revision and the first epoch. */
-export type Origin = Pick<KeyValue, 'createRevision' | 'modRevision'>;
+export type SessionKeyRevisions = Pick<KeyValue, 'createRevision' | 'modRevision'>;
 
 /**
  * Grants a lease and creates the session key on it. Both requests are safe to retry, because the client
@@ -46,7 +46,7 @@ export async function openLease(
   store: Store,
   options: SessionOptions,
   extended?: bigint,
-): Promise<{ lease: Lease; kv: Origin }> {
+): Promise<{ lease: Lease; kv: SessionKeyRevisions }> {
   const { runtime, namespace, ttlMs, holder } = options;
   const deadline = runtime.now() + store.timeoutMs;
   const lease = await store.lease.grant({ ttlSeconds: ttlMs / 1_000 }).catch((error: unknown) => {
@@ -76,7 +76,7 @@ export async function openExtension(
   store: Store,
   options: SessionOptions,
   extended: bigint,
-): Promise<{ lease: Lease; kv: Origin }> {
+): Promise<{ lease: Lease; kv: SessionKeyRevisions }> {
   const { lease, kv } = await openLease(store, options, extended);
   const isFresh = ({ sentAt }: Renewal): boolean => options.runtime.now() - sentAt <= options.ttlMs / 3;
   if (isFresh(lease)) return { lease, kv };
@@ -116,7 +116,7 @@ async function createKey(
   value: string,
   lease: bigint,
   remainingMs: number,
-): Promise<Origin> {
+): Promise<SessionKeyRevisions> {
   const response = await store.commitAlone(
     {
       if: [compare.createRevision(key, '=', 0n)],

@@ -9,7 +9,7 @@ import type { FromThread, SessionCommand, KeyIdentity } from './thread-protocol.
  */
 export interface ThreadRenewal {
   readonly renewal: Renewal;
-  readonly answeredAt: number;
+  readonly respondedAt: number;
   readonly raftTerm: bigint;
 }
 

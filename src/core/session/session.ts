@@ -13,7 +13,7 @@ import type { KeptLease, Renewal } from '../../store/lease/keep-alive.js';
 import type { Store } from '../../store/store.js';
 import { Deadline } from './deadline.js';
 import { Epoch } from './epoch.js';
-import { openExtension, openLease, type Origin, type SessionOptions } from './open-lease.js';
+import { openExtension, openLease, type SessionKeyRevisions, type SessionOptions } from './open-lease.js';
 import type { SessionInThread, ThreadRenewal } from './session-in-thread.js';
 import { type Dependent, SessionMonitor } from './session-monitor.js';
 import { SessionMessages } from './ticket-messages.js';
@@ -125,7 +125,7 @@ export class Session {
     return new Session(parts, lease.id, kv, new Deadline(options.runtime, lease));
   }
 
-  private constructor(parts: SessionParts, leaseId: bigint, kv: Origin, deadline: Deadline) {
+  private constructor(parts: SessionParts, leaseId: bigint, kv: SessionKeyRevisions, deadline: Deadline) {
     const { store, options, group } = parts;
     this.#group = group;
     this.#isExtension = group.members.size > 0;
@@ -235,7 +235,7 @@ export class Session {
    * while etcd is slow.
    */
   get requestTimeoutMs(): number {
-    return Math.max(500, Math.min(5_000, this.#deadline.ttlMs / 3), this.store.writePatienceMs);
+    return Math.max(500, Math.min(5_000, this.#deadline.ttlMs / 3), this.store.minWriteTimeoutMs);
   }
 
   /**
@@ -456,12 +456,12 @@ export class Session {
   }
 
   /** Evaluates a renewal from the keep-alive thread as of the time when its response arrived. */
-  #renewedByThread({ renewal, answeredAt, raftTerm }: ThreadRenewal): void {
-    if (answeredAt >= this.#deadline.at) return;
+  #renewedByThread({ renewal, respondedAt, raftTerm }: ThreadRenewal): void {
+    if (respondedAt >= this.#deadline.at) return;
     if (raftTerm === this.#raftTerm) this.#trust(renewal);
     // The response arrived before the new leader was detected. It extends the deadline, but the session stays
     // in doubt.
-    else if (answeredAt < (this.#doubtedAt ?? -Infinity)) this.#deadline.renewed(renewal);
+    else if (respondedAt < (this.#doubtedAt ?? -Infinity)) this.#deadline.renewed(renewal);
   }
 
   #trust(renewal: Renewal): void {

@@ -24,17 +24,17 @@ export type SessionCommand =
   | { readonly kind: 'forget'; readonly id: number }
   | { readonly kind: 'renew' | 'stop' };
 
-export type Command =
+export type ThreadCommand =
   | (SessionCommand & { readonly leaseId: bigint })
   /** Signals that the main thread's event loop is running. */
   | { readonly kind: 'heartbeat' }
   /** Only updates the view of the cluster. */
   | { readonly kind: 'learn' };
 
-export type ToThread = Command & { readonly knowledge: ClusterView };
+export type ToThread = ThreadCommand & { readonly cluster: ClusterView };
 
 export type ThreadEvent =
-  | { readonly kind: 'renewed'; readonly renewal: Renewal; readonly answeredAt: number }
+  | { readonly kind: 'renewed'; readonly renewal: Renewal; readonly respondedAt: number }
   | { readonly kind: 'message'; readonly kv: KeyValue }
   | { readonly kind: 'key-gone'; readonly id: number }
   | { readonly kind: 'new-term' | 'gone' | 'stalled' };
@@ -47,7 +47,7 @@ export type FromThread = ThreadEvent & { readonly leaseId: bigint; readonly raft
 
 /**
  * A running thread, real or simulated. Messages are delivered in order, and their times are by the main
- * thread's clock. If that is not known exactly, `sentAt` errs early and `answeredAt` errs late.
+ * thread's clock. If that is not known exactly, `sentAt` errs early and `respondedAt` errs late.
  */
 export interface Thread {
   /** Sends a message. It is delivered even if the caller's event loop stays blocked. */

@@ -20,7 +20,7 @@ export class TicketMessages {
   /** The create revision of the ticket, or undefined until it is known. */
   #createRevision: bigint | undefined;
   /** Messages received before the create revision was known. */
-  #early: Message[] | undefined;
+  #early: TicketMessage[] | undefined;
 
   /** @param title the resource that the ticket is for, used in error messages */
   constructor(title: string) {
@@ -41,7 +41,7 @@ export class TicketMessages {
     this.#early = undefined;
   }
 
-  receive(message: Message): void {
+  receive(message: TicketMessage): void {
     if (this.#createRevision === undefined) {
       (this.#early ??= []).push(message);
     } else if (message.revision > this.#createRevision) {
@@ -57,14 +57,14 @@ export class TicketMessages {
     return new ConflictError(`lost the position in the wait queue: ${forced.message}`, { cause: forced });
   }
 
-  #force({ content, revision }: Message): void {
+  #force({ content, revision }: TicketMessage): void {
     this.forced ??= new ForcedRelease(this.#title, content);
     this.onForced?.(revision);
   }
 }
 
 /** A message about a ticket, as stored in etcd. */
-export interface Message {
+export interface TicketMessage {
   readonly kind: MessageKind;
   readonly content: ReleaseMessage;
   /** The revision at which the message was written. */

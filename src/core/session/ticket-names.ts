@@ -17,7 +17,7 @@ export class TicketNames {
    * shows whose release messages are stored under the name.
    */
   readonly #free = new Map<string, string[]>();
-  /** For each wait queue, the number of the last call of `homeAmong` that included it. */
+  /** For each wait queue, the number of the last call of `mostRecentOf` that included it. */
   readonly #lastCalls = new Map<string, number>();
   #calls = 0;
   #counter = 0;
@@ -40,7 +40,7 @@ export class TicketNames {
    * Selects the wait queue whose names a ticket in several wait queues reuses. It is the most recently used
    * one, so a busy lock sees the same names even if it is combined with a different lock each time.
    */
-  homeAmong(waitQueues: readonly string[]): string {
+  mostRecentOf(waitQueues: readonly string[]): string {
     const lastCall = (waitQueue: string): number => this.#lastCalls.get(waitQueue) ?? 0;
     const home = waitQueues.reduce((best, waitQueue) =>
       lastCall(waitQueue) > lastCall(best) ? waitQueue : best,

@@ -157,7 +157,7 @@ async function createOnce(
     if: [...keys.map((key) => compare.createRevision(key, '=', 0n)), ...conditions],
     then: [...then, ...entering, ...reads],
     else: isTry ? strategy.readsToFind(waitQueues, keys) : [],
-    apart: request.isUnordered ? [] : waitQueues,
+    exclusiveRanges: request.isUnordered ? [] : waitQueues,
     done: ({ revision, responses }) => {
       const seen = { revision, results: responses.slice(then.length + entering.length) };
       const mine = strategy.ticketFromCreate(seen, request, keys);

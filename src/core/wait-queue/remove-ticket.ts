@@ -161,7 +161,7 @@ async function exchangeOnce(
       // An earlier attempt may have created the next ticket.
       else: [...strategy.readsToFind(request.waitQueues, nextKeys), ticket.removeMessages()],
     }),
-    { timeoutMs, signal, apart: request.waitQueues, isUrgent: ticket.isContended },
+    { timeoutMs, signal, exclusiveRanges: request.waitQueues, isUrgent: ticket.isContended },
   );
   session.options.runtime.probe('ticket.requeued');
   const { revision } = response.header;

@@ -72,7 +72,7 @@ export class EnqueuePlanner {
       if: move.if,
       then: move.then,
       else: witness ? [...reads, get(witness.key, { keysOnly: true })] : reads,
-      withTurn: true,
+      waitsForBatch: true,
       unordered: prefix(layout.ready.prefix),
       isFlat,
       targets,

@@ -1,5 +1,5 @@
 import { chunks } from '../../base/chunks.js';
-import { Activity } from '../../base/activity.js';
+import { TracedActivity } from '../../base/activity.js';
 import { txn } from '../../store/model/operations.js';
 import { Footprint } from '../../store/request/footprint.js';
 import { jobsPerTransaction, maxRequestBytes, type Move, noMove } from '../model/batch.js';
@@ -111,7 +111,7 @@ export async function nextJobsMove(jobs: readonly PreparedNextJob[]): Promise<Mo
 /** Measures the largest move that `nextJobsMove` can build, which is the move that creates every floor. */
 function requestBytes(jobs: readonly PreparedNextJob[]): number {
   const move = enqueueAll(jobs, floorsIn(lanesOfAll(jobs), [], 1n));
-  const traceBytes = Activity.hasSubscribers('enqueue') ? maxTraceBytes : 0;
+  const traceBytes = TracedActivity.hasSubscribers('enqueue') ? maxTraceBytes : 0;
   return Footprint.of(txn(move)).bytes + jobs.length * (encodingBytes + traceBytes);
 }
 

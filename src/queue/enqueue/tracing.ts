@@ -1,14 +1,14 @@
-import { type Activities, Activity } from '../../base/activity.js';
+import { type Activities, TracedActivity } from '../../base/activity.js';
 import type { QueueContext } from '../model/context.js';
 import { maxTraceBytes, type PreparedJob } from '../model/prepare-job.js';
 
-export type Sending = Activity<Activities['enqueue']>;
+export type Sending = TracedActivity<Activities['enqueue']>;
 
 export function beginSending(
   { client, layout }: QueueContext,
   jobs: readonly PreparedJob[],
 ): Sending | undefined {
-  return Activity.start('enqueue', client.runtime, () => ({
+  return TracedActivity.start('enqueue', client.runtime, () => ({
     namespace: client.namespace,
     queue: layout.name,
     endpoint: client.store.endpoint,

@@ -52,7 +52,7 @@ function open(session: Session): Batch {
   };
   const send = async (): Promise<boolean> => {
     if (!session.isAlive()) return false;
-    const options = { timeoutMs: session.requestTimeoutMs, withTurn: true };
+    const options = { timeoutMs: session.requestTimeoutMs, waitsForBatch: true };
     const { succeeded } = await store.commit(txn({ if: batch.compares, then: packed(batch.ops) }), options);
     return succeeded;
   };

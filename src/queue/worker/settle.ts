@@ -198,9 +198,9 @@ class Settlement {
           then: move.then,
           else: [...keysToRead.map((key) => get(key, { keysOnly: true })), get(floorKey)],
         }),
-        // No signal: even after the session ends, the response shows whether the job was settled. `withTurn`
+        // No signal: even after the session ends, the response shows whether the job was settled. `waitsForBatch`
         // lets the request carry the worker's next claim.
-        { timeoutMs: session.requestTimeoutMs, withTurn: true },
+        { timeoutMs: session.requestTimeoutMs, waitsForBatch: true },
       )
       .catch((error: unknown) => {
         this.#noteFailure(error);

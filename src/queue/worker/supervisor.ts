@@ -6,7 +6,7 @@ import { keepProcessAlive } from '../../base/runtime.js';
 import { abortWith, raceSignal, Wait } from '../../base/wait.js';
 import { warn } from '../../base/warnings.js';
 import { defaultDrainTimeoutMs } from '../../core/context/client-context.js';
-import { checkDrainOptions, Drain, type DrainOptions } from '../../core/context/drain.js';
+import { checkDrainOptions, CallbackDrain, type DrainOptions } from '../../core/context/drain.js';
 import { isTransient } from '../../core/context/is-transient.js';
 import { checkRate, type Rate } from '../../core/tokens/rate.js';
 import { TokenSupply } from '../../core/tokens/token-supply.js';
@@ -29,7 +29,7 @@ interface SupervisorOptions extends DrainOptions {
 export class WorkerSupervisor {
   /** Aborts with the caller's signal, on shutdown or close, or with an error that stops all loops. */
   readonly stop: AbortController = new AbortController();
-  readonly drain: Drain;
+  readonly drain: CallbackDrain;
   readonly drainTimeoutMs: number;
   readonly title: string;
   /** Undefined if the worker has no `rate`. */
@@ -49,7 +49,7 @@ export class WorkerSupervisor {
     this.#warnings = new ErrorWarnings(client.runtime, title);
     this.title = title;
     checkDrainOptions(options, title);
-    this.drain = new Drain(client, this.stop.signal, { ...options, callbacks: 'finite' });
+    this.drain = new CallbackDrain(client, this.stop.signal, { ...options, callbacks: 'finite' });
     this.drainTimeoutMs = drainTimeoutMs;
     if (onError !== undefined && typeof onError !== 'function')
       throw new TypeError('onError must be a function');

@@ -1,11 +1,11 @@
-import { type Activities, Activity, type QueueFacts, within } from '../../base/activity.js';
+import { type Activities, TracedActivity, type QueueFacts, within } from '../../base/activity.js';
 import { HoldLostError, isConclaveError } from '../../base/errors.js';
 import { attemptOf } from '../model/records.js';
 import type { Disposition } from './disposition.js';
 import type { OwnedJob } from './settle.js';
 import type { QueueContext } from '../model/context.js';
 
-export type Processing = Activity<Activities['delivery']>;
+export type Processing = TracedActivity<Activities['delivery']>;
 
 /** The disposition of a job, and the error of its attempt if that failed. */
 export type JobVerdict = Disposition & { readonly failure?: { readonly error: unknown } };
@@ -16,7 +16,7 @@ export function reportReceiving<T extends object>(
   receive: () => Promise<T>,
 ): Promise<T> {
   const facts = (): Activities['receive'] => ({ ...factsOf(context), hold: undefined });
-  const receiving = Activity.start('receive', context.client.runtime, facts);
+  const receiving = TracedActivity.start('receive', context.client.runtime, facts);
   const received = receive();
   receiving?.endWith(
     received.catch((error: unknown) => {
@@ -30,7 +30,7 @@ export function reportReceiving<T extends object>(
 
 export function beginProcessing(context: QueueContext, job: OwnedJob, hold?: object): Processing | undefined {
   const { id, record, body } = job;
-  return Activity.start('delivery', context.client.runtime, () => ({
+  return TracedActivity.start('delivery', context.client.runtime, () => ({
     ...factsOf(context),
     hold,
     id,
@@ -61,7 +61,7 @@ export function reportSettling(
     id,
     how: howOf(verdict),
   });
-  const settling = within(processing, () => Activity.start('settle', options.runtime, facts));
+  const settling = within(processing, () => TracedActivity.start('settle', options.runtime, facts));
   settling?.endWith(settled, (wasHeld) => {
     if (wasHeld) return;
     const claim = { key: ticket.key, fencingToken: ticket.createRevision };

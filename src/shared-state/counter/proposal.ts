@@ -14,7 +14,7 @@ import {
   isStoreOpen,
   isUnavailableOrUnknown,
   retry,
-  type RetryOptions,
+  type RetryLoopOptions,
   tryAgain,
   whileUnavailable,
 } from '../../store/request/retry.js';
@@ -183,7 +183,7 @@ export class Proposal {
    * and the proposal outlive a session key that was deleted.
    */
   async #remove(
-    retries: RetryOptions & { readonly signal: AbortSignal },
+    retries: RetryLoopOptions & { readonly signal: AbortSignal },
   ): Promise<{ readonly receipt: KeyValue | undefined; readonly revision: bigint }> {
     const { store, options, requestTimeoutMs: timeoutMs } = this.#session;
     const { signal } = retries;

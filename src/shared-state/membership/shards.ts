@@ -6,7 +6,7 @@ import { checkOptions, Wait } from '../../base/wait.js';
 import { untilAborted, whenAborted } from '../../base/when-aborted.js';
 import { Acquirer } from '../../core/hold/acquirer.js';
 import type { ClientContext } from '../../core/context/client-context.js';
-import { Drain } from '../../core/context/drain.js';
+import { CallbackDrain } from '../../core/context/drain.js';
 import { handledOnClose } from '../../core/context/handled-on-close.js';
 import { Hold } from '../../core/hold/hold.js';
 import { isTransient } from '../../core/context/is-transient.js';
@@ -229,7 +229,7 @@ export class Shards<Membership extends ShardMember = ShardMember> {
     forgetStop?.();
     forgetLeft();
     forgetShutdown();
-    const drain = new Drain(client, controller.signal, { ...options, callbacks: 'endless' });
+    const drain = new CallbackDrain(client, controller.signal, { ...options, callbacks: 'endless' });
     await drain.wait(Promise.all([participating, workers.ended()]));
     if (failure) throw failure.error;
   }

@@ -120,7 +120,7 @@ export class Cluster {
     const { signal } = options;
     const limitMs = checkTimeout(options.timeoutMs ?? this.#timeoutMs);
     const deadline = this.#runtime.now() + limitMs;
-    const endpoint = await this.#endpointOfOtherThan(id, signal, limitMs / 2);
+    const endpoint = await this.#otherMemberEndpoint(id, signal, limitMs / 2);
     const timeoutMs = Math.max(0, deadline - this.#runtime.now());
     const result = await this.#caller.send(method, { id }, { signal, timeoutMs, endpoint });
     if (endpoint !== undefined) this.#endpoints.switchTo(endpoint);
@@ -153,7 +153,7 @@ export class Cluster {
    * Finds the endpoint of another member that can handle requests. Errors are ignored here, because the
    * removal request that follows reports a more useful error.
    */
-  async #endpointOfOtherThan(
+  async #otherMemberEndpoint(
     id: bigint,
     signal: AbortSignal | undefined,
     limitMs: number,

@@ -11,7 +11,7 @@ import { Survey } from './survey.js';
  * endpoint that has not accepted a connection is presumed dead, whereas a connected one may just be busy.
  * Time is counted in steps so that a blocked event loop does not count.
  */
-const patience = { stepsPerTimeout: 20, unconnected: 2, connected: 10 };
+const allowedChecks = { stepsPerTimeout: 20, unconnected: 2, connected: 10 };
 /** The interval between surveys until a majority has confirmed the cluster that was chosen at startup. */
 const confirmEveryMs = 10_000;
 
@@ -41,7 +41,7 @@ export class ClusterIdentity {
   constructor(context: StoreContext, callTimeoutMs: number) {
     this.#context = context;
     this.#probes = new IdentityProbes(context.transport, context.runtime, callTimeoutMs);
-    this.#stepMs = Math.min(callTimeoutMs, probeTimeoutMs) / patience.stepsPerTimeout;
+    this.#stepMs = Math.min(callTimeoutMs, probeTimeoutMs) / allowedChecks.stepsPerTimeout;
   }
 
   /**
@@ -114,7 +114,7 @@ export class ClusterIdentity {
   async choose(endpoint: string): Promise<TransportError | undefined> {
     this.#choosing ??= this.#choose().finally(() => (this.#choosing = undefined));
     const survey = await this.#choosing;
-    return this.isChosen ? survey.refusalBy(endpoint) : (this.#conflict ?? survey.failure(endpoint));
+    return this.isChosen ? survey.rejectionBy(endpoint) : (this.#conflict ?? survey.failure(endpoint));
   }
 
   close(): void {
@@ -142,7 +142,7 @@ export class ClusterIdentity {
         timer?.cancel();
         const { pending } = survey;
         const isAnyConnected = pending.some((endpoint) => transport.isConnected?.(endpoint));
-        const maxSteps = isAnyConnected ? patience.connected : patience.unconnected;
+        const maxSteps = isAnyConnected ? allowedChecks.connected : allowedChecks.unconnected;
         if (this.isChosen || pending.length === 0 || steps >= maxSteps) return resolve(survey);
         timer = runtime.setTimer(this.#stepMs, () => wait(survey, steps + 1), { isLimit: true });
       };

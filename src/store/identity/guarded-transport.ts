@@ -155,8 +155,8 @@ export class GuardedTransport implements Transport {
         return response;
       },
       (error: unknown) => {
-        const isVerdict = error instanceof TransportError && !error.neverSent && !blamesEndpoint(error);
-        if (!isVerdict || !this.#identity.needsProbes) throw error;
+        const isRejection = error instanceof TransportError && !error.neverSent && !blamesEndpoint(error);
+        if (!isRejection || !this.#identity.needsProbes) throw error;
         return this.#rethrowIfVerified(endpoint, signal, error);
       },
     );

@@ -52,7 +52,7 @@ export class Survey {
   }
 
   /** Returns an error that causes a failover if the endpoint refused the probe, as a misconfigured proxy does. */
-  refusalBy(endpoint: string): TransportError | undefined {
+  rejectionBy(endpoint: string): TransportError | undefined {
     const cause = this.#errors.get(endpoint);
     return cause && !blamesEndpoint(cause)
       ? new TransportError('unavailable', cause.detail, { cause })

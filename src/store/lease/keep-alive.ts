@@ -64,7 +64,7 @@ const minResponseTimeoutMs = 500;
  * The number of consecutive rejections before the listener is notified. A single rejection is not conclusive,
  * because some etcd versions briefly report "permission denied" after any user or role was changed.
  */
-const refusalsBeforeReport = 4;
+const rejectionsBeforeReport = 4;
 
 interface PendingRenewal {
   /** A sequence number across the renewals of all leases. */
@@ -86,7 +86,7 @@ export class KeptLease {
   /** The renewals in flight on the current stream. Responses arrive in the same order. */
   pending: PendingRenewal[] = [];
   /** The number of consecutive rejected renewals. */
-  refusals = 0;
+  rejections = 0;
   /** When the backoff after the latest rejection ends. Reconnecting the stream does not reset it. */
   backoffUntil = 0;
   readonly #keeper: KeepAlive;
@@ -302,7 +302,7 @@ export class KeepAlive {
       },
       ended: (error) => {
         if (!isCurrent()) return;
-        const lease = isRefusal(error) ? this.#oldestPending() : undefined;
+        const lease = isRejection(error) ? this.#oldestPending() : undefined;
         if (lease) this.#refused(lease, error);
         else this.#broken(error);
       },
@@ -330,10 +330,10 @@ export class KeepAlive {
   #refused(lease: KeptLease, error: TransportError): void {
     this.#disconnect();
     const backoff: BackoffPolicy = { ...fastBackoff, maxMs: lease.ttlMs / 3, jitter: 'none' };
-    lease.backoffUntil = this.#runtime.now() + backoffMs(this.#runtime, ++lease.refusals, backoff);
+    lease.backoffUntil = this.#runtime.now() + backoffMs(this.#runtime, ++lease.rejections, backoff);
     lease.dueAt = lease.backoffUntil;
     this.#schedule();
-    if (lease.refusals >= refusalsBeforeReport)
+    if (lease.rejections >= rejectionsBeforeReport)
       lease.listener.refused(toConclaveError(error, `keep-alive of lease ${lease.id.toString(16)}`, false));
   }
 
@@ -387,7 +387,7 @@ export class KeepAlive {
       this.remove(lease);
       return lease.listener.gone();
     }
-    this.#failures = lease.refusals = lease.backoffUntil = 0;
+    this.#failures = lease.rejections = lease.backoffUntil = 0;
     this.#endpoints.succeeded(endpoint);
     lease.ttlMs = ttlSeconds * 1_000;
     lease.expiresAt = sent.at + lease.ttlMs;
@@ -424,6 +424,6 @@ function mayBeSent({ pending, isUrgent }: KeptLease): boolean {
  * Returns whether etcd rejected the renewal of a single lease. A proxy that denies all requests returns the
  * same status, but counts as an endpoint failure.
  */
-function isRefusal({ status, detail }: TransportError): boolean {
+function isRejection({ status, detail }: TransportError): boolean {
   return status === 'permission-denied' && detail.startsWith('etcdserver:');
 }

@@ -18,19 +18,19 @@ export function keyText(key: Uint8Array): KeyText {
 /**
  * The keys from `first` (inclusive) to `end` (exclusive). If `end` is undefined, the span has no upper bound.
  */
-export interface Span {
+export interface KeySpan {
   readonly first: KeyText;
   readonly end: KeyText | undefined;
 }
 
 /** Normalizes a range. A single key becomes the span up to its immediate successor. */
-export function spanOf({ key, end }: KeyRange): Span {
+export function spanOf({ key, end }: KeyRange): KeySpan {
   const first = keyText(key);
   if (end === undefined || end.length === 0) return { first, end: `${first}\0` };
   return { first, end: isUnbounded(end) ? undefined : keyText(end) };
 }
 
-export function contains(span: Span, key: KeyText): boolean {
+export function contains(span: KeySpan, key: KeyText): boolean {
   return span.first <= key && (span.end === undefined || key < span.end);
 }
 

@@ -15,7 +15,7 @@ import { blamesEndpoint, isSpaceExceeded, outcomeOf, toConclaveError } from './o
 import type { TxnOp } from '../model/operations.js';
 import { type Proof, proofOf, raftNoOpTxn } from './proof.js';
 import type { Header } from '../model/results.js';
-import { defaultBackoff, fastBackoff, retry, type RetryOptions } from './retry.js';
+import { defaultBackoff, fastBackoff, retry, type RetryLoopOptions } from './retry.js';
 import { timerWithoutStalls } from './stall-timer.js';
 import { type Calls, type Method, type Transport, TransportError, type UnaryOptions } from '../transport.js';
 
@@ -69,7 +69,7 @@ export interface HasHeader {
 }
 
 /** The state of a call in flight: its limits and the results of its attempts so far. */
-interface Call<T> extends RetryOptions {
+interface Call<T> extends RetryLoopOptions {
   readonly request: Request<T>;
   readonly onSend: RepeatableCallOptions['onSend'];
   /** The deadline, as a value of `Runtime.now()`. */
@@ -334,7 +334,7 @@ export function requestOf<M extends Method>(
   send: Request<Calls[M]['response']>['send'],
 ): Request<Calls[M]['response']> {
   return {
-    what: (maxKeys) => describe(method, request, maxKeys),
+    what: (maxKeys) => describeRequest(method, request, maxKeys),
     isMutation: isMutation(method, request),
     requireLeader: !('serializable' in request && request.serializable),
     proof: proofOf(method, request),
@@ -366,7 +366,7 @@ export function isMutation(method: Method, request: Calls[Method]['request']): b
  *
  * @param maxKeys the maximum number of transaction keys to list
  */
-export function describe(method: Method, request: Calls[Method]['request'], maxKeys = 1): string {
+export function describeRequest(method: Method, request: Calls[Method]['request'], maxKeys = 1): string {
   if ('id' in request) return `${method} ${request.id.toString(16)}`;
   const keys = [...new Set(keysOf(request).map((key) => JSON.stringify(toText(key))))];
   if (keys.length === 0) return method;

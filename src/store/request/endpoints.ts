@@ -27,7 +27,7 @@ const unknownEndpoint = { failures: 0, avoidUntil: 0, writeMs: 0 } as const;
 /** The factor by which the latency estimate decays with each faster write. */
 const latencyDecay = 0.8;
 /**
- * The upper limit of `writePatienceMs`. etcd itself times out a write after 5 s plus two election timeouts,
+ * The upper limit of `minWriteTimeoutMs`. etcd itself times out a write after 5 s plus two election timeouts,
  * so a longer measured latency reflects a delay or timeout in this process, not the speed of etcd.
  */
 const maxWriteTimeoutMs = 15_000;
@@ -112,7 +112,7 @@ export class Endpoints {
    * The minimum time to wait for a write on the current endpoint. A shorter timeout would abandon writes that
    * are merely slow.
    */
-  get writePatienceMs(): number {
+  get minWriteTimeoutMs(): number {
     this.pick(); // the current endpoint may have to change
     return Math.min(maxWriteTimeoutMs, 2 * this.#current.writeMs);
   }

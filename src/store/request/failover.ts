@@ -32,11 +32,11 @@ interface Silence {
 /** The interval between checks, and the age at which a write is overdue. */
 const checkMs = 250;
 /** The number of checks after which the other members are probed too. */
-const minPatience = 3;
+const minSilentChecks = 3;
 /** The number of checks after which a stream's report is dropped. The stream's own timeout is due by then. */
 const maxReportedChecks = 10;
 /** A member is given twice as long as the previous one if that one was left less than this long ago. */
-const calmMs = 30_000;
+const escalationWindowMs = 30_000;
 
 /**
  * Ends the wait for writes that will probably never get a response, long before their timeout.
@@ -56,7 +56,7 @@ export class Failover {
   readonly #writes = new LinkedList<RecoverableWrite>();
   readonly #silences = new Map<string, Silence>();
   #timer: Timer | undefined;
-  #lastLeft: { readonly endpoint: string; readonly at: number; readonly patience: number } | undefined;
+  #lastLeft: { readonly endpoint: string; readonly at: number; readonly allowedChecks: number } | undefined;
 
   constructor(context: StoreContext) {
     this.#context = context;
@@ -94,7 +94,7 @@ export class Failover {
     if (this.#context.endpoints.all.length === 1) return;
     const silence = this.#silenceOf(endpoint);
     silence.isReported = true;
-    silence.checks = Math.max(silence.checks, minPatience - 1); // the stream has already waited that long
+    silence.checks = Math.max(silence.checks, minSilentChecks - 1); // the stream has already waited that long
     this.#check();
   }
 
@@ -105,7 +105,7 @@ export class Failover {
       const isAwaited = writes.some((write) => write.endpoint === endpoint);
       if (silence.alternative !== undefined) this.#leave(endpoint, silence.alternative);
       else if (isAwaited || (silence.isReported && silence.checks < maxReportedChecks))
-        this.#probeAround(endpoint, silence);
+        this.#probeMembers(endpoint, silence);
       else this.#endSilence(endpoint);
     }
     this.#abandonEarlierTerms();
@@ -130,7 +130,7 @@ export class Failover {
   #silenceOf(endpoint: string): Silence {
     const silence = this.#silences.get(endpoint) ?? {
       // While the other members hold an election, retries can return to the member that was just left.
-      checks: this.#recentlyLeft()?.endpoint === endpoint ? minPatience - 1 : 0,
+      checks: this.#recentlyLeft()?.endpoint === endpoint ? minSilentChecks - 1 : 0,
       isReported: false,
       alternative: undefined,
       probed: new Set(),
@@ -145,8 +145,8 @@ export class Failover {
     this.#silences.delete(endpoint);
   }
 
-  #probeAround(silent: string, silence: Silence): void {
-    const isProlonged = ++silence.checks >= this.#patienceWith(silent);
+  #probeMembers(silent: string, silence: Silence): void {
+    const isProlonged = ++silence.checks >= this.#allowedChecksFor(silent);
     const others = isProlonged ? this.#context.endpoints.all.filter((other) => other !== silent) : [];
     for (const endpoint of [silent, ...others])
       if (!silence.probed.has(endpoint)) void this.#probe(endpoint, silent, silence);
@@ -174,7 +174,7 @@ export class Failover {
 
   #leave(endpoint: string, alternative: string): void {
     const { runtime, endpoints, transport } = this.#context;
-    this.#lastLeft = { endpoint, at: runtime.now(), patience: this.#patienceWith(endpoint) };
+    this.#lastLeft = { endpoint, at: runtime.now(), allowedChecks: this.#allowedChecksFor(endpoint) };
     this.#endSilence(endpoint);
     const why = `${endpoint} is unresponsive or has no leader, while ${alternative} is available`;
     // A reset would also abort the application's own writes, which may yet get their response.
@@ -189,14 +189,14 @@ export class Failover {
    * Returns how many checks a member may stay silent. If one member after another falls silent, the likely
    * cause is this client's own load, such as a large write on a slow link, and that needs time to finish.
    */
-  #patienceWith(endpoint: string): number {
+  #allowedChecksFor(endpoint: string): number {
     const left = this.#recentlyLeft();
-    if (!left) return minPatience;
-    return left.endpoint === endpoint ? left.patience : 2 * left.patience;
+    if (!left) return minSilentChecks;
+    return left.endpoint === endpoint ? left.allowedChecks : 2 * left.allowedChecks;
   }
 
-  #recentlyLeft(): { readonly endpoint: string; readonly patience: number } | undefined {
+  #recentlyLeft(): { readonly endpoint: string; readonly allowedChecks: number } | undefined {
     const left = this.#lastLeft;
-    return left && this.#context.runtime.now() - left.at < calmMs ? left : undefined;
+    return left && this.#context.runtime.now() - left.at < escalationWindowMs ? left : undefined;
   }
 }

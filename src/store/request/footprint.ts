@@ -1,5 +1,5 @@
 import { countWhile } from '../../base/count-while.js';
-import { contains, keyText, type KeyText, type Span, spanOf } from '../model/key-text.js';
+import { contains, keyText, type KeySpan, type KeyText, spanOf } from '../model/key-text.js';
 import type { KeyRange, Op, TxnOp } from '../model/operations.js';
 import { depthOf } from './nesting.js';
 
@@ -9,7 +9,7 @@ import { depthOf } from './nesting.js';
  */
 class KeySet {
   readonly #keys = new Set<KeyText>();
-  readonly #spans: Span[] = [];
+  readonly #spans: KeySpan[] = [];
 
   get isEmpty(): boolean {
     return this.#keys.size === 0 && this.#spans.length === 0;
@@ -49,7 +49,7 @@ class KeySet {
     return false;
   }
 
-  #addSpan(span: Span): void {
+  #addSpan(span: KeySpan): void {
     const index = this.#indexOf(span.first);
     let { first, end } = span;
     let next = index;
@@ -80,7 +80,7 @@ export class Footprint {
   #bytes = 0;
   #depth = 0;
   #readsHistory = false;
-  #unordered: Span | undefined;
+  #unordered: KeySpan | undefined;
 
   /** @param unordered reads that start in this range are left out */
   static of(op: TxnOp, unordered?: KeyRange): Footprint {
@@ -156,6 +156,6 @@ export class Footprint {
   }
 }
 
-function startsBeforeEndOf({ first }: Span, { end }: Span): boolean {
+function startsBeforeEndOf({ first }: KeySpan, { end }: KeySpan): boolean {
   return end === undefined || first < end;
 }

@@ -5,25 +5,25 @@ import { whenAborted } from '../../base/when-aborted.js';
 import { Footprint } from './footprint.js';
 import type { KeyRange, TxnOp } from '../model/operations.js';
 import type { NestedPermissions } from './nested-permissions.js';
-import { combine, firstPut, hiddenPut } from './nesting.js';
+import { combineTxns, firstPut, hiddenPut } from './nesting.js';
 import { isSpaceExceeded, outcomeOf } from './outcome.js';
 import type { Answer, TxnResult } from '../model/results.js';
 import { type Transport, TransportError, type UnaryOptions } from '../transport.js';
 import type { TxnLimit } from './txn-limit.js';
 
-export interface GroupOptions {
+export interface GroupCommitOptions {
   /**
    * Key ranges that no other transaction in the same batch may read or write, regardless of what this
    * transaction does with them. For example, two tickets in one wait queue must have different revisions.
    *
    * @default []
    */
-  readonly apart?: readonly { readonly range: KeyRange }[] | undefined;
+  readonly exclusiveRanges?: readonly { readonly range: KeyRange }[] | undefined;
   /**
    * Waits until the end of this event loop iteration, to be batched with other transactions expected in it.
    * @default false
    */
-  readonly withTurn?: boolean | undefined;
+  readonly waitsForBatch?: boolean | undefined;
   /**
    * A key range whose reads stay correct whether or not they see the writes of the other transactions in the
    * batch. Those reads cause no conflict. @default none
@@ -79,9 +79,9 @@ const maxBytes = 512 * 1024;
  * How many of the most recent batches are searched for room. Searching all of them would be slow with
  * thousands of waiting transactions.
  */
-const lookBack = 4;
+const maxBatchesSearched = 4;
 /** The maximum number of transactions batched in one event loop iteration. */
-const maxPerTurn = 256;
+const maxPerIteration = 256;
 
 /**
  * Batches transactions. A transaction is sent immediately if none is in flight. Transactions that arrive in
@@ -124,15 +124,15 @@ export class GroupCommit {
     endpoint: string,
     op: TxnOp,
     options: UnaryOptions,
-    { apart = [], withTurn = false, unordered }: GroupOptions = {},
+    { exclusiveRanges = [], waitsForBatch = false, unordered }: GroupCommitOptions = {},
   ): Promise<Answer<TxnResult>> {
     if (this.#transport.hasUser && !this.#nestedPermissions.areChecked(endpoint))
       return this.#sendAlone(endpoint, op, options);
-    if (!this.#inFlight && withTurn) this.#gather();
+    if (!this.#inFlight && waitsForBatch) this.#gather();
     if (!this.#inFlight) return this.#whileOthersWait(this.#sendAlone(endpoint, op, options));
     const footprint = Footprint.of(op, unordered);
     if (!footprint.writes || footprint.readsHistory) return this.#sendAlone(endpoint, op, options);
-    for (const { range } of apart) footprint.claim(range);
+    for (const { range } of exclusiveRanges) footprint.claim(range);
     return new Promise((settle, fail) => {
       const link = this.#waiting.add({ endpoint, op, footprint, options, settle, fail, sent: undefined });
       whenAborted(options.signal, () => this.#abort(link)); // no cleanup needed, because the signal belongs to this call
@@ -145,7 +145,7 @@ export class GroupCommit {
     endpoint: string,
     op: TxnOp,
     options: UnaryOptions,
-    group?: GroupOptions,
+    group?: GroupCommitOptions,
   ): Promise<Answer<TxnResult>> {
     if (!this.#inFlight || this.#urgent >= maxUrgent) return this.send(endpoint, op, options, group);
     this.#urgent++;
@@ -167,10 +167,10 @@ export class GroupCommit {
   /** Holds back transactions until the end of this event loop iteration. @returns false in virtual time */
   #gather(isLastCall = false): boolean {
     if (!this.#runtime.afterThisTurn) return false;
-    const turn = { sentAt: this.#runtime.now(), isLastCall };
-    this.#inFlight = turn;
+    const iteration = { sentAt: this.#runtime.now(), isLastCall };
+    this.#inFlight = iteration;
     this.#runtime.afterThisTurn(() => {
-      if (this.#inFlight === turn) this.#sendWaiting();
+      if (this.#inFlight === iteration) this.#sendWaiting();
     });
     return true;
   }
@@ -230,14 +230,14 @@ export class GroupCommit {
     if (members.length === 0) return;
     const batches = this.#arrange(members);
     void this.#whileOthersWait(Promise.all(batches.map(({ members }) => this.#sendTogether(members))), true);
-    if (members.length === maxPerTurn) this.#runtime.afterArrivals?.(() => this.#sendWaiting());
+    if (members.length === maxPerIteration) this.#runtime.afterArrivals?.(() => this.#sendWaiting());
   }
 
   /**
    * Dequeues the waiting transactions, up to a limit so that thousands of them cannot block the event loop.
    */
   #next(): readonly BatchEntry[] {
-    const maxCount = this.#runtime.afterArrivals ? maxPerTurn : Infinity;
+    const maxCount = this.#runtime.afterArrivals ? maxPerIteration : Infinity;
     const members: BatchEntry[] = [];
     while (members.length < maxCount) {
       const member = this.#waiting.shift();
@@ -255,7 +255,7 @@ export class GroupCommit {
   #arrange(members: readonly BatchEntry[]): readonly Batch[] {
     const batches: Batch[] = [];
     for (const member of members) {
-      let batch = this.#batchFor(member, batches.slice(-lookBack));
+      let batch = this.#batchFor(member, batches.slice(-maxBatchesSearched));
       if (!batch) batches.push((batch = { members: [], footprint: new Footprint() }));
       batch.members.push(member);
       batch.footprint.add(member.footprint);
@@ -303,7 +303,7 @@ export class GroupCommit {
       const options = { ...first.options, signal: cancellation };
       const { header, responses } = await this.#sendAlone(
         first.endpoint,
-        combine(ops, firstPut(ops)),
+        combineTxns(ops, firstPut(ops)),
         options,
       );
       members.forEach(({ settle }, i) => settle({ ...(responses[i] as TxnResult), header }));
@@ -328,7 +328,7 @@ export class GroupCommit {
   async #sendAlone(endpoint: string, op: TxnOp, options: UnaryOptions): Promise<Answer<TxnResult>> {
     const hidden = hiddenPut(op);
     try {
-      const sent = hidden ? combine([op], hidden) : op;
+      const sent = hidden ? combineTxns([op], hidden) : op;
       const response = await this.#limit.send(endpoint, sent, options);
       if (this.#isOverQuota && firstPut([op])) this.#isOverQuota = false;
       return hidden ? { ...(response.responses[0] as TxnResult), header: response.header } : response;

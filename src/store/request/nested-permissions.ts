@@ -23,7 +23,7 @@ export class NestedPermissions {
   /** Returns false until the endpoint has shown that it checks them. The first call starts to find out. */
   areChecked(endpoint: string): boolean {
     const areChecked = this.#areChecked.get(endpoint);
-    if (areChecked === undefined) this.#findOut(endpoint);
+    if (areChecked === undefined) this.#startQuery(endpoint);
     return areChecked ?? false;
   }
 
@@ -48,7 +48,7 @@ export class NestedPermissions {
     }
   }
 
-  #findOut(endpoint: string): void {
+  #startQuery(endpoint: string): void {
     this.#areChecked.set(endpoint, false);
     this.#query(endpoint, { signal: new Cancellation(), requireLeader: false }).then(
       (areChecked) => this.#areChecked.set(endpoint, areChecked),

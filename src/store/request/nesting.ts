@@ -58,7 +58,7 @@ export function regroup(original: TxnOp): Regrouped {
   const nested = nest(original);
   const hidden = hiddenPut(nested);
   return {
-    op: hidden ? combine([nested], hidden) : nested,
+    op: hidden ? combineTxns([nested], hidden) : nested,
     restore: (response) => {
       const result = hidden ? (response.responses[0] as TxnResult) : response;
       return { ...result, header: response.header, responses: flatten(nested, result) };
@@ -72,7 +72,7 @@ export function regroup(original: TxnOp): Regrouped {
  * also has a top-level put, in a branch that never runs. That put uses the key of `probe`, which is one of
  * the nested puts.
  */
-export function combine(ops: readonly TxnOp[], probe: PutOp | undefined): TxnOp {
+export function combineTxns(ops: readonly TxnOp[], probe: PutOp | undefined): TxnOp {
   return txn({ then: ops, else: probe ? [put(probe.key, '')] : [] });
 }
 

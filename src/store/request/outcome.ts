@@ -95,7 +95,7 @@ const knownErrors: readonly KnownError[] = [
  * The statuses that mean a definite rejection of the request or of the preceding login. With any other
  * status, a request that was sent may have been applied.
  */
-const refusals: { readonly [S in TransportStatus]?: MakeError } = {
+const rejections: { readonly [S in TransportStatus]?: MakeError } = {
   'invalid-argument': invalid,
   'failed-precondition': invalid,
   'out-of-range': invalid,
@@ -113,7 +113,7 @@ function findKnownError({ detail }: TransportError): KnownError | undefined {
 export function outcomeOf(error: TransportError): RequestOutcome {
   const known = findKnownError(error);
   if (known?.outcome) return known.outcome;
-  if (known?.error || refusals[error.status]) return 'refused';
+  if (known?.error || rejections[error.status]) return 'refused';
   return error.neverSent ? 'not-done' : 'unknown';
 }
 
@@ -148,7 +148,7 @@ export function toConclaveError(error: TransportError, what: string, isMutation:
     case 'unknown':
       return isMutation ? unknownError(error, what, reason) : readFailure(error, what, reason);
     case 'refused': {
-      const { error: make = refusals[error.status] ?? invalid, meaning } = findKnownError(error) ?? {};
+      const { error: make = rejections[error.status] ?? invalid, meaning } = findKnownError(error) ?? {};
       const text = make === unsupported ? `not supported by this server (${reason})` : reason;
       return make(`${what}: ${meaning ?? text}`, options);
     }

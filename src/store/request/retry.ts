@@ -19,7 +19,7 @@ export const conflictBackoff: BackoffPolicy = { minMs: 5, maxMs: 500, jitter: 'f
 /** The backoff before a long-running loop, such as a worker, resumes after a failure. */
 export const restartBackoff: BackoffPolicy = { minMs: 100, maxMs: 30_000, jitter: 'half' };
 
-export interface RetryOptions {
+export interface RetryLoopOptions {
   /**
    * Returns whether to retry after this error, or throws a more informative error. Not called for `tryAgain`.
    * @default never retry
@@ -68,7 +68,7 @@ export function isStoreOpen(error: unknown): boolean {
 }
 
 /** Returns the options to retry while etcd is unavailable, until `signal` aborts. */
-export function whileUnavailable(signal: Signal): RetryOptions {
+export function whileUnavailable(signal: Signal): RetryLoopOptions {
   return { signal, shouldRetry: (error) => !signal.aborted && isUnavailable(error) };
 }
 
@@ -108,7 +108,7 @@ const attemptFailed = new Error('the attempt failed');
 export async function retry<T>(
   runtime: Runtime,
   attempt: () => Promise<T>,
-  options: RetryOptions = {},
+  options: RetryLoopOptions = {},
 ): Promise<T> {
   let thrown: unknown;
   // Fast path: the first attempt almost always succeeds, and p-retry would account for a third of the

@@ -241,8 +241,8 @@ export class WatchHub {
     // "permission denied", so a rejection for any other reason is also retried, but only once. The other
     // watches continue on this stream until the new stream opens, and one reconnect covers all watches
     // rejected in the meantime.
-    if (outcomeOf(error) === 'not-done' || watch.refusals === 0) {
-      const attempt = ++watch.refusals;
+    if (outcomeOf(error) === 'not-done' || watch.rejections === 0) {
+      const attempt = ++watch.rejections;
       report('conclave:retry', () => ({ what, attempt, error }));
       return this.#scheduleReconnect(attempt - 1);
     }

@@ -191,14 +191,14 @@ export class WatchLink {
     this.#pendingProbe = { at: this.#runtime.now(), revision: this.#context.highWater.latest.revision };
     if (skipsProgress) this.#probeWithWatch();
     else this.stream.send({ kind: 'progress' });
-    this.#unlessAnswered(() => {
+    this.#unlessResponded(() => {
       if (!skipsProgress) this.#probeWithWatch();
       this.#ignoresProgress = true;
-      this.#unlessAnswered(() => this.#context.endpoints.onSuspected(this.endpoint));
+      this.#unlessResponded(() => this.#context.endpoints.onSuspected(this.endpoint));
     });
   }
 
-  #unlessAnswered(escalate: () => void): void {
+  #unlessResponded(escalate: () => void): void {
     const options = { background: true, isLimit: true };
     this.#followUp?.cancel();
     this.#followUp = this.#runtime.setTimer(followUpMs, escalate, options);

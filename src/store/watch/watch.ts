@@ -30,7 +30,7 @@ export interface WatchListener {
 export class Watch {
   id = 0n;
   /** The number of consecutive rejected creations. */
-  refusals = 0;
+  rejections = 0;
   readonly spec: WatchSpec;
   readonly #listener: WatchListener;
   readonly #onCancel: (watch: Watch) => void;
@@ -70,7 +70,7 @@ export class Watch {
   }
 
   created(revision: bigint): void {
-    this.refusals = 0;
+    this.rejections = 0;
     this.#createdAt = revision;
     if (this.#next === 0n) this.#next = revision + 1n;
     if (this.#announced) return;

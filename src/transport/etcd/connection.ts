@@ -7,13 +7,13 @@ import type { Dialer } from './dialer.js';
 import type { Http2Connection } from './http2.js';
 import { GrpcCall, type GrpcCallListener } from './grpc-call.js';
 import { checkedPassword, secret } from './secret.js';
-import type { Login, Settings } from './settings.js';
-import { asTransportError, errorText } from './transport-error.js';
+import type { Login, TransportSettings } from './settings.js';
+import { asTransportError, connectionErrorText } from './transport-error.js';
 import { loginRpc, type RpcDefinition, toFrame } from './wire/rpcs.js';
 
 /** What the connections of one transport share. */
 export interface ConnectionContext {
-  readonly settings: Settings;
+  readonly settings: TransportSettings;
   readonly calls: ActiveCalls;
   readonly dialer: Dialer;
 }
@@ -24,7 +24,7 @@ export interface ConnectionContext {
  */
 export class EtcdConnection implements Tokens {
   readonly endpoint: string;
-  readonly #settings: Settings;
+  readonly #settings: TransportSettings;
   readonly #calls: ActiveCalls;
   readonly #dialer: Dialer;
   readonly #authenticator: Authenticator | undefined;
@@ -181,7 +181,7 @@ export class EtcdConnection implements Tokens {
       this.#isOpen = true;
       return http2;
     } catch (cause) {
-      throw new TransportError('unavailable', `connection failed: ${errorText(cause)}`, {
+      throw new TransportError('unavailable', `connection failed: ${connectionErrorText(cause)}`, {
         neverSent: true,
         cause,
       });

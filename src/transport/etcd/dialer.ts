@@ -4,7 +4,7 @@ import { AddressRotation } from './address-rotation.js';
 import { addressOf, authorityOf } from './address.js';
 import { dial, type DialOptions, throughProxy } from './dial.js';
 import { type Http2Connection, type Http2Options, openHttp2 } from './http2.js';
-import type { Settings } from './settings.js';
+import type { TransportSettings } from './settings.js';
 import { staggeredRace } from './staggered-race.js';
 
 export interface OpenOptions extends Pick<DialOptions, 'tls' | 'signal'>, Pick<Http2Options, 'onDown'> {
@@ -19,11 +19,11 @@ const maxPingEveryMs = 2 * 3_600_000;
 
 /** Opens the HTTP/2 connections of a transport, and keeps what one connection learns for the next. */
 export class Dialer {
-  readonly #settings: Settings;
+  readonly #settings: TransportSettings;
   readonly #rotations = new Map<string, AddressRotation>();
   #pingEveryMs: number;
 
-  constructor(settings: Settings) {
+  constructor(settings: TransportSettings) {
     this.#settings = settings;
     this.#pingEveryMs = settings.connection.keepalive.everyMs;
   }

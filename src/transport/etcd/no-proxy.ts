@@ -5,7 +5,7 @@ import { withoutRootDot } from './address.js';
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 /** A host name or an IP address without brackets, and a port. */
-export interface Target {
+export interface ProxyTarget {
   readonly host: string;
   readonly port: number;
 }
@@ -14,7 +14,7 @@ export interface Target {
  * Returns whether a connection must not use a proxy. That is the case for the local machine, and for every
  * target that either Go (and so etcdctl) or grpc-js would exclude.
  */
-export function bypassesProxy(target: Target, environment: Environment): boolean {
+export function bypassesProxy(target: ProxyTarget, environment: Environment): boolean {
   const { no_grpc_proxy: forGrpc, no_proxy: lowerCase = '', NO_PROXY: upperCase = '' } = environment;
   const entries = (forGrpc || `${lowerCase},${upperCase}`).toLowerCase().split(',');
   const host = withoutRootDot(target.host.toLowerCase());
@@ -25,7 +25,7 @@ function isLoopback(host: string): boolean {
   return /(^|\.)localhost$/.test(host) || isWithin(host, '127.0.0.0/8') || isWithin(host, '::1');
 }
 
-function matches(entry: string, { host, port }: Target): boolean {
+function matches(entry: string, { host, port }: ProxyTarget): boolean {
   if (entry === '*') return true;
   // An IPv6 address has a port only if it is in brackets.
   const [, pattern = entry, onlyPort] =

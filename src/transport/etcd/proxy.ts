@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 import { unescape } from 'node:querystring';
 import { addAbortSignal } from 'node:stream';
 
-import { bypassesProxy, type Environment, type Target } from './no-proxy.js';
+import { bypassesProxy, type Environment, type ProxyTarget } from './no-proxy.js';
 
 /**
  * An HTTP proxy configured through `http_proxy` or a related environment variable, interpreted as gRPC does.
@@ -20,7 +20,7 @@ export interface Proxy {
 const proxyVariables = ['grpc_proxy', 'https_proxy', 'http_proxy'];
 
 /** Returns the proxy to use for a target, if any. */
-export function proxyFor(target: Target, environment: Environment): Proxy | undefined {
+export function proxyFor(target: ProxyTarget, environment: Environment): Proxy | undefined {
   const variable = proxyVariables.find((name) => environment[name]);
   const address = variable !== undefined && environment[variable];
   if (!address || !URL.canParse(address)) return undefined;

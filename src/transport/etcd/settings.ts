@@ -13,7 +13,7 @@ import type { EtcdTransportOptions } from './options.js';
 import { checkedTls, type TlsOptions } from './tls.js';
 
 /** The validated and normalized connection options. */
-export interface Settings {
+export interface TransportSettings {
   readonly endpoints: readonly string[];
   readonly login: Login | undefined;
   readonly tls: () => TlsOptions | Promise<TlsOptions>;
@@ -34,7 +34,7 @@ export interface Login {
 }
 
 /** @throws TypeError or RangeError for an invalid option; the message includes its name */
-export function toSettings(options: EtcdTransportOptions): Settings {
+export function toSettings(options: EtcdTransportOptions): TransportSettings {
   const { endpoints, username, password, tls } = merged(options);
   if (endpoints.length === 0)
     throw new TypeError('endpoints must not be empty: specify at least one, such as http://127.0.0.1:2379');
@@ -97,7 +97,7 @@ function checkHost(endpoint: string): void {
   );
 }
 
-function toTlsReader(tls: EtcdTransportOptions['tls'] = {}): Settings['tls'] {
+function toTlsReader(tls: EtcdTransportOptions['tls'] = {}): TransportSettings['tls'] {
   if (typeof tls === 'function') return async () => checkedTls(await tls());
   const checked = checkedTls(tls);
   return () => checked;

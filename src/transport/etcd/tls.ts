@@ -2,7 +2,7 @@ import { createSecureContext } from 'node:tls';
 
 import { warnOnce } from '../../base/warnings.js';
 import { keyProblem, type PemKind, pemProblem } from './pem.js';
-import { errorText } from './transport-error.js';
+import { connectionErrorText } from './transport-error.js';
 
 /** TLS settings. Certificates and keys must be in PEM format, and the key must not be encrypted. */
 export interface TlsOptions {
@@ -69,7 +69,7 @@ function checkIdentity(cert: Buffer, key: Buffer, nameOf: NameOf): void {
   try {
     createSecureContext({ cert, key });
   } catch (cause) {
-    const problem = /values.mismatch/i.test(errorText(cause))
+    const problem = /values.mismatch/i.test(connectionErrorText(cause))
       ? `does not belong to the first certificate in ${nameOf('cert')}`
       : keyProblem(key);
     throw problem === undefined
@@ -79,7 +79,9 @@ function checkIdentity(cert: Buffer, key: Buffer, nameOf: NameOf): void {
 }
 
 function damaged(name: string, cause: unknown): TypeError {
-  return new TypeError(`${name} is not a usable certificate or key (${errorText(cause)})`, { cause });
+  return new TypeError(`${name} is not a usable certificate or key (${connectionErrorText(cause)})`, {
+    cause,
+  });
 }
 
 /**

@@ -34,7 +34,7 @@ export const tooLargeForProxy =
  */
 export function asTransportError(error: unknown): TransportError {
   if (error instanceof TransportError) return error;
-  return new TransportError('internal', errorText(error), { cause: error });
+  return new TransportError('internal', connectionErrorText(error), { cause: error });
 }
 
 /**
@@ -59,8 +59,8 @@ export function isStaleToken(error: unknown): boolean {
 }
 
 /** Returns the message of an error. For a host with several addresses, joins the errors of all attempts. */
-export function errorText(error: unknown): string {
-  if (error instanceof AggregateError) return error.errors.map(errorText).join(', ');
+export function connectionErrorText(error: unknown): string {
+  if (error instanceof AggregateError) return error.errors.map(connectionErrorText).join(', ');
   if (!(error instanceof Error)) return String(error);
   // OpenSSL's full message includes a thread id and source locations, so use only the library and reason.
   const { library, reason } = error as { readonly library?: unknown; readonly reason?: unknown };

@@ -20,7 +20,7 @@ import { EtcdConnection } from './connection.js';
 import { Dialer } from './dialer.js';
 import type { EtcdTransportOptions } from './options.js';
 import { asTransportError, isConnectionFailure } from './transport-error.js';
-import { checkEndpoint, type Settings, toSettings } from './settings.js';
+import { checkEndpoint, type TransportSettings, toSettings } from './settings.js';
 import { EtcdStream } from './stream.js';
 import { keepAliveRpc, type RpcDefinition, unaryRpcs, watchRpc } from './wire/rpcs.js';
 
@@ -40,7 +40,7 @@ export class EtcdTransport implements Transport {
   readonly endpoints: readonly string[];
   readonly admin: AdminTransport;
   readonly #admitted: Set<string>;
-  readonly #settings: Settings;
+  readonly #settings: TransportSettings;
   readonly #calls = new ActiveCalls();
   readonly #connections = new Map<string, EtcdConnection>();
   readonly #admin: EtcdAdmin;

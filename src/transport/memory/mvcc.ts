@@ -1,12 +1,12 @@
 import type { KeyRange } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { type KeyChange, KeyHistory } from './key-history.js';
-import { keyText, type Span, spanOf } from '../../store/model/key-text.js';
+import { keyText, type KeySpan, spanOf } from '../../store/model/key-text.js';
 import { etcdError } from './etcd-error.js';
 import { SortedMap } from './sorted-map.js';
 
 /** A readable view of the keyspace: either the committed state or the state seen by a running transaction. */
-export interface View {
+export interface KeyspaceView {
   /** The newest revision that can be read. */
   readonly revision: bigint;
   /** Reads at an older revision are rejected. */
@@ -29,7 +29,7 @@ export interface Base {
  * Stores every key at every revision since the last compaction. Each transaction that changes anything
  * creates one revision.
  */
-export class Mvcc implements View {
+export class Mvcc implements KeyspaceView {
   /**
    * The number of keys that etcd would have visited for all reads so far, including deleted keys that are not
    * yet compacted.
@@ -68,7 +68,7 @@ export class Mvcc implements View {
     return at >= this.#changedAt ? this.#current.walk(span.first, span.end) : this.#pastPairs(span, at);
   }
 
-  *#pastPairs({ first, end }: Span, at: bigint): Generator<KeyValue> {
+  *#pastPairs({ first, end }: KeySpan, at: bigint): Generator<KeyValue> {
     for (const history of this.#histories.walk(first, end)) {
       const kv = history.at(at);
       if (kv !== undefined) yield kv;
@@ -174,7 +174,7 @@ export class Mvcc implements View {
 }
 
 /** A running transaction. It sees its own changes, which all get the same revision. */
-export class WriteTransaction implements View {
+export class WriteTransaction implements KeyspaceView {
   readonly #changes: KeyChange[] = [];
   readonly #store: Mvcc;
   readonly #record: (change: KeyChange) => void;

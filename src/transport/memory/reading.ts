@@ -1,14 +1,14 @@
 import { compareBytes } from '../../base/bytes.js';
 import type { Compare, GetOp, SortTarget } from '../../store/model/operations.js';
 import type { GetResult, KeyValue } from '../../store/model/results.js';
-import type { View } from './mvcc.js';
+import type { KeyspaceView } from './mvcc.js';
 import { etcdError } from './etcd-error.js';
 
 /**
  * Executes a range request. As in etcd, `count` is the number of keys in the range before revision bounds and
  * the limit apply.
  */
-export function read(view: View, op: GetOp): GetResult {
+export function read(view: KeyspaceView, op: GetOp): GetResult {
   const at = op.revision > 0n ? op.revision : view.revision;
   checkRevision(view, at);
   const found = [...view.pairs(op.range, at)];
@@ -26,7 +26,7 @@ export function read(view: View, op: GetOp): GetResult {
 }
 
 /** @throws TransportError if the revision is compacted or in the future. 0n means the current revision */
-export function checkRevision(view: View, revision: bigint): void {
+export function checkRevision(view: KeyspaceView, revision: bigint): void {
   if (revision > view.revision) throw etcdError('futureRevision');
   if (revision !== 0n && revision < view.compactedRevision) throw etcdError('compacted');
 }
@@ -35,7 +35,7 @@ export function checkRevision(view: View, revision: bigint): void {
  * Returns true if every key in the comparison's range satisfies it. An empty range is treated as one key that
  * was never written.
  */
-export function evaluateCompare(view: View, compare: Compare): boolean {
+export function evaluateCompare(view: KeyspaceView, compare: Compare): boolean {
   const kvs = [...view.pairs(compare.range)];
   if (compare.target === 'value')
     return kvs.length > 0 && kvs.every((kv) => satisfies(compareBytes(kv.value, compare.operand), compare));

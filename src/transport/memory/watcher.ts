@@ -1,7 +1,7 @@
 import type { StoreEvent } from '../../store/model/results.js';
 import type { WatchRequest } from '../../store/transport.js';
 import type { KeyChange } from './key-history.js';
-import { type Span, contains, spanOf } from '../../store/model/key-text.js';
+import { type KeySpan, contains, spanOf } from '../../store/model/key-text.js';
 import type { Mvcc } from './mvcc.js';
 import { copyOf } from './reading.js';
 
@@ -9,7 +9,7 @@ import { copyOf } from './reading.js';
 export class Watcher {
   /** The watch ignores changes before this revision. */
   readonly startRevision: bigint;
-  readonly #span: Span;
+  readonly #span: KeySpan;
   readonly #request: WatchRequest;
   readonly #store: Mvcc;
   readonly #deliver: (events: readonly StoreEvent[], revision: bigint) => void;

@@ -1,6 +1,6 @@
 import type { GetOp, Op, PutOp, RemoveOp, TxnOp } from '../../store/model/operations.js';
 import type { OpResult, PutResult, RemoveResult, TxnResult } from '../../store/model/results.js';
-import type { View, WriteTransaction } from './mvcc.js';
+import type { KeyspaceView, WriteTransaction } from './mvcc.js';
 import { checkRevision, copyOf, evaluateCompare, read } from './reading.js';
 import { etcdError } from './etcd-error.js';
 
@@ -18,7 +18,7 @@ export interface TxnPlan {
 }
 
 /** Evaluates all comparisons, including nested ones, against the state before the transaction. */
-export function planTxn(view: View, txn: TxnOp): TxnPlan {
+export function planTxn(view: KeyspaceView, txn: TxnOp): TxnPlan {
   const succeeded = txn.if.every((compare) => evaluateCompare(view, compare));
   const branch: readonly Op[] = succeeded ? txn.then : txn.else;
   return {
@@ -34,7 +34,7 @@ export function planTxn(view: View, txn: TxnOp): TxnPlan {
  *
  * @throws TransportError
  */
-export function checkPlan(view: View, plan: TxnPlan, leaseExists: LeaseCheck): void {
+export function checkPlan(view: KeyspaceView, plan: TxnPlan, leaseExists: LeaseCheck): void {
   const steps = flatten(plan);
   for (const step of steps) {
     if (step.kind !== 'put') continue;
@@ -47,7 +47,7 @@ export function checkPlan(view: View, plan: TxnPlan, leaseExists: LeaseCheck): v
 }
 
 /** @throws TransportError if the put keeps the current value or lease, and the key does not exist */
-export function checkKeyExists(view: View, { key, ignoreValue, ignoreLease }: PutOp): void {
+export function checkKeyExists(view: KeyspaceView, { key, ignoreValue, ignoreLease }: PutOp): void {
   if ((ignoreValue || ignoreLease) && view.pair(key) === undefined) throw etcdError('keyNotFound');
 }
 

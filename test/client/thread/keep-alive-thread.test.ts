@@ -318,14 +318,14 @@ it('a thread whose clock may lag reports the latest time at which a response can
     ...{ runtime, maxClockLagMs: 40, stallTimeoutMs: 60_000, timeoutMs: 5_000, watchHeartbeatMs: 5_000 },
     openTransport: () => transport,
     send: (event) => {
-      if (event.kind === 'renewed') lateByMs.push(event.answeredAt - runtime.now());
+      if (event.kind === 'renewed') lateByMs.push(event.respondedAt - runtime.now());
     },
   });
   const { generation, endpoints, context } = rival.store;
   keeper.receive({
     ...{ kind: 'keep', leaseId: session.leaseId, ttlMs: 3_000, sentAt: runtime.now() },
     ...{ key: hold.key, createRevision: hold.fencingToken },
-    knowledge: { generation, endpoints, mark: context.highWater.latest },
+    cluster: { generation, endpoints, mark: context.highWater.latest },
   });
   await world.advance(1_500);
   await world.run(keeper.close());
@@ -349,7 +349,7 @@ describe('when the two threads learn of a new term in different orders, renewals
       void unread.push({ ...event, raftTerm, leaseId: session.leaseId });
     const renew = (raftTerm: bigint, agoMs = 0): void => {
       const renewal = { sentAt: runtime.now() - agoMs, sentAtWall: runtime.wallNow() - agoMs, ttlSeconds: 3 };
-      emit(raftTerm, { kind: 'renewed', renewal, answeredAt: runtime.now() });
+      emit(raftTerm, { kind: 'renewed', renewal, respondedAt: runtime.now() });
     };
     const close = (): Promise<void> => {
       world.mend();

@@ -116,7 +116,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'all tasks that wait for an event loop turn resume in the same turn',
     file: 'src/base/runtime.ts',
-    find: 'waiting.splice(0, maxResumedPerTurn)',
+    find: 'waiting.splice(0, maxResumedPerIteration)',
     replace: 'waiting.splice(0)',
     test: 'base-1',
   },

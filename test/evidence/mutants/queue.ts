@@ -734,8 +734,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a change overtakes one that is being validated',
     file: 'src/core/commit/write-in-order.ts',
-    find: 'return inTurn(client, call, wait, async',
-    replace: 'return inTurn(client, { ...call, key: String(client.runtime.id()) }, wait, async',
+    find: 'return afterEarlierWrites(client, call, wait, async',
+    replace: 'return afterEarlierWrites(client, { ...call, key: String(client.runtime.id()) }, wait, async',
     test: 'change-order',
   },
   {

@@ -4,7 +4,7 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'many waiters on one signal trigger a listener leak warning',
     file: 'src/base/when-aborted.ts',
-    find: 'listenersBySignal.get(signal) ?? new AbortListeners()',
+    find: 'listenersOf(signal)',
     replace: 'new AbortListeners()',
     test: 'project-1',
   },
@@ -251,7 +251,7 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'a denied renewal of one lease causes the loss of the other leases',
     file: 'src/store/lease/keep-alive.ts',
-    find: 'isRefusal(error) ? this.#oldestPending() : undefined',
+    find: 'isRejection(error) ? this.#oldestPending() : undefined',
     replace: 'undefined',
     test: 'store-16',
   },
@@ -512,7 +512,7 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'a rejected request is classified as an unknown outcome',
     file: 'src/store/request/outcome.ts',
-    find: "if (known?.error || refusals[error.status]) return 'refused';",
+    find: "if (known?.error || rejections[error.status]) return 'refused';",
     replace: '',
     test: 'store-44',
   },
@@ -601,7 +601,7 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'a rejected watch creation is not retried',
     file: 'src/store/watch/watch-hub.ts',
-    find: "if (outcomeOf(error) === 'not-done' || watch.refusals === 0) {",
+    find: "if (outcomeOf(error) === 'not-done' || watch.rejections === 0) {",
     replace: "if (outcomeOf(error) === 'not-done') {",
     test: 'store-60',
   },
@@ -720,7 +720,7 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'two tickets of one wait queue are written in the same group commit',
     file: 'src/store/request/group-commit.ts',
-    find: 'for (const { range } of apart) footprint.claim(range);',
+    find: 'for (const { range } of exclusiveRanges) footprint.claim(range);',
     replace: '',
     test: 'store-18',
   },
@@ -769,7 +769,7 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'a rejection from another cluster is believed',
     file: 'src/store/identity/guarded-transport.ts',
-    find: '!isVerdict || !this.#identity.needsProbes',
+    find: '!isRejection || !this.#identity.needsProbes',
     replace: 'true',
     test: 'stray-rejection',
   },
@@ -839,8 +839,8 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'startup does not wait for connected members',
     file: 'src/store/identity/cluster-identity.ts',
-    find: '? patience.connected',
-    replace: '? patience.unconnected',
+    find: '? allowedChecks.connected',
+    replace: '? allowedChecks.unconnected',
     test: 'stray-startup',
   },
   {
@@ -916,7 +916,7 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'the first call goes to an endpoint that refused the probe',
     file: 'src/store/identity/cluster-identity.ts',
-    find: 'survey.refusalBy(endpoint)',
+    find: 'survey.rejectionBy(endpoint)',
     replace: 'undefined',
     test: 'stray-proxy',
   },

@@ -22,7 +22,7 @@ export const threadMutants: readonly Mutant[] = [
   {
     name: 'thread: a renewal confirmed after the deadline is accepted',
     file: 'src/core/session/session.ts',
-    find: 'if (answeredAt >= this.#deadline.at) return;',
+    find: 'if (respondedAt >= this.#deadline.at) return;',
     replace: '',
     test: 'session-11',
   },
@@ -36,15 +36,15 @@ export const threadMutants: readonly Mutant[] = [
   {
     name: 'thread: renewals by the thread from before a new term are dropped',
     file: 'src/core/session/session.ts',
-    find: 'answeredAt < (this.#doubtedAt ?? -Infinity)',
-    replace: 'answeredAt < 0',
+    find: 'respondedAt < (this.#doubtedAt ?? -Infinity)',
+    replace: 'respondedAt < 0',
     test: 'session-19',
   },
   {
     name: 'thread: a renewal by the thread in an old term is accepted after the new term is known',
     file: 'src/core/session/session.ts',
-    find: 'answeredAt < (this.#doubtedAt ?? -Infinity)',
-    replace: 'answeredAt > 0',
+    find: 'respondedAt < (this.#doubtedAt ?? -Infinity)',
+    replace: 'respondedAt > 0',
     test: 'session-19',
   },
   {

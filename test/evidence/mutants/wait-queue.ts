@@ -25,8 +25,8 @@ export const waitQueueMutants: readonly Mutant[] = [
   {
     name: 'the removal of an abandoned ticket is not retried after a rejection',
     file: 'src/core/wait-queue/abandoned-ticket.ts',
-    find: "!isConclaveError(error, 'CLOSED')",
-    replace: 'false',
+    find: 'shouldRetry: isStoreOpen',
+    replace: 'shouldRetry: () => false',
     test: 'denied-find',
   },
   {
@@ -879,8 +879,8 @@ export const waitQueueMutants: readonly Mutant[] = [
   {
     name: 'standby: too many marks share a transaction',
     file: 'src/core/wait-queue/standby.ts',
-    find: 'maxMarksPerRequest = 100',
-    replace: 'maxMarksPerRequest = 1_000',
+    find: 'marks.splice(0, maxBatchOps)',
+    replace: 'marks.splice(0, 1_000)',
     test: 'standby-readers',
   },
   {

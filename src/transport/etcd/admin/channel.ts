@@ -3,7 +3,7 @@ import type { ConnectionPool } from 'etcd3/lib/connection-pool.js';
 import { TransportError } from '../../../store/transport.js';
 import type { ActiveCall, Cancellable, RequestHeaders } from '../calls.js';
 import { secret } from '../secret.js';
-import type { Settings } from '../settings.js';
+import type { TransportSettings } from '../settings.js';
 import type { Client, Metadata, ReadMethod, ServerStream, Service, UnaryRpc } from './grpc.js';
 import { isRpcError, type RpcError, toTransportError } from './grpc-error.js';
 import type { Etcd3 } from './etcd3.js';
@@ -15,14 +15,14 @@ import { Sockets } from './sockets.js';
  * replacement re-reads the certificates and skips the gRPC backoff, because the layer above the transport
  * decides when to retry.
  */
-export class Channel {
+export class AdminChannel {
   readonly #pool: Promise<ConnectionPool>;
   readonly #clients = new Set<Client>();
   readonly #sockets = new Sockets();
   #inFlight = 0;
   #closed = false;
 
-  constructor(etcd3: Etcd3, endpoint: string, settings: Settings) {
+  constructor(etcd3: Etcd3, endpoint: string, settings: TransportSettings) {
     this.#pool = secret('tls', settings.tls).then((certificates) => {
       const pool = openPool(etcd3, endpoint, certificates, settings);
       this.#sockets.watch(pool);

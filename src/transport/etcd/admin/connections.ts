@@ -3,14 +3,14 @@ import type { UnaryOptions } from '../../../store/transport.js';
 import { authenticated, type Tokens } from '../authenticator.js';
 import { ActiveCalls } from '../calls.js';
 import { asTransportError, isConnectionFailure } from '../transport-error.js';
-import type { Settings } from '../settings.js';
-import { Channel } from './channel.js';
+import type { TransportSettings } from '../settings.js';
+import { AdminChannel } from './channel.js';
 import type { Etcd3 } from './etcd3.js';
 import { adminMethods, type RpcCodec } from './methods.js';
 import { snapshotPieces } from './snapshot-stream.js';
 
 export interface AdminOptions {
-  readonly settings: Settings;
+  readonly settings: TransportSettings;
   /**
    * Returns the source of auth tokens for an endpoint.
    *
@@ -24,7 +24,7 @@ export class AdminConnections {
   readonly #etcd3: Etcd3;
   readonly #options: AdminOptions;
   readonly #calls = new ActiveCalls();
-  readonly #channels = new Map<string, Channel>();
+  readonly #channels = new Map<string, AdminChannel>();
 
   constructor(etcd3: Etcd3, options: AdminOptions) {
     this.#etcd3 = etcd3;
@@ -68,10 +68,10 @@ export class AdminConnections {
   }
 
   /** Runs `work` on the channel of an endpoint, and discards the channel if the connection failed. */
-  async #withChannel<T>(endpoint: string, work: (channel: Channel) => Promise<T>): Promise<T> {
+  async #withChannel<T>(endpoint: string, work: (channel: AdminChannel) => Promise<T>): Promise<T> {
     this.#options.loginAt(endpoint); // throws for an unknown endpoint
     const channel =
-      this.#channels.get(endpoint) ?? new Channel(this.#etcd3, endpoint, this.#options.settings);
+      this.#channels.get(endpoint) ?? new AdminChannel(this.#etcd3, endpoint, this.#options.settings);
     this.#channels.set(endpoint, channel);
     try {
       return await work(channel);

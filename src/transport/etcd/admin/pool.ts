@@ -2,7 +2,7 @@ import type { ConnectionPool } from 'etcd3/lib/connection-pool.js';
 
 import { addressOf, usesTls, socketPath, withoutRootDot } from '../address.js';
 import { bypassesProxy } from '../no-proxy.js';
-import type { Settings } from '../settings.js';
+import type { TransportSettings } from '../settings.js';
 import { type TlsOptions, toBuffer } from '../tls.js';
 import type { Etcd3 } from './etcd3.js';
 
@@ -15,7 +15,7 @@ export function openPool(
   { ConnectionPool, noop }: Etcd3,
   endpoint: string,
   tls: TlsOptions,
-  { connection, grpcOptions }: Settings,
+  { connection, grpcOptions }: TransportSettings,
 ): ConnectionPool {
   const path = socketPath(endpoint);
   const serverName = connection.serverName ?? tls.serverName;
