@@ -6,7 +6,7 @@ import { connect } from '../../src/client/connect.js';
 import type { Gate } from '../../src/barrier/gate.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { GoBuild, type GoProgram } from '../support/rig/go-program.js';
-import { guardMs } from '../support/rig/patience.js';
+import { guardMs } from '../support/rig/timeouts.js';
 
 const wait = { timeout: guardMs, interval: 25 };
 /** The Conclave session watches its own key. */

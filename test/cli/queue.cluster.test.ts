@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import type { Queue } from '../../src/index.js';
-import { patience } from '../support/rig/patience.js';
+import { patience } from '../support/rig/timeouts.js';
 import { mentioning } from '../support/mentioning.js';
 import { type ConclaveProgram, type ExitResult, until } from './conclave-program.js';
 import { commandLine } from './fixture.js';

@@ -5,7 +5,7 @@ import { connect } from '../../src/client/connect.js';
 import { figure, guardMs, recorded } from '../lock/fixture.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { Proxy } from '../support/rig/proxy.js';
-import { patience } from '../support/rig/patience.js';
+import { patience } from '../support/rig/timeouts.js';
 
 let cluster: Cluster;
 

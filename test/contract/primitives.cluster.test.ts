@@ -3,7 +3,7 @@ import { afterAll, beforeAll } from 'vitest';
 import { systemRuntime } from '../../src/base/runtime.js';
 import { EtcdTransport } from '../../src/transport/etcd/transport.js';
 import { Cluster } from '../support/rig/cluster.js';
-import { guardMs } from '../support/rig/patience.js';
+import { guardMs } from '../support/rig/timeouts.js';
 import { primitivesContract } from './primitives.contract.js';
 
 let cluster: Cluster;

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 
 import { expect } from 'vitest';
 import { root } from '../project/program.js';
-import { guardMs } from '../support/rig/patience.js';
+import { guardMs } from '../support/rig/timeouts.js';
 import { eventually } from '../support/eventually.js';
 import type { Hosts } from './hosts.js';
 

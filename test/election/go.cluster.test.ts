@@ -7,7 +7,7 @@ import type { Election } from '../../src/election/election.js';
 import { put } from '../../src/store/model/operations.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { GoBuild, type GoProgram } from '../support/rig/go-program.js';
-import { patience } from '../support/rig/patience.js';
+import { patience } from '../support/rig/timeouts.js';
 import { LeaderObserver, untilCandidates } from './leader-observer.js';
 
 const guardMs = 60_000;

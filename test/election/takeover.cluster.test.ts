@@ -12,7 +12,7 @@ import { outcome } from '../lock/fixture.js';
 import { Client } from '../support/rig/client.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { figure } from '../support/rig/figure.js';
-import { guardMs } from '../support/rig/patience.js';
+import { guardMs } from '../support/rig/timeouts.js';
 import { Proxy } from '../support/rig/proxy.js';
 import { LeaderObserver, untilCandidates } from './leader-observer.js';
 

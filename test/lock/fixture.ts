@@ -7,7 +7,7 @@ import type { ConclaveOptions } from '../../src/client/conclave.js';
 import { EtcdTransport } from '../../src/transport/etcd/transport.js';
 import type { Mutex, MutexState } from '../../src/lock/mutex.js';
 import { eventually } from '../support/eventually.js';
-import { guardMs } from '../support/rig/patience.js';
+import { guardMs } from '../support/rig/timeouts.js';
 import { RecordingTransport } from '../support/rig/recording-transport.js';
 
 export { figure } from '../support/rig/figure.js';

@@ -5,7 +5,7 @@ import { programFolder, run } from '../project/program.js';
 import { conclave as program } from '../cli/conclave-program.js';
 import { outcome } from '../lock/observe.js';
 import { Cluster } from '../support/rig/cluster.js';
-import { patience } from '../support/rig/patience.js';
+import { patience } from '../support/rig/timeouts.js';
 import { documentedSnippet } from './document.js';
 
 /** The flags that docs/operations/etcd-setup.md recommends. */

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { type Conclave, connect, prefix, toText } from '../../src/index.js';
 import { programFolder } from '../project/program.js';
 import { Cluster } from '../support/rig/cluster.js';
-import { patience } from '../support/rig/patience.js';
+import { patience } from '../support/rig/timeouts.js';
 import { documentedSnippet } from './document.js';
 
 let cluster: Cluster;

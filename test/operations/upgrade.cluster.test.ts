@@ -2,7 +2,7 @@ import { afterAll, beforeAll, beforeEach, expect, it, vi } from 'vitest';
 import { type Conclave, connect } from '../../src/index.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { type EtcdVersion, skipWithout } from '../support/rig/etcd-version.js';
-import { patience } from '../support/rig/patience.js';
+import { patience } from '../support/rig/timeouts.js';
 
 const path: readonly EtcdVersion[] = ['installed', '3.5'];
 for (const version of path) beforeEach(skipWithout(version));

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { Cluster } from '../support/rig/cluster.js';
 import { fromNpm, installTimeoutMs } from '../support/rig/packages.js';
-import { patience } from '../support/rig/patience.js';
+import { patience } from '../support/rig/timeouts.js';
 import { documentedSnippet } from '../operations/document.js';
 import { programFolder, run } from './program.js';
 

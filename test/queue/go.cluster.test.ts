@@ -4,7 +4,7 @@ import { systemRuntime } from '../../src/base/runtime.js';
 import { EtcdTransport } from '../../src/transport/etcd/transport.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { GoBuild, type GoProgram } from '../support/rig/go-program.js';
-import { guardMs, patience } from '../support/rig/patience.js';
+import { guardMs, patience } from '../support/rig/timeouts.js';
 import { RecordingTransport } from '../support/rig/recording-transport.js';
 import { RecipeClient, text } from './recipe-fixture.js';
 

@@ -5,7 +5,7 @@ import { ConclaveProgram, until } from '../cli/conclave-program.js';
 import { programFolder, root } from '../project/program.js';
 import { asJavaScript } from '../project/snippet-runner.js';
 import { type Snippet, snippetsOf } from '../project/snippets.js';
-import { guardMs } from '../support/rig/patience.js';
+import { guardMs } from '../support/rig/timeouts.js';
 
 interface Environment {
   readonly endpoint: string;

@@ -6,7 +6,7 @@ import { conclave as command, until } from '../cli/conclave-program.js';
 import { runSnippet } from '../project/snippet-runner.js';
 import { type Conclave, connect, toText } from '../../src/index.js';
 import { Cluster } from '../support/rig/cluster.js';
-import { patience } from '../support/rig/patience.js';
+import { patience } from '../support/rig/timeouts.js';
 import { revokeSessions } from '../cli/revoke-sessions.js';
 import { OutsideService } from './outside-service.js';
 import { commandsOf, delayEndedByStdin, RecipePrograms, untilRefused, withTtl } from './recipe-programs.js';

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
 import { AuthError, type Conclave, type ConnectOptions } from '../../src/index.js';
 import { Certificates, type Identity } from '../support/rig/certificates.js';
-import { patience } from '../support/rig/patience.js';
+import { patience } from '../support/rig/timeouts.js';
 import { Proxy } from '../support/rig/proxy.js';
 import { mentioning } from '../support/mentioning.js';
 import { Secured } from './fixture.js';

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
 import { AuthError, type Hold, isConclaveError } from '../../src/index.js';
-import { patience } from '../support/rig/patience.js';
+import { patience } from '../support/rig/timeouts.js';
 import { Secured } from './fixture.js';
 
 let etcd: Secured;

@@ -7,7 +7,7 @@ import { connect, type ConnectOptions } from '../../src/index.js';
 import { Certificates } from '../support/rig/certificates.js';
 import { refusingEndpoint } from '../support/rig/ports.js';
 import { Client } from '../transport/etcd/fixture.js';
-import { patience } from '../support/rig/patience.js';
+import { patience } from '../support/rig/timeouts.js';
 import { Secured } from './fixture.js';
 
 const password = 'correct-horse-battery-staple';

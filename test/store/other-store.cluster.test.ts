@@ -5,7 +5,7 @@ import { connect, isConclaveError, prefix } from '../../src/index.js';
 import { raftNoOpTxn } from '../../src/store/request/proof.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { versionsForLongSuites, nameOf, selectVersions, skipWithout } from '../support/rig/etcd-version.js';
-import { guardMs, patience } from '../support/rig/patience.js';
+import { guardMs, patience } from '../support/rig/timeouts.js';
 import { nextRenewal } from './next-renewal.js';
 
 /** The tests wait for a renewal, which happens after a third of this TTL. */

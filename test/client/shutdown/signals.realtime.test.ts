@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, it, vi } from 'vitest';
 import { connect } from '../../../src/index.js';
 import { programFolder } from '../../project/program.js';
-import { patience } from '../../support/rig/patience.js';
+import { patience } from '../../support/rig/timeouts.js';
 
 const cwd = programFolder();
 afterAll(() => rmSync(cwd, { recursive: true }));

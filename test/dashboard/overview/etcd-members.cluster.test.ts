@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { ConclaveError, connect } from '../../../src/index.js';
 import { readEtcdState, unknownEtcd } from '../../../src/dashboard/overview/etcd-members.js';
 import { Cluster } from '../../support/rig/cluster.js';
-import { guardMs } from '../../support/rig/patience.js';
+import { guardMs } from '../../support/rig/timeouts.js';
 
 it('reports a member that is down by name, separately from a NOSPACE alarm', async () => {
   await using cluster = await Cluster.start({ members: 3, flags: ['--quota-backend-bytes=500000'] });

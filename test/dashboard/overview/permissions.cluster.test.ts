@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { AuthError, type Conclave, connect, prefix } from '../../../src/index.js';
 import { openOverview } from '../../../src/dashboard/overview/open-overview.js';
 import { Cluster } from '../../support/rig/cluster.js';
-import { guardMs } from '../../support/rig/patience.js';
+import { guardMs } from '../../support/rig/timeouts.js';
 import { mentioning } from '../../support/mentioning.js';
 import { eventually } from '../../support/eventually.js';
 

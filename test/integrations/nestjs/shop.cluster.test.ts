@@ -7,7 +7,7 @@ import { Consumer } from '../../project/consumer.js';
 import { root } from '../../project/program.js';
 import { Cluster } from '../../support/rig/cluster.js';
 import { installTimeoutMs } from '../../support/rig/packages.js';
-import { guardMs } from '../../support/rig/patience.js';
+import { guardMs } from '../../support/rig/timeouts.js';
 import { revokeSessions } from '../../cli/revoke-sessions.js';
 import { Ledger } from './ledger.js';
 import { installNest } from './packages.js';

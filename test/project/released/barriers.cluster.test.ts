@@ -3,7 +3,7 @@ import { type ArrivalOptions, type Conclave, prefix } from '../../../src/index.j
 import { sessionKey } from '../../../src/base/keys.js';
 import { outcome } from '../../lock/observe.js';
 import { Cluster } from '../../support/rig/cluster.js';
-import { patience } from '../../support/rig/patience.js';
+import { patience } from '../../support/rig/timeouts.js';
 import { current, releases } from './released.js';
 
 let cluster: Cluster;

@@ -3,7 +3,7 @@ import { type Conclave, prefix, toText } from '../../../src/index.js';
 import type { OutboxRow } from '../../../src/integrations/outbox/index.js';
 import { Client } from '../../support/rig/client.js';
 import { Cluster } from '../../support/rig/cluster.js';
-import { patience } from '../../support/rig/patience.js';
+import { patience } from '../../support/rig/timeouts.js';
 import { current, oldest, type Package, releases } from './released.js';
 
 /** A timeout far above any expected wait. */

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 
-import { guardMs } from './patience.js';
+import { guardMs } from './timeouts.js';
 
 /** The error with which a command failed in a client process. */
 export class ClientError extends Error {

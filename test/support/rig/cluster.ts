@@ -8,7 +8,7 @@ import { promisify } from 'node:util';
 import type { Certificates } from './certificates.js';
 import { type EtcdVersion, programOf } from './etcd-version.js';
 import { Member } from './member.js';
-import { guardMs } from './patience.js';
+import { guardMs } from './timeouts.js';
 import { freePorts } from './ports.js';
 import { checkServing } from './serving.js';
 

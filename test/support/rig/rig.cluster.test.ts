@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 
 import { Cluster } from './cluster.js';
 import { Proxy } from './proxy.js';
-import { patience } from './patience.js';
+import { patience } from './timeouts.js';
 import { checkServing } from './serving.js';
 
 describe('a three-member cluster', () => {

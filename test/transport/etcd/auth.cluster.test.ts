@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { get, put, toRange } from '../../../src/store/model/operations.js';
 import { Cluster } from '../../support/rig/cluster.js';
 import { Client, watchOf } from './fixture.js';
-import { patience } from '../../support/rig/patience.js';
+import { patience } from '../../support/rig/timeouts.js';
 
 let cluster: Cluster;
 let endpoint: string;

@@ -8,7 +8,7 @@ import { Cluster } from '../../support/rig/cluster.js';
 import { refusingEndpoint } from '../../support/rig/ports.js';
 import { Proxy } from '../../support/rig/proxy.js';
 import { Client, watchOf } from './fixture.js';
-import { guardMs, patience } from '../../support/rig/patience.js';
+import { guardMs, patience } from '../../support/rig/timeouts.js';
 
 let cluster: Cluster;
 

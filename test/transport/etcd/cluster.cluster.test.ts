@@ -8,7 +8,7 @@ import { AlreadyExistsError, InvalidRequestError, NotFoundError } from '../../..
 import type { ClusterMember } from '../../../src/store/admin/admin-calls.js';
 import { Cluster } from '../../support/rig/cluster.js';
 import { Member } from '../../support/rig/member.js';
-import { patience } from '../../support/rig/patience.js';
+import { patience } from '../../support/rig/timeouts.js';
 import { freePorts } from '../../support/rig/ports.js';
 import { storeOn } from './admin-fixture.js';
 

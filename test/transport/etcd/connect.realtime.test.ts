@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { rootCertificates } from 'node:tls';
 import { afterAll, describe, expect, it, vi } from 'vitest';
 import { connect } from '../../../src/index.js';
-import { patience } from '../../support/rig/patience.js';
+import { patience } from '../../support/rig/timeouts.js';
 import { refusingEndpoint } from '../../support/rig/ports.js';
 import { errorMatching } from '../../support/error-matching.js';
 

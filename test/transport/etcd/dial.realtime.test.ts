@@ -6,7 +6,7 @@ import { type AddressInfo, connect, type Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 
 import { get } from '../../../src/store/model/operations.js';
-import { patience } from '../../support/rig/patience.js';
+import { patience } from '../../support/rig/timeouts.js';
 import { Client, failLookups, manualTimers, resolveTo } from './fixture.js';
 
 afterEach(() => vi.restoreAllMocks());

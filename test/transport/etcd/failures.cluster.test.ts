@@ -4,7 +4,7 @@ import { get, put, toRange } from '../../../src/store/model/operations.js';
 import { Cluster } from '../../support/rig/cluster.js';
 import { Proxy } from '../../support/rig/proxy.js';
 import { Client, errorOf, failLookups, manualTimers, watchOf } from './fixture.js';
-import { guardMs, patience } from '../../support/rig/patience.js';
+import { guardMs, patience } from '../../support/rig/timeouts.js';
 
 let cluster: Cluster;
 

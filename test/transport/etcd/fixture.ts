@@ -14,7 +14,7 @@ import {
   type WatchMessage,
 } from '../../../src/store/transport.js';
 import { ManualRuntime } from '../../store/manual-runtime.js';
-import { guardMs } from '../../support/rig/patience.js';
+import { guardMs } from '../../support/rig/timeouts.js';
 
 type Request<M extends Method> = Calls[M]['request'];
 type Response<M extends Method> = Calls[M]['response'];

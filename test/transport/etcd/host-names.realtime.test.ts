@@ -8,7 +8,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest
 import { AddressRotation } from '../../../src/transport/etcd/address-rotation.js';
 import { get } from '../../../src/store/model/operations.js';
 import { Certificates } from '../../support/rig/certificates.js';
-import { patience } from '../../support/rig/patience.js';
+import { patience } from '../../support/rig/timeouts.js';
 import { Client, manualTimers, resolveTo } from './fixture.js';
 
 /** Two loopback addresses. A Linux container may lack `::1`, and macOS lacks `127.0.0.2`. */

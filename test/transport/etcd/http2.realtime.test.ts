@@ -22,7 +22,7 @@ import { MalformedMessage } from '../../../src/transport/etcd/wire/reader.js';
 import { get, put } from '../../../src/store/model/operations.js';
 import { outcomeOf } from '../../../src/store/request/outcome.js';
 import { Proxy } from '../../support/rig/proxy.js';
-import { patience } from '../../support/rig/patience.js';
+import { patience } from '../../support/rig/timeouts.js';
 import { Client, manualTimers } from './fixture.js';
 
 /** A stub server for behavior that a real etcd cannot be made to produce. */

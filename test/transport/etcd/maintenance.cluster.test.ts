@@ -9,7 +9,7 @@ import {
   UnavailableError,
 } from '../../../src/base/errors.js';
 import { Cluster } from '../../support/rig/cluster.js';
-import { patience } from '../../support/rig/patience.js';
+import { patience } from '../../support/rig/timeouts.js';
 import { storeOn } from './admin-fixture.js';
 
 describe('a three-member cluster', () => {

@@ -11,7 +11,7 @@ import { AlreadyExistsError, AuthError, ClosedError, UnavailableError } from '..
 import type { SnapshotProgress } from '../../../src/store/admin/snapshot.js';
 import { Cluster } from '../../support/rig/cluster.js';
 import { Member } from '../../support/rig/member.js';
-import { patience } from '../../support/rig/patience.js';
+import { patience } from '../../support/rig/timeouts.js';
 import { freePorts } from '../../support/rig/ports.js';
 import { Proxy } from '../../support/rig/proxy.js';
 import { storeOn } from './admin-fixture.js';

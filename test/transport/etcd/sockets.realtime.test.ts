@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 
 import { get } from '../../../src/store/model/operations.js';
 import type { TransportError } from '../../../src/store/transport.js';
-import { guardMs, patience } from '../../support/rig/patience.js';
+import { guardMs, patience } from '../../support/rig/timeouts.js';
 import { Client, errorOf } from './fixture.js';
 
 /** How the server handles a connection. */

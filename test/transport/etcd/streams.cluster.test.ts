@@ -6,7 +6,7 @@ import type { WatchMessage } from '../../../src/store/transport.js';
 import { Cluster } from '../../support/rig/cluster.js';
 import { Proxy } from '../../support/rig/proxy.js';
 import { Client, watchOf } from './fixture.js';
-import { patience } from '../../support/rig/patience.js';
+import { patience } from '../../support/rig/timeouts.js';
 
 let cluster: Cluster;
 let client: Client;

@@ -9,7 +9,7 @@ import { TransportError } from '../../../src/store/transport.js';
 import { Cluster } from '../../support/rig/cluster.js';
 import { etcdVersions, lacks, selectVersions, skipWithout } from '../../support/rig/etcd-version.js';
 import { ManualRuntime } from '../../support/fixtures/manual-runtime.js';
-import { guardMs, patience } from '../../support/rig/patience.js';
+import { guardMs, patience } from '../../support/rig/timeouts.js';
 import { differencesOf } from './known-differences.js';
 import { comparable, plain } from './plain.js';
 import { Inbox, textOf } from './support.js';

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { type Browser, chromium, type Page } from 'playwright-core';
-import { guardMs } from '../../../support/rig/patience.js';
+import { guardMs } from '../../../support/rig/timeouts.js';
 
 export interface WindowOptions {
   readonly width?: number;

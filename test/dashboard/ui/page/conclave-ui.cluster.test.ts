@@ -5,7 +5,7 @@ import type { Locator, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { type ConclaveProgram, until } from '../../../cli/conclave-program.js';
 import { commandLine } from '../../../cli/fixture.js';
-import { guardMs, patience } from '../../../support/rig/patience.js';
+import { guardMs, patience } from '../../../support/rig/timeouts.js';
 import { mentioning } from '../../../support/mentioning.js';
 import { Chromium } from './browser.js';
 

@@ -2,7 +2,7 @@ import type { Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import type { ConclaveProgram } from '../../../cli/conclave-program.js';
 import { commandLine } from '../../../cli/fixture.js';
-import { guardMs } from '../../../support/rig/patience.js';
+import { guardMs } from '../../../support/rig/timeouts.js';
 import { Chromium } from './browser.js';
 import { confirmButton, row } from './fixture.js';
 

@@ -1,6 +1,6 @@
 import { beforeEach, expect, it } from 'vitest';
 import { Cluster } from '../../../support/rig/cluster.js';
-import { guardMs } from '../../../support/rig/patience.js';
+import { guardMs } from '../../../support/rig/timeouts.js';
 import { callGateway } from './gateway.js';
 import { MemberClocks } from './member-clock.js';
 import { skipIf } from './skip.js';

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 
 import { Random } from '../../../../src/testing/random.js';
 import { figure } from '../../../support/rig/figure.js';
-import { guardMs } from '../../../support/rig/patience.js';
+import { guardMs } from '../../../support/rig/timeouts.js';
 import { nemesisNamed } from '../nemesis/nemeses.js';
 import { until } from '../scenarios/until.js';
 import { callGateway, putByGateway } from './gateway.js';

@@ -16,7 +16,7 @@ import ts from 'typescript';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 
 import { root } from '../../../project/program.js';
-import { patience } from '../../../support/rig/patience.js';
+import { patience } from '../../../support/rig/timeouts.js';
 import { asset } from './assets.js';
 import { skipIf } from './skip.js';
 import { lacks, type Tool } from './tools.js';

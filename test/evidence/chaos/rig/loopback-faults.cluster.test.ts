@@ -2,7 +2,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } 
 
 import { Random } from '../../../../src/testing/random.js';
 import { figure } from '../../../support/rig/figure.js';
-import { guardMs, patience } from '../../../support/rig/patience.js';
+import { guardMs, patience } from '../../../support/rig/timeouts.js';
 import { nemesisNamed } from '../nemesis/nemeses.js';
 import { until } from '../scenarios/until.js';
 import { callGateway, putByGateway, revisionByGateway } from './gateway.js';

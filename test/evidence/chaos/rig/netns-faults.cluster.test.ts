@@ -4,7 +4,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } 
 
 import { Random } from '../../../../src/testing/random.js';
 import { figure } from '../../../support/rig/figure.js';
-import { guardMs, patience } from '../../../support/rig/patience.js';
+import { guardMs, patience } from '../../../support/rig/timeouts.js';
 import { nemesisNamed, possibleNemeses } from '../nemesis/nemeses.js';
 import { until } from '../scenarios/until.js';
 import type { Undo } from './links.js';

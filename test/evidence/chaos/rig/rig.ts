@@ -1,5 +1,5 @@
 import type { Cluster, ClusterOptions } from '../../../support/rig/cluster.js';
-import { guardMs } from '../../../support/rig/patience.js';
+import { guardMs } from '../../../support/rig/timeouts.js';
 import { freeze, limitCpu } from './cgroup.js';
 import { type MemberStatus, statusByGateway } from './gateway.js';
 import { disposeAll, type Topology, inNamespaces, onLoopback } from './topology.js';
