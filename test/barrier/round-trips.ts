@@ -22,7 +22,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
   ): Promise<{ promise: Promise<T>; sent: () => Method[] }> => {
     // Background cleanup creates revisions, and a revision between the request and the watch would cost an
     // extra read.
-    await eventually(() => expect(one.transport.unanswered + other.transport.unanswered).toBe(0));
+    await eventually(() => expect(one.transport.inFlight + other.transport.inFlight).toBe(0));
     const before = client.transport.calls.length;
     const watches = created(client);
     const promise = work();

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { root } from '../project/program.js';
-import { patience } from '../support/rig/timeouts.js';
+import { pollOptions } from '../support/rig/timeouts.js';
 
 /** Starts a benchmark server, prints its data directory and keeps running. */
 const program = `
@@ -22,5 +22,5 @@ it("a server's data is removed when the benchmark's process group is killed", as
 
   process.kill(-bench.pid!, 'SIGKILL');
 
-  await vi.waitFor(() => expect(existsSync(folder)).toBe(false), patience);
+  await vi.waitFor(() => expect(existsSync(folder)).toBe(false), pollOptions);
 });

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import type { Queue } from '../../src/index.js';
-import { patience } from '../support/rig/timeouts.js';
+import { pollOptions } from '../support/rig/timeouts.js';
 import { mentioning } from '../support/mentioning.js';
 import { type ConclaveProgram, type ExitResult, until } from './conclave-program.js';
 import { commandLine } from './fixture.js';
@@ -150,7 +150,7 @@ describe('conclave queue work', () => {
     await worker.printed('began');
     expect(await json('cancel', 'one')).toEqual({ id: 'one', was: 'running' });
     expect(await queue.waitFor('one')).toEqual({ state: 'cancelled' });
-    await vi.waitFor(() => expect(worker.stderr).toMatch(mentioning('SIGTERM', 'sh')), patience);
+    await vi.waitFor(() => expect(worker.stderr).toMatch(mentioning('SIGTERM', 'sh')), pollOptions);
     worker.child.kill('SIGTERM');
     expect((await worker.ended).status).toBe(0);
   });
@@ -164,7 +164,7 @@ describe('conclave queue work', () => {
     const [claim = ''] = await cli.keys(`conclave/queue/${cli.name}/active/one/`);
     await cli.cluster.etcdctl('del', claim);
     expect(await queue.waitFor('one')).toEqual({ state: 'completed', result: undefined });
-    await vi.waitFor(() => expect(worker.stderr).toMatch(mentioning('SIGKILL', 'sh')), patience);
+    await vi.waitFor(() => expect(worker.stderr).toMatch(mentioning('SIGKILL', 'sh')), pollOptions);
     worker.child.kill('SIGTERM');
     expect((await worker.ended).status).toBe(0);
   });

@@ -5,7 +5,7 @@ import { connect } from '../../src/client/connect.js';
 import { figure, guardMs, recorded } from '../lock/fixture.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { Proxy } from '../support/rig/proxy.js';
-import { patience } from '../support/rig/timeouts.js';
+import { pollOptions } from '../support/rig/timeouts.js';
 
 let cluster: Cluster;
 
@@ -45,7 +45,7 @@ describe('another member takes over', () => {
       const { conclave, transport } = client;
       await using hold = await conclave.mutex(randomUUID()).acquire();
       const session = hold.key.split('/').at(-1)?.split('-')[0];
-      await vi.waitFor(() => expect(transport.watchEndpoint).toBeDefined(), patience);
+      await vi.waitFor(() => expect(transport.watchEndpoint).toBeDefined(), pollOptions);
       const carrier = cluster.endpoints.indexOf(transport.watchEndpoint!);
       await lead(carrier);
       if (fault === 'dead') await cluster.kill(carrier);
@@ -60,7 +60,7 @@ describe('another member takes over', () => {
           `five locks taken and released after the member became ${fault}`,
           performance.now() - startedAt,
         );
-        await vi.waitFor(() => expect(hold.isHeld()).toBe(true), patience);
+        await vi.waitFor(() => expect(hold.isHeld()).toBe(true), pollOptions);
       } finally {
         if (fault === 'dead') await cluster.restart(carrier);
         else cluster.cont(carrier);
@@ -84,8 +84,8 @@ describe('another member takes over', () => {
       const startedAt = performance.now();
       await conclave.mutex(randomUUID()).run(async () => {});
       figure('lock taken and released after a partition', performance.now() - startedAt);
-      await vi.waitFor(() => expect(hold.isHeld()).toBe(true), patience);
-      await vi.waitFor(() => expect(transport.watchEndpoint).not.toBe(carrier.endpoint), patience);
+      await vi.waitFor(() => expect(hold.isHeld()).toBe(true), pollOptions);
+      await vi.waitFor(() => expect(transport.watchEndpoint).not.toBe(carrier.endpoint), pollOptions);
       await hold.release();
     } finally {
       await Promise.all(proxies.map((proxy) => proxy[Symbol.asyncDispose]()));
@@ -123,7 +123,10 @@ describe('a session with a TTL of 5 s', () => {
           await vi.waitFor(() => expect(client.transport.renewals).toBeGreaterThanOrEqual(renewals + 2), {
             timeout: guardMs,
           });
-          await vi.waitFor(() => expect([session.isValid(), hold.isHeld()]).toEqual([true, true]), patience);
+          await vi.waitFor(
+            () => expect([session.isValid(), hold.isHeld()]).toEqual([true, true]),
+            pollOptions,
+          );
         } finally {
           cluster.cont(carrier);
         }
@@ -161,7 +164,7 @@ describe('a store watch', () => {
       })();
 
       for (const fault of ['killed', 'frozen', 'killed', 'frozen'] as const) {
-        await vi.waitFor(() => expect(reader.transport.watchEndpoint).toBeDefined(), patience);
+        await vi.waitFor(() => expect(reader.transport.watchEndpoint).toBeDefined(), pollOptions);
         const endpoint = reader.transport.watchEndpoint!;
         const carrier = cluster.endpoints.indexOf(endpoint);
         const faultAt = performance.now();

@@ -7,7 +7,7 @@ import type { Election } from '../../src/election/election.js';
 import { put } from '../../src/store/model/operations.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { GoBuild, type GoProgram } from '../support/rig/go-program.js';
-import { patience } from '../support/rig/timeouts.js';
+import { pollOptions } from '../support/rig/timeouts.js';
 import { LeaderObserver, untilCandidates } from './leader-observer.js';
 
 const guardMs = 60_000;
@@ -147,6 +147,9 @@ describe('an election shared with a Go program', { timeout: 2 * guardMs }, () =>
     await using leadership = await election.campaign('ours');
     expect(await theirs.request(`write mark/${path} theirs`)).toBe('written false');
     await leadership.commit([put(`mark/${path}`, 'ours')]);
-    await vi.waitFor(async () => expect(await election.leader()).toMatchObject({ value: 'ours' }), patience);
+    await vi.waitFor(
+      async () => expect(await election.leader()).toMatchObject({ value: 'ours' }),
+      pollOptions,
+    );
   });
 });

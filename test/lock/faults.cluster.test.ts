@@ -6,7 +6,7 @@ import { connect } from '../../src/client/connect.js';
 import type { Hold } from '../../src/core/hold/hold.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { Proxy } from '../support/rig/proxy.js';
-import { patience } from '../support/rig/timeouts.js';
+import { pollOptions } from '../support/rig/timeouts.js';
 import { aborted, figure, guardMs, outcome, recorded, type Recorded, untilWaiting } from './fixture.js';
 
 describe('with three members, a waiter keeps its position', () => {
@@ -46,7 +46,7 @@ describe('with three members, a waiter keeps its position', () => {
     const { waiters } = await holding.mutex(name).inspect();
     await fault();
     expect(granted).toEqual([]);
-    await vi.waitFor(() => expect(hold.isHeld()).toBe(true), patience);
+    await vi.waitFor(() => expect(hold.isHeld()).toBe(true), pollOptions);
     const releasedAt = performance.now();
     await hold.release();
     await Promise.all(served);

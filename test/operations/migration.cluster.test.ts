@@ -2,7 +2,7 @@ import { Etcd3 } from 'etcd3';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { type Conclave, connect } from '../../src/index.js';
 import { Cluster } from '../support/rig/cluster.js';
-import { patience } from '../support/rig/timeouts.js';
+import { pollOptions } from '../support/rig/timeouts.js';
 
 let cluster: Cluster;
 let conclave: Conclave;
@@ -34,7 +34,7 @@ it('an etcd3 lock and a Conclave mutex do not exclude each other, even with the 
 it('an etcd3 election and a Conclave election on the same path elect one leader at a time, in arrival order', async () => {
   const election = conclave.election({ path: 'election/scheduler' });
   const untilTwo = (): Promise<void> =>
-    vi.waitFor(async () => expect(await election.candidates()).toHaveLength(2), patience);
+    vi.waitFor(async () => expect(await election.candidates()).toHaveLength(2), pollOptions);
   const first = etcd3.election('scheduler').campaign('theirs');
   await first.wait();
   expect(await election.leader()).toMatchObject({ value: 'theirs' });

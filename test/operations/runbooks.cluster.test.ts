@@ -5,7 +5,7 @@ import { programFolder, run } from '../project/program.js';
 import { conclave as program } from '../cli/conclave-program.js';
 import { outcome } from '../lock/observe.js';
 import { Cluster } from '../support/rig/cluster.js';
-import { patience } from '../support/rig/timeouts.js';
+import { pollOptions } from '../support/rig/timeouts.js';
 import { documentedSnippet } from './document.js';
 
 /** The flags that docs/operations/etcd-setup.md recommends. */
@@ -47,9 +47,9 @@ it('a holder, a waiter and a queue keep working through a compaction and a defra
     const receiving = other.queue('q').receive();
     await vi.waitFor(
       async () => expect((await conclave.mutex('busy').inspect()).waiters).toHaveLength(1),
-      patience,
+      pollOptions,
     );
-    await vi.waitFor(async () => expect((await conclave.queue('q').inspect()).workers).toBe(1), patience);
+    await vi.waitFor(async () => expect((await conclave.queue('q').inspect()).workers).toBe(1), pollOptions);
 
     const { header } = await conclave.store.get('any');
     await cluster.etcdctl('compact', String(header.revision));

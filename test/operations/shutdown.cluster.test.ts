@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { type Conclave, connect, prefix, toText } from '../../src/index.js';
 import { programFolder } from '../project/program.js';
 import { Cluster } from '../support/rig/cluster.js';
-import { patience } from '../support/rig/timeouts.js';
+import { pollOptions } from '../support/rig/timeouts.js';
 import { documentedSnippet } from './document.js';
 
 let cluster: Cluster;
@@ -35,7 +35,7 @@ it('the program in docs/guide/shutdown.md exits on its own after SIGTERM, and de
   for (const pipe of [child.stdout, child.stderr])
     pipe.setEncoding('utf8').on('data', (text: string) => (printed += text));
   const ended = once(child, 'close');
-  await vi.waitFor(() => expect(printed).toMatch(/leading with token \d+/), patience);
+  await vi.waitFor(() => expect(printed).toMatch(/leading with token \d+/), pollOptions);
   const { id } = await conclave.queue('receipts').enqueue('x', { id: 'x' });
   await conclave.queue('receipts').waitFor(id);
 

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, beforeEach, expect, it, vi } from 'vitest';
 import { type Conclave, connect } from '../../src/index.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { type EtcdVersion, skipWithout } from '../support/rig/etcd-version.js';
-import { patience } from '../support/rig/timeouts.js';
+import { pollOptions } from '../support/rig/timeouts.js';
 
 const path: readonly EtcdVersion[] = ['installed', '3.5'];
 for (const version of path) beforeEach(skipWithout(version));
@@ -31,7 +31,10 @@ it('a holder, a waiter and a queue keep working through a rolling upgrade of etc
     () => (isHeld = true),
     () => {}, // awaited at the end of the test
   );
-  await vi.waitFor(async () => expect((await holder.mutex('m').inspect()).waiters).toHaveLength(1), patience);
+  await vi.waitFor(
+    async () => expect((await holder.mutex('m').inspect()).waiters).toHaveLength(1),
+    pollOptions,
+  );
   const stop = new AbortController();
   const done: unknown[] = [];
   const working = other.queue('q').work(({ value }) => void done.push(value), { signal: stop.signal });
@@ -44,17 +47,20 @@ it('a holder, a waiter and a queue keep working through a rolling upgrade of etc
       await cluster.upgrade(member, version);
       put.push(`${version}, member ${member}`);
       // The id makes it safe to retry a call whose response was lost.
-      await vi.waitFor(() => holder.queue('q').enqueue(put.at(-1), { id: put.length.toString() }), patience);
+      await vi.waitFor(
+        () => holder.queue('q').enqueue(put.at(-1), { id: put.length.toString() }),
+        pollOptions,
+      );
       // The hold may be briefly in doubt after a leader change.
-      await vi.waitFor(() => expect(hold.isHeld()).toBe(true), patience);
+      await vi.waitFor(() => expect(hold.isHeld()).toBe(true), pollOptions);
       expect(isHeld).toBe(false);
     }
     // The next version refuses to start until the members agree on the cluster version.
     for (const member of cluster.endpoints)
-      await vi.waitFor(async () => expect(await agreedIn(member)).toBe(`${version}.0`), patience);
+      await vi.waitFor(async () => expect(await agreedIn(member)).toBe(`${version}.0`), pollOptions);
   }
 
-  await vi.waitFor(() => expect(done).toEqual(put), patience);
+  await vi.waitFor(() => expect(done).toEqual(put), pollOptions);
   for (const member of cluster.endpoints) expect(await versionOf(member)).toMatch(/^3\.5\./);
   await hold.release();
   expect((await waiting).fencingToken).toBeGreaterThan(hold.fencingToken);

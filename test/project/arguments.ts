@@ -22,17 +22,17 @@ export function argumentsOf<T extends ParseArgsConfig>(config: T): ReturnType<ty
 /**
  * Parses a numeric option.
  *
- * @throws RangeError if it is not a number, is below `least` (default 0), or is not an integer although
- *   `isWhole` is set
+ * @throws RangeError if it is not a number, is below `min` (default 0), or is not an integer although
+ *   `isInteger` is set
  */
 export function numberOf(
   option: string,
   text: string,
-  { isWhole = false, least = 0 }: { isWhole?: boolean; least?: number } = {},
+  { isInteger = false, min = 0 }: { isInteger?: boolean; min?: number } = {},
 ): number {
   const number = text.trim() === '' ? NaN : Number(text);
-  if (number >= least && (isWhole ? Number.isSafeInteger(number) : Number.isFinite(number))) return number;
-  const kind = `${isWhole ? 'whole ' : ''}number${least > 0 ? ` from ${least} on` : ''}`;
+  if (number >= min && (isInteger ? Number.isSafeInteger(number) : Number.isFinite(number))) return number;
+  const kind = `${isInteger ? 'whole ' : ''}number${min > 0 ? ` from ${min} on` : ''}`;
   throw new RangeError(`--${option} takes a ${kind}, got ${JSON.stringify(text)}`);
 }
 

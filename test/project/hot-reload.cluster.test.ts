@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { Cluster } from '../support/rig/cluster.js';
 import { fromNpm, installTimeoutMs } from '../support/rig/packages.js';
-import { patience } from '../support/rig/timeouts.js';
+import { pollOptions } from '../support/rig/timeouts.js';
 import { documentedSnippet } from '../operations/document.js';
 import { programFolder, run } from './program.js';
 
@@ -51,7 +51,7 @@ it.concurrent.each<[string, () => readonly string[]]>([
   for (const pipe of [child.stdout, child.stderr])
     pipe.setEncoding('utf8').on('data', (text: string) => (printed += text));
   try {
-    await vi.waitFor(() => expect(printed).toContain('old code leads'), patience);
+    await vi.waitFor(() => expect(printed).toContain('old code leads'), pollOptions);
     const before = printed;
 
     // A tool can miss an edit that it receives before its watcher is ready.
@@ -60,7 +60,7 @@ it.concurrent.each<[string, () => readonly string[]]>([
         if (printed === before) save('new code leads');
         expect(printed).toContain('new code leads');
       },
-      { ...patience, interval: 1_500 },
+      { ...pollOptions, interval: 1_500 },
     );
 
     expect(printed).not.toMatch(/Error|crashed|Failed/);

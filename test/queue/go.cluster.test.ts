@@ -4,7 +4,7 @@ import { systemRuntime } from '../../src/base/runtime.js';
 import { EtcdTransport } from '../../src/transport/etcd/transport.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { GoBuild, type GoProgram } from '../support/rig/go-program.js';
-import { guardMs, patience } from '../support/rig/timeouts.js';
+import { guardMs, pollOptions } from '../support/rig/timeouts.js';
 import { RecordingTransport } from '../support/rig/recording-transport.js';
 import { RecipeClient, text } from './recipe-fixture.js';
 
@@ -44,7 +44,7 @@ async function program(): Promise<GoProgram> {
 
 /** Resolves once one more of our calls is waiting for an item. */
 async function untilWatching(before: number): Promise<void> {
-  await vi.waitFor(() => expect(transport.watchesCreated).toBe(before + 1), patience);
+  await vi.waitFor(() => expect(transport.watchesCreated).toBe(before + 1), pollOptions);
 }
 
 describe('a queue shared with a Go program', { timeout: 2 * guardMs }, () => {

@@ -6,7 +6,7 @@ import { conclave as command, until } from '../cli/conclave-program.js';
 import { runSnippet } from '../project/snippet-runner.js';
 import { type Conclave, connect, toText } from '../../src/index.js';
 import { Cluster } from '../support/rig/cluster.js';
-import { patience } from '../support/rig/timeouts.js';
+import { pollOptions } from '../support/rig/timeouts.js';
 import { revokeSessions } from '../cli/revoke-sessions.js';
 import { OutsideService } from './outside-service.js';
 import { commandsOf, delayEndedByStdin, RecipePrograms, untilRefused, withTtl } from './recipe-programs.js';
@@ -82,7 +82,7 @@ describe('while processes start, pause and crash', () => {
       const other = programs.start('polling-leader', { FEED_URL: feed.url });
       await vi.waitFor(
         async () => expect(await conclave.election('feed').candidates()).toHaveLength(2),
-        patience,
+        pollOptions,
       );
       await until(() => cursors.has(1), 'it has committed what it has printed');
 
@@ -95,7 +95,7 @@ describe('while processes start, pause and crash', () => {
       paused.child.kill('SIGCONT');
       await vi.waitFor(
         async () => expect(await conclave.election('feed').candidates()).toHaveLength(2),
-        patience,
+        pollOptions,
       );
       articles.push({ id: 3, title: 'three' });
       await other.printed('3: three\n');
@@ -135,7 +135,7 @@ describe('while processes start, pause and crash', () => {
       await until(() => first.stderr.includes('conclave queue dead mails'), 'the failure is reported');
       await vi.waitFor(
         () => expect(first.stderr + second.stderr).toMatch(/welcome\/bob .*no such address/),
-        patience,
+        pollOptions,
       );
 
       await mails.enqueue({ to: 'dying' }, { id: 'welcome/dying' });
@@ -179,7 +179,7 @@ describe('while processes start, pause and crash', () => {
       expect(await instances[1]!.ended).toMatchObject({ status: 0, stderr: '' });
       await vi.waitFor(
         async () => expect((await conclave.group('prices').members()).members).toHaveLength(1),
-        patience,
+        pollOptions,
       );
       expect(await request()).toBe(`250 cents, from ${pids[0]}`);
       instances[0]!.child.kill('SIGTERM');
@@ -272,7 +272,7 @@ describe('while etcd is intermittently unavailable', () => {
       expect(await newOnes()).toEqual([]);
 
       await runSnippet(commandsOf('feature-flags'), new URL(own.endpoints[0]!).host);
-      await vi.waitFor(async () => expect(await newOnes()).not.toEqual([]), patience);
+      await vi.waitFor(async () => expect(await newOnes()).not.toEqual([]), pollOptions);
       const some = await newOnes();
       expect(some.length).toBeLessThan(15);
       const env = { CONCLAVE_ENDPOINTS: own.endpoints[0] };
@@ -300,18 +300,18 @@ describe('while etcd is intermittently unavailable', () => {
       });
       const probe = async (path: string): Promise<number> => (await fetch(`${url}/${path}`)).status;
       expect(await probe('live')).toBe(200);
-      await vi.waitFor(async () => expect(await probe('ready')).toBe(503), patience);
+      await vi.waitFor(async () => expect(await probe('ready')).toBe(503), pollOptions);
 
       own.cont(0);
-      await vi.waitFor(async () => expect(await probe('ready')).toBe(200), patience);
+      await vi.waitFor(async () => expect(await probe('ready')).toBe(200), pollOptions);
       own.stop(0);
-      await vi.waitFor(async () => expect(await probe('ready')).toBe(503), patience);
+      await vi.waitFor(async () => expect(await probe('ready')).toBe(503), pollOptions);
       expect(await probe('live')).toBe(200);
 
       own.cont(0);
-      await vi.waitFor(async () => expect(await probe('ready')).toBe(200), patience);
+      await vi.waitFor(async () => expect(await probe('ready')).toBe(200), pollOptions);
       pod.child.kill('SIGTERM');
-      await vi.waitFor(async () => expect(await probe('ready')).toBe(503), patience);
+      await vi.waitFor(async () => expect(await probe('ready')).toBe(503), pollOptions);
       expect(await probe('orders')).toBe(200);
       pod.feed('\n');
       expect(await pod.ended).toMatchObject({ status: 0, stderr: '' });

@@ -3,7 +3,7 @@ import { Agent, type IncomingMessage, request } from 'node:http';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { type Conclave, connect } from '../../src/index.js';
 import { Cluster } from '../support/rig/cluster.js';
-import { patience } from '../support/rig/timeouts.js';
+import { pollOptions } from '../support/rig/timeouts.js';
 import { fromNpm } from '../support/rig/packages.js';
 import { RecipePrograms } from './recipe-programs.js';
 
@@ -42,7 +42,7 @@ it.concurrent.each([
     const hold = await order.acquire();
     const response = fetch(url, { method: 'POST' });
     const busy = keepRequesting(`${url}-2`);
-    await vi.waitFor(async () => expect((await order.inspect()).waiters).toHaveLength(1), patience);
+    await vi.waitFor(async () => expect((await order.inspect()).waiters).toHaveLength(1), pollOptions);
 
     service.child.kill('SIGTERM');
     await busy; // the server has stopped accepting requests

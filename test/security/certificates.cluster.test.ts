@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
 import { AuthError, type Conclave, type ConnectOptions } from '../../src/index.js';
 import { Certificates, type Identity } from '../support/rig/certificates.js';
-import { patience } from '../support/rig/timeouts.js';
+import { pollOptions } from '../support/rig/timeouts.js';
 import { Proxy } from '../support/rig/proxy.js';
 import { mentioning } from '../support/mentioning.js';
 import { Secured } from './fixture.js';
@@ -81,7 +81,7 @@ describe('with --client-cert-auth and authentication', () => {
     const hold = await holder.mutex('rotation').acquire();
     const waiting = rotating.mutex('rotation').acquire();
     await expect
-      .poll(async () => (await holder.mutex('rotation').inspect()).waiters.length, patience)
+      .poll(async () => (await holder.mutex('rotation').inspect()).waiters.length, pollOptions)
       .toBe(1);
 
     await using next = await Certificates.create(authority);
@@ -91,7 +91,7 @@ describe('with --client-cert-auth and authentication', () => {
     const before = calls;
     proxy.cut();
 
-    await expect.poll(() => calls, patience).toBeGreaterThan(before);
+    await expect.poll(() => calls, pollOptions).toBeGreaterThan(before);
     await hold.release();
     await (await waiting).release();
   });

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
 import { AuthError, type Hold, isConclaveError } from '../../src/index.js';
-import { patience } from '../support/rig/timeouts.js';
+import { pollOptions } from '../support/rig/timeouts.js';
 import { Secured } from './fixture.js';
 
 let etcd: Secured;
@@ -26,8 +26,8 @@ describe('revoking access', () => {
     const hold = await ann.mutex('held').acquire();
     const waiting = other.mutex('held').acquire();
     // The waiter needs access until it watches both its session and the holder's ticket.
-    const progress = () => ({ watches: transport.watchesCreated, pending: transport.unanswered });
-    await expect.poll(progress, patience).toEqual({ watches: 2, pending: 0 });
+    const progress = () => ({ watches: transport.watchesCreated, pending: transport.inFlight });
+    await expect.poll(progress, pollOptions).toEqual({ watches: 2, pending: 0 });
     const watch = ann.store.watch('ann/k')[Symbol.asyncIterator]();
     await watch.next();
 

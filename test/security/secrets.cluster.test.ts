@@ -7,7 +7,7 @@ import { connect, type ConnectOptions } from '../../src/index.js';
 import { Certificates } from '../support/rig/certificates.js';
 import { refusingEndpoint } from '../support/rig/ports.js';
 import { Client } from '../transport/etcd/fixture.js';
-import { patience } from '../support/rig/timeouts.js';
+import { pollOptions } from '../support/rig/timeouts.js';
 import { Secured } from './fixture.js';
 
 const password = 'correct-horse-battery-staple';
@@ -100,7 +100,7 @@ it('etcd before 3.4.42 lets anonymous clients list and renew leases, but not rev
   expect(leases).toContain(own.leaseId);
   const { stream, messages } = anonymous.keepAlive();
   stream.send({ lease: own.leaseId });
-  await expect.poll(() => messages, patience).toMatchObject([{ lease: own.leaseId, ttlSeconds: 60 }]);
+  await expect.poll(() => messages, pollOptions).toMatchObject([{ lease: own.leaseId, ttlSeconds: 60 }]);
   expect(await anonymous.failure('leaseRevoke', { id: own.leaseId })).toMatchObject({
     detail: 'etcdserver: user name is empty',
   });

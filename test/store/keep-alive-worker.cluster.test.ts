@@ -3,7 +3,7 @@ import { Worker } from 'node:worker_threads';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type Conclave, connect } from '../../src/index.js';
 import { Cluster } from '../support/rig/cluster.js';
-import { patience } from '../support/rig/timeouts.js';
+import { pollOptions } from '../support/rig/timeouts.js';
 
 const ttlMs = 6_000;
 
@@ -61,7 +61,7 @@ it('a worker thread keeps a lease alive while the main thread is blocked', async
   worker.postMessage(kept.id);
 
   // Five renewals outlast the TTL.
-  for (const seen of [0, 1, 2, 3, 4]) Atomics.wait(renewals, 0, seen, patience.timeout);
+  for (const seen of [0, 1, 2, 3, 4]) Atomics.wait(renewals, 0, seen, pollOptions.timeout);
 
   expect(Atomics.load(renewals, 0)).toBeGreaterThanOrEqual(5);
   const { leases } = await lease.list();

@@ -5,7 +5,7 @@ import { connect, isConclaveError, prefix } from '../../src/index.js';
 import { raftNoOpTxn } from '../../src/store/request/proof.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { versionsForLongSuites, nameOf, selectVersions, skipWithout } from '../support/rig/etcd-version.js';
-import { guardMs, patience } from '../support/rig/timeouts.js';
+import { guardMs, pollOptions } from '../support/rig/timeouts.js';
 import { nextRenewal } from './next-renewal.js';
 
 /** The tests wait for a renewal, which happens after a third of this TTL. */
@@ -45,7 +45,7 @@ describe.each(selectVersions(versionsForLongSuites).map((version) => ({ version,
         await cluster!.restart(0);
 
         expect(isConclaveError(await watched, 'COMPACTED'), 'a watch reports it').toBe(true);
-        await vi.waitUntil(() => lost.signal.aborted, patience);
+        await vi.waitUntil(() => lost.signal.aborted, pollOptions);
         const held = await lock.acquire({ timeoutMs: guardMs });
         await nextRenewal();
         expect(held.isHeld()).toBe(true);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, it, vi } from 'vitest';
 import { connect } from '../../../src/index.js';
 import { programFolder } from '../../project/program.js';
-import { patience } from '../../support/rig/timeouts.js';
+import { pollOptions } from '../../support/rig/timeouts.js';
 
 const cwd = programFolder();
 afterAll(() => rmSync(cwd, { recursive: true }));
@@ -44,7 +44,7 @@ async function start(code: string) {
     ...output,
     exit: code ?? signal,
   }));
-  const printed = (text: string) => vi.waitFor(() => expect(output.stdout).toContain(text), patience);
+  const printed = (text: string) => vi.waitFor(() => expect(output.stdout).toContain(text), pollOptions);
   await printed('ready\n');
   return { child, output, ended, printed, [Symbol.dispose]: () => void child.kill('SIGKILL') };
 }

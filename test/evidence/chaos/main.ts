@@ -35,17 +35,17 @@ orUsage(() => {
 });
 
 function chosen(): RunOptions {
-  const integer = { isWhole: true };
+  const integer = { isInteger: true };
   return {
     workload: values.workload,
     nemeses: values.nemesis.split(',').filter((name) => name !== ''),
     seconds: numberOf('seconds', values.seconds),
     seed: numberOf('seed', values.seed, integer),
     tier: values.tier === 'proxy' ? 'loopback' : oneOf('tier', values.tier, ['loopback', 'netns']),
-    clients: numberOf('clients', values.clients, { ...integer, least: 1 }),
+    clients: numberOf('clients', values.clients, { ...integer, min: 1 }),
     clientsPerProcess: numberOf('clients-per-process', values['clients-per-process'], {
       ...integer,
-      least: 1,
+      min: 1,
     }),
     ttlMs: checkTtl(numberOf('ttl', values.ttl), '--ttl'),
     flags: values.flag,

@@ -27,7 +27,7 @@ const { values, positionals: filters } = argumentsOf({
   },
   allowPositionals: true,
 });
-const firstSeed = orUsage(() => numberOf('first-seed', values['first-seed'], { isWhole: true }));
+const firstSeed = orUsage(() => numberOf('first-seed', values['first-seed'], { isInteger: true }));
 const { tested, simulated } = orUsage(() => {
   const chosen = select(mutants, filters);
   const only = values.only === undefined ? undefined : oneOf('only', values.only, ['test', 'simulation']);

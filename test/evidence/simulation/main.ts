@@ -50,13 +50,13 @@ const size = orUsage(() => {
   return oneOf('size', values.size ?? 'micro', ['micro', 'full'] as const);
 });
 const [seed, firstSeed, lastSeed, seconds] = orUsage(() => [
-  wanted('seed', { isWhole: true }),
-  wanted('first-seed', { isWhole: true }),
-  wanted('last-seed', { isWhole: true }),
+  wanted('seed', { isInteger: true }),
+  wanted('first-seed', { isInteger: true }),
+  wanted('last-seed', { isInteger: true }),
   wanted('seconds'),
 ]);
 const scenarios = orUsage(() =>
-  values.scenario?.map((number) => numberOf('scenario', number, { isWhole: true })),
+  values.scenario?.map((number) => numberOf('scenario', number, { isInteger: true })),
 );
 orUsage(() => {
   const other = (['long', 'seconds', 'write'] as const).find((option) => values[option]);
@@ -83,7 +83,7 @@ function requestedParts(): readonly string[] | undefined {
 
 function wanted(
   option: 'seed' | 'first-seed' | 'last-seed' | 'seconds',
-  kind?: { isWhole: boolean },
+  kind?: { isInteger: boolean },
 ): number | undefined {
   const text = values[option];
   return text === undefined ? undefined : numberOf(option, text, kind);

@@ -3,7 +3,7 @@ import { type ArrivalOptions, type Conclave, prefix } from '../../../src/index.j
 import { sessionKey } from '../../../src/base/keys.js';
 import { outcome } from '../../lock/observe.js';
 import { Cluster } from '../../support/rig/cluster.js';
-import { patience } from '../../support/rig/timeouts.js';
+import { pollOptions } from '../../support/rig/timeouts.js';
 import { current, releases } from './released.js';
 
 let cluster: Cluster;
@@ -29,7 +29,7 @@ describe.each(releases.map((each) => [each.commit, each] as const))('parties of 
       vi.waitFor(async () => {
         const range = prefix(`${namespace}/${kind}-barrier/b/${start}`);
         expect((await upgraded.store.get(range)).count).toBe(count);
-      }, patience);
+      }, pollOptions);
     const waiting = arrive(released);
     await untilKeys('in/', 1);
 

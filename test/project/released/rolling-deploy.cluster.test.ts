@@ -3,7 +3,7 @@ import { type Conclave, prefix, toText } from '../../../src/index.js';
 import type { OutboxRow } from '../../../src/integrations/outbox/index.js';
 import { Client } from '../../support/rig/client.js';
 import { Cluster } from '../../support/rig/cluster.js';
-import { patience } from '../../support/rig/timeouts.js';
+import { pollOptions } from '../../support/rig/timeouts.js';
 import { current, oldest, type Package, releases } from './released.js';
 
 /** A timeout far above any expected wait. */
@@ -99,7 +99,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
         if (leader?.value === 'second') break;
       }
     })();
-    await vi.waitFor(() => expect(seen).toEqual([undefined]), patience);
+    await vi.waitFor(() => expect(seen).toEqual([undefined]), pollOptions);
     const leadership = await first.election('e').campaign('first');
     await leadership.proclaim('first, busy');
     const campaigning = second.election('e').campaign('second');
@@ -107,7 +107,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
       const [, next] = await first.election('e').candidates();
       expect(next).toMatchObject({ value: 'second' });
       return next!;
-    }, patience);
+    }, pollOptions);
     await leadership.transferTo(candidate.key);
     await (await campaigning).resign();
     await watching;
@@ -175,7 +175,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     const leaving = last.theirs.leave(longWait);
     await vi.waitFor(
       async () => expect((await upgraded.store.get(last.theirs.key)).kvs).toEqual([]),
-      patience,
+      pollOptions,
     );
     await last.own.close();
     await Promise.all([leaving, last.mine.leave()]);
@@ -222,7 +222,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     expect(await queue.waitFor('shaky', longWait)).toEqual({ state: 'completed', result: { did: 'shaky' } });
     expect(await queue.waitFor('impossible', longWait)).toMatchObject({ state: 'dead', reason: 'failed' });
     expect(await queue.deadLetters.get('impossible')).toMatchObject({ value: 'impossible' });
-    await vi.waitFor(() => expect(started).toContain('long'), patience);
+    await vi.waitFor(() => expect(started).toContain('long'), pollOptions);
     expect(await queue.cancel('long')).toBe('running');
     expect(await queue.waitFor('long', longWait)).toEqual({ state: 'cancelled' });
 
@@ -256,7 +256,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     try {
       const receiving = workers.map((worker) => worker.queue('idle').receive(longWait));
       const tickets = prefix(`${namespace}/queue/idle/workers/t/`);
-      await vi.waitFor(async () => expect((await first.store.get(tickets)).count).toBe(24), patience);
+      await vi.waitFor(async () => expect((await first.store.get(tickets)).count).toBe(24), pollOptions);
 
       await first.queue('idle').enqueueAll(workers.map((_, value) => ({ value })));
 
@@ -304,7 +304,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
         if (enqueued.length === 2) break;
       }
     })();
-    await vi.waitFor(() => expect(isWatching).toBe(true), patience);
+    await vi.waitFor(() => expect(isWatching).toBe(true), pollOptions);
     for (const client of [first, second])
       await client.queue('scheduled').schedule('tick', { everyMs: 1_000 }, 'x');
     const ids = [await first.queue('scheduled').receive(), await second.queue('scheduled').receive()].map(
@@ -344,9 +344,9 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
           { signal: stops[i]!.signal },
         ),
     );
-    await vi.waitFor(() => expect(owned.map(({ size }) => size)).toEqual([2, 2]), patience);
+    await vi.waitFor(() => expect(owned.map(({ size }) => size)).toEqual([2, 2]), pollOptions);
     stops[0]!.abort();
-    await vi.waitFor(() => expect(owned.map(({ size }) => size)).toEqual([0, 4]), patience);
+    await vi.waitFor(() => expect(owned.map(({ size }) => size)).toEqual([0, 4]), pollOptions);
     stops[1]!.abort();
     await Promise.all(running);
   });
@@ -368,18 +368,18 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
           { signal },
         );
     const running = [run(old, 1, stopOld.signal, drained.signal)];
-    await vi.waitFor(() => expect([...working]).toEqual(['0/1']), patience);
+    await vi.waitFor(() => expect([...working]).toEqual(['0/1']), pollOptions);
     stopOld.abort();
     const planner = upgraded.election('recounted/shards');
-    await vi.waitFor(async () => expect(await planner.leader()).toBeUndefined(), patience);
+    await vi.waitFor(async () => expect(await planner.leader()).toBeUndefined(), pollOptions);
     running.push(run(upgraded, 2, stopNew.signal, stopNew.signal));
-    await vi.waitFor(async () => expect(await planner.leader()).toBeDefined(), patience);
+    await vi.waitFor(async () => expect(await planner.leader()).toBeDefined(), pollOptions);
     // These round trips give a planner that does not wait the time to write its plan.
     for (let i = 0; i < 10; i++) await upgraded.store.get('anything');
     const { shards } = await upgraded.group('recounted').shards(2).inspect();
     expect(shards.map(({ assignedTo }) => assignedTo)).toEqual([undefined, undefined]);
     drained.abort();
-    await vi.waitFor(() => expect([...working].sort()).toEqual(['0/2', '1/2']), patience);
+    await vi.waitFor(() => expect([...working].sort()).toEqual(['0/2', '1/2']), pollOptions);
     stopNew.abort();
     await Promise.all(running);
   });
@@ -388,7 +388,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     const [mine, theirs] = [first, second].map((client) => client.config('limits', { fallback: 0 }));
     await Promise.all([mine!.ready(), theirs!.ready()]);
     await runOnAll((client) => client.config('limits', { fallback: 0 }).update((value) => value + 1));
-    await vi.waitFor(() => expect([mine!.current, theirs!.current]).toEqual([12, 12]), patience);
+    await vi.waitFor(() => expect([mine!.current, theirs!.current]).toEqual([12, 12]), pollOptions);
     await runOnAll((client) => client.counter('c').add(2));
     expect((await first.counter('c').get()).value).toBe(24n);
     const ids = await runOnAll((client) => client.ids('i', { block: 2 }).next());
@@ -632,7 +632,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
       },
       { prefetch: 2 },
     );
-    await vi.waitFor(() => expect(started).toContain('running'), patience);
+    await vi.waitFor(() => expect(started).toContain('running'), pollOptions);
     await Promise.all([leaving.shutdown(), working]);
     expect(await queue.get('running')).toMatchObject({ state: 'completed' });
     const next = await queue.receive(longWait);
@@ -723,7 +723,7 @@ describe(`${oldest.commit}, which has no flows, replace or error history:`, () =
 function untilWaiter(primitive: {
   inspect(): Promise<{ readonly waiters: readonly unknown[] }>;
 }): Promise<void> {
-  return vi.waitFor(async () => expect((await primitive.inspect()).waiters).toHaveLength(1), patience);
+  return vi.waitFor(async () => expect((await primitive.inspect()).waiters).toHaveLength(1), pollOptions);
 }
 
 function aborted(signal: AbortSignal): Promise<void> {

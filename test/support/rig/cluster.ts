@@ -31,14 +31,14 @@ export interface ClusterOptions {
   readonly rootPassword?: string;
   /** Enables fsync, as in production, so that disk faults have an effect. @default false */
   readonly fsync?: boolean;
-  /** The command prefix for each member. Ignored if `housing` is set. */
+  /** The command prefix for each member. Ignored if `placement` is set. */
   readonly enter?: readonly (readonly string[])[];
   /** Runs the members on these hosts instead of on free loopback ports. */
-  readonly housing?: Housing;
+  readonly placement?: Placement;
 }
 
 /** Where the members of a cluster run. Each list is in member order. */
-export interface Housing {
+export interface Placement {
   /** The hosts at which clients and peers reach the members, on ports 2379 and 2380. */
   readonly hosts: readonly string[];
   /** The command prefix that runs a program on each host. */
@@ -58,21 +58,21 @@ export class Cluster implements AsyncDisposable {
   #root: string | undefined;
 
   private constructor(options: ClusterOptions, directory: string, ports: readonly number[]) {
-    const { members = 1, version = 'installed', certificates, housing, fsync = false } = options;
+    const { members = 1, version = 'installed', certificates, placement, fsync = false } = options;
     const scheme = certificates ? 'https' : 'http';
     const names = Array.from({ length: members }, (_, i) => `m${i}`);
     const clientPorts = ports.slice(0, members).map((port) => `127.0.0.1:${port}`);
     const peerPorts = ports.slice(members).map((port) => `127.0.0.1:${port}`);
-    const clients = (housing?.hosts.map((host) => `${host}:2379`) ?? clientPorts).map(
+    const clients = (placement?.hosts.map((host) => `${host}:2379`) ?? clientPorts).map(
       (address) => `${scheme}://${address}`,
     );
-    const peers = (housing?.hosts.map((host) => `${host}:2380`) ?? peerPorts).map(
+    const peers = (placement?.hosts.map((host) => `${host}:2380`) ?? peerPorts).map(
       (address) => `http://${address}`,
     );
     const initial = names.map((name, i) => `${name}=${peers[i]!}`).join(',');
     this.#options = options;
     this.#directory = directory;
-    this.endpoints = housing?.endpoints ?? clients;
+    this.endpoints = placement?.endpoints ?? clients;
     this.#members = names.map((name, i) => {
       const client = clients[i]!;
       const peer = peers[i]!;
@@ -90,7 +90,7 @@ export class Cluster implements AsyncDisposable {
         ...tlsFlags(options),
         ...(options.flags ?? []),
       ];
-      return new Member(programOf(version), join(directory, name), flags, (housing ?? options).enter?.[i]);
+      return new Member(programOf(version), join(directory, name), flags, (placement ?? options).enter?.[i]);
     });
     process.once('exit', this.#onExit);
   }
@@ -101,7 +101,7 @@ export class Cluster implements AsyncDisposable {
    */
   static async start(options: ClusterOptions = {}): Promise<Cluster> {
     for (let attempt = 1; ; attempt++) {
-      const ports = options.housing ? [] : await freePorts((options.members ?? 1) * 2);
+      const ports = options.placement ? [] : await freePorts((options.members ?? 1) * 2);
       const cluster = new Cluster(options, mkdtempSync(join(tmpdir(), 'conclave-etcd-')), ports);
       try {
         for (const member of cluster.#members) member.start();

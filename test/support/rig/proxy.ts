@@ -4,7 +4,7 @@ import { createServer, connect, type AddressInfo, type Server, type Socket } fro
  * - `pass`: forwards data in both directions.
  * - `silent`: drops data in both directions and keeps connections open, like a network that loses packets.
  *   Neither side sees the other disconnect. Connections that lost data are reset when this mode ends.
- * - `mute-requests`, `mute-answers`: like `silent`, but in one direction only.
+ * - `mute-requests`, `mute-responses`: like `silent`, but in one direction only.
  * - `refuse`: resets open connections and refuses new ones.
  * - `drop-response`: forwards requests, drops responses, and resets the connection `resetAfterMs` after the
  *   first dropped byte. The request takes effect, but the caller cannot know that.
@@ -14,7 +14,7 @@ export type ProxyMode =
   | 'pass'
   | 'silent'
   | 'mute-requests'
-  | 'mute-answers'
+  | 'mute-responses'
   | 'refuse'
   | { readonly kind: 'drop-response'; readonly resetAfterMs: number }
   | { readonly kind: 'delay'; readonly delayMs: number };
@@ -120,7 +120,7 @@ export class Proxy implements AsyncDisposable {
     const mode = this.#mode;
     const dropping = typeof mode === 'object' && mode.kind === 'drop-response';
     if (dropping && !pair.damaged) this.#later(mode.resetAfterMs, () => this.#reset(pair));
-    const isMute = mode === 'silent' || mode === 'mute-answers';
+    const isMute = mode === 'silent' || mode === 'mute-responses';
     if (dropping || isMute || (pair.damaged && !isMuting(mode))) this.#swallow(pair, bytes);
     else this.#forward(pair.client, bytes);
   }
@@ -166,7 +166,7 @@ interface Pair {
 
 /** Whether this mode drops data silently. */
 function isMuting(mode: ProxyMode): boolean {
-  return mode === 'silent' || mode === 'mute-requests' || mode === 'mute-answers';
+  return mode === 'silent' || mode === 'mute-requests' || mode === 'mute-responses';
 }
 
 function listen(port: number): Promise<Server> {

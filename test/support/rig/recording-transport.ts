@@ -18,7 +18,7 @@ export class RecordingTransport implements Transport {
   /** Unary methods, in the order in which they were sent. */
   readonly calls: Method[] = [];
   /** The number of unary calls in flight. */
-  unanswered = 0;
+  inFlight = 0;
   /** Called before a request is sent. If it throws, the call fails with that error. */
   onCall: (method: Method, request: object) => void = () => {};
   /** Called when a response arrives, before the caller sees it. */
@@ -61,7 +61,7 @@ export class RecordingTransport implements Transport {
     if (request === memberProbe) return this.#inner.unary(endpoint, method, request, options);
     this.calls.push(method);
     this.onCall(method, request);
-    this.unanswered += 1;
+    this.inFlight += 1;
     try {
       const response = await this.#inner.unary(endpoint, method, request, options);
       this.onResponse(method);
@@ -70,7 +70,7 @@ export class RecordingTransport implements Transport {
       this.onFailure(method, request, error);
       throw error;
     } finally {
-      this.unanswered -= 1;
+      this.inFlight -= 1;
     }
   }
 

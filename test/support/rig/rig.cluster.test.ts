@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 
 import { Cluster } from './cluster.js';
 import { Proxy } from './proxy.js';
-import { patience } from './timeouts.js';
+import { pollOptions } from './timeouts.js';
 import { checkServing } from './serving.js';
 
 describe('a three-member cluster', () => {
@@ -66,18 +66,18 @@ describe('a proxy', () => {
     await using proxy = await Proxy.start(cluster.endpoints[0]!);
     const { socket, received } = await open(proxy.endpoint);
     socket.write(request);
-    await vi.waitFor(() => expect(received()).toContain('etcdserver'), patience);
+    await vi.waitFor(() => expect(received()).toContain('etcdserver'), pollOptions);
     const before = received();
 
     await proxy.set('silent');
     socket.write(request);
-    await vi.waitFor(() => expect(proxy.swallowedBytes).toBe(request.length), patience);
+    await vi.waitFor(() => expect(proxy.swallowedBytes).toBe(request.length), pollOptions);
     await proxy.set({ kind: 'delay', delayMs: 20 });
 
-    await vi.waitFor(() => expect(socket.destroyed).toBe(true), patience);
+    await vi.waitFor(() => expect(socket.destroyed).toBe(true), pollOptions);
     expect(received()).toBe(before);
     const late = await open(proxy.endpoint);
     late.socket.write(request);
-    await vi.waitFor(() => expect(late.received()).toContain('etcdserver'), patience);
+    await vi.waitFor(() => expect(late.received()).toContain('etcdserver'), pollOptions);
   });
 });

@@ -5,4 +5,4 @@ export const guardMs = 60_000;
  * Options for `vi.waitFor` on real servers. Its default timeout of one second is too short for a busy
  * machine.
  */
-export const patience: { timeout: number; interval: number } = { timeout: 15_000, interval: 25 };
+export const pollOptions: { timeout: number; interval: number } = { timeout: 15_000, interval: 25 };

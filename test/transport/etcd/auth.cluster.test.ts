@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { get, put, toRange } from '../../../src/store/model/operations.js';
 import { Cluster } from '../../support/rig/cluster.js';
 import { Client, watchOf } from './fixture.js';
-import { patience } from '../../support/rig/timeouts.js';
+import { pollOptions } from '../../support/rig/timeouts.js';
 
 let cluster: Cluster;
 let endpoint: string;
@@ -80,7 +80,7 @@ describe('a login', () => {
     stream.send(watchOf(1n, toRange('k'), { startRevision: 1n }));
     await vi.waitFor(
       () => expect(messages.flatMap(({ events }) => events).length).toBeGreaterThan(0),
-      patience,
+      pollOptions,
     );
     expect([endErrors, client.logins]).toEqual([[], 2]);
   });
@@ -94,7 +94,7 @@ describe('a login', () => {
     };
     expect(await client.failure('put', put('k', ''))).toMatchObject(rejection);
     const { endErrors } = client.keepAlive();
-    await vi.waitFor(() => expect(endErrors).toMatchObject([rejection]), patience);
+    await vi.waitFor(() => expect(endErrors).toMatchObject([rejection]), pollOptions);
   });
 
   it.each(['secret\n', '\ufeffsecret', 'secret\r\n'])(
@@ -157,7 +157,7 @@ describe('without permission', () => {
     const { stream, messages } = client.watch();
     stream.send(watchOf(1n, toRange('forbidden')));
     stream.send(watchOf(2n, toRange('allowed')));
-    await vi.waitFor(() => expect(messages).toHaveLength(2), patience);
+    await vi.waitFor(() => expect(messages).toHaveLength(2), pollOptions);
     expect(messages).toMatchObject([
       {
         watchId: -1n,
@@ -194,7 +194,7 @@ describe('a password function that returns no password', () => {
     const { endErrors } = client.watch();
     await vi.waitFor(
       () => expect(endErrors).toMatchObject([{ status: 'unavailable', neverSent: true }]),
-      patience,
+      pollOptions,
     );
     expect(endErrors[0]!.detail).toMatch(/authentication.*\b50\b/);
   });

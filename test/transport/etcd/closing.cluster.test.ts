@@ -8,7 +8,7 @@ import { Cluster } from '../../support/rig/cluster.js';
 import { refusingEndpoint } from '../../support/rig/ports.js';
 import { Proxy } from '../../support/rig/proxy.js';
 import { Client, watchOf } from './fixture.js';
-import { guardMs, patience } from '../../support/rig/timeouts.js';
+import { guardMs, pollOptions } from '../../support/rig/timeouts.js';
 
 let cluster: Cluster;
 
@@ -24,7 +24,7 @@ describe('a reset', () => {
     await using client = new Client(proxy.endpoint);
     const { stream, messages, endErrors } = client.watch();
     stream.send(watchOf(1n, toRange('k')));
-    await vi.waitFor(() => expect(messages).toHaveLength(1), patience);
+    await vi.waitFor(() => expect(messages).toHaveLength(1), pollOptions);
     await proxy.set('silent');
     const failure = client.failure('put', put('k', ''));
 
@@ -49,7 +49,7 @@ describe('a reset', () => {
     });
     const { stream: other } = client.keepAlive();
     client.transport.reset(client.endpoint);
-    await vi.waitFor(() => expect(next?.messages).toHaveLength(1), patience);
+    await vi.waitFor(() => expect(next?.messages).toHaveLength(1), pollOptions);
     expect(next?.endErrors).toEqual([]);
     other.close();
   });
@@ -77,7 +77,7 @@ describe('a transport', () => {
       client.call('put', put('other', '')),
       client.call('leaseList', {}),
       client.call('status', {}),
-      vi.waitFor(() => expect(messages).toHaveLength(1), patience),
+      vi.waitFor(() => expect(messages).toHaveLength(1), pollOptions),
     ]);
     expect(proxy.accepted).toBe(1);
   });
@@ -87,7 +87,7 @@ describe('a transport', () => {
     const client = new Client(proxy.endpoint);
     const watch = client.watch();
     watch.stream.send(watchOf(1n, toRange('k')));
-    await vi.waitFor(() => expect(watch.messages).toHaveLength(1), patience);
+    await vi.waitFor(() => expect(watch.messages).toHaveLength(1), pollOptions);
     const failure = client.failure('put', put('k', ''));
 
     await client.transport.close();
@@ -99,9 +99,9 @@ describe('a transport', () => {
     const late = client.keepAlive();
     await vi.waitFor(
       () => expect(late.endErrors).toMatchObject([{ status: 'cancelled', neverSent: true }]),
-      patience,
+      pollOptions,
     );
-    await vi.waitFor(() => expect(proxy.connections).toBe(0), patience);
+    await vi.waitFor(() => expect(proxy.connections).toBe(0), pollOptions);
   });
 });
 
@@ -162,7 +162,7 @@ describe('a process exits on its own after closing its transport', () => {
       await transport.unary(endpoint, 'put', ready, { signal: new AbortController().signal });
       while (!(await Promise.race([quietly(call()), stuck()])));`;
     const timers = timersLeft(frozen.endpoints[0]!, body);
-    await vi.waitFor(async () => expect((await client.call('get', get('ready'))).count).toBe(1), patience);
+    await vi.waitFor(async () => expect((await client.call('get', get('ready'))).count).toBe(1), pollOptions);
     frozen.stop(0);
     expect(await timers).toBe(0);
   });

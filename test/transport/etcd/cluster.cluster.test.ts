@@ -8,7 +8,7 @@ import { AlreadyExistsError, InvalidRequestError, NotFoundError } from '../../..
 import type { ClusterMember } from '../../../src/store/admin/admin-calls.js';
 import { Cluster } from '../../support/rig/cluster.js';
 import { Member } from '../../support/rig/member.js';
-import { patience } from '../../support/rig/timeouts.js';
+import { pollOptions } from '../../support/rig/timeouts.js';
 import { freePorts } from '../../support/rig/ports.js';
 import { storeOn } from './admin-fixture.js';
 
@@ -45,16 +45,16 @@ describe('a learner', () => {
     await using learner = started(client, peer, before);
     const find = async (): Promise<ClusterMember | undefined> =>
       (await store.cluster.list()).members.find((member) => member.id === id);
-    await vi.waitFor(async () => expect(await find()).toMatchObject({ name: 'learner' }), patience);
+    await vi.waitFor(async () => expect(await find()).toMatchObject({ name: 'learner' }), pollOptions);
     expect(learner.running).toBe(true);
 
     const synced = await store.cluster.sync();
     expect(synced.endpoints, 'a learner serves nearly nothing').toEqual([first]);
 
-    await vi.waitFor(() => store.cluster.promote(id), patience);
+    await vi.waitFor(() => store.cluster.promote(id), pollOptions);
     expect(await find()).toMatchObject({ isLearner: false });
     await expect(store.cluster.promote(id)).rejects.toThrow(InvalidRequestError);
-    await vi.waitFor(async () => expect((await store.cluster.sync()).endpoints).toHaveLength(2), patience);
+    await vi.waitFor(async () => expect((await store.cluster.sync()).endpoints).toHaveLength(2), pollOptions);
     expect(store.endpoints).toContain(`http://127.0.0.1:${client}`);
 
     await store.maintenance.moveLeader(before[0]!.id); // removing the leader would cause an election

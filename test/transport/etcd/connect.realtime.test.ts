@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { rootCertificates } from 'node:tls';
 import { afterAll, describe, expect, it, vi } from 'vitest';
 import { connect } from '../../../src/index.js';
-import { patience } from '../../support/rig/timeouts.js';
+import { pollOptions } from '../../support/rig/timeouts.js';
 import { refusingEndpoint } from '../../support/rig/ports.js';
 import { errorMatching } from '../../support/error-matching.js';
 
@@ -37,7 +37,7 @@ describe.concurrent('connect explains why it cannot connect', () => {
       onUnavailable: ({ message }) => (reported = message),
     }).catch(() => {});
     try {
-      await vi.waitFor(() => expect(reported).toMatch(pattern), patience);
+      await vi.waitFor(() => expect(reported).toMatch(pattern), pollOptions);
     } finally {
       stop.abort();
       await connecting;

@@ -6,7 +6,7 @@ import { type AddressInfo, connect, type Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 
 import { get } from '../../../src/store/model/operations.js';
-import { patience } from '../../support/rig/timeouts.js';
+import { pollOptions } from '../../support/rig/timeouts.js';
 import { Client, failLookups, manualTimers, resolveTo } from './fixture.js';
 
 afterEach(() => vi.restoreAllMocks());
@@ -70,18 +70,18 @@ describe('a request to another machine', () => {
     });
     await using closed = new Client('http://etcd.test:2379');
     const failure = closed.failure('get', get('k'));
-    await vi.waitFor(() => expect(tunnels.size).toBe(1), patience);
+    await vi.waitFor(() => expect(tunnels.size).toBe(1), pollOptions);
     await closed.transport.close();
     expect(await failure).toMatchObject({ neverSent: true });
-    await vi.waitFor(() => expect(tunnels.size).toBe(0), patience);
+    await vi.waitFor(() => expect(tunnels.size).toBe(0), pollOptions);
 
     const { runtime, clock } = manualTimers();
     await using shortTimeout = new Client('http://etcd.test:2379', { runtime, dialTimeoutMs: 100 });
     const timedOut = shortTimeout.failure('get', get('k'));
-    await vi.waitFor(() => expect(tunnels.size).toBe(1), patience);
+    await vi.waitFor(() => expect(tunnels.size).toBe(1), pollOptions);
     await clock.advance(100);
     expect(await timedOut).toMatchObject({ status: 'unavailable', neverSent: true });
-    await vi.waitFor(() => expect(tunnels.size).toBe(0), patience);
+    await vi.waitFor(() => expect(tunnels.size).toBe(0), pollOptions);
   });
 
   it('bypasses the proxy for an excluded host, and so does an administration call', async () => {

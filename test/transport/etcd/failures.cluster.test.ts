@@ -4,7 +4,7 @@ import { get, put, toRange } from '../../../src/store/model/operations.js';
 import { Cluster } from '../../support/rig/cluster.js';
 import { Proxy } from '../../support/rig/proxy.js';
 import { Client, errorOf, failLookups, manualTimers, watchOf } from './fixture.js';
-import { guardMs, patience } from '../../support/rig/timeouts.js';
+import { guardMs, pollOptions } from '../../support/rig/timeouts.js';
 
 let cluster: Cluster;
 
@@ -41,7 +41,7 @@ describe('a call is reported as never sent', () => {
     await proxy.set('silent');
     await using client = new Client(proxy.endpoint);
     const failure = client.failure('put', put('k', ''));
-    await vi.waitFor(() => expect(proxy.connections).toBe(1), patience);
+    await vi.waitFor(() => expect(proxy.connections).toBe(1), pollOptions);
     proxy.cut();
     expect(await failure).toMatchObject({ status: 'unavailable', neverSent: true });
   });
@@ -70,11 +70,11 @@ describe('a call may have been executed', () => {
     await using client = new Client(proxy.endpoint);
     await client.call('put', put('lost', 'before'));
     await using direct = new Client(cluster.endpoints[0]!);
-    await proxy.set('mute-answers');
+    await proxy.set('mute-responses');
 
     const failure = client.failure('put', put('lost', 'after'));
     const version = async () => (await direct.call('get', get('lost'))).kvs[0]?.version;
-    await expect.poll(version, patience).toBe(2n);
+    await expect.poll(version, pollOptions).toBe(2n);
     proxy.cut();
 
     expect(await failure).toMatchObject({ status: 'unavailable', neverSent: false });
@@ -103,7 +103,7 @@ describe('a call may have been executed', () => {
     await proxy.set('silent');
     const abort = new AbortController();
     const failure = client.failure('put', put('k', ''), abort.signal);
-    await vi.waitFor(() => expect(proxy.swallowedBytes).toBeGreaterThan(0), patience);
+    await vi.waitFor(() => expect(proxy.swallowedBytes).toBeGreaterThan(0), pollOptions);
     abort.abort(new Error('enough'));
     expect(await failure).toMatchObject({ status: 'cancelled', neverSent: false });
   });
@@ -148,11 +148,11 @@ describe('a member without a leader', () => {
     await using client = new Client(minority.endpoints[0]!);
     const { stream, messages, endErrors } = client.watch();
     stream.send(watchOf(1n, toRange('k')));
-    await vi.waitFor(() => expect(messages).toHaveLength(1), patience);
+    await vi.waitFor(() => expect(messages).toHaveLength(1), pollOptions);
 
     await Promise.all([minority.kill(1), minority.kill(2)]);
 
-    await vi.waitFor(() => expect(endErrors).toHaveLength(1), patience);
+    await vi.waitFor(() => expect(endErrors).toHaveLength(1), pollOptions);
     expect(endErrors[0]).toMatchObject({
       status: 'unavailable',
       detail: 'etcdserver: no leader',

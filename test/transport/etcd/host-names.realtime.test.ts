@@ -8,7 +8,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest
 import { AddressRotation } from '../../../src/transport/etcd/address-rotation.js';
 import { get } from '../../../src/store/model/operations.js';
 import { Certificates } from '../../support/rig/certificates.js';
-import { patience } from '../../support/rig/timeouts.js';
+import { pollOptions } from '../../support/rig/timeouts.js';
 import { Client, manualTimers, resolveTo } from './fixture.js';
 
 /** Two loopback addresses. A Linux container may lack `::1`, and macOS lacks `127.0.0.2`. */
@@ -57,7 +57,7 @@ describe('a name with several addresses', () => {
     const { runtime, clock } = manualTimers();
     await using client = new Client(await twoMembers(silent, member('b')), { runtime });
     const failure = client.failure('get', get('k'));
-    await vi.waitFor(() => expect(open.size).toBe(1), patience);
+    await vi.waitFor(() => expect(open.size).toBe(1), pollOptions);
     await clock.advance(250);
     expect(await failure).toMatchObject({ detail: 'b' });
     await vi.waitFor(() => expect(open.size).toBe(1), { timeout: 5_000 });
@@ -78,9 +78,9 @@ describe('a name with several addresses', () => {
     const { runtime, clock } = manualTimers();
     await using client = new Client(await twoMembers(() => {}, silent), { runtime });
     const failure = client.failure('get', get('k'));
-    await vi.waitFor(() => expect(open.size).toBe(1), patience);
+    await vi.waitFor(() => expect(open.size).toBe(1), pollOptions);
     await clock.advance(2_000);
-    await vi.waitFor(() => expect(open.size).toBe(2), patience);
+    await vi.waitFor(() => expect(open.size).toBe(2), pollOptions);
     member('a')([...open][0]!);
     expect(await failure).toMatchObject({ detail: 'a' });
   });
@@ -104,10 +104,10 @@ describe('a name with several addresses', () => {
   it('leaves no attempt open when the transport is closed', async () => {
     await using client = new Client(await twoMembers(silent, silent));
     const failure = client.failure('get', get('k'));
-    await vi.waitFor(() => expect(open.size).toBe(2), patience);
+    await vi.waitFor(() => expect(open.size).toBe(2), pollOptions);
     await client.transport.close();
     expect(await failure).toMatchObject({ neverSent: true });
-    await vi.waitFor(() => expect(open.size).toBe(0), patience);
+    await vi.waitFor(() => expect(open.size).toBe(0), pollOptions);
   });
 
   it('alternates between families, and rotates even if DNS reorders the addresses', async () => {

@@ -22,7 +22,7 @@ import { MalformedMessage } from '../../../src/transport/etcd/wire/reader.js';
 import { get, put } from '../../../src/store/model/operations.js';
 import { outcomeOf } from '../../../src/store/request/outcome.js';
 import { Proxy } from '../../support/rig/proxy.js';
-import { patience } from '../../support/rig/timeouts.js';
+import { pollOptions } from '../../support/rig/timeouts.js';
 import { Client, manualTimers } from './fixture.js';
 
 /** A stub server for behavior that a real etcd cannot be made to produce. */
@@ -196,7 +196,7 @@ describe('HTTP status 413 from a proxy', () => {
   it('is not a permanent rejection of a stream #etcd-stream-413', async () => {
     await using etcd = client();
     const { endErrors } = etcd.keepAlive();
-    await vi.waitFor(() => expect(endErrors.map(outcomeOf)).toEqual(['unknown']), patience);
+    await vi.waitFor(() => expect(endErrors.map(outcomeOf)).toEqual(['unknown']), pollOptions);
   });
 });
 
@@ -206,17 +206,17 @@ describe('a connection', () => {
     serve = (stream) => void streams.push(stream);
     await using etcd = client();
     const first = etcd.call('get', get('k'));
-    await vi.waitFor(() => expect(streams).toHaveLength(1), patience);
+    await vi.waitFor(() => expect(streams).toHaveLength(1), pollOptions);
     sessions[0]!.goaway(constants.NGHTTP2_NO_ERROR, 1);
     await roundTrip();
     const second = etcd.call('get', get('k'));
-    await vi.waitFor(() => expect(streams).toHaveLength(2), patience);
+    await vi.waitFor(() => expect(streams).toHaveLength(2), pollOptions);
     expect(sessions).toHaveLength(2);
     reply(streams[1]!);
     await second;
     reply(streams[0]!);
     expect((await first).header.revision).toBe(1n);
-    await vi.waitFor(() => expect(sessions[0]!.destroyed).toBe(true), patience);
+    await vi.waitFor(() => expect(sessions[0]!.destroyed).toBe(true), pollOptions);
   });
 
   it('is not reused after the connection to another endpoint was reset for its silence', async () => {
@@ -230,7 +230,7 @@ describe('a connection', () => {
 
     await etcd.call('get', get('k'));
     expect(sessions).toHaveLength(2);
-    await vi.waitFor(() => expect(sessions[0]!.destroyed).toBe(true), patience);
+    await vi.waitFor(() => expect(sessions[0]!.destroyed).toBe(true), pollOptions);
   });
 
   it('reports a request as never sent if the server refuses its stream #etcd-4', async () => {
@@ -265,10 +265,10 @@ describe('a connection', () => {
     });
     const ignore = { headers: () => {}, data: () => {}, closed: () => {} };
     const open = connection.open({ ':path': '/' }, ignore);
-    await vi.waitFor(() => expect(streams).toHaveLength(1), patience);
+    await vi.waitFor(() => expect(streams).toHaveLength(1), pollOptions);
     connection.finish();
     open.leave();
-    await vi.waitFor(() => expect(sessions[0]!.destroyed).toBe(true), patience);
+    await vi.waitFor(() => expect(sessions[0]!.destroyed).toBe(true), pollOptions);
   });
 
   it('reports its requests as possibly sent after a GOAWAY with REFUSED_STREAM', async () => {
@@ -297,7 +297,7 @@ describe('a connection', () => {
     cancel.abort();
     expect(await failure).toMatchObject({ status: 'cancelled', neverSent: true });
     greet();
-    await vi.waitFor(() => expect(sessions).toHaveLength(1), patience);
+    await vi.waitFor(() => expect(sessions).toHaveLength(1), pollOptions);
     await roundTrip();
     const sockets = (): number =>
       process.getActiveResourcesInfo().filter((name) => name === 'TCPSocketWrap').length;
@@ -343,7 +343,7 @@ describe('a connection', () => {
     await new Promise((resolve) => session!.ping(resolve));
     expect(pings).toBe(0);
     await clock.advance(1);
-    await vi.waitFor(() => expect(pings).toBe(1), patience);
+    await vi.waitFor(() => expect(pings).toBe(1), pollOptions);
   });
 
   it('detects an unresponsive peer with a ping while a request is in flight', async () => {

@@ -9,7 +9,7 @@ import {
   UnavailableError,
 } from '../../../src/base/errors.js';
 import { Cluster } from '../../support/rig/cluster.js';
-import { patience } from '../../support/rig/timeouts.js';
+import { pollOptions } from '../../support/rig/timeouts.js';
 import { storeOn } from './admin-fixture.js';
 
 describe('a three-member cluster', () => {
@@ -51,7 +51,7 @@ describe('a three-member cluster', () => {
       expect(new Set(hashes.map(({ hash }) => hash)).size).toBe(1);
       expect(new Set(hashes.map((each) => each.header.memberId)).size).toBe(3);
       expect(hashes[0]?.hash).toBeGreaterThan(0);
-    }, patience);
+    }, pollOptions);
     const other = await store.maintenance.hash({ revision: header.revision - 1n }).catch(() => undefined);
     const same = await store.maintenance.hash({ revision: header.revision });
     expect(other?.hash).not.toBe(same.hash);
@@ -105,7 +105,7 @@ describe('a three-member cluster', () => {
       await using store = storeOn([cluster.endpoints[alone]!]);
       await vi.waitFor(
         async () => expect(await store.maintenance.status()).toMatchObject({ leader: 0n }),
-        patience,
+        pollOptions,
       );
       const { members } = await store.cluster.list({ linearizable: false });
       expect(members).toHaveLength(3);

@@ -11,7 +11,7 @@ import { AlreadyExistsError, AuthError, ClosedError, UnavailableError } from '..
 import type { SnapshotProgress } from '../../../src/store/admin/snapshot.js';
 import { Cluster } from '../../support/rig/cluster.js';
 import { Member } from '../../support/rig/member.js';
-import { patience } from '../../support/rig/timeouts.js';
+import { pollOptions } from '../../support/rig/timeouts.js';
 import { freePorts } from '../../support/rig/ports.js';
 import { Proxy } from '../../support/rig/proxy.js';
 import { storeOn } from './admin-fixture.js';
@@ -61,7 +61,7 @@ describe('a snapshot', () => {
     if (!(await store.maintenance.status()).version.startsWith(line)) return;
     await using restored = await restore(path);
     await using other = storeOn([restored.endpoint]);
-    await vi.waitFor(async () => expect((await other.get('k7')).kvs).toEqual(before.kvs), patience);
+    await vi.waitFor(async () => expect((await other.get('k7')).kvs).toEqual(before.kvs), pollOptions);
   });
 
   it('does not overwrite a file unless overwrite is set', async () => {

@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 
 import { get } from '../../../src/store/model/operations.js';
 import type { TransportError } from '../../../src/store/transport.js';
-import { guardMs, patience } from '../../support/rig/timeouts.js';
+import { guardMs, pollOptions } from '../../support/rig/timeouts.js';
 import { Client, errorOf } from './fixture.js';
 
 /** How the server handles a connection. */
@@ -58,11 +58,11 @@ describe('no connection is left open', () => {
     await using client = clientOver(scheme);
     for (const time of [1, 2, 3]) {
       const failure = client.failure('get', get('k'));
-      await vi.waitFor(() => expect(open.size).toBe(1), patience);
+      await vi.waitFor(() => expect(open.size).toBe(1), pollOptions);
       client.transport.reset(client.endpoint);
       expect(await failure).toMatchObject({ status: 'unavailable' });
       expect(accepted).toBe(time);
-      await vi.waitFor(() => expect(open.size).toBe(0), patience);
+      await vi.waitFor(() => expect(open.size).toBe(0), pollOptions);
     }
   });
 
@@ -84,7 +84,7 @@ describe('no connection is left open', () => {
 it('an abandoned dial that fails does not affect the next call', async () => {
   await using client = clientOver('http');
   client.keepAlive().stream.close();
-  await vi.waitFor(() => expect(accepted).toBe(1), patience);
+  await vi.waitFor(() => expect(accepted).toBe(1), pollOptions);
   for (const socket of open) socket.resetAndDestroy();
   behavior = serving(refuse);
   for (let turns = 0; turns < 100; turns++) await turn(); // wait until the client has seen the reset
@@ -105,10 +105,10 @@ describe('no grpc-js admin connection is left open', () => {
   it('when the transport is closed while the server is unresponsive #etcd-7', async () => {
     await using client = clientOver('http');
     const failure = status(client);
-    await vi.waitFor(() => expect(open.size).toBe(1), patience);
+    await vi.waitFor(() => expect(open.size).toBe(1), pollOptions);
     await client.transport.close();
     expect(await failure).toMatchObject({ status: 'cancelled' });
-    await vi.waitFor(() => expect(open.size).toBe(0), patience);
+    await vi.waitFor(() => expect(open.size).toBe(0), pollOptions);
   });
 
   it('by a failed dial, which grpc-js would retry even after its channel was discarded #etcd-8', async () => {
@@ -130,7 +130,7 @@ describe('no grpc-js admin connection is left open', () => {
     behavior = serving((stream) => void streams.push(stream));
     await using client = clientOver('http');
     const [first, second] = [status(client), status(client)];
-    await vi.waitFor(() => expect(streams).toHaveLength(2), patience);
+    await vi.waitFor(() => expect(streams).toHaveLength(2), pollOptions);
 
     streams[0]?.respond({ ':status': 503 }, { endStream: true }); // this makes the client discard the connection
     expect(await first).toMatchObject({ status: 'unavailable' });
@@ -139,7 +139,7 @@ describe('no grpc-js admin connection is left open', () => {
 
     for (const stream of streams.slice(1)) refuse(stream);
     expect(await second).toMatchObject({ status: 'failed-precondition' });
-    await vi.waitFor(() => expect(open.size).toBe(0), patience);
+    await vi.waitFor(() => expect(open.size).toBe(0), pollOptions);
   });
 });
 
@@ -149,7 +149,7 @@ it('an in-flight call keeps its connection when another call fails on it #etcd-1
   await using client = clientOver('http');
   const first = client.failure('get', get('k'));
   const second = client.failure('get', get('k'));
-  await vi.waitFor(() => expect(streams).toHaveLength(2), patience);
+  await vi.waitFor(() => expect(streams).toHaveLength(2), pollOptions);
 
   streams[0]?.respond({ ':status': 503 }, { endStream: true }); // this makes the client discard the connection
   expect(await first).toMatchObject({ status: 'unavailable' });
@@ -158,5 +158,5 @@ it('an in-flight call keeps its connection when another call fails on it #etcd-1
 
   for (const stream of streams.slice(1)) refuse(stream);
   expect(await second).toMatchObject({ status: 'failed-precondition' });
-  await vi.waitFor(() => expect(open.size).toBe(0), patience);
+  await vi.waitFor(() => expect(open.size).toBe(0), pollOptions);
 });

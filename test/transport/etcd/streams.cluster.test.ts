@@ -6,7 +6,7 @@ import type { WatchMessage } from '../../../src/store/transport.js';
 import { Cluster } from '../../support/rig/cluster.js';
 import { Proxy } from '../../support/rig/proxy.js';
 import { Client, watchOf } from './fixture.js';
-import { patience } from '../../support/rig/timeouts.js';
+import { pollOptions } from '../../support/rig/timeouts.js';
 
 let cluster: Cluster;
 let client: Client;
@@ -22,7 +22,7 @@ afterAll(async () => {
 });
 
 const created = (messages: readonly WatchMessage[], watchId: bigint): Promise<void> =>
-  vi.waitFor(() => expect(messages.some((m) => m.created && m.watchId === watchId)).toBe(true), patience);
+  vi.waitFor(() => expect(messages.some((m) => m.created && m.watchId === watchId)).toBe(true), pollOptions);
 
 const eventsOf = (messages: readonly WatchMessage[], watchId: bigint): string[] =>
   messages
@@ -43,7 +43,7 @@ describe('a watch stream', () => {
 
     await vi.waitFor(
       () => expect(eventsOf(messages, 9n)).toEqual(['put w/a=1', 'put w/b=2', 'delete w/a=']),
-      patience,
+      pollOptions,
     );
     await expect.poll(() => eventsOf(messages, 7n)).toEqual(['put w/a=1', 'delete w/a=']);
     stream.close();
@@ -55,7 +55,7 @@ describe('a watch stream', () => {
     await client.call('remove', remove('p'));
     const { stream, messages } = client.watch();
     stream.send(watchOf(1n, toRange('p'), { startRevision: header.revision, prevKv: true }));
-    await vi.waitFor(() => expect(eventsOf(messages, 1n).length).toBe(3), patience);
+    await vi.waitFor(() => expect(eventsOf(messages, 1n).length).toBe(3), pollOptions);
     const previous = messages
       .flatMap(({ events }) => events)
       .map(({ prevKv }) => prevKv && toText(prevKv.value));
@@ -71,7 +71,7 @@ describe('a watch stream', () => {
     await created(messages, 3n);
     await client.call('put', put('f', '1'));
     await client.call('remove', remove('f'));
-    await vi.waitFor(() => expect(eventsOf(messages, 3n).length).toBe(2), patience);
+    await vi.waitFor(() => expect(eventsOf(messages, 3n).length).toBe(2), pollOptions);
     await expect.poll(() => eventsOf(messages, 1n)).toEqual(['delete f=']);
     expect(eventsOf(messages, 2n)).toEqual(['put f=1']);
     stream.close();
@@ -83,7 +83,7 @@ describe('a watch stream', () => {
     await created(messages, 1n);
     const { header } = await client.call('put', put('elsewhere', ''));
     stream.send({ kind: 'progress' });
-    await vi.waitFor(() => expect(messages.at(-1)).toMatchObject({ watchId: -1n, events: [] }), patience);
+    await vi.waitFor(() => expect(messages.at(-1)).toMatchObject({ watchId: -1n, events: [] }), pollOptions);
     expect(messages.at(-1)!.header.revision).toBeGreaterThanOrEqual(header.revision);
     stream.close();
   });
@@ -96,7 +96,7 @@ describe('a watch stream', () => {
     stream.send(watchOf(1n, toRange('c')));
     stream.send({ kind: 'cancel', watchId: 1n });
     stream.send(watchOf(2n, toRange('c'), { startRevision: 1n }));
-    await vi.waitFor(() => expect(messages.filter(({ canceled }) => canceled)).toHaveLength(2), patience);
+    await vi.waitFor(() => expect(messages.filter(({ canceled }) => canceled)).toHaveLength(2), pollOptions);
     expect(messages.find((m) => m.canceled && m.watchId === 1n)).toMatchObject({ compactRevision: 0n });
     expect(messages.find((m) => m.canceled && m.watchId === 2n)).toMatchObject({
       compactRevision: header.revision,
@@ -113,7 +113,7 @@ describe('a watch stream', () => {
     await client.call('remove', remove(prefix('big/')));
     // Compare only the count. A failed assertion that formats megabytes of values would leave no time to
     // receive events.
-    await vi.waitFor(() => expect(eventsOf(messages, 1n).length).toBe(6), patience);
+    await vi.waitFor(() => expect(eventsOf(messages, 1n).length).toBe(6), pollOptions);
     const deletes = messages.filter(({ events }) => events.some(({ type }) => type === 'delete'));
     expect(deletes.map(({ events }) => events.length)).toEqual([3]);
     stream.close();
@@ -122,9 +122,9 @@ describe('a watch stream', () => {
   it('carries 10,000 watches', async () => {
     const { stream, messages } = client.watch();
     for (let i = 1; i <= 10_000; i++) stream.send(watchOf(BigInt(i), toRange(`many/${i}`)));
-    await vi.waitFor(() => expect(messages.length).toBe(10_000), patience);
+    await vi.waitFor(() => expect(messages.length).toBe(10_000), pollOptions);
     await client.call('txn', txn({ then: [1, 5_000, 10_000].map((i) => put(`many/${i}`, '')) }));
-    await vi.waitFor(() => expect(messages.length).toBe(10_003), patience);
+    await vi.waitFor(() => expect(messages.length).toBe(10_003), pollOptions);
     expect(
       messages
         .slice(-3)
@@ -142,7 +142,7 @@ describe('a keep-alive stream', () => {
     const { stream, messages } = client.keepAlive();
     for (const lease of leases) stream.send({ lease });
     stream.send({ lease: 424_242n });
-    await vi.waitFor(() => expect(messages).toHaveLength(1_001), patience);
+    await vi.waitFor(() => expect(messages).toHaveLength(1_001), pollOptions);
     expect(messages.slice(0, -1).map(({ lease }) => lease)).toEqual(leases);
     expect(new Set(messages.slice(0, -1).map(({ ttlSeconds }) => ttlSeconds))).toEqual(new Set([60]));
     expect(messages.at(-1)).toMatchObject({ lease: 424_242n, ttlSeconds: 0 });
@@ -162,7 +162,7 @@ describe('the end of a stream', () => {
     await client.call('put', put('silent', ''));
     const { stream: later, messages: seen } = client.watch();
     later.send(watchOf(1n, toRange('silent'), { startRevision: 1n }));
-    await vi.waitFor(() => expect(seen.length).toBeGreaterThan(0), patience); // long enough for the first stream to have received the event
+    await vi.waitFor(() => expect(seen.length).toBeGreaterThan(0), pollOptions); // long enough for the first stream to have received the event
     expect([messages.length, endErrors]).toEqual([before, []]);
     later.close();
   });
@@ -187,7 +187,7 @@ describe('the end of a stream', () => {
 
     await vi.waitFor(
       () => expect([watch.endErrors.length, keepAlive.endErrors.length]).toEqual([1, 1]),
-      patience,
+      pollOptions,
     );
     watch.stream.send(watchOf(2n, { key: toBytes('k') }));
     keepAlive.stream.send({ lease: 1n });
@@ -204,7 +204,7 @@ describe('the end of a stream', () => {
     expect(endErrors).toEqual([]); // never reported before the stream is returned
     await vi.waitFor(
       () => expect(endErrors).toMatchObject([{ status: 'unavailable', neverSent: true }]),
-      patience,
+      pollOptions,
     );
   });
 
@@ -216,7 +216,7 @@ describe('the end of a stream', () => {
     });
     await vi.waitFor(
       () => expect(endErrors).toMatchObject([{ status: 'invalid-argument', neverSent: true }]),
-      patience,
+      pollOptions,
     );
   });
 });

@@ -6,7 +6,7 @@ import { type Conclave, connect, type ConnectOptions, toText } from '../../../sr
 import { Certificates } from '../../support/rig/certificates.js';
 import { programOf } from '../../support/rig/etcd-version.js';
 import { Member } from '../../support/rig/member.js';
-import { patience } from '../../support/rig/timeouts.js';
+import { pollOptions } from '../../support/rig/timeouts.js';
 import { freePorts } from '../../support/rig/ports.js';
 
 let directory: string;
@@ -50,7 +50,7 @@ afterAll(async () => {
 
 /** Connects as soon as etcd has started. */
 async function connected(options: ConnectOptions): Promise<Conclave> {
-  return vi.waitFor(() => connect(options), patience);
+  return vi.waitFor(() => connect(options), pollOptions);
 }
 
 describe('etcd on a unix socket', () => {

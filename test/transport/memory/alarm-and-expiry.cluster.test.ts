@@ -9,7 +9,7 @@ import { TransportError } from '../../../src/store/transport.js';
 import { Cluster } from '../../support/rig/cluster.js';
 import { etcdVersions, lacks, selectVersions, skipWithout } from '../../support/rig/etcd-version.js';
 import { ManualRuntime } from '../../support/fixtures/manual-runtime.js';
-import { guardMs, patience } from '../../support/rig/timeouts.js';
+import { guardMs, pollOptions } from '../../support/rig/timeouts.js';
 import { differencesOf } from './known-differences.js';
 import { comparable, plain } from './plain.js';
 import { Inbox, textOf } from './support.js';
@@ -111,12 +111,12 @@ describe.each(selectVersions(etcdVersions))('etcd (%s)', (version) => {
       });
       return inbox;
     });
-    await vi.waitUntil(() => inboxes.every(({ messages }) => messages.length === 1), patience);
+    await vi.waitUntil(() => inboxes.every(({ messages }) => messages.length === 1), pollOptions);
     await expectSame('leaseGrant', { id: 9n, ttlSeconds: 1 });
     for (const key of ['leased/b', 'leased/c', 'leased/a'])
       await expectSame('put', put(key, key, { lease: 9n }));
     runtime.advance(2_500);
-    await vi.waitUntil(() => inboxes.every(({ messages }) => messages.length === 2), patience);
+    await vi.waitUntil(() => inboxes.every(({ messages }) => messages.length === 2), pollOptions);
     const [expected, actual] = inboxes.map(({ messages }) => messages[1]!.events.map(textOf));
     expect(expected).toEqual(actual);
     await expectSame('leaseTimeToLive', { id: 9n, keys: true });

@@ -5,7 +5,7 @@ import type { Locator, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { type ConclaveProgram, until } from '../../../cli/conclave-program.js';
 import { commandLine } from '../../../cli/fixture.js';
-import { guardMs, patience } from '../../../support/rig/timeouts.js';
+import { guardMs, pollOptions } from '../../../support/rig/timeouts.js';
 import { mentioning } from '../../../support/mentioning.js';
 import { Chromium } from './browser.js';
 
@@ -84,7 +84,7 @@ it('requests the release of a lock, force-releases it and logs both actions', as
   await until(() => !hold.isHeld(), 'the hold is lost');
   await vi.waitFor(
     () => expect(program.stdout).toMatch(/"do":"ask".*maintenance.*\n.*"do":"force".*it hangs/),
-    patience,
+    pollOptions,
   );
 });
 

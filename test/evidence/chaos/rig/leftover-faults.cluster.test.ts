@@ -16,7 +16,7 @@ import ts from 'typescript';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 
 import { root } from '../../../project/program.js';
-import { patience } from '../../../support/rig/timeouts.js';
+import { pollOptions } from '../../../support/rig/timeouts.js';
 import { asset } from './assets.js';
 import { skipIf } from './skip.js';
 import { lacks, type Tool } from './tools.js';
@@ -48,7 +48,7 @@ describe('a run that uses every feature of the rig', () => {
       await vi.waitFor(() => {
         expect(leftovers(run.pid!, mark)).toEqual({ names: [], processes: [] });
         expect(existsSync(dirname(directory))).toBe(false);
-      }, patience);
+      }, pollOptions);
     } finally {
       run.kill('SIGKILL');
     }

@@ -2,7 +2,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } 
 
 import { Random } from '../../../../src/testing/random.js';
 import { figure } from '../../../support/rig/figure.js';
-import { guardMs, patience } from '../../../support/rig/timeouts.js';
+import { guardMs, pollOptions } from '../../../support/rig/timeouts.js';
 import { nemesisNamed } from '../nemesis/nemeses.js';
 import { until } from '../scenarios/until.js';
 import { callGateway, putByGateway, revisionByGateway } from './gateway.js';
@@ -84,7 +84,7 @@ describe('a cluster and clients on loopback', () => {
         const second = await rig.leader();
         expect(second).toBeDefined();
         expect(second).not.toBe(first);
-      }, patience);
+      }, pollOptions);
       expect(await probes[0]!.request(first)).not.toBe('responded');
       await undo();
       await undo();
@@ -107,7 +107,7 @@ describe('a cluster and clients on loopback', () => {
     expect(await probes[0]!.isBeating()).toBe(false);
     await expect.poll(() => probes[1]!.isBeating()).toBe(true);
     await undo();
-    await vi.waitFor(async () => expect(await probes[0]!.isBeating()).toBe(true), patience);
+    await vi.waitFor(async () => expect(await probes[0]!.isBeating()).toBe(true), pollOptions);
   });
 
   it('completes the kill of a frozen client once the client is thawed', async () => {
@@ -143,7 +143,7 @@ describe('a cluster and clients on loopback', () => {
     const storm = await inject('history compacted all the time');
     const between = await revisionByGateway(rig.endpoints[0]!);
     await rig.cluster.etcdctl('put', 'k', '2');
-    await vi.waitFor(() => isForgotten(between), patience);
+    await vi.waitFor(() => isForgotten(between), pollOptions);
     await storm();
     const after = await revisionByGateway(rig.endpoints[0]!);
     await rig.cluster.etcdctl('put', 'k', '3');

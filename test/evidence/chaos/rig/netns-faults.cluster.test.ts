@@ -4,7 +4,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } 
 
 import { Random } from '../../../../src/testing/random.js';
 import { figure } from '../../../support/rig/figure.js';
-import { guardMs, patience } from '../../../support/rig/timeouts.js';
+import { guardMs, pollOptions } from '../../../support/rig/timeouts.js';
 import { nemesisNamed, possibleNemeses } from '../nemesis/nemeses.js';
 import { until } from '../scenarios/until.js';
 import type { Undo } from './links.js';
@@ -47,7 +47,7 @@ describe('a cluster and clients in network namespaces', () => {
     awaited = count,
   ): Promise<number[]> {
     const arrived = await probes[sender]!.send(probes[receiver]!, count);
-    await vi.waitFor(() => expect(arrived().length).toBeGreaterThanOrEqual(awaited), patience);
+    await vi.waitFor(() => expect(arrived().length).toBeGreaterThanOrEqual(awaited), pollOptions);
     // Gives packets that should have been lost time to show up.
     await delay(200);
     return arrived();
@@ -121,7 +121,7 @@ describe('a cluster and clients in network namespaces', () => {
       const leader = await rig.leader();
       expect([undefined, first]).not.toContain(leader);
       return leader!;
-    }, patience);
+    }, pollOptions);
     expect(await probes[0]!.request(first, { timeoutMs: guardMs })).toBe('responded');
     expect(await probes[0]!.request(first, { put: 'k' })).toBe('silence');
     expect(await probes[0]!.request(second, { put: 'k', timeoutMs: guardMs })).toBe('responded');
@@ -136,7 +136,7 @@ describe('a cluster and clients in network namespaces', () => {
     await expect.poll(silent).toBe(1);
     await undo();
     await rig.cluster.healthy();
-    await vi.waitFor(async () => expect(await silent()).toBe(0), patience);
+    await vi.waitFor(async () => expect(await silent()).toBe(0), pollOptions);
   });
 
   it('puts one client on the minority side of a partition, and the others on the majority side', async () => {
@@ -151,9 +151,9 @@ describe('a cluster and clients in network namespaces', () => {
         );
         expect(responses).toEqual(expected);
       }
-    }, patience);
+    }, pollOptions);
     await undo();
-    await vi.waitFor(async () => expect(await probes[1]!.requestAll()).not.toContain('silence'), patience);
+    await vi.waitFor(async () => expect(await probes[1]!.requestAll()).not.toContain('silence'), pollOptions);
     await rig.cluster.healthy();
   });
 
@@ -171,7 +171,7 @@ describe('a cluster and clients in network namespaces', () => {
       await vi.waitFor(async () => {
         const results = await Promise.all(probes.map((probe) => probe.requestAll()));
         expect(results.flat(), nemesis.name).toEqual(Array.from({ length: 9 }, () => 'responded'));
-      }, patience);
+      }, pollOptions);
     }
   });
 });

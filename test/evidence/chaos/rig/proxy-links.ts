@@ -47,7 +47,7 @@ function modeOf(active: readonly Impairment[], up: Link, down: Link): ProxyMode 
   const [isCutUp, isCutDown] = [up, down].map((link) => cuts.some((each) => covers(each, link)));
   if (isCutUp && isCutDown) return 'silent';
   if (isCutUp) return 'mute-requests';
-  if (isCutDown) return 'mute-answers';
+  if (isCutDown) return 'mute-responses';
   let delayMs = 0;
   for (const each of active) {
     if (each.kind === 'responses lost' && covers(each, down))

@@ -59,8 +59,8 @@ export async function inNamespaces(options: TopologyOptions): Promise<Topology> 
     const relay = own(await Relay.start(namespaces.enter('observer'), targets));
     const enter = (node: Node): readonly string[] => namespaces.enter(node);
     const endpoints = relay.ports.map((port) => `http://127.0.0.1:${port}`);
-    const housing = { hosts, endpoints, enter: members.map(enter) };
-    const cluster = own(await Cluster.start({ ...options.cluster, housing }));
+    const placement = { hosts, endpoints, enter: members.map(enter) };
+    const cluster = own(await Cluster.start({ ...options.cluster, placement }));
     return {
       cluster,
       links: own(new NamespaceLinks(namespaces, options.seed)),

@@ -181,7 +181,7 @@ async function runCase(
       direct,
       name: `${each.name.replaceAll(' ', '-')}-${time}`,
       async losing(work) {
-        await until('it is quiet', () => proxy.connections > 0 && proxied.transport.unanswered === 0);
+        await until('it is quiet', () => proxy.connections > 0 && proxied.transport.inFlight === 0);
         await proxied.conclave.store.get('nothing'); // establishes the connection
         const startedAt = performance.now();
         const { swallowedBytes } = proxy;

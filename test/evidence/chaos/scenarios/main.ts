@@ -16,7 +16,7 @@ const options = orUsage((): ScenariosOptions => {
   const suite = oneOf('suite', values.suite, ['standard', 'long']);
   const known = scenarios.filter((each) => each.suite === suite).map(({ number }) => String(number));
   const only = values.only?.split(',').map((number) => Number(oneOf('only', number, known)));
-  const seed = values.seed === undefined ? undefined : numberOf('seed', values.seed, { isWhole: true });
+  const seed = values.seed === undefined ? undefined : numberOf('seed', values.seed, { isInteger: true });
   return {
     suite,
     size: values.full ? 'full' : 'tenth',
