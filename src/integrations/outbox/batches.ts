@@ -2,7 +2,7 @@ import { ConflictError } from '../../base/errors.js';
 import type { InputOf } from '../../base/schema.js';
 import { areDuplicates } from '../../queue/enqueue/duplicates.js';
 import type { PreparedNextJob } from '../../queue/enqueue/next-job.js';
-import { bytesPerTransaction, jobsPerTransaction, splitForTransactions } from '../../queue/model/batch.js';
+import { jobsPerTransaction, splitForTransactions } from '../../queue/model/batch.js';
 import type { CheckpointEntry } from './checkpoint.js';
 import { digestOf } from './digest.js';
 import type { CheckedOutboxOptions, OutboxId, OutboxRow } from './options.js';
@@ -66,7 +66,6 @@ export class Batches<T, Id extends OutboxId> {
       );
     const [first = []] = splitForTransactions(
       jobs.map(({ job }) => job),
-      bytesPerTransaction,
       areDuplicates,
     );
     return jobs.slice(0, first.length);

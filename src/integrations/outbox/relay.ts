@@ -142,7 +142,7 @@ export class Relay<T, Id extends OutboxId> {
   }
 
   async #commit(
-    { jobs, ...room }: Admitted<Id>,
+    { jobs, ...sizeGuard }: Admitted<Id>,
     kept: readonly CheckpointEntry<Id>[],
     from: Checkpoint<Id>,
     leadership: Hold,
@@ -158,8 +158,8 @@ export class Relay<T, Id extends OutboxId> {
       const puts = await nextJobsMove(jobs.filter(({ job }) => prepared.includes(job)));
       const { succeeded, header } = await this.#client.store.txn(
         {
-          if: [unchanged, ...leadership.guard(), ...room.if, ...puts.if],
-          then: [put(this.#key, encodeCheckpoint(entries)), ...room.then, ...puts.then],
+          if: [unchanged, ...leadership.guard(), ...sizeGuard.if, ...puts.if],
+          then: [put(this.#key, encodeCheckpoint(entries)), ...sizeGuard.then, ...puts.then],
         },
         { signal: leadership.signal },
       );

@@ -1,6 +1,6 @@
 import { weakMemo } from '../../base/weak-memo.js';
 import type { ClientContext } from '../../core/context/client-context.js';
-import { Budget, bytesPerTransaction, splitForTransactions } from '../model/batch.js';
+import { Budget, mergeBatches, splitForTransactions } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import type { PreparedJob } from '../model/prepare-job.js';
 import type { CreateRequest, JobOutcome } from './create-request.js';
@@ -59,20 +59,8 @@ export class Enqueuer {
    */
   split(jobs: readonly PreparedJob[]): readonly (readonly PreparedJob[])[] {
     if (jobs.length === 1) return [jobs];
-    const merged: PreparedJob[][] = [];
-    let budget = new Budget(areDuplicates);
-    for (const batch of splitForTransactions(jobs, bytesPerTransaction, areDuplicates)) {
-      const capacity = this.#creator.capacityFor(batch);
-      const last = merged.at(-1);
-      if (last && budget.add(batch, capacity)) {
-        for (const job of batch) last.push(job);
-        continue;
-      }
-      budget = new Budget(areDuplicates);
-      budget.add(batch, capacity);
-      merged.push([...batch]);
-    }
-    return merged;
+    const batches = splitForTransactions(jobs, areDuplicates);
+    return mergeBatches(batches, areDuplicates, (batch) => this.#creator.capacityFor(batch));
   }
 
   /**

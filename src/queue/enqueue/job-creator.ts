@@ -94,16 +94,16 @@ export class JobCreator {
       source === 'read' ? await readTogether(store, reads, { signal }) : undefined;
     let admitted = requests;
     for (let attempt = 1; ; attempt++) {
-      const size = seen && this.#limit?.sizeIn(seen.results.slice(lanes.length));
       admitted = rejectWithdrawn(admitted);
-      if (size && this.#limit) admitted = this.#limit.admit(admitted, size);
+      let sizeGuard = noMove;
+      if (seen && this.#limit)
+        [admitted, sizeGuard] = this.#limit.admit(admitted, seen.results.slice(lanes.length));
       if (admitted.length === 0) return [];
-      const jobs = withoutDuplicates(jobsOf(admitted));
       const draft = {
-        jobs,
+        jobs: withoutDuplicates(jobsOf(admitted)),
         reads,
         floors: seen && floorsIn(lanes, seen.results, seen.revision),
-        sizeGuard: (size && this.#limit?.guard(size, jobs)) ?? noMove,
+        sizeGuard,
         mayUseWitness: !seen && source === 'witness',
         mayBeFlat: attempt <= flatAttempts,
       };

@@ -33,6 +33,8 @@ export interface ProducerListener {
 interface SendOptions extends CallLimits {
   /** Collects the result of each job in order, or undefined for one that failed, for the report of a failure. */
   readonly results?: (Enqueued | undefined)[];
+  /** Called when the enqueuer has the last batch. */
+  readonly onSubmitted?: (() => void) | undefined;
 }
 
 type JobInput = readonly [value: unknown, options: EnqueueOptions<JobId>];
@@ -89,50 +91,35 @@ export class Producer {
         await ordered.earlier.submitted;
         if (timeout.error) throw timeout.error;
       }
-      return await this.send(prepared, { ...call, timeout }, ordered?.end);
+      return await this.send(prepared, { ...call, timeout, onSubmitted: ordered?.end });
     } finally {
       timeout?.cancel();
       ordered?.end();
     }
   }
 
-  /** Sends one transaction at a time. @param onSubmitted called when the enqueuer has the last batch */
-  send(
-    jobs: readonly PreparedJob[],
-    call: SendOptions,
-    onSubmitted?: () => void,
-  ): Promise<readonly Enqueued[]> {
+  /** Sends one transaction at a time. */
+  send(jobs: readonly PreparedJob[], call: SendOptions): Promise<readonly Enqueued[]> {
     const batches = this.#enqueuer.split(jobs);
-    return batches.length === 1
-      ? this.#sendBatch(jobs, call, onSubmitted)
-      : this.#sendEach(batches, call, onSubmitted);
+    return batches.length === 1 ? this.#sendBatch(jobs, call) : this.#sendEach(batches, call);
   }
 
-  async #sendEach(
-    batches: readonly (readonly PreparedJob[])[],
-    call: SendOptions,
-    onSubmitted?: () => void,
-  ): Promise<readonly Enqueued[]> {
+  async #sendEach(batches: readonly (readonly PreparedJob[])[], call: SendOptions): Promise<Enqueued[]> {
+    const notLast = { ...call, onSubmitted: undefined };
     const enqueued: (readonly Enqueued[])[] = [];
     for (const batch of batches)
-      enqueued.push(await this.#sendBatch(batch, call, batch === batches.at(-1) ? onSubmitted : undefined));
+      enqueued.push(await this.#sendBatch(batch, batch === batches.at(-1) ? call : notLast));
     return enqueued.flat();
   }
 
-  #sendBatch(
-    jobs: readonly PreparedJob[],
-    call: SendOptions,
-    onSubmitted?: () => void,
-  ): Promise<readonly Enqueued[]> {
+  #sendBatch(jobs: readonly PreparedJob[], call: SendOptions): Promise<readonly Enqueued[]> {
     const sending = beginSending(this.#context, jobs);
+    const traced = jobs.map((job) => withTrace(job, sending));
     const enqueueing = this.#enqueuer
-      .enqueue(
-        jobs.map((job) => withTrace(job, sending)),
-        call,
-      )
+      .enqueue(traced, call)
       .then((outcomes) => this.#report(jobs, outcomes, call));
     sending?.endWith(enqueueing);
-    onSubmitted?.();
+    call.onSubmitted?.();
     return enqueueing;
   }
 

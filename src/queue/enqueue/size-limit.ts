@@ -6,7 +6,7 @@ import { idIn } from '../model/lane.js';
 import type { QueueLayout } from '../model/keys.js';
 import { jobsPerTransaction, type Move } from '../model/batch.js';
 import type { PreparedJob } from '../model/prepare-job.js';
-import type { CreateRequest } from './create-request.js';
+import { type CreateRequest, jobsOf } from './create-request.js';
 import { withoutDuplicates } from './duplicates.js';
 
 /** The size of a queue at one revision. */
@@ -58,11 +58,16 @@ export class SizeLimit {
     };
   }
 
-  /** Rejects the requests for which the queue has no room, and returns the others. */
-  admit(requests: readonly CreateRequest[], size: QueueSize): readonly CreateRequest[] {
+  /**
+   * Rejects the requests for which the queue has no room, and returns the others with their `guard`.
+   *
+   * @param results the responses to `readsFor`
+   */
+  admit(requests: readonly CreateRequest[], results: readonly GetResult[]): [CreateRequest[], Move] {
+    const size = this.sizeIn(results);
     const existing = new Set(size.existing);
     let free = size.free;
-    return requests.filter(({ jobs, reject }) => {
+    const admitted = requests.filter(({ jobs, reject }) => {
       const more = newAmong(jobs, existing);
       if (more <= free) {
         free -= more;
@@ -77,6 +82,7 @@ export class SizeLimit {
       );
       return false;
     });
+    return [admitted, this.guard(size, jobsOf(admitted))];
   }
 
   /** Returns a move that fails if other producers may have used the room for these jobs since the count. */

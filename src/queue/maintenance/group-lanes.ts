@@ -5,7 +5,7 @@ import { scan } from '../../store/read/scan.js';
 import { firstLaneOf } from '../model/floors.js';
 import { floorIn, type Lane } from '../model/lane.js';
 import { ifReadable } from './if-readable.js';
-import { readEach } from './move-jobs.js';
+import { whereFound } from './move-jobs.js';
 import type { MaintenanceContext } from './reconcile.js';
 
 /** A lane in which the jobs of a group wait for a slot. */
@@ -30,13 +30,10 @@ export async function promoteWaiting(
   context: MaintenanceContext,
   lanes: readonly GroupLane[],
 ): Promise<readonly GroupLane[]> {
-  const jobs = await readEach(
-    context,
-    lanes.map(({ lane, floor }) => lane.readAny(floor)),
-  );
-  const waiting = new Set(lanes.filter((_, i) => jobs[i]).map(({ group }) => group));
+  const occupied = await whereFound(context, lanes, ({ lane, floor }) => lane.readAny(floor));
+  const waiting = new Set([...occupied].map(({ group }) => group));
   await context.groups.promoteUnlessFull([...waiting], context.signal);
-  return lanes.filter((_, i) => !jobs[i]);
+  return lanes.filter((lane) => !occupied.has(lane));
 }
 
 /** Calls `promoteWaiting` for all lanes. @returns the empty lanes */

@@ -90,6 +90,16 @@ export async function readEach(
   return (await readInBatches(client.store, reads, signal)).map(({ kvs }) => kvs[0]);
 }
 
+/** Returns the items whose read finds a key. */
+export async function whereFound<T>(
+  context: MaintenanceContext,
+  items: readonly T[],
+  readOf: (item: T) => GetOp,
+): Promise<ReadonlySet<T>> {
+  const found = await readEach(context, items.map(readOf));
+  return new Set(items.filter((_, i) => found[i]));
+}
+
 /** Deletes the record of a job whose body another application deleted or overwrote. */
 export function discard(layout: QueueLayout, from: WaitingLocation | RunningLocation): Move {
   return transition(layout, { cause: 'discard', from, to: { kind: 'absent', keepsBody: true } });

@@ -3,7 +3,7 @@ import { backoffMs } from '../../store/request/retry.js';
 import { afterLoss, crashCount, crashLimit, lostSessions } from '../model/crashes.js';
 import type { RunningLocation } from '../model/location.js';
 import type { WorkerLosses } from '../model/records.js';
-import { readEach } from './move-jobs.js';
+import { whereFound } from './move-jobs.js';
 import type { MaintenanceContext } from './reconcile.js';
 
 /** How much later than this process the workers may reconnect after an outage: a request timeout and a retry. */
@@ -27,7 +27,10 @@ export async function planRecoveries(
 ): Promise<ReadonlyMap<string, Recovery>> {
   const { runtime, options, reconnectedAt } = context.client;
   const mayBeEarly = runtime.now() < reconnectedAt + reconnectMs;
-  const interrupted = await interruptedSessions(context, orphans);
+  const sessions = [...new Set(orphans.flatMap(({ record }) => lostSessions(record)))];
+  const interrupted = await whereFound(context, sessions, (session) =>
+    get(context.layout.interruptionOf(session), { keysOnly: true }),
+  );
   // The lost process gets time to restart before the job can crash the next one.
   const backoff = { minMs: 2 * options.ttlMs, maxMs: maxDelayMs, jitter: 'half' } as const;
   const now = runtime.wallNow();
@@ -47,14 +50,4 @@ export async function planRecoveries(
     });
   }
   return recoveries;
-}
-
-async function interruptedSessions(
-  context: MaintenanceContext,
-  orphans: readonly RunningLocation[],
-): Promise<ReadonlySet<string>> {
-  const sessions = [...new Set(orphans.flatMap(({ record }) => lostSessions(record)))];
-  const reads = sessions.map((session) => get(context.layout.interruptionOf(session), { keysOnly: true }));
-  const markers = await readEach(context, reads);
-  return new Set(sessions.filter((_, i) => markers[i]));
 }

@@ -17,7 +17,7 @@ import {
   discard,
   moveJobs,
   type PlannedMove,
-  readEach,
+  whereFound,
   withBodies,
 } from './move-jobs.js';
 import type { TaskLoop, MaintenanceContext, TaskPass } from './reconcile.js';
@@ -72,11 +72,8 @@ export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
       const counts = await readCounts();
       const ids = graph.blockers(counts === idleCounts ? checksWhileIdle : Infinity);
       idleCounts = counts;
-      const bodies = await readEach(
-        context,
-        ids.map((id) => get(layout.job(id), { keysOnly: true })),
-      );
-      for (const id of ids.filter((_, i) => !bodies[i])) graph.checkDependentsOf(id);
+      const queued = await whereFound(context, ids, (id) => get(layout.job(id), { keysOnly: true }));
+      for (const id of ids) if (!queued.has(id)) graph.checkDependentsOf(id);
       graph.checkSkipped();
     }
     for (const job of (await resolve(context, graph, graph.takePending())).conflicts) {

@@ -5,6 +5,7 @@ import {
   signalOf,
 } from '../../base/abort-options.js';
 import { toText } from '../../base/bytes.js';
+import { chunks } from '../../base/chunks.js';
 import { ConflictError, isConclaveError } from '../../base/errors.js';
 import { encodeName } from '../../base/keys.js';
 import { checkDuration } from '../../base/numbers.js';
@@ -247,8 +248,7 @@ export class DeadLetters {
   async #unresolved(after: readonly Dependency[], signal: AbortSignal): Promise<readonly Dependency[]> {
     const { client, layout } = this.#context;
     const unresolved: Dependency[] = [];
-    for (let start = 0; start < after.length; start += dependenciesPerRead) {
-      const some = after.slice(start, start + dependenciesPerRead);
+    for (const some of chunks(after, dependenciesPerRead)) {
       const keys = some.flatMap(({ id }) => [layout.job(id), layout.heldOf(id), layout.deadOf(id)]);
       const reads = keys.map((key) => get(key, { keysOnly: true }));
       const { results } = await readTogether(client.store, reads, { signal });

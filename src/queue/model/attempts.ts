@@ -2,6 +2,7 @@ import { inspect } from 'node:util';
 import { isNativeError } from 'node:util/types';
 import { checkJson } from '../../base/json.js';
 import { type Runtime, toDate } from '../../base/runtime.js';
+import { without } from '../../base/without.js';
 import { attemptOf, type JobRecord, type StoredError } from './records.js';
 
 /** An attempt that failed, or whose worker was lost. */
@@ -57,7 +58,7 @@ export function storedFailure(runtime: Runtime, error: unknown): StoredFailure {
  */
 export function withFailure(record: JobRecord, failure: StoredFailure): readonly StoredError[] {
   const attempt = attemptOf(record);
-  const errors = [...(record.errors ?? []), { attempt, ...failure }].map(withoutStack);
+  const errors = [...(record.errors ?? []), { attempt, ...failure }].map((each) => without(each, 'stack'));
   const isTooMuch = (): boolean =>
     errors.length > maxErrors || Buffer.byteLength(JSON.stringify(errors)) > maxErrorBytes;
   while (errors.length > 2 && isTooMuch()) errors.splice(Math.floor(errors.length / 2), 1);
@@ -71,12 +72,6 @@ export function failedAttemptsIn({ errors = [] }: JobRecord): readonly FailedAtt
     error,
     ...details,
   }));
-}
-
-function withoutStack(error: StoredError): StoredError {
-  const copy = { ...error };
-  delete copy.stack;
-  return copy;
 }
 
 /** Omits a cause that adds nothing to the text of the error that wraps it, such as the reason of a FailJob. */

@@ -54,22 +54,30 @@ type AreDuplicates<Job> = (earlier: Job, later: Job) => boolean;
 /** Splits jobs, in order, into batches that each fit in one transaction. Only duplicates share an id in a batch. */
 export function splitForTransactions<Job extends Sized>(
   jobs: readonly Job[],
-  maxBytes: number = bytesPerTransaction,
   areDuplicates?: AreDuplicates<Job>,
 ): readonly (readonly Job[])[] {
-  const batches: Job[][] = [];
-  let budget = new Budget(areDuplicates, maxBytes);
-  for (const job of jobs) {
-    const last = batches.at(-1);
-    if (last && budget.add([job])) {
-      last.push(job);
-      continue;
+  const singles = jobs.map((job) => [job]);
+  return mergeBatches(singles, areDuplicates);
+}
+
+/** Merges consecutive batches while they fit in one transaction, and never divides one. */
+export function mergeBatches<Job extends Sized>(
+  batches: readonly (readonly Job[])[],
+  areDuplicates?: AreDuplicates<Job>,
+  capacityFor?: (batch: readonly Job[]) => number,
+): readonly (readonly Job[])[] {
+  const merged: Job[][] = [];
+  let budget: Budget<Job> | undefined;
+  for (const batch of batches) {
+    const capacity = capacityFor?.(batch);
+    if (!budget?.add(batch, capacity)) {
+      budget = new Budget(areDuplicates);
+      budget.add(batch, capacity);
+      merged.push([]);
     }
-    budget = new Budget(areDuplicates, maxBytes);
-    budget.add([job]);
-    batches.push([job]);
+    for (const job of batch) merged.at(-1)?.push(job); // with duplicates, a batch can be too long to spread
   }
-  return batches;
+  return merged;
 }
 
 /** Tracks how full a transaction is. */
@@ -77,12 +85,11 @@ export class Budget<Job extends Sized> {
   /** The largest job with each id. */
   readonly #jobs = new Map<string, Job>();
   readonly #areDuplicates: AreDuplicates<Job> | undefined;
-  #freeBytes: number;
+  #freeBytes = bytesPerTransaction;
   #maxJobs = Infinity;
 
-  constructor(areDuplicates?: AreDuplicates<Job>, maxBytes: number = bytesPerTransaction) {
+  constructor(areDuplicates?: AreDuplicates<Job>) {
     this.#areDuplicates = areDuplicates;
-    this.#freeBytes = maxBytes;
   }
 
   /**

@@ -1,4 +1,5 @@
 import { toText } from '../../base/bytes.js';
+import { without } from '../../base/without.js';
 import type { KeyValue } from '../../store/model/results.js';
 import type { QueueLayout } from './keys.js';
 import { idIn } from './lane.js';
@@ -118,7 +119,7 @@ export function waitingAt(
   if (!state) return undefined;
   const stored = kv ? recordIn(kv) : freshRecord;
   const { delay } = stored;
-  const record = delay === undefined ? stored : withoutDelay(stored);
+  const record = delay === undefined ? stored : without(stored, 'delay');
   const id = idIn(key);
   const modRevision = kv?.modRevision ?? 0n;
   if (state === 'ready' || state === 'grouped')
@@ -132,12 +133,6 @@ export function waitingAt(
   const current: Partial<DelayRecord> = delay?.until === runAt ? delay : {};
   const withDelay = current === delay ? { ...record, delay } : record;
   return { ...found, record: withDelay, routing: routingOf(current), runAt };
-}
-
-function withoutDelay(record: JobRecord): JobRecord {
-  const copy = { ...record };
-  delete copy.delay;
-  return copy;
 }
 
 /** Decodes a running job. @param claim undefined if the job has no claim */

@@ -208,10 +208,7 @@ export function checkQueueOptions(options: QueueOptions, what: string): CheckedQ
   };
 }
 
-export type CheckedEnqueueOptions = Omit<
-  EnqueueOptions,
-  'runAt' | 'delayMs' | 'expiresAt' | 'backoff' | 'reuseId' | 'replace' | 'maxWaitMs'
-> & {
+export type CheckedEnqueueOptions = Pick<EnqueueOptions, 'id' | 'group' | 'timeoutMs'> & {
   readonly priority: number;
   readonly attempts: number;
   readonly backoff: Required<Backoff>;
@@ -286,6 +283,11 @@ function checkFinite(timeoutMs: number, what: string): number {
 function checkTimeLimit(timeoutMs: number, what: string): number {
   if (timeoutMs === 0) throw new RangeError(`${what}: timeoutMs must be greater than 0, got 0`);
   return checkTimeout(timeoutMs, `${what}: timeoutMs`);
+}
+
+export function checkChoice(value: string, choices: readonly string[], what: string): void {
+  if (!choices.includes(value))
+    throw new RangeError(`${what} must be one of ${choices.join(', ')}; got ${JSON.stringify(value)}`);
 }
 
 export function checkName(name: string, what: string): void {

@@ -1,3 +1,4 @@
+import { without } from '../../base/without.js';
 import { compare, put, remove } from '../../store/model/operations.js';
 import { type StoredFailure, withFailure } from './attempts.js';
 import { combineMoves, type Move, noMove } from './batch.js';
@@ -156,8 +157,4 @@ function nextRunMove(
       // The key of a held job is its own, and such a job has no next run.
       return from.state === 'held' || to?.kind === 'held' ? noMove : { if: isUnchanged, then: [remove(key)] };
   }
-}
-
-function without<T extends object, Key extends keyof T>(object: T, key: Key): Omit<T, Key> {
-  return Object.fromEntries(Object.entries(object).filter(([name]) => name !== key)) as Omit<T, Key>;
 }

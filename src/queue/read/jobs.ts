@@ -10,7 +10,7 @@ import type { Store } from '../../store/store.js';
 import type { QueueLayout } from '../model/keys.js';
 import { idIn } from '../model/lane.js';
 import { nextRunIn, outcomeAt, runningAt, waitingAt, withBody } from '../model/location.js';
-import { checkName } from '../model/options.js';
+import { checkChoice, checkName } from '../model/options.js';
 import { deadIn } from '../model/records.js';
 import type { JobState } from '../model/state.js';
 import { type DeadLetter, letterIn } from './dead-letter.js';
@@ -77,10 +77,7 @@ export async function listJobs(
   const what = `${layout.title}: jobs`;
   checkOptions(options, ['state', 'group', 'after', 'limit'], what);
   const { state = 'ready', group, after, limit = 20 } = options;
-  if (!listedStates.includes(state))
-    throw new RangeError(
-      `${what}: state must be one of ${listedStates.join(', ')}; got ${JSON.stringify(state)}`,
-    );
+  checkChoice(state, listedStates, `${what}: state`);
   if (group !== undefined && (state === 'completed' || state === 'cancelled'))
     throw new RangeError(`${what}: ${state} jobs do not record their group, so omit the group option`);
   if (group !== undefined) checkName(group, `${what}: group`);

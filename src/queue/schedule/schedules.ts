@@ -10,7 +10,7 @@ import { scan } from '../../store/read/scan.js';
 import { calendarOf, checkTiming, type Timing } from './calendar.js';
 import { snapshotValue } from '../model/prepare-job.js';
 import { type Backoff, encode } from '../model/records.js';
-import { type CheckedQueueOptions, checkEnqueueOptions } from '../model/options.js';
+import { checkChoice, type CheckedQueueOptions, checkEnqueueOptions } from '../model/options.js';
 import {
   type CatchUp,
   catchUps,
@@ -114,7 +114,7 @@ export class Schedules {
   ): Promise<readonly Schedule[]> {
     const { client, layout } = this.#context;
     const what = `${layout.title}: scheduleAll`;
-    const validate = (): Promise<Definitions> => this.#definitions(set, schedules);
+    const validate = (): Promise<Definitions> => this.#definitions(set, schedules, what);
     const stored: Schedule[] = [];
     let hasRemoved = false;
     const write = async (definitions: Definitions, wait: Wait, backlog: Backlog): Promise<Schedule[]> => {
@@ -136,22 +136,15 @@ export class Schedules {
     );
   }
 
-  async #definitions(set: string, schedules: readonly AnyEntry[]): Promise<Definitions> {
-    const { layout } = this.#context;
+  async #definitions(set: string, schedules: readonly AnyEntry[], what: string): Promise<Definitions> {
     if (typeof set !== 'string' || set === '')
-      throw new TypeError(
-        `${layout.title}: scheduleAll requires a name for the set, such as the name of the application`,
-      );
+      throw new TypeError(`${what} requires a name for the set, such as the name of the application`);
     if (!Array.isArray(schedules))
-      throw new TypeError(
-        `${layout.title}: scheduleAll requires an array of { name, when, value, ...options }`,
-      );
+      throw new TypeError(`${what} requires an array of { name, when, value, ...options }`);
     const definitions = new Map<string, ScheduleDefinition>();
     for (const { name, when, value, ...options } of schedules as readonly AnyEntry[]) {
       if (definitions.has(name))
-        throw new TypeError(
-          `${layout.title}: scheduleAll received two schedules named ${JSON.stringify(name)}`,
-        );
+        throw new TypeError(`${what} received two schedules named ${JSON.stringify(name)}`);
       definitions.set(name, { ...(await this.#definition(name, when, value, options)), set });
     }
     return definitions;
@@ -213,14 +206,8 @@ export class Schedules {
     encodeName(firedId(name, 0)); // the name becomes part of job ids, whose length is limited
     checkOptions(options, optionNames, label);
     const { catchUp = 'last', overlap = 'allow', ...jobOptions } = options;
-    if (!catchUps.includes(catchUp))
-      throw new RangeError(
-        `${label}: catchUp must be one of ${catchUps.join(', ')}; got ${JSON.stringify(catchUp)}`,
-      );
-    if (!overlaps.includes(overlap))
-      throw new RangeError(
-        `${label}: overlap must be one of ${overlaps.join(', ')}; got ${JSON.stringify(overlap)}`,
-      );
+    checkChoice(catchUp, catchUps, `${label}: catchUp`);
+    checkChoice(overlap, overlaps, `${label}: overlap`);
     const now = client.runtime.wallNow();
     const { priority, attempts, backoff, group } = checkEnqueueOptions(jobOptions, this.#options, now, label);
     const timing = await checkTiming(when, now, label);

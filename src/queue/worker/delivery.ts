@@ -74,7 +74,8 @@ export class Delivery<T = unknown> extends Hold {
   readonly enqueuedAt: Date;
   readonly #context: QueueContext;
   #job: OwnedJob;
-  readonly #decision: SettleDecision;
+  readonly #options: DeliveryOptions;
+  readonly #decision = new SettleDecision();
   #steps: Steps | undefined;
   #progress: ProgressWriter | undefined;
   /** Aborts when the job is canceled, lost or timed out. */
@@ -82,51 +83,15 @@ export class Delivery<T = unknown> extends Hold {
   /** Identifies the follow-up jobs of the `ack` that decided the delivery. */
   #next: string | undefined;
   #timeoutError: WaitTimeoutError | undefined;
-  #timeoutMs = Infinity;
-  #maxRunning = Infinity;
-  #permit: Hold | undefined;
   #limit: Timer | undefined;
 
   /** @internal */
-  static of<T>(
-    context: QueueContext,
-    job: OwnedJob,
-    value: T,
-    { waitedMs, timeoutMs, maxRunning, permit, onEnd }: DeliveryOptions,
-  ): Delivery<T> {
-    const decision = new SettleDecision();
-    const ended = (): void => {
-      delivery.#limit?.cancel();
-      onEnd();
-    };
-    const settleJob = (): Promise<boolean> => {
-      decision.over.abort(undefined);
-      const { verdict } = decision;
-      const settled = settle(context, delivery.#job, verdict, ended);
-      if (decision.processing) reportSettling(decision.processing, { job, verdict }, settled);
-      return settled;
-    };
-    const delivery: Delivery<T> = new Delivery(
-      new Grant(job.ticket, waitedMs, settleJob),
-      context,
-      job,
-      value,
-      decision,
-    );
-    delivery.#timeoutMs = timeoutMs;
-    delivery.#maxRunning = maxRunning;
-    delivery.#permit = permit;
-    return delivery;
+  static of<T>(context: QueueContext, job: OwnedJob, value: T, options: DeliveryOptions): Delivery<T> {
+    return new Delivery(context, job, value, options);
   }
 
-  private constructor(
-    grant: Grant,
-    context: QueueContext,
-    job: OwnedJob,
-    value: T,
-    decision: SettleDecision,
-  ) {
-    super(grant);
+  private constructor(context: QueueContext, job: OwnedJob, value: T, options: DeliveryOptions) {
+    super(new Grant(job.ticket, options.waitedMs, () => this.#commitDecision()));
     this.id = job.id;
     this.value = value;
     this.attempt = attemptOf(job.record);
@@ -139,7 +104,7 @@ export class Delivery<T = unknown> extends Hold {
     this.progress = boundMethod(this, 'progress');
     this.#context = context;
     this.#job = job;
-    this.#decision = decision;
+    this.#options = options;
     const { releaseRequest } = job.ticket.messages;
     whenAborted(releaseRequest, () => {
       this.requestStop(releaseRequest.reason);
@@ -177,7 +142,7 @@ export class Delivery<T = unknown> extends Hold {
 
   /** The timeout of the attempt. @internal */
   get timeoutMs(): number {
-    return this.#timeoutMs;
+    return this.#options.timeoutMs;
   }
 
   /** How long the session stays valid without another renewal. @internal */
@@ -326,13 +291,13 @@ export class Delivery<T = unknown> extends Hold {
   /** Starts the attempt and its timeout, in the async context of the code that gets the job. @internal */
   begin(): void {
     this.assignToCallback();
-    this.#permit?.assignToCallback();
+    this.#options.permit?.assignToCallback();
     const { runtime } = this.grant.ticket.session.options;
     const startedAt = runtime.now();
     this.#decision.onMade = (verdict) => this.#recordAttempt(verdict, runtime.now() - startedAt);
     this.#decision.processing = beginProcessing(this.#context, this.#job, this);
     if (this.#decision.processing) this.reportAs(this.#decision.processing);
-    const timeoutMs = this.#timeoutMs;
+    const { timeoutMs } = this.#options;
     if (timeoutMs === Infinity || isConclaveError(this.stopped.reason, 'HOLD_LOST')) return;
     this.#limit = runtime.setTimer(timeoutMs, () => this.#onTimeout(timeoutMs), { isLimit: true });
   }
@@ -448,7 +413,7 @@ export class Delivery<T = unknown> extends Hold {
     const { holder, runtime } = this.grant.ticket.session.options;
     this.#progress ??= this.#progressWriter();
     const progress = checkJson(value, 'delivery.progress');
-    const worker = WorkerStats.of(this.#context).profile(this.#maxRunning);
+    const worker = WorkerStats.of(this.#context).profile(this.#options.maxRunning);
     await this.#progress.write(encodeTicket(holder, runtime.wallNow(), { progress, worker }));
   }
 
@@ -522,6 +487,17 @@ export class Delivery<T = unknown> extends Hold {
     if (pending) return pending.catch(() => {}).then(() => this.#settle(method, verdict));
     this.#decide(method, verdict);
     return super.release();
+  }
+
+  #commitDecision(): Promise<boolean> {
+    this.#decision.over.abort(undefined);
+    const { verdict, processing } = this.#decision;
+    const settled = settle(this.#context, this.#job, verdict, () => {
+      this.#limit?.cancel();
+      this.#options.onEnd();
+    });
+    if (processing) reportSettling(processing, { job: this.#job, verdict }, settled);
+    return settled;
   }
 
   /** @throws ConflictError if the delivery was already settled by another method */

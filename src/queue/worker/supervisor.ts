@@ -25,6 +25,8 @@ interface SupervisorOptions extends DrainOptions {
   readonly onError?: (error: unknown, delivery?: Delivery) => void;
 }
 
+export const supervisorOptionNames = ['rate', 'signal', 'drain', 'drainTimeoutMs', 'onError'] as const;
+
 /** Starts, stops and drains the loops of one `work` or `workBatches` call, and handles their errors. */
 export class WorkerSupervisor {
   /** Aborts with the caller's signal, on shutdown or close, or with an error that stops all loops. */

@@ -13,7 +13,7 @@ import type { Delivery } from './delivery.js';
 import { Prefetcher } from './prefetch/prefetcher.js';
 import { Settlements } from './prefetch/settlements.js';
 import type { WorkerSlot } from './receive-call.js';
-import { WorkerSupervisor } from './supervisor.js';
+import { supervisorOptionNames, WorkerSupervisor } from './supervisor.js';
 
 export interface WorkOptions {
   /** The maximum number of jobs that this call runs concurrently. @default 1 */
@@ -58,11 +58,7 @@ export interface WorkOptions {
 export const knownOptions: readonly (keyof WorkOptions)[] = [
   'concurrency',
   'prefetch',
-  'rate',
-  'signal',
-  'drain',
-  'drainTimeoutMs',
-  'onError',
+  ...supervisorOptionNames,
 ];
 
 const maxPrefetch = 1_000;

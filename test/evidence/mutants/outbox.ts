@@ -46,7 +46,7 @@ export const outboxMutants: readonly Mutant[] = [
   {
     name: 'outbox: rows are enqueued into a queue that has just become full',
     file: 'src/integrations/outbox/relay.ts',
-    find: '...room.if, ',
+    find: '...sizeGuard.if, ',
     replace: '',
     test: 'outbox-7',
   },

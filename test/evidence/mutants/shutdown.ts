@@ -221,7 +221,7 @@ export const shutdownMutants: readonly Mutant[] = [
   {
     name: 'close releases the permit of a running job',
     file: 'src/queue/worker/delivery.ts',
-    find: 'this.#permit?.assignToCallback();',
+    find: 'this.#options.permit?.assignToCallback();',
     replace: '',
     test: 'close-keeps-permit',
   },

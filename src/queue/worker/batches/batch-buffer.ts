@@ -4,12 +4,12 @@ import { whenAborted } from '../../../base/when-aborted.js';
 import { backoffMs, restartBackoff } from '../../../store/request/retry.js';
 import type { QueueContext } from '../../model/context.js';
 import { crashCount } from '../../model/crashes.js';
+import { Preemption } from '../prefetch/preemption.js';
 import { StartToken } from '../start-token.js';
 import type { Delivery } from '../delivery.js';
 import type { WorkerSupervisor } from '../supervisor.js';
 import type { Receive } from '../work.js';
 import { ExpectedJobs } from './expected-jobs.js';
-import { PauseWatch } from './pause-watch.js';
 
 /** The maximum number of pending receives. It fills one claim and lets that claim read ahead for the next. */
 const maxPending = 100;
@@ -28,7 +28,7 @@ export class BatchBuffer<T> {
   readonly #supervisor: WorkerSupervisor;
   readonly #onChange: () => void;
   readonly #onError: (error: unknown) => void;
-  readonly #pauses: PauseWatch;
+  readonly #pauses: Preemption;
   readonly #jobs: (Job<T> & { readonly arrivedAt: number })[] = [];
   readonly #releases = new Set<Promise<void>>();
   /** The number of jobs that are requested and have not arrived. */
@@ -52,7 +52,7 @@ export class BatchBuffer<T> {
     this.#supervisor = supervisor;
     this.#onChange = onChange;
     this.expected = new ExpectedJobs(context.client.runtime, onChange);
-    this.#pauses = new PauseWatch(context, () => this.#releasePaused());
+    this.#pauses = new Preemption(context, 'pause', () => this.#releasePaused());
     // The consumer is shared, so it runs in the async context of whichever call started it.
     this.#onError = AsyncResource.bind((error: unknown) => supervisor.reportWhileWaiting(error));
   }

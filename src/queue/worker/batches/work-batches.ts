@@ -3,7 +3,7 @@ import { checkOptions } from '../../../base/wait.js';
 import { whenAborted } from '../../../base/when-aborted.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Delivery } from '../delivery.js';
-import { WorkerSupervisor } from '../supervisor.js';
+import { supervisorOptionNames, WorkerSupervisor } from '../supervisor.js';
 import type { Receive, WorkOptions } from '../work.js';
 import { BatchBuffer } from './batch-buffer.js';
 import { type BatchHandler, runBatch } from './run-batch.js';
@@ -31,11 +31,7 @@ const knownOptions: readonly (keyof BatchWorkOptions)[] = [
   'maxBatchSize',
   'maxWaitMs',
   'concurrency',
-  'rate',
-  'signal',
-  'drain',
-  'drainTimeoutMs',
-  'onError',
+  ...supervisorOptionNames,
 ];
 
 /** Well below the minute for which a suspect waits for the jobs that its process has claimed. */

@@ -54,7 +54,7 @@ export class Prefetcher<T> {
     this.#context = context;
     this.#options = options;
     this.#depth = new Depth(prefetch, concurrency);
-    this.#preemption = new Preemption(context, () => {
+    this.#preemption = new Preemption(context, 'pause or priority', () => {
       if (this.#buffer.some(({ delivery }) => this.#preemption.affects(delivery))) this.#reset();
     });
     whenAborted(signal, () => {
@@ -129,7 +129,7 @@ export class Prefetcher<T> {
     if (waiter) return this.#start(waiter, delivery);
     this.#buffer.push({ delivery, deadline: this.#now() + maxWaitMs });
     this.#setTimer(maxWaitMs);
-    this.#preemption.cover(delivery.job.body.priority, this.#buffer[0]?.delivery ?? delivery);
+    this.#preemption.cover(delivery, this.#buffer[0]?.delivery);
     if (this.#preemption.affects(delivery)) this.#reset();
   }
 
