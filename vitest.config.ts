@@ -19,7 +19,7 @@ const serial = clusterTests(
 const verify = {
   'etcd-versions': clusterTests('store/{newer,configured}-etcd', 'operations/upgrade'),
   runtimes: clusterTests('project/runtimes/*', 'project/{bundlers,tsx,hot-reload,git-install}'),
-  interop: clusterTests('*/go', 'dev-server/{clients,languages}'),
+  interop: clusterTests('**/go', 'dev-server/{clients,languages}'),
   dashboard: clusterTests('dashboard/ui/page/*'),
   deploy: clusterTests('deploy/*'),
   bench: clusterTests('bench/*'),

@@ -1,0 +1,78 @@
+import { describe, expect, it } from 'vitest';
+import { type Conclave, prefix, type Queue } from '../../../src/index.js';
+import { World } from '../../../src/testing/index.js';
+import { isForgetting } from '../requests.js';
+
+async function keysOf(world: World): Promise<readonly string[]> {
+  const { kvs } = await world.store.get(prefix('conclave/queue/q/'), { keysOnly: true });
+  return kvs.map(({ key }) => Buffer.from(key).toString().replace('conclave/queue/q/', ''));
+}
+
+/** Starts the only client that runs maintenance for the queue. */
+async function startMaintainer(world: World): Promise<Conclave> {
+  const maintainer = await world.client({ name: 'maintainer' });
+  await maintainer.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x');
+  await world.advance(1_000);
+  return maintainer;
+}
+
+async function drain(world: World, queue: Queue, count: number): Promise<void> {
+  for (let i = 0; i < count; i++) await (await world.run(queue.receive())).ack();
+}
+
+describe('a group without jobs', () => {
+  it('leaves no keys and causes no requests', async () => {
+    await using world = await World.open();
+    const maintainer = await startMaintainer(world);
+    const queue = (await world.client()).queue('q');
+    await queue.enqueueAll(Array.from({ length: 30 }, (_, i) => ({ value: i, group: `tenant ${i}` })));
+    await drain(world, queue, 30);
+    await world.advance(130_000);
+
+    expect((await keysOf(world)).filter((key) => /group|slot/.test(key))).toEqual([]);
+    const before = world.calls(maintainer).length;
+    await world.advance(600_000);
+    const calls = world.calls(maintainer).slice(before);
+    expect(calls.filter((call) => JSON.stringify(call, textual).includes('/group/'))).toEqual([]);
+  });
+
+  it('that are ready is kept until its delayed job has run', async () => {
+    await using world = await World.open();
+    await startMaintainer(world);
+    const queue = (await world.client()).queue('q');
+    await queue.enqueue('x', { group: 'g', delayMs: 300_000 });
+    await queue.enqueue('x', { group: 'h' });
+    await drain(world, queue, 1);
+    await world.advance(130_000);
+
+    expect((await keysOf(world)).filter((key) => key.includes('group/'))).toEqual(['floor/group/g/0']);
+    await world.advance(180_000);
+    await drain(world, queue, 1);
+    await world.advance(130_000);
+    expect((await keysOf(world)).filter((key) => key.includes('group/'))).toEqual([]);
+  });
+
+  it.each(['delayed', 'waiting'])(
+    'is not removed if it gets a %s job just before the removal #queue-3',
+    async (mode) => {
+      await using world = await World.open();
+      const maintainer = await startMaintainer(world);
+      const queue = (await world.client()).queue('q');
+      await queue.enqueue('x', { group: 'g' });
+      await drain(world, queue, 1);
+      const fault = world.delayRequest(maintainer, { method: 'txn', where: isForgetting, ms: 5_000 });
+      while (!fault.hasFired) await world.advance(500);
+
+      await queue.enqueue('next', { group: 'g', ...(mode === 'delayed' && { delayMs: 60_000 }) });
+      await world.advance(10_000);
+
+      expect(await keysOf(world)).toContain('floor/group/g/0');
+      expect(await world.run(queue.receive(), { limitMs: 70_000 })).toMatchObject({ value: 'next' });
+    },
+  );
+});
+
+function textual(_: string, value: unknown): unknown {
+  if (value instanceof Uint8Array) return Buffer.from(value).toString();
+  return typeof value === 'bigint' ? String(value) : value;
+}

@@ -1,0 +1,90 @@
+import { expect, it } from 'vitest';
+import { World } from '../../../src/testing/index.js';
+import { isRelease } from '../requests.js';
+
+it('the ack of a dependency waits for space, so its flow survives a compaction #flow-over-quota', async () => {
+  await using world = await World.open();
+  const queue = (await world.client()).queue('q');
+  await queue.enqueueFlow([
+    { id: 'charge', value: 0 },
+    { id: 'unrelated', value: 0 },
+    { id: 'ship', value: 0, after: ['charge'] },
+  ]);
+  await queue.enqueue(1, { id: 'charge', replace: true });
+  const [charge, unrelated] = [await queue.receive(), await queue.receive()];
+  world.engine.noSpace = true;
+
+  await world.run(unrelated.ack());
+  await expect(world.run(charge.ack())).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
+
+  await world.advance(5_000);
+  world.compact();
+  world.engine.noSpace = false;
+  expect((await world.run(queue.receive())).id).toBe('ship');
+});
+
+it.each([
+  ['before', ['ship', 'charge']],
+  ['after', ['charge', 'ship']],
+])('a dependent that is retried %s its dependency keeps the policy `fail`', async (_name, order) => {
+  await using world = await World.open();
+  const queue = (await world.client()).queue('q');
+  await queue.enqueueFlow([
+    { id: 'charge', value: 0, dependentsIfFailed: 'fail' },
+    { id: 'ship', value: 0, after: ['charge'] },
+  ]);
+  await (await queue.receive()).fail('declined');
+  await world.run(queue.waitFor('ship'));
+
+  for (const id of order) {
+    await queue.deadLetters.retry(id);
+    await world.advance(1_000);
+  }
+  expect(await queue.get('ship')).toMatchObject({ state: 'held' });
+  await (await queue.receive()).fail('declined again');
+
+  expect(await world.run(queue.waitFor('ship'))).toMatchObject({ state: 'dead' });
+});
+
+it('the ack of the next run of a dependency also waits for space #next-run-over-quota', async () => {
+  await using world = await World.open();
+  const queue = (await world.client()).queue('q');
+  await queue.enqueueFlow([
+    { id: 'charge', value: 0 },
+    { id: 'ship', value: 0, after: ['charge'] },
+  ]);
+  const first = await queue.receive();
+  await queue.enqueue(1, { id: 'charge', replace: true });
+  await first.ack();
+  const second = await world.run(queue.receive());
+  world.engine.noSpace = true;
+
+  await expect(world.run(second.ack())).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
+
+  world.compact();
+  world.engine.noSpace = false;
+  expect((await world.run(queue.receive())).id).toBe('ship');
+});
+
+it('a retried dependent waits for the pending next run of its dependency #retry-after-next-run', async () => {
+  await using world = await World.open();
+  const client = await world.client();
+  const queue = client.queue('q');
+  await queue.enqueueFlow([
+    { id: 'charge', value: 0, dependentsIfFailed: 'fail' },
+    { id: 'ship', value: 0, after: ['charge'] },
+  ]);
+  await (await queue.receive()).fail('declined');
+  await world.run(queue.waitFor('ship'));
+  await queue.deadLetters.retry('charge');
+  const charge = await queue.receive();
+  await queue.enqueue(1, { id: 'charge', replace: true });
+  world.dropRequest(client, { method: 'txn', where: isRelease, isSilent: true });
+  await charge.ack();
+  await world.advance(100);
+  expect(await queue.get('charge')).toMatchObject({ state: 'held' });
+
+  await queue.deadLetters.retry('ship');
+
+  expect(await queue.get('ship')).toMatchObject({ state: 'held' });
+});

@@ -1,0 +1,154 @@
+import { describe, expect, it } from 'vitest';
+import { type Conclave, type Queue, toText } from '../../../src/index.js';
+import { World } from '../../../src/testing/index.js';
+import { isFill, isForgetting } from '../requests.js';
+
+const fills = { method: 'txn', where: isFill } as const;
+
+/** Enqueues two jobs in each group. */
+const pairs = (queue: Queue, groups = 1): Promise<unknown> =>
+  queue.enqueueAll(
+    Array.from({ length: 2 * groups }, (_, i) => ({ id: i, value: i, group: `${i % groups}` })),
+  );
+
+async function startMaintainer(world: World): Promise<Conclave> {
+  const maintainer = await world.client();
+  await maintainer.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x');
+  await world.advance(1_000);
+  return maintainer;
+}
+
+describe('the process that frees a slot fills it', () => {
+  it.each(['close', 'shutdown'] as const)('if its handler returns during %s #fill-on-close', async (end) => {
+    await using world = await World.open();
+    const [queue, worker] = [(await world.client()).queue('q'), await world.client()];
+    await pairs(queue);
+    world.latency(worker, { requestMs: 5 });
+    void worker.queue('q').work(() => world.sleep(worker, 1_000));
+    await world.advance(500);
+
+    await world.run(worker[end]());
+
+    expect(await queue.inspect()).toMatchObject({ ready: 1, grouped: 0 });
+  });
+
+  it.each<[string, (queue: Queue) => Promise<unknown>]>([
+    ['cancel', (queue) => queue.cancel(0)],
+    ['change', (queue) => queue.change(0, { delayMs: 60_000 })],
+    ['replace', (queue) => queue.enqueue(0, { id: 0, replace: true, delayMs: 60_000 })],
+    ['deadLetters.retry', (queue) => queue.deadLetters.retry('dead')],
+  ])('if it closes right after %s, even if a request is lost #fill-retried', async (_, write) => {
+    await using world = await World.open();
+    const [worker, script, observer] = [await world.client(), await world.client(), await world.client()];
+    await worker.queue('q').enqueue(0, { id: 'dead', group: 'other' });
+    await (await worker.queue('q').receive()).fail('no');
+    await pairs(worker.queue('q'));
+    await world.run(worker.close());
+    world.latency(script, { requestMs: 5 });
+    const lost = world.dropRequest(script, fills);
+
+    await world.run(write(script.queue('q')).then(() => script.close()));
+
+    const { ready, dead } = await observer.queue('q').inspect();
+    expect([lost.hasFired, ready + dead]).toEqual([true, 2]);
+  });
+
+  it('once etcd has space again, and until then retries only one group #fill-retries-shared', async () => {
+    await using world = await World.open({ trace: false });
+    const client = await world.client();
+    const queue = client.queue('q');
+    await pairs(queue, 20);
+    await world.settle();
+    world.engine.noSpace = true;
+    await world.run(Promise.all(Array.from({ length: 20 }, (_, id) => queue.cancel(id))));
+    await world.advance(2_000);
+    const before = world.calls(client).length;
+    await world.advance(10_000);
+    expect(world.calls(client).length - before).toBeLessThan(100);
+
+    world.engine.noSpace = false;
+    await world.advance(3_000);
+
+    expect(await world.run(queue.inspect())).toMatchObject({ ready: 20, grouped: 0 });
+  });
+});
+
+it('close does not wait for a fill while etcd is over quota #fill-over-quota', async () => {
+  await using world = await World.open();
+  const client = await world.client();
+  await pairs(client.queue('q'));
+  await world.settle();
+  world.engine.noSpace = true;
+  await world.run(client.queue('q').cancel(0));
+  const startedAt = world.now();
+
+  await world.run(client.close());
+
+  expect(world.now() - startedAt).toBeLessThan(2_000);
+});
+
+describe('maintenance fills a slot within seconds', () => {
+  it.each([1, 30])('if a worker crashes after it has freed %d #fill-after-crash', async (groups) => {
+    await using world = await World.open({ trace: false });
+    const queue = (await startMaintainer(world)).queue('q');
+    const worker = await world.client();
+    await pairs(queue, groups);
+    const deliveries = await Promise.all(Array.from({ length: groups }, () => worker.queue('q').receive()));
+    await world.advance(10_000);
+    world.latency(worker, { requestMs: 5 });
+
+    await world.run(Promise.all(deliveries.map((each) => each.ack())).then(() => world.crash(worker)));
+    expect(await queue.inspect()).toMatchObject({ ready: 0 });
+    await world.advance(4_000);
+
+    expect(await queue.inspect()).toMatchObject({ ready: groups });
+  });
+
+  it('if a producer crashes after its enqueue, up to the limit of the workers #fill-for-producer', async () => {
+    await using world = await World.open();
+    const queue = (await startMaintainer(world)).queue('q');
+    const [worker, producer] = [await world.client(), await world.client()];
+    await queue.enqueue(0, { group: 'g' });
+    await worker.queue('q', { groupConcurrency: 2 }).receive();
+    await world.advance(10_000);
+    world.latency(producer, { requestMs: 5 });
+
+    await world.run(producer.queue('q').enqueue(1, { group: 'g' }));
+    world.crash(producer);
+    await world.advance(4_000);
+
+    expect(await queue.inspect()).toMatchObject({ ready: 1 });
+  });
+
+  it('in a group that appeared while the last one was being removed #fill-new-group', async () => {
+    await using world = await World.open({ trace: false });
+    const [maintainer, script] = [await startMaintainer(world), await world.client()];
+    const queue = script.queue('q');
+    await queue.cancel((await queue.enqueue(0, { group: 'old' })).id);
+    const removal = world.delayReply(maintainer, { method: 'txn', where: isForgetting, ms: 600 });
+    while (!removal.hasFired) await world.advance(500);
+    await pairs(queue);
+    await world.advance(10_000);
+    world.latency(script, { requestMs: 5 });
+
+    await world.run(queue.cancel(0));
+    world.crash(script);
+    await world.advance(4_000);
+
+    expect(await maintainer.queue('q').inspect()).toMatchObject({ ready: 1 });
+  });
+
+  it('without watching a queue that is busy or has no groups', async () => {
+    await using world = await World.open({ trace: false });
+    const maintainer = await startMaintainer(world);
+    const isWatchingAfter = async (ms: number): Promise<boolean> => {
+      await world.advance(ms);
+      return world.watches(maintainer).some(({ range }) => toText(range.key).endsWith('/slot/'));
+    };
+    expect(await isWatchingAfter(0)).toBe(false);
+    await pairs(maintainer.queue('q'), 15);
+    expect([await isWatchingAfter(1_000), await isWatchingAfter(10_000)]).toEqual([false, true]);
+    await maintainer.queue('q').clear();
+    expect(await isWatchingAfter(130_000)).toBe(false);
+  });
+});

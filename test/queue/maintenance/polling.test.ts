@@ -1,0 +1,212 @@
+import { describe, expect, it } from 'vitest';
+import { type Conclave, type Queue, type QueueOptions, WaitTimeoutError } from '../../../src/index.js';
+import { World } from '../../../src/testing/index.js';
+import { isPromotion } from '../requests.js';
+
+/** Completes jobs until a poll finds none, and returns their values. A job with the value `fail` fails. */
+async function drain(queue: Queue): Promise<unknown[]> {
+  const values: unknown[] = [];
+  try {
+    for (;;) {
+      const delivery = await queue.receive({ timeoutMs: 0 });
+      values.push(delivery.value);
+      if (delivery.value === 'again') await queue.enqueue('next', { id: delivery.id, replace: true });
+      await (delivery.value === 'fail' ? delivery.fail('no') : delivery.ack());
+    }
+  } catch (error) {
+    if (error instanceof WaitTimeoutError) return values;
+    throw error;
+  }
+}
+
+async function scriptIn(world: World, requestMs = 5): Promise<Conclave> {
+  const script = await world.client();
+  world.latency(script, { requestMs, replyMs: 5 });
+  return script;
+}
+
+/** Starts a process that runs the queue's maintenance, but too slowly to be of any use. */
+async function slowKeeperIn(world: World): Promise<void> {
+  const maintainer = await world.client();
+  await maintainer.queue('q').enqueueFlow([{ id: 'later', value: 0, delayMs: 86_400_000 }]);
+  world.latency(maintainer, { replyMs: 2_000 });
+  await world.advance(10);
+}
+
+const backlogs: [string, (queue: Queue) => Promise<unknown>, unknown[]][] = [
+  ['an overdue job', (queue) => queue.enqueue(1, { delayMs: 500 }), [1]],
+  ['an overdue job of a group', (queue) => queue.enqueue(1, { delayMs: 500, group: 'g' }), [1]],
+  [
+    'all jobs of a group',
+    (queue) => queue.enqueueAll([1, 2, 3].map((value) => ({ value, group: 'g' }))),
+    [1, 2, 3],
+  ],
+  [
+    'the job of a group whose slot was left free',
+    (queue) =>
+      queue.enqueueAll([1, 2].map((id) => ({ id, value: id, group: 'g' }))).then(() => queue.cancel(1)),
+    [2],
+  ],
+  ['a due schedule', (queue) => queue.schedule('s', { everyMs: 15_000 }, 1), [1]],
+  ['the job of a lost worker', (queue) => queue.enqueue(1).then(() => queue.receive()), [1]],
+  ['a pending next run', (queue) => queue.enqueue('again', { id: 'a' }), ['again', 'next']],
+  [
+    'a chain of dependents',
+    (queue) =>
+      queue.enqueueFlow([
+        { id: 'a', value: 1 },
+        { id: 'b', value: 'fail', after: ['a'], group: 'g', dependentsIfFailed: 'fail' },
+        { id: 'c', value: 2, after: ['b'], dependentsIfFailed: 'run' },
+        { id: 'd', value: 3, after: ['c'] },
+      ]),
+    [1, 'fail', 3],
+  ],
+];
+
+// guarantees.md: no-false-empty
+describe.each<[string, Omit<QueueOptions, 'schema'>, typeof slowKeeperIn?]>([
+  ['alone', {}],
+  ['with maxRunning', { maxRunning: 1 }],
+  ['while another process is starting the maintenance', {}, slowKeeperIn],
+])('a script that polls %s', (_, options, startOther) => {
+  it.each(backlogs)('finds %s #poll-catches-up', async (_, fill, values) => {
+    await using world = await World.open({ trace: false });
+    const producer = await scriptIn(world);
+    await world.run(fill(producer.queue('q')));
+    world.crash(producer);
+    await world.advance(20_000);
+    await startOther?.(world);
+
+    expect(await world.run(drain((await scriptIn(world)).queue('q', options)))).toEqual(values);
+    world.mend();
+  });
+});
+
+it('a poll finds an overdue job even if its promotion is lost', async () => {
+  await using world = await World.open();
+  const script = await scriptIn(world);
+  await world.run(script.queue('q').enqueue(1, { delayMs: 500 }));
+  await world.advance(1_000);
+  world.dropRequest(script, { method: 'txn', where: isPromotion });
+
+  expect(await world.run(drain(script.queue('q')))).toEqual([1]);
+});
+
+it('a poll returns the first overdue job without waiting for the promotion of all', async () => {
+  await using world = await World.open({ trace: false });
+  const producer = (await world.client()).queue('q');
+  await producer.enqueueAll(Array.from({ length: 500 }, (_, value) => ({ value, delayMs: 500 })));
+  await world.advance(1_000);
+
+  await world.run((await scriptIn(world, 100)).queue('q').receive({ timeoutMs: 0 }));
+
+  expect((await producer.inspect()).delayed).toBeGreaterThan(0);
+});
+
+// guarantees.md: clock-skew
+it('a script whose clock is ahead does not start jobs early #poll-clock', async () => {
+  await using world = await World.open();
+  const queue = (await world.client()).queue('q');
+  await queue.schedule('s', { everyMs: 60_000 }, 1);
+  await queue.enqueue(2, { runAt: 1_700_000_060_000 });
+  const script = await scriptIn(world);
+  world.jumpWall(script, 300_000);
+
+  expect(await world.run(drain(script.queue('q')))).toEqual([]);
+});
+
+// guarantees.md: clock-skew
+it('a poll does not start a job whose due time maintenance has yet to correct #poll-skewed-job', async () => {
+  await using world = await World.open();
+  await slowKeeperIn(world);
+  const behind = await world.client();
+  world.jumpWall(behind, -300_000);
+  await behind.queue('q').enqueue(1, { delayMs: 60_000 });
+
+  expect(await world.run(drain((await scriptIn(world)).queue('q')))).toEqual([]);
+  world.mend();
+});
+
+it('a poll does not fail a dependent for lack of an outcome that maintenance knows #poll-outcome', async () => {
+  await using world = await World.open();
+  const maintainer = await world.client();
+  const queue = maintainer.queue('q');
+  await queue.enqueueFlow([
+    { id: 'a', value: 1 },
+    { id: 'b', value: 2, after: ['a'] },
+  ]);
+  await world.advance(100);
+  const script = (await world.client()).queue('q', { keepMs: 0 });
+  const delivery = await script.receive();
+  world.compact();
+  world.lagWatches(maintainer, 500);
+  await delivery.ack();
+
+  await world.run(drain(script));
+  await world.advance(1_000);
+
+  expect(await queue.inspect()).toMatchObject({ ready: 1, dead: 0 });
+});
+
+it('a repeated empty poll costs one request, whatever is waiting', async () => {
+  await using world = await World.open();
+  const client = await world.client();
+  const queue = client.queue('q');
+  await queue.schedule('s', { everyMs: 60_000 }, 1);
+  await queue.enqueueFlow([
+    { id: 'a', value: 1, delayMs: 60_000, group: 'g' },
+    { id: 'b', value: 2, after: ['a'] },
+  ]);
+  await world.run(drain(queue));
+  await world.advance(100);
+  const before = world.calls(client).length;
+
+  await world.run(drain(queue));
+
+  expect(world.calls(client).length - before).toBe(1);
+});
+
+it('a settlement makes a poll read many held jobs and groups only until the first empty result #poll-after-settlement', async () => {
+  await using world = await World.open();
+  const [maintainer, client] = [await world.client(), await world.client()];
+  const [producer, queue] = [maintainer.queue('q'), client.queue('q')];
+  const many = Array.from({ length: 101 }, (_, i) => i);
+  await producer.enqueueAll([0, 0].map((value) => ({ value, group: 'full' })));
+  await producer.receive();
+  await producer.enqueueAll(many.map((i) => ({ value: 0, group: `${i}`, delayMs: 60_000 })));
+  await producer.enqueueFlow([
+    { id: 'later', value: 0, delayMs: 60_000 },
+    ...many.map((id) => ({ id, value: 0, after: ['later'] })),
+    { id: 'a', value: 1 },
+    { id: 'b', value: 2, after: ['a'] },
+    { id: 'c', value: 3, after: ['b'] },
+  ]);
+  await world.advance(100);
+  world.lagWatches(maintainer, 2_000);
+  expect(await world.run(drain(queue))).toEqual([1, 2, 3]);
+  await producer.enqueue(4);
+  await (await queue.receive()).ack();
+  const before = world.calls(client).length;
+
+  await world.run(drain(queue));
+
+  expect(world.calls(client).length - before).toBe(4);
+  world.mend();
+});
+
+it('a poll does not wait for its process to stop enqueuing jobs of a full group', async () => {
+  await using world = await World.open({ trace: false });
+  const client = await scriptIn(world);
+  const queue = client.queue('q');
+  await world.run(queue.enqueue(0, { group: 'g' }).then(() => queue.receive()));
+  const enqueues = Array.from({ length: 120 }, (_, i) =>
+    world.sleep(client, 5 * i).then(() => queue.enqueue(i, { group: 'g' })),
+  );
+  await world.advance(203);
+  const startedAt = world.now();
+
+  await world.run(drain(queue));
+
+  expect(world.now() - startedAt).toBeLessThan(200);
+  await world.run(Promise.all(enqueues));
+});
