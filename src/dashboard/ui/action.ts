@@ -4,7 +4,7 @@ import type { LineKind } from '../../core/wait-queue/kinds.js';
 export type TargetKind = LineKind | 'queue' | 'group' | 'gate';
 
 /** Identifies the resource that an action changes. */
-export interface ActionTarget {
+export interface Target {
   readonly namespace: string;
   readonly kind: TargetKind;
   readonly name: string;
@@ -13,23 +13,23 @@ export interface ActionTarget {
 /** A change that a user requests from the dashboard. Actions are accepted only if `allowChanges` is set. */
 export type Action =
   /** Sends a release request to all holders. */
-  | { readonly do: 'ask'; readonly thing: ActionTarget; readonly reason: string }
+  | { readonly do: 'ask'; readonly thing: Target; readonly reason: string }
   /** Force-releases the ticket with exactly this key and fencing token. */
   | {
       readonly do: 'force';
-      readonly thing: ActionTarget;
+      readonly thing: Target;
       readonly reason: string;
       readonly key: string;
       readonly fencingToken: string;
     }
-  | { readonly do: 'pause' | 'resume'; readonly thing: ActionTarget }
+  | { readonly do: 'pause' | 'resume'; readonly thing: Target }
   /**
    * Acts on one job: `retry` or `drop` a dead-letter job, `run` a delayed job immediately, or `cancel` an
    * unfinished job.
    */
   | {
       readonly do: 'retry' | 'drop' | 'run' | 'cancel';
-      readonly thing: ActionTarget;
+      readonly thing: Target;
       readonly id: string;
       /**
        * Set if the action is not about one job. With `'all'`, `retry` and `drop` act on all dead-letter jobs
@@ -40,4 +40,4 @@ export type Action =
       readonly scope?: 'all' | 'schedule';
     }
   /** Opens a gate. */
-  | { readonly do: 'open'; readonly thing: ActionTarget };
+  | { readonly do: 'open'; readonly thing: Target };

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { counted } from '../../../../base/format.js';
 import type { JobView, QueueView } from '../../../overview/views.js';
-import type { Action, ActionTarget } from '../../action.js';
+import type { Action, Target } from '../../action.js';
 import { ActionButton } from '../confirmation.js';
 import { Name } from '../names.js';
 import { pendingJobs } from '../queues.js';
@@ -171,6 +171,6 @@ export function JobButtons({ queue, job }: QueueProps & { readonly job: JobView 
   );
 }
 
-function targetOf({ namespace, kind, name }: QueueView): ActionTarget {
+function targetOf({ namespace, kind, name }: QueueView): Target {
   return { namespace, kind, name };
 }
