@@ -31,6 +31,6 @@ function documentsBelow(below: string, folder: string): Document[] {
     .sort((a, b) => (a.file < b.file ? -1 : 1));
 }
 
-function document(file: string, folder: string): Document {
+export function document(file: string, folder: string = root): Document {
   return { file, text: readFileSync(join(folder, file), 'utf8') };
 }

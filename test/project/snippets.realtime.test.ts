@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
+import { document } from './documents.js';
 import { documentedSnippets, runSnippet } from './snippet-runner.js';
-import { intentOf, type Snippet } from './snippets.js';
+import { intentOf, snippetsOf, type Snippet } from './snippets.js';
 
 function js(code: string, output?: string): Snippet {
   return {
@@ -19,6 +20,12 @@ it.concurrent.each(runnable.map((snippet) => [`${snippet.file}:${snippet.line}`,
   '%s runs, and prints what its page shows',
   (_, snippet) => runSnippet(snippet),
 );
+
+it("the example on the site's home page runs", async () => {
+  const { file, text } = document('site/home-example.md');
+  const [example] = snippetsOf(file, text);
+  await runSnippet({ ...example!, output: 'token …\nsending { order: 42 }' });
+});
 
 describe('a snippet', () => {
   it('fails when it throws', async () => {
