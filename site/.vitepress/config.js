@@ -54,7 +54,7 @@ export default defineConfig({
     attrs: { disable: true }, // `{ ... }` is text, as on GitHub
     config: mermaid,
   },
-  vite: { build: { chunkSizeWarningLimit: 2_000 } }, // the search index
+  vite: { build: { chunkSizeWarningLimit: 3_000 } }, // the search index
   themeConfig: {
     // More entries would overflow on a tablet. The sidebar lists every section.
     nav: [

@@ -59,6 +59,41 @@ it.each([
   ['throughput', 'reference/performance'],
   ['cron', 'guide/queues/schedules'],
   ['fencing token', 'guide/fencing'],
+  ['mutex', 'guide/locks'],
+  ['reentrant', 'guide/locks'],
+  ['split brain', 'guide/elections'],
+  ['leader election', 'guide/elections'],
+  ['rate limit', 'guide/semaphores'],
+  ['sharding', 'guide/groups'],
+  ['DLQ', 'guide/queues/retries'],
+  ['deduplication', 'guide/queues/enqueueing'],
+  ['delayed job', 'guide/queues/enqueueing'],
+  ['cancel job', 'guide/queues/managing'],
+  ['repeatable jobs', 'guide/queues/schedules'],
+  ['sandboxed', 'guide/queues/worker-processes'],
+  ['SIGTERM', 'guide/shutdown'],
+  ['ECONNREFUSED', 'guide/connecting'],
+  ['health check', 'guide/connecting'],
+  ['multi-tenant', 'guide/connecting'],
+  ['tracing', 'guide/opentelemetry'],
+  ['mock', 'guide/testing'],
+  ['webpack', 'guide/tooling'],
+  ['Redlock', 'getting-started/migration'],
+  ['exactly once', 'getting-started/faq'],
+  ['service discovery', 'recipes/services'],
+  ['mTLS', 'operations/security'],
+  ['RBAC', 'operations/security'],
+  ['Prometheus', 'operations/monitoring'],
+  ['high availability', 'operations/etcd-setup'],
+  ['disaster recovery', 'operations/etcd-setup'],
+  ['GC pause', 'operations/ttl'],
+  ['Lambda', 'operations/versions'],
+  ['troubleshooting', 'operations/runbooks'],
+  ['NOSPACE', 'operations/runbooks'],
+  ['database space exceeded', 'operations/runbooks'],
+  ['Helm', 'deploy/index'],
+  ['environment variables', 'reference/command-line'],
+  ['breaking changes', 'CHANGELOG'],
 ])('a search for "%s" finds %s first', async (query, expected) => {
   expect(await firstResult(await browser.open(home.href), query)).toBe(`${expected}.html`);
 });
@@ -90,6 +125,14 @@ it.each([
     const page = await browser.open(home.href + path, { width });
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBeLessThanOrEqual(width);
   }
+});
+
+it.each([375, 960, 1280])('the home page shows its example in full at a width of %i', async (width) => {
+  const page = await browser.open(home.href, { width });
+  const example = page.locator('.VPHero pre');
+  expect(await example.innerText()).toContain("from 'conclave'");
+  const [frame, code] = await Promise.all([example.boundingBox(), example.locator('code').boundingBox()]);
+  expect(code!.width).toBeLessThanOrEqual(frame!.width);
 });
 
 it('diagrams are drawn', async () => {
