@@ -15,25 +15,21 @@ type Serve<Input, Output> = (batch: readonly Batched<Input, Output>[]) => Promis
 /** Serves one batch of calls at a time. The calls that arrive in the meantime form the next batch, in order. */
 export class Batcher<Input, Output> {
   readonly #serve: Serve<Input, Output>;
-  readonly #maxSize: number;
-  /** The calls of later batches, each with the function that stops observing its wait. */
-  readonly #waiting = new Map<Batched<Input, Output>, () => void>();
+  readonly #waiting = new Set<Batched<Input, Output>>();
   #isBusy = false;
 
-  constructor(serve: Serve<Input, Output>, maxSize: number = Infinity) {
+  constructor(serve: Serve<Input, Output>) {
     this.#serve = serve;
-    this.#maxSize = maxSize;
   }
 
   /** @param wait rejects the call if it ends before the batch starts. After that, `serve` must observe it. */
   add(input: Input, wait: Wait): Promise<Output> {
     return new Promise<Output>((resolve, reject) => {
       const call = { input, resolve, reject, wait };
-      const unsubscribe = whenAborted(wait.ended, () => {
-        this.#waiting.delete(call);
-        reject(wait.ended.reason);
+      this.#waiting.add(call);
+      whenAborted(wait.ended, () => {
+        if (this.#waiting.delete(call)) reject(wait.ended.reason);
       });
-      if (!wait.ended.aborted) this.#waiting.set(call, unsubscribe);
       if (!this.#isBusy) void this.#drain();
     });
   }
@@ -42,12 +38,8 @@ export class Batcher<Input, Output> {
     this.#isBusy = true;
     await Promise.resolve(); // let other calls from this tick join the batch
     while (this.#waiting.size > 0) {
-      const batch: Batched<Input, Output>[] = [];
-      for (const [call, unsubscribe] of this.#waiting) {
-        unsubscribe();
-        this.#waiting.delete(call);
-        if (batch.push(call) === this.#maxSize) break;
-      }
+      const batch = [...this.#waiting];
+      this.#waiting.clear();
       await this.#serve(batch).catch((error: unknown) => {
         for (const { reject } of batch) reject(error);
       });

@@ -85,7 +85,7 @@ export async function runAtomically<T>(
   const wait = Wait.start(runtime, { timeoutMs: timeoutMs ?? Infinity, signal }, 'atomically');
   let conflicts = 0;
   try {
-    return await retry(runtime, () => attempt(committer, body, wait), {
+    return await retry(runtime, () => attempt(committer, body, wait.signal), {
       signal: wait.signal,
       backoff: fastBackoff,
       shouldRetry: (error) => {
@@ -120,11 +120,10 @@ class AttemptConflict extends Error {
 async function attempt<T>(
   { store, commit: commitChange }: Committer,
   body: (txn: Transaction) => T | Promise<T>,
-  wait: Wait,
+  signal: AbortSignal,
 ): Promise<T> {
-  const { signal } = wait;
   signal.throwIfAborted();
-  const snapshot = new SnapshotReader(store, wait);
+  const snapshot = new SnapshotReader(store, signal);
   const staged = new Staged(snapshot, signal);
   let result: T;
   let change: ChangeSet | undefined;

@@ -95,8 +95,8 @@ export const counterMutants: readonly Mutant[] = [
   {
     name: 'counter: an abort rejects a call whose batch was sent',
     file: 'src/base/batcher.ts',
-    find: 'unsubscribe();',
-    replace: '',
+    find: 'if (this.#waiting.delete(call)) reject',
+    replace: 'reject',
     test: 'counter-abort-in-flight',
   },
   {

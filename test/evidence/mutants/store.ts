@@ -109,8 +109,8 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'atomically: each key is read at the latest revision instead of the snapshot',
     file: 'src/store/atomically/snapshot-reader.ts',
-    find: 'get(input, { revision: this.#revision })',
-    replace: 'get(input)',
+    find: 'get(range, { revision: this.#revision })',
+    replace: 'get(range)',
     test: 'store-2',
   },
   {
