@@ -6,7 +6,12 @@ import { combineMoves } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { lanesOf, readFloors } from '../model/floors.js';
 import { type AtRevision, locate } from '../model/locate.js';
-import { isWaiting, type JobLocation, type WaitingLocation } from '../model/location.js';
+import {
+  isWaiting,
+  type JobLocation,
+  type RunningLocation,
+  type WaitingLocation,
+} from '../model/location.js';
 import type { PreparedJob } from '../model/prepare-job.js';
 import type { NewBody } from '../model/records.js';
 import { rewriteWaiting } from '../model/rewrite.js';
@@ -33,8 +38,8 @@ export function replaceJob(
       const { location, revision } = await locate(context, job.id, { signal });
       let outcome: JobOutcome | undefined;
       if (isWaiting(location)) outcome = await replaceWaiting(context, job, { location, revision }, signal);
-      else if (location.state === 'running' || location.nextRun)
-        outcome = await replaceNextRun(context, job, location, signal);
+      else if (location.state === 'running') outcome = await setNextRun(context, job, location, signal);
+      else if (location.nextRun) outcome = await replaceNextRun(context, job, location, signal);
       else outcome = (await create(job)).find(({ existing }) => !existing);
       if (outcome) return outcome;
       wait.waitReason =
@@ -60,25 +65,36 @@ async function replaceWaiting(
   return groups && { existing: 'waiting', groups };
 }
 
-/** Makes the job the next run of a running job, or enqueues it in place of the next run of a finished one. */
+async function setNextRun(
+  { client, layout }: QueueContext,
+  job: PreparedJob,
+  from: RunningLocation,
+  signal: AbortSignal,
+): Promise<JobOutcome | undefined> {
+  const { body, runAt } = debounced(job, from.nextRun?.body);
+  // The job's dependents also wait for its next run.
+  const hasDependents = from.body?.hasDependents;
+  const next = { ...body, ...(hasDependents && { hasDependents }) };
+  const nextRun = { next, ...(runAt !== undefined && { runAt }) };
+  const move = transition(layout, { cause: 'setNextRun', from, nextRun });
+  const { isDone } = await commitExactlyOnceAcrossSessions(client, move, signal);
+  if (!isDone) return undefined;
+  return { existing: 'running', groups: [], isNextRun: true };
+}
+
+/**
+ * Enqueues the job in place of the pending next run of a finished job. Maintenance starts a next run only if it is
+ * unchanged, so frequent replacements that left it pending would keep it from ever starting.
+ */
 async function replaceNextRun(
   { client, layout }: QueueContext,
   job: PreparedJob,
   from: JobLocation,
   signal: AbortSignal,
 ): Promise<JobOutcome | undefined> {
-  const run = debounced(job, from.nextRun?.body);
-  // The job's dependents also wait for its next run.
-  const hasDependents = (from.state === 'running' ? from : from.nextRun)?.body?.hasDependents;
-  const body = { ...run.body, ...(hasDependents && { hasDependents }) };
-  if (from.state === 'running') {
-    const nextRun = { next: body, ...(run.runAt !== undefined && { runAt: run.runAt }) };
-    const move = transition(layout, { cause: 'setNextRun', from, nextRun });
-    const { isDone } = await commitExactlyOnceAcrossSessions(client, move, signal);
-    return isDone ? { existing: 'running', groups: [], isNextRun: true } : undefined;
-  }
-  // Maintenance starts a next run only if it is unchanged, so frequent replacements that left it pending would
-  // keep it from ever starting.
+  const replaced = from.nextRun?.body;
+  const run = debounced(job, replaced);
+  const body = replaced?.hasDependents ? { ...run.body, hasDependents: replaced.hasDependents } : run.body;
   const floors = await readFloors(client.store, lanesOf(layout, [body]), { signal });
   const to = whenDue(run, client.runtime.wallNow(), floors.at(0));
   const move = combineMoves([transition(layout, { cause: 'replaceNextRun', from, to, body }), floors]);

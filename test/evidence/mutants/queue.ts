@@ -811,8 +811,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: the next run of a dependency may complete without an outcome',
     file: 'src/queue/enqueue/replace.ts',
-    find: '{ ...run.body, ...(hasDependents && { hasDependents }) }',
-    replace: 'run.body',
+    find: '{ ...body, ...(hasDependents && { hasDependents }) }',
+    replace: 'body',
     test: 'next-run-over-quota',
   },
   {
