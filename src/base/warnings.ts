@@ -2,7 +2,7 @@ const maxRemembered = 1_000;
 const emitted = new Set<string>();
 
 /** Emits a process warning of type `ConclaveWarning`, for a problem that no caller would learn of otherwise. */
-export function warn(message: string, detail?: string): void {
+export function emitWarning(message: string, detail?: string): void {
   process.emitWarning(message, { type: 'ConclaveWarning', ...(detail !== undefined && { detail }) });
 }
 
@@ -14,5 +14,5 @@ export function warn(message: string, detail?: string): void {
 export function warnOnce(message: string, key: string = message): void {
   if (emitted.has(key) || emitted.size >= maxRemembered) return;
   emitted.add(key);
-  warn(message);
+  emitWarning(message);
 }

@@ -4,7 +4,7 @@ import { UnsupportedError } from '../base/errors.js';
 import { defaultNamespace } from '../base/keys.js';
 import { clockOriginMs, type Runtime, sharedClockMs, systemRuntime } from '../base/runtime.js';
 import { checkOptions, raceSignal } from '../base/wait.js';
-import { warn } from '../base/warnings.js';
+import { emitWarning } from '../base/warnings.js';
 import { Conclave, type ConclaveOptions, type FoundationOptions } from './conclave.js';
 import type { EtcdTransportOptions } from '../transport/etcd/options.js';
 import { EtcdTransport } from '../transport/etcd/transport.js';
@@ -135,7 +135,7 @@ function warnOfIgnored(second: unknown, { namespace = defaultNamespace }: Connec
       ? `, not ${JSON.stringify(wanted)}. It shares no locks or queues with clients in that namespace, so both ` +
         'can hold a lock of the same name at once. Stop all clients that share them before you change it'
       : '';
-  warn(
+  emitWarning(
     `connect takes one argument and ignores ${names} in the second. Use connect({ endpoints, ${names} }) instead. ` +
       `This client uses the namespace ${JSON.stringify(namespace)}${consequence}.`,
   );

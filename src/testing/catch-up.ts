@@ -4,7 +4,7 @@ import type { VirtualClock } from './virtual-clock.js';
  * Simulates the time that a member needs to catch up a watch. The member reads everything written since the
  * start revision, regardless of the watched range, and applies nothing until it is done.
  */
-export class CatchUp {
+export class WatchCatchUp {
   #msPerRevision = 0;
   readonly #clock: VirtualClock;
   readonly #endsAt = new Map<string, number>();

@@ -3,7 +3,7 @@ import type { Engine } from '../transport/memory/engine.js';
 import { get, prefix, put, remove } from '../store/model/operations.js';
 import { type Method, TransportError } from '../store/transport.js';
 import type { CallFilter, FaultEffect, Fault, Target } from './call-faults.js';
-import type { CatchUp } from './catch-up.js';
+import type { WatchCatchUp } from './catch-up.js';
 import { checkDelay, checkMs, type Delay } from './path.js';
 import type { StreamKind } from './faulty-stream.js';
 import type { Peer } from './peer.js';
@@ -51,7 +51,7 @@ export interface FaultsParts {
   readonly endpoints: readonly string[];
   readonly random: Random;
   readonly trace: Trace;
-  readonly catchUp: CatchUp;
+  readonly catchUp: WatchCatchUp;
 }
 
 /**
@@ -64,7 +64,7 @@ export abstract class Faults {
   protected readonly trace: Trace;
   protected readonly peers: Peer[] = [];
   protected readonly clients: Map<Conclave, Peer> = new Map();
-  readonly #catchUp: CatchUp;
+  readonly #catchUp: WatchCatchUp;
   readonly #silent = new Set<string>();
   readonly #lags = new Map<string, Lag>();
   readonly #random: Random;

@@ -15,7 +15,7 @@ import {
 import type { GetOp } from '../store/model/operations.js';
 import { CallFaults, type RequestTo, type Target } from './call-faults.js';
 import { FaultyCall } from './faulty-call.js';
-import type { CatchUp } from './catch-up.js';
+import type { WatchCatchUp } from './catch-up.js';
 import { deadStream, FaultyStream, type StreamKind } from './faulty-stream.js';
 import { type InterceptedRenewal, KeepAliveService } from './keep-alive-service.js';
 import type { RevisionHistory } from './revision-history.js';
@@ -25,7 +25,7 @@ import type { VirtualClock } from './virtual-clock.js';
 export interface FaultyTransportOptions {
   readonly clock: VirtualClock;
   readonly revisions: RevisionHistory;
-  readonly catchUp: CatchUp;
+  readonly catchUp: WatchCatchUp;
   /** Called for everything that is sent, executed or delivered. */
   readonly onTraffic: (...words: readonly unknown[]) => void;
   /**

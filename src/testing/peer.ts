@@ -1,7 +1,7 @@
 import { boundMethod } from '../base/bound-method.js';
 import type { Probe } from '../base/probes.js';
 import type { AccessControl } from './access-control.js';
-import type { CatchUp } from './catch-up.js';
+import type { WatchCatchUp } from './catch-up.js';
 import { FaultyTransport } from './faulty-transport.js';
 import type { RevisionHistory } from './revision-history.js';
 import { type Activity, PeerRuntime, type PeerRuntimeOptions } from './peer-runtime.js';
@@ -19,7 +19,7 @@ export interface PeerOptions extends Omit<PeerRuntimeOptions, 'onProbe'> {
    */
   readonly hasThread?: boolean;
   readonly revisions: RevisionHistory;
-  readonly catchUp: CatchUp;
+  readonly catchUp: WatchCatchUp;
   readonly onProbe: (peer: Peer, name: Probe) => void;
   readonly onTraffic: (...words: readonly unknown[]) => void;
 }

@@ -1,5 +1,5 @@
 import type { TransportError } from '../store/transport.js';
-import type { CatchUp } from './catch-up.js';
+import type { WatchCatchUp } from './catch-up.js';
 import { type BlockReason, Path } from './path.js';
 import type { VirtualClock } from './virtual-clock.js';
 
@@ -43,10 +43,10 @@ export class Route {
   /** The number of streams that the member is serving on this route. */
   streamsServed = 0;
   readonly #clock: VirtualClock;
-  readonly #catchUp: CatchUp;
+  readonly #catchUp: WatchCatchUp;
   readonly #inFlight = new Set<Interruptible>();
 
-  constructor(clock: VirtualClock, endpoint: string, catchUp: CatchUp) {
+  constructor(clock: VirtualClock, endpoint: string, catchUp: WatchCatchUp) {
     this.#clock = clock;
     this.#catchUp = catchUp;
     this.endpoint = endpoint;

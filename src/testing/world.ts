@@ -6,7 +6,7 @@ import { MemoryTransport } from '../transport/memory/transport.js';
 import { Store } from '../store/store.js';
 import type { Transport, WatchRequest } from '../store/transport.js';
 import { AccessControl } from './access-control.js';
-import { CatchUp } from './catch-up.js';
+import { WatchCatchUp } from './catch-up.js';
 import type { Fault } from './call-faults.js';
 import { DeadlockError } from './deadlock.js';
 import { Faults, type Party } from './faults.js';
@@ -124,7 +124,7 @@ export class World extends Faults implements AsyncDisposable {
   readonly #idBase: number;
   readonly #inner: Transport;
   readonly #revisions: RevisionHistory;
-  readonly #catchUp: CatchUp;
+  readonly #catchUp: WatchCatchUp;
   readonly #allowedPrefixes: string[] = [];
   readonly #probes = new ProbeHooks();
   #disposed: Promise<void> | undefined;
@@ -154,7 +154,7 @@ export class World extends Faults implements AsyncDisposable {
       runtime: runtimeOf(0),
       onRevision: (revision) => revisions.record(revision),
     });
-    const catchUp = new CatchUp(clock);
+    const catchUp = new WatchCatchUp(clock);
     const recorder = new Trace(trace ? () => clock.now() : undefined);
     super({ engine, endpoints, random, trace: recorder, catchUp });
     this.#clock = clock;

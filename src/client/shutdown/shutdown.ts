@@ -1,6 +1,6 @@
 import { Cancellation } from '../../base/cancellation.js';
 import { checkOptions, checkTimeout, raceSignal } from '../../base/wait.js';
-import { warn } from '../../base/warnings.js';
+import { emitWarning } from '../../base/warnings.js';
 import { type ClientContext, defaultDrainTimeoutMs } from '../../core/context/client-context.js';
 import { untilServersClose } from './servers.js';
 
@@ -58,7 +58,7 @@ export class ClientDrain {
     const ended = this.#ended;
     const timeOut = (): void => {
       const running = client.tasks.runningCallbacks();
-      if (running.length > 0 && !ended.aborted) warn(timeoutMessage(running, timeoutMs));
+      if (running.length > 0 && !ended.aborted) emitWarning(timeoutMessage(running, timeoutMs));
       ended.abort(undefined);
     };
     const timer =

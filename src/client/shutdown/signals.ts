@@ -4,7 +4,7 @@ import type { Signal } from '../../base/cancellation.js';
 import { outsideCallbacks } from '../../base/outside-callbacks.js';
 import { sleep, systemRuntime } from '../../base/runtime.js';
 import { checkOptions, Wait } from '../../base/wait.js';
-import { warn } from '../../base/warnings.js';
+import { emitWarning } from '../../base/warnings.js';
 import { whenAborted } from '../../base/when-aborted.js';
 import { defaultDrainTimeoutMs } from '../../core/context/client-context.js';
 import { abortTimeoutMs, checkShutdownOptions, type ShutdownOptions, shutdownOptions } from './shutdown.js';
@@ -125,6 +125,6 @@ async function runAfterClose(afterClose: () => unknown, timeoutMs: number): Prom
 }
 
 function fail(hook: string, error: unknown): void {
-  warn(`shutdownOnSignals: ${hook} failed, so the process will exit with code 1`, inspect(error));
+  emitWarning(`shutdownOnSignals: ${hook} failed, so the process will exit with code 1`, inspect(error));
   process.exitCode = 1;
 }

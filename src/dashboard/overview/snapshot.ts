@@ -9,7 +9,7 @@ import type { PolledQueue } from './queues/queue-state.js';
 import { compareIds } from './resource-id.js';
 import { barriersIn } from './resources/barriers.js';
 import { gatesIn, groupsIn } from './resources/groups.js';
-import { linesIn } from './resources/wait-queues.js';
+import { waitQueuesIn } from './resources/wait-queues.js';
 import { rateLimitersIn } from './resources/rate-limiters.js';
 import { Sessions } from './resources/sessions.js';
 import { causeCounts, externalProblemCounts, namespaceView } from './totals.js';
@@ -46,7 +46,7 @@ export function snapshotOf(state: CacheState): Snapshot {
   const { revision, store, namespaces, unread, firstSeen } = state;
   const parts = namespaces.map(({ cache, queues }) => {
     const sessions = new Sessions(cache);
-    const waitQueues = linesIn(cache).map((waitQueue) => sessions.attribute(waitQueue));
+    const waitQueues = waitQueuesIn(cache).map((waitQueue) => sessions.attribute(waitQueue));
     return {
       ...{ name: cache.name, sessions, waitQueues, queues, groups: groupsIn(cache), gates: gatesIn(cache) },
       ...{ barriers: barriersIn(cache), rateLimiters: rateLimitersIn(cache) },

@@ -35,7 +35,7 @@ export function injectOwner({ prototype }: DecoratedMethod): void {
   Object.defineProperty(prototype, ownerToken, {
     set(this: object, owner: Owner) {
       owner.admit(this);
-      // Not enumerable, so that logging a provider does not print the connection.
+      // Not enumerable, so that logging a provider does not print the client.
       Object.defineProperty(this, ownerToken, { value: owner, writable: true, configurable: true });
     },
   });

@@ -22,7 +22,7 @@ const optionsToken = Symbol('ConclaveModuleOptions');
  * decorated methods. Import it once.
  *
  * Handlers start after every `onApplicationBootstrap` hook and are drained before any `onModuleDestroy` hook.
- * The connection closes after every `onApplicationShutdown` hook.
+ * The client closes after every `onApplicationShutdown` hook.
  */
 export class ConclaveModule {
   /**

@@ -94,7 +94,7 @@ export class HandlerSupervisor implements Owner {
   }
 
   /**
-   * Drains and closes the connection. Work that ignores its aborted `signal` keeps its key until the lease
+   * Drains and closes the client. Work that ignores its aborted `signal` keeps its key until the lease
    * expires.
    */
   async close(): Promise<void> {

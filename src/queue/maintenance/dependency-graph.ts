@@ -4,7 +4,7 @@ import { idIn } from '../model/lane.js';
 import { type NextRun, nextRunIn, waitingAt, type WaitingLocation } from '../model/location.js';
 import type { HeldRecord, Dependency } from '../model/records.js';
 import { ifReadable } from './if-readable.js';
-import type { KeyChange } from './reconcile.js';
+import type { MirroredChange } from './reconcile.js';
 
 /** A held job, or a pending next run, which depends on the current job with its id. */
 export interface DependentJob {
@@ -68,7 +68,7 @@ export class DependencyGraph {
   }
 
   /** Applies a change of a key in `held`. */
-  apply({ key, kv }: KeyChange): void {
+  apply({ key, kv }: MirroredChange): void {
     const id = idIn(key);
     const before = this.#jobs.get(id);
     if (before) this.#remove(before);

@@ -33,7 +33,7 @@ export type MaintenanceTask = (loop: TaskLoop) => TaskPass | Promise<TaskPass>;
 export type TaskPass = (isResync: boolean) => Promise<void>;
 
 /** A key that was written or, if `kv` is undefined, deleted. */
-export interface KeyChange {
+export interface MirroredChange {
   readonly key: string;
   readonly kv: KeyValue | undefined;
 }
@@ -196,16 +196,16 @@ export class TaskLoop {
   async mirror(
     start: string,
     intervals: ResyncIntervals,
-    onChanges: (changes: readonly KeyChange[], revision: bigint) => void,
+    onChanges: (changes: readonly MirroredChange[], revision: bigint) => void,
   ): Promise<void> {
     const { client, signal } = this.context;
     const { header, count } = await client.store.get(prefix(start), { countOnly: true, signal });
     const { revision } = header;
     const pages = count > 0 ? scan(client.store, prefix(start), { pageSize: 500, revision, signal }) : [];
-    const listed: KeyChange[] = [];
+    const listed: MirroredChange[] = [];
     for await (const page of pages) for (const kv of page) listed.push({ key: toText(kv.key), kv });
     const modRevisions = new Map<string, bigint>();
-    const apply = (changes: readonly KeyChange[], at: bigint): void => {
+    const apply = (changes: readonly MirroredChange[], at: bigint): void => {
       for (const { key, kv } of changes) {
         if (kv) modRevisions.set(key, kv.modRevision);
         else modRevisions.delete(key);
@@ -289,6 +289,6 @@ export class TaskLoop {
   }
 }
 
-function toChange({ type, kv }: StoreEvent): KeyChange {
+function toChange({ type, kv }: StoreEvent): MirroredChange {
   return { key: toText(kv.key), kv: type === 'put' ? kv : undefined };
 }

@@ -1,7 +1,7 @@
 import { inspect } from 'node:util';
 import { counted } from '../../base/format.js';
 import type { Clock } from '../../base/runtime.js';
-import { warn } from '../../base/warnings.js';
+import { emitWarning } from '../../base/warnings.js';
 
 const intervalMs = 60_000;
 
@@ -27,7 +27,7 @@ export class ErrorWarnings {
     const omitted = this.#omitted > 0 ? `, after ${counted(this.#omitted, 'error')} not shown` : '';
     this.#warnedAt = now;
     this.#omitted = 0;
-    warn(
+    emitWarning(
       `${this.#title}: error${where}${omitted}. Pass onError to receive every error; without it, at most one per minute is shown.`,
       inspectThrown(error),
     );

@@ -4,7 +4,7 @@ import { inOwnContext } from '../../base/in-own-context.js';
 import { outsideCallbacks } from '../../base/outside-callbacks.js';
 import { keepProcessAlive } from '../../base/runtime.js';
 import { abortWith, raceSignal, Wait } from '../../base/wait.js';
-import { warn } from '../../base/warnings.js';
+import { emitWarning } from '../../base/warnings.js';
 import { defaultDrainTimeoutMs } from '../../core/context/client-context.js';
 import { checkDrainOptions, CallbackDrain, type DrainOptions } from '../../core/context/drain.js';
 import { isTransient } from '../../core/context/is-transient.js';
@@ -130,7 +130,7 @@ export class WorkerSupervisor {
     } catch (thrown) {
       // A worker that is already stopping does not reject with this error.
       if (this.stop.signal.aborted)
-        warn(`${this.title}: onError threw while the worker was stopping`, inspectThrown(thrown));
+        emitWarning(`${this.title}: onError threw while the worker was stopping`, inspectThrown(thrown));
       else this.stop.abort(thrown);
     }
   }

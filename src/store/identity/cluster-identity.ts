@@ -1,5 +1,5 @@
 import type { Timer } from '../../base/runtime.js';
-import { warn } from '../../base/warnings.js';
+import { emitWarning } from '../../base/warnings.js';
 import type { Header } from '../model/results.js';
 import type { StoreContext } from '../request/context.js';
 import { TransportError } from '../transport.js';
@@ -192,7 +192,7 @@ export class ClusterIdentity {
     const before = this.id;
     this.id = header.clusterId;
     if (before === undefined || before === this.id) return;
-    warn(
+    emitWarning(
       `etcd cluster ${before.toString(16)} was replaced by cluster ${this.id.toString(16)} at ` +
         `${this.#context.endpoints.all.join(', ')}, so all holds of this client are lost. Unless etcd was ` +
         're-created or restored, check for a member that has started a cluster of its own.',
@@ -208,7 +208,7 @@ export class ClusterIdentity {
         'one, and calls fail. Compare the output of `etcdctl member list` for each endpoint.'
       : `${this.#describeStray(endpoint, header)}, so this client does not use it. If the member lost its ` +
         'data, stop it and add it to the cluster again. Otherwise, correct the endpoints.';
-    if (this.#warned.get(endpoint) !== text) warn(text);
+    if (this.#warned.get(endpoint) !== text) emitWarning(text);
     this.#warned.set(endpoint, text);
   }
 

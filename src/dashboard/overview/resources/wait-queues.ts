@@ -21,7 +21,7 @@ const kinds = Object.keys(waitQueueKinds) as readonly LineKind[];
 const decoded = new WeakMap<CacheEntry, DecodedWaitQueue>();
 
 /** Returns the locks and elections of a namespace that have a holder or a waiter. */
-export function linesIn(cache: NamespaceCache): readonly DecodedWaitQueue[] {
+export function waitQueuesIn(cache: NamespaceCache): readonly DecodedWaitQueue[] {
   return [...decodeWaitQueues(cache)];
 }
 
