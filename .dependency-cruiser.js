@@ -7,7 +7,7 @@ const primitives = ['lock', 'election', 'barrier', 'queue', ...sharedState];
 const foundation = [
   'base',
   'store',
-  ...within('core', ['session', 'wait-queue', 'context', 'commit', 'hold', 'tokens']),
+  ...within('core', ['session', 'wait-queue', 'context', 'commit', 'hold', 'rate-tokens']),
 ];
 const library = ['client', ...primitives, ...foundation];
 

@@ -23,7 +23,7 @@ import { type Conclave, connect, type Delivery, prefix, toText } from '../../src
 import { GroupLayout } from '../../src/shared-state/membership/group-layout.js';
 import { ShardsLayout } from '../../src/shared-state/membership/shards-layout.js';
 import { QueueLayout } from '../../src/queue/model/keys.js';
-import { itemName, itemPrefix, nextItemName, priorityKeys } from '../../src/queue/go/recipe-keys.js';
+import { itemName, itemPrefix, nextItemName, priorityKeys } from '../../src/queue/go-recipes/recipe-keys.js';
 import { waitQueueOf } from '../../src/core/wait-queue/kinds.js';
 import { encodeMessage } from '../../src/core/session/release-message.js';
 import { encodeTicket } from '../../src/core/wait-queue/ticket-value.js';

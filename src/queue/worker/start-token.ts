@@ -1,8 +1,8 @@
 import type { Signal } from '../../base/cancellation.js';
 import { Wait } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
-import type { Reservation } from '../../core/tokens/token-block.js';
-import type { TokenSupply } from '../../core/tokens/token-supply.js';
+import type { Reservation } from '../../core/rate-tokens/token-block.js';
+import type { TokenSupply } from '../../core/rate-tokens/token-supply.js';
 
 /**
  * The rate limit token for the next job of one worker slot. It is reserved once a job is ready, before the

@@ -5,7 +5,7 @@ import { checkIntegerRange } from '../../base/numbers.js';
 import { outsideCallbacks } from '../../base/outside-callbacks.js';
 import { sleep } from '../../base/runtime.js';
 import { checkOptions } from '../../base/wait.js';
-import type { Rate } from '../../core/tokens/rate.js';
+import type { Rate } from '../../core/rate-tokens/rate.js';
 import { backoffMs, restartBackoff } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
 import { StartToken } from './start-token.js';

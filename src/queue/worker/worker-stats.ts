@@ -1,7 +1,7 @@
 import { weakMemo } from '../../base/weak-memo.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { keepRecent } from '../../core/context/per-client.js';
-import type { Rate } from '../../core/tokens/rate.js';
+import type { Rate } from '../../core/rate-tokens/rate.js';
 import type { QueueContext } from '../model/context.js';
 import type { WorkerProfile } from '../model/worker-profile.js';
 

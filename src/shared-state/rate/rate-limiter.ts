@@ -3,7 +3,7 @@ import { checkIntegerRange } from '../../base/numbers.js';
 import { checkOptions, checkSignal, type Wait, type WaitOptions } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { keepRecent, type PerClient, perClient } from '../../core/context/per-client.js';
-import { checkRate, type Rate } from '../../core/tokens/rate.js';
+import { checkRate, type Rate } from '../../core/rate-tokens/rate.js';
 import { isTransient } from '../../core/context/is-transient.js';
 import { withWait } from '../../core/context/with-wait.js';
 import { TokenSource } from './token-source.js';

@@ -3,9 +3,9 @@ import type { Signal } from '../../base/cancellation.js';
 import { isConclaveError } from '../../base/errors.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { isTransient } from '../../core/context/is-transient.js';
-import type { Rate } from '../../core/tokens/rate.js';
-import type { TokenWaitQueueSpec } from '../../core/tokens/token-wait-queue.js';
-import { TokenSupply } from '../../core/tokens/token-supply.js';
+import type { Rate } from '../../core/rate-tokens/rate.js';
+import type { TokenWaitQueueSpec } from '../../core/rate-tokens/token-wait-queue.js';
+import { TokenSupply } from '../../core/rate-tokens/token-supply.js';
 import { withBacklogTimeout, withStoreTimeout } from '../../core/context/with-store-timeout.js';
 import { retry } from '../../store/request/retry.js';
 

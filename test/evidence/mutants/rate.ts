@@ -24,14 +24,14 @@ export const rateMutants: readonly Mutant[] = [
   },
   {
     name: 'rate: a saturated limiter keeps long blocks',
-    file: 'src/core/tokens/token-supply.ts',
+    file: 'src/core/rate-tokens/token-supply.ts',
     find: 'isSaturated ? saturatedUseMs(perMs, blockCount) : perMs / parts',
     replace: 'perMs / parts',
     test: 'rate-saturated',
   },
   {
     name: 'rate: a marked ticket cannot be kept',
-    file: 'src/core/tokens/kept-ticket.ts',
+    file: 'src/core/rate-tokens/kept-ticket.ts',
     find: "compare.lease(ticket.key, '=', ticket.session.leaseId)",
     replace: "compare.version(ticket.key, '=', 1n)",
     test: 'rate-saturated',

@@ -1,7 +1,7 @@
 import { type Runtime, systemRuntime } from '../../../src/base/runtime.js';
 import { toText } from '../../../src/base/bytes.js';
-import { RecipePriorityQueue } from '../../../src/queue/go/recipe-priority-queue.js';
-import { RecipeQueue } from '../../../src/queue/go/recipe-queue.js';
+import { RecipePriorityQueue } from '../../../src/queue/go-recipes/recipe-priority-queue.js';
+import { RecipeQueue } from '../../../src/queue/go-recipes/recipe-queue.js';
 import { ClientContext } from '../../../src/core/context/client-context.js';
 import { prefix } from '../../../src/store/model/operations.js';
 import { Store } from '../../../src/store/store.js';

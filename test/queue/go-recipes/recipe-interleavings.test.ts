@@ -519,7 +519,7 @@ it('losing a dedicated session rejects the calls that wait in it #queue-36', asy
   await using world = await World.open();
   await using one = await simulatedClient(world);
   const { client: context, session } = await one.context.withSession(3_000);
-  const { RecipeQueue } = await import('../../../src/queue/go/recipe-queue.js');
+  const { RecipeQueue } = await import('../../../src/queue/go-recipes/recipe-queue.js');
   const waiting = outcome(new RecipeQueue(context, 'q').dequeue());
   await world.settle();
   world.engine.expireLease(session.leaseId);
