@@ -215,7 +215,7 @@ export class ClientContext {
    */
   closedExceptCallers(): Promise<void> | undefined {
     this.tasks.waiveCallersHolds();
-    return this.tasks.excuseCallers().length > 0 ? this.#othersClosed() : undefined;
+    return this.tasks.exemptCallers().length > 0 ? this.#othersClosed() : undefined;
   }
 
   async #othersClosed(): Promise<void> {

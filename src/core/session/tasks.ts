@@ -90,13 +90,13 @@ export class Tasks {
 
   /** Resolves when no callback of a user is running, except for those that are waiting for `close`. */
   async untilCallbacksEnd(): Promise<void> {
-    this.excuseCallers();
+    this.exemptCallers();
     while (this.#callbacks().length > 0)
       await Promise.all(this.#callbacks().map((task) => this.untilDone(task)));
   }
 
   /** Marks the enclosing tasks of this client as waiting for `close`, and returns them. */
-  excuseCallers(): Task[] {
+  exemptCallers(): Task[] {
     const callers = tasksInContext.around().filter((task) => this.#includes(task));
     for (const task of callers) for (const tasks of this.#tree()) tasks.#calledClose(task).abort(undefined);
     return callers;

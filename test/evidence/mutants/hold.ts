@@ -689,8 +689,8 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'close returns early even if it is not waiting for its caller',
     file: 'src/core/context/client-context.ts',
-    find: 'this.tasks.excuseCallers().length > 0',
-    replace: 'this.tasks.excuseCallers().length >= 0',
+    find: 'this.tasks.exemptCallers().length > 0',
+    replace: 'this.tasks.exemptCallers().length >= 0',
     test: 'lock-4',
   },
   {

@@ -174,7 +174,7 @@ function* ends({
   attempts,
   maxCrashes,
 }: JobsEvidence): Generator<string> {
-  const excused = changes.flatMap(({ key }) => key.split('/interrupted/')[1]?.replace(/^0+/, '') ?? []);
+  const interrupted = changes.flatMap(({ key }) => key.split('/interrupted/')[1]?.replace(/^0+/, '') ?? []);
   const nacks = grouped(
     operations.filter(({ call }) => call === 'nack'),
     ({ input }) => `${textOf(input, 'id')} ${numberOf(input, 'token')}`,
@@ -192,11 +192,11 @@ function* ends({
     );
     const sinceFailure = claims.filter(({ token }) => token > (failures.at(-1)?.token ?? 0));
     const crashes = sinceFailure.filter(({ end }) => end === 'lost').length;
-    // A job may also be postponed, which looks like a release, and an excuse may come too late.
+    // A job may also be postponed, which looks like a release, and a marker may come too late.
     const certainCrashes = claims
       .slice(claims.findLastIndex(({ end }) => end === 'moved') + 1)
       .filter(
-        ({ end, lifetime }) => end === 'lost' && !excused.some((id) => lifetime.key.includes(`/${id}-`)),
+        ({ end, lifetime }) => end === 'lost' && !interrupted.some((id) => lifetime.key.includes(`/${id}-`)),
       ).length;
     const isPermanent = failures.some((claim) => how(claim) === 'fail');
     const isDead = remembered?.key.includes('/dead/') ?? false;

@@ -36,7 +36,7 @@ export function checkLeftovers({
   ].map((what) => ({ rule: 'I8', what }));
 }
 
-/** Results and excuses are kept for a while, on a lease that belongs to no session. */
+/** Results and interruption markers are kept for a while, on a lease that belongs to no session. */
 const retained = /\/queue\/[^/]+\/(result|interrupted)\//;
 
 function isLease(lease: string): boolean {
