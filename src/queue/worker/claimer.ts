@@ -14,6 +14,7 @@ import type { Isolation } from './isolation.js';
 import type { PendingReceive, PendingReceives } from './pending-receives.js';
 import { type ReadContext, type ReadJob, readJob } from './read-job.js';
 import type { ClaimReport } from './receive-call.js';
+import { settle } from './settle.js';
 import { workerTicketSpec } from './worker-ticket.js';
 
 export interface ClaimerContext extends QueueContext {
@@ -116,7 +117,7 @@ export class Claimer {
   /** Delivers the job to `receive`, or to the next pending call if that one was aborted. Never rejects. */
   async #deliver(claimed: ClaimedJob, receive: PendingReceive | undefined): Promise<void> {
     const { client, pending, onChange } = this.#context;
-    const { session } = claimed.ticket;
+    const { session, messages } = claimed.ticket;
     const untrack = this.#track(claimed, session);
     this.running++;
     const onEnd = (putBack?: PendingReceive): void => {
@@ -132,6 +133,9 @@ export class Claimer {
         if (receive?.wait.ended.aborted) receive.worker?.listener?.missed(client.runtime.now() - claimedAt);
         // Nothing is granted while the session is in doubt.
         if (!session.isValid()) await session.untilValid(session.signal);
+      }
+      if (job && messages.forced) await settle(this.#context, job.job, { kind: 'returned' });
+      else if (job) {
         if (receive?.wait.ended.aborted) {
           [receiver] = pending.take(1);
           onChange();

@@ -2161,4 +2161,11 @@ export const queueMutants: readonly Mutant[] = [
     replace: "!(disposition.kind === 'completed' && disposition.next) &&",
     test: 'queue-cancel-over-quota',
   },
+  {
+    name: 'queue: a job is delivered although it was force-released',
+    file: 'src/queue/worker/claimer.ts',
+    find: 'job && messages.forced',
+    replace: 'false',
+    test: 'early-force-release',
+  },
 ];
