@@ -120,7 +120,7 @@ describe('retry', () => {
     abort.abort('enough');
     respond('a response that arrived with the abort');
     await ended;
-    expect(await pending).toContain('together');
+    expect(await pending).toBe('a response that arrived with the abort');
     expect(runtime.pendingTimers).toBe(0);
     expect(getEventListeners(abort.signal, 'abort')).toEqual([]);
   });

@@ -11,6 +11,7 @@ it('does not report a member as down because its own first request was slow', as
     .mockResolvedValue({ header: { memberId: 1n }, leader: 1n, version: '3.6.14', dbSizeBytes: 1n });
   const store = {
     endpoints: ['one:2379'],
+    runtime: { now: () => 0 },
     cluster: { list: async () => ({ members: [{ id: 1n, name: 'one', clientUrls: [] }] }) },
     maintenance: { status, alarms: async () => ({ alarms: [] }) },
     identity: { isOther: () => false },
