@@ -8,7 +8,7 @@ import { deferSuspect } from './defer-suspect.js';
 /** How long a running job keeps others from starting. It may be waiting for one of them. */
 const exclusiveMs = 60_000;
 /** How long after its crash a suspect waits for an idle process, before a busy one makes room for it. */
-const patienceMs = 60_000;
+const reserveAfterMs = 60_000;
 /** Deferred suspects return one by one, at random within this time or a tenth of their wait. */
 const deferMs = 10_000;
 /** Long enough to wait for the running jobs, and then claim. */
@@ -74,7 +74,7 @@ export class Isolation {
     const now = runtime.wallNow();
     const deferOne = async (ready: WaitingJob, index: number): Promise<void> => {
       const waitedMs = Math.min(sinceCrashMs(ready.record, now), suspectMs);
-      const reserves = index === 0 && waitedMs >= patienceMs && this.#takesSuspect();
+      const reserves = index === 0 && waitedMs >= reserveAfterMs && this.#takesSuspect();
       const delayMs = Math.ceil(runtime.random() * Math.max(deferMs, waitedMs / 10));
       // A correction for clock skew would move the job, so a reservation has a fixed time.
       const due = reserves ? { runAt: now + reservationMs } : { runAt: now + delayMs, delayMs };

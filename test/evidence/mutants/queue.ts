@@ -187,15 +187,15 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a busy process never makes room for a suspect',
     file: 'src/queue/worker/isolation.ts',
-    find: 'const patienceMs = 60_000',
-    replace: 'const patienceMs = Infinity',
+    find: 'const reserveAfterMs = 60_000',
+    replace: 'const reserveAfterMs = Infinity',
     test: 'poison-drain',
   },
   {
     name: 'queue: a busy process makes room for a suspect at once',
     file: 'src/queue/worker/isolation.ts',
-    find: 'const patienceMs = 60_000',
-    replace: 'const patienceMs = 0',
+    find: 'const reserveAfterMs = 60_000',
+    replace: 'const reserveAfterMs = 0',
     test: 'poison-pass',
   },
   {

@@ -171,7 +171,7 @@ export class SimulatedClient {
    * The ticket may have been deleted before the grant arrived. In that case the hold must not report being
    * held.
    */
-  #expectToStand(hold: Hold): void {
+  #expectTicket(hold: Hold): void {
     const { engine, revision } = this.#parts.world;
     const exists = engine.execute('get', get(hold.key, { countOnly: true })).count > 0;
     if (exists) return;
@@ -261,7 +261,7 @@ export class SimulatedClient {
       claim: (on, hold) => {
         if (!hold.isHeld() && !hold.signal.aborted && !this.#mayHaveJustLearned(hold))
           this.#parts.report('S2', `${name} was granted ${hold.key} in doubt`);
-        this.#expectToStand(hold);
+        this.#expectTicket(hold);
         this.#claims.set(hold.key, hold);
         return writer.claim(on, hold);
       },

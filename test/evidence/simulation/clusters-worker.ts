@@ -22,7 +22,7 @@ process.send?.(results.map(checkOf), () => process.exit());
  * @param chosen the numbers of the scenarios, or an empty list for all
  */
 async function runLong(chosen: readonly number[]): Promise<ScenarioResult[]> {
-  const runTier = async (
+  const runSuite = async (
     suite: 'standard' | 'long',
     isSelected: (number: number) => boolean,
   ): Promise<ScenarioResult[]> => {
@@ -32,10 +32,10 @@ async function runLong(chosen: readonly number[]): Promise<ScenarioResult[]> {
       .filter((number) => chosen.length === 0 || chosen.includes(number));
     return only.length > 0 ? runScenarios({ suite, size: 'full', only }) : [];
   };
-  const soaking = runTier('long', (number) => number === soak);
+  const soaking = runSuite('long', (number) => number === soak);
   return [
-    ...(await runTier('standard', () => true)),
-    ...(await runTier('long', (number) => number !== soak)),
+    ...(await runSuite('standard', () => true)),
+    ...(await runSuite('long', (number) => number !== soak)),
     ...(await soaking),
   ];
 }

@@ -65,7 +65,7 @@ orUsage(() => {
   if (scenarios && !values.long)
     throw new RangeError('--scenario selects a scenario of the long run; add --long');
 });
-const asksForSeeds = [values.workload, seconds, firstSeed].some((option) => option !== undefined);
+const selectsSeeds = [values.workload, seconds, firstSeed].some((option) => option !== undefined);
 
 if (values.version) await surveyVersions(values.version);
 else if (seed !== undefined) await runOne(seed);
@@ -76,7 +76,7 @@ function requestedParts(): readonly string[] | undefined {
   const parts = [
     ...(scenarios ? ['scenarios'] : []),
     ...(values.connection === undefined ? [] : ['connections']),
-    ...(asksForSeeds ? ['seeds'] : []),
+    ...(selectsSeeds ? ['seeds'] : []),
   ];
   return parts.length > 0 ? parts : undefined;
 }

@@ -59,7 +59,7 @@ export class Comparison {
     const expected = await this.engine.call(method, request);
     const comparison = this.server
       .call(method, request)
-      .then((actual) => this.compareAnswers(index, method, request, expected, actual));
+      .then((actual) => this.compareResponses(index, method, request, expected, actual));
     comparison.catch(() => {}); // awaited later
     this.#reads.push(comparison);
     if (this.#reads.length >= maxReadsInFlight) await this.finishReads();
@@ -72,7 +72,7 @@ export class Comparison {
   ): Promise<Calls[M]['response'] | TransportError> {
     await this.finishReads();
     const expected = await this.engine.call(method, request);
-    this.compareAnswers(this.index, method, request, expected, await this.server.call(method, request));
+    this.compareResponses(this.index, method, request, expected, await this.server.call(method, request));
     return expected;
   }
 
@@ -141,7 +141,7 @@ export class Comparison {
     }
   }
 
-  compareAnswers<M extends Method>(
+  compareResponses<M extends Method>(
     index: number,
     method: M,
     request: Calls[M]['request'],

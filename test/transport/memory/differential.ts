@@ -145,10 +145,10 @@ class Differential {
     const expected = await this.#both.engine.call('leaseGrant', request);
     const actual = await this.#both.server.call('leaseGrant', request);
     const ids = [expected, actual].map((response) => ('id' in response ? response.id : 0n));
-    this.#both.compareAnswers(this.#both.index, 'leaseGrant', request, expected, actual);
+    this.#both.compareResponses(this.#both.index, 'leaseGrant', request, expected, actual);
     const revoked = await this.#both.engine.call('leaseRevoke', { id: ids[0]! });
     const alsoRevoked = await this.#both.server.call('leaseRevoke', { id: ids[1]! });
-    this.#both.compareAnswers(this.#both.index, 'leaseRevoke', { id: 0n }, revoked, alsoRevoked);
+    this.#both.compareResponses(this.#both.index, 'leaseRevoke', { id: 0n }, revoked, alsoRevoked);
   }
 
   async #keepAlive(lease: bigint): Promise<void> {

@@ -6,8 +6,8 @@ import type { ClaimListener, ClaimReport, WorkerSlot } from '../receive-call.js'
  * How long to wait for the next claim, in round trips. That covers acquiring a token, a permit or a group slot
  * that is free, so a longer silence means that a limit is reached.
  */
-const patienceInRoundTrips = 8;
-const minPatienceMs = 10;
+const graceInRoundTrips = 8;
+const minGraceMs = 10;
 
 /** Predicts whether more jobs are about to join the batch that is filling. No guarantee depends on it. */
 export class ExpectedJobs implements ClaimListener {
@@ -21,7 +21,7 @@ export class ExpectedJobs implements ClaimListener {
   #backlogUntil = -Infinity;
   /** The revision of the batch's first claim. Jobs that become ready later are no reason to wait. */
   #firstRevision: bigint | undefined;
-  #patienceMs = minPatienceMs;
+  #graceMs = minGraceMs;
   /** The duration of the longest validation that has missed its batch. */
   #missedMs = 0;
 
@@ -50,9 +50,9 @@ export class ExpectedJobs implements ClaimListener {
     this.#firstRevision ??= revision;
     const wasWaiting = readyRevision < this.#firstRevision;
     if (wasWaiting || (this.#groups.size > 0 && now < this.#groupsUntil)) this.#arriving.add(slot);
-    this.#patienceMs = Math.max(minPatienceMs, patienceInRoundTrips * roundTripMs);
+    this.#graceMs = Math.max(minGraceMs, graceInRoundTrips * roundTripMs);
     const hasBacklog = mayLeaveJobs && wasWaiting;
-    this.#backlogUntil = hasBacklog ? now + this.#patienceMs : -Infinity;
+    this.#backlogUntil = hasBacklog ? now + this.#graceMs : -Infinity;
   }
 
   dropped(slot: WorkerSlot): void {
@@ -87,6 +87,6 @@ export class ExpectedJobs implements ClaimListener {
 
   batchHandled(deliveries: readonly Delivery[]): void {
     for (const { job } of deliveries) if (job.body.group !== undefined) this.#groups.add(job.body.group);
-    this.#groupsUntil = this.#runtime.now() + this.#patienceMs;
+    this.#groupsUntil = this.#runtime.now() + this.#graceMs;
   }
 }
