@@ -7,10 +7,13 @@ import {
   type JobHappening,
   type MemberList,
   type Pass,
+  prefix,
+  put,
   type QueueChange,
   type QueueHappening,
   type Roll,
   type Trip,
+  txn,
 } from '../../src/index.js';
 import { useVirtualClock } from '../support/virtual-clock.js';
 
@@ -29,4 +32,17 @@ it('the deprecated type names still work', async () => {
   const members: Roll = await conclave.group('g').members();
   await sameEntry.leave();
   expect([sameRound.index, members.members]).toEqual([0, []]);
+});
+
+it('the deprecated members of the store still work', async () => {
+  await using conclave = await connect('memory:');
+  const { store } = conclave;
+  const countBatches = async (options: Parameters<typeof store.commit>[1]): Promise<number> => {
+    const commits = ['k/a', 'k/b', 'k/c'].map((key) => store.commit(txn({ then: [put(key, '')] }), options));
+    return new Set((await Promise.all(commits)).map(({ header }) => header.revision)).size;
+  };
+  expect(await countBatches({})).toBe(2);
+  expect(await countBatches({ withTurn: true })).toBe(1);
+  expect(await countBatches({ apart: [{ range: prefix('k/') }] })).toBe(3);
+  expect(store.writePatienceMs).toBe(store.minWriteTimeoutMs);
 });

@@ -29,6 +29,10 @@ export interface GroupCommitOptions {
    * batch. Those reads cause no conflict. @default none
    */
   readonly unordered?: KeyRange | undefined;
+  /** @deprecated Use `exclusiveRanges`. */
+  readonly apart?: GroupCommitOptions['exclusiveRanges'];
+  /** @deprecated Use `waitsForBatch`. */
+  readonly withTurn?: boolean | undefined;
 }
 
 /** A transaction that is waiting for the next batch or is part of one. */
@@ -124,8 +128,10 @@ export class GroupCommit {
     endpoint: string,
     op: TxnOp,
     options: UnaryOptions,
-    { exclusiveRanges = [], waitsForBatch = false, unordered }: GroupCommitOptions = {},
+    batching: GroupCommitOptions = {},
   ): Promise<Answer<TxnResult>> {
+    // eslint-disable-next-line @typescript-eslint/no-deprecated -- callers may use the names of 0.1
+    const { exclusiveRanges = batching.apart ?? [], waitsForBatch = batching.withTurn, unordered } = batching;
     if (this.#transport.hasUser && !this.#nestedPermissions.areChecked(endpoint))
       return this.#sendAlone(endpoint, op, options);
     if (!this.#inFlight && waitsForBatch) this.#gather();
