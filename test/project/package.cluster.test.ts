@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Consumer, type Tarball } from './consumer.js';
-import { manual } from './documents.js';
+import { document, manual } from './documents.js';
 import { deadLinks, relativeLinks } from './links.js';
 import { root, run } from './program.js';
 
@@ -81,7 +81,8 @@ describe('the tarball', () => {
   });
 
   it('has a manual that links only to files in the package', () => {
-    const pages = manual(join(consumer.folder, 'node_modules/conclave'));
+    const folder = join(consumer.folder, 'node_modules/conclave');
+    const pages = [...manual(folder), document('CHANGELOG.md', folder), document('deploy/README.md', folder)];
     expect(relativeLinks(pages[0]!).length).toBeGreaterThan(20);
     const isPacked = (path: string): boolean => packed.some((each) => `${each}/`.startsWith(`${path}/`));
     expect(deadLinks(pages, isPacked)).toEqual([]);
