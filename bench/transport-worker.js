@@ -8,11 +8,11 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 
 const [folder, endpoint] = process.argv.slice(2);
-const load = (file) => import(join(folder, file));
-const transportFiles = ['transport/etcd/transport.js', 'etcd/transport.js']; // the second is in 0.1
-const { EtcdTransport } = await load(transportFiles.find((file) => existsSync(join(folder, file))));
+/** Imports the first file that exists, because 0.1 has another layout. */
+const load = (...files) => import(files.map((file) => join(folder, file)).find(existsSync));
+const { EtcdTransport } = await load('transport/etcd/transport.js', 'etcd/transport.js');
 const { systemRuntime } = await load('base/runtime.js');
-const { compare, get, put, remove, txn } = await load('store/model/operations.js');
+const { compare, get, put, remove, txn } = await load('store/model/operations.js', 'store/operations.js');
 
 const transport = new EtcdTransport({ endpoints: [endpoint], runtime: systemRuntime, dialTimeoutMs: 20_000 });
 const { signal } = new AbortController();
