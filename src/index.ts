@@ -68,7 +68,16 @@ export type { JobChange } from './queue/manage/change.js';
 export type { ClearOptions } from './queue/manage/clear.js';
 export type { BatchContext, BatchHandler } from './queue/worker/batches/run-batch.js';
 export type { BatchWorkOptions } from './queue/worker/batches/work-batches.js';
-export type { AckOptions, Delivery, RetryOptions } from './queue/worker/delivery.js';
+export type { LimitOverrides } from './queue/limits/limits.js';
+export type { PauseInfo } from './queue/limits/pause.js';
+export type {
+  GroupScope,
+  LimitChanges,
+  PauseOptions,
+  StoredGroupLimits,
+  StoredLimits,
+} from './queue/manage/limits.js';
+export type { AckOptions, Delivery, PostponeOptions, RetryOptions } from './queue/worker/delivery.js';
 export { FailJob } from './queue/worker/fail-job.js';
 export type {
   ProcessDelivery,

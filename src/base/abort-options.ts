@@ -20,8 +20,12 @@ export interface AbortOptions {
  * @param call names the call in warnings, such as `counter.add`. It must not contain a job id.
  * @throws the signal's reason if it has already aborted
  */
-export function signalOf(options: AbortOptions | undefined, call: string): AbortSignal | undefined {
-  warnOfIgnoredOptions(options, call, signalOnly);
+export function signalOf(
+  options: AbortOptions | undefined,
+  call: string,
+  known: readonly string[] = signalOnly,
+): AbortSignal | undefined {
+  warnOfIgnoredOptions(options, call, known);
   const signal: unknown = options?.signal;
   if (signal instanceof AbortSignal) return checkSignal({ signal }, call);
   if (options instanceof AbortSignal)

@@ -4,13 +4,18 @@ import type { Json, NotJson } from '../base/json.js';
 import type { InputOf, OutputOf } from '../base/schema.js';
 import { checkOptions, checkSignal, raceSignal, Wait, type WaitOptions } from '../base/wait.js';
 import type { ClientContext } from '../core/context/client-context.js';
-import { commitExactlyOnceAcrossSessions, removeExactlyOnce } from '../core/commit/exactly-once.js';
 import { handledOnClose } from '../core/context/handled-on-close.js';
 import type { Hold } from '../core/hold/hold.js';
 import { perClient } from '../core/context/per-client.js';
-import { writeInOrder } from '../core/commit/write-in-order.js';
-import { encodeTicket } from '../core/wait-queue/ticket-value.js';
-import { compare, put } from '../store/model/operations.js';
+import { limitsChanged, QueueLimits } from './limits/queue-limits.js';
+import {
+  type GroupScope,
+  type LimitChanges,
+  LimitControl,
+  type PauseOptions,
+  type StoredGroupLimits,
+  type StoredLimits,
+} from './manage/limits.js';
 import type { Timing } from './schedule/calendar.js';
 import { cancel } from './manage/cancel.js';
 import { changeJob, type JobChange } from './manage/change.js';
@@ -34,7 +39,7 @@ import { type JobId, toJobId } from './model/job-id.js';
 import { QueueLayout } from './model/keys.js';
 import { NextJob } from './enqueue/next-job.js';
 import { Permits } from './worker/permits.js';
-import type { WorkerSlot } from './worker/receive-call.js';
+import type { ReceiveCall, WorkerSlot } from './worker/receive-call.js';
 import { prepareJob } from './model/prepare-job.js';
 import type { ProcessWorkOptions } from './worker/processes/process-handler.js';
 import { workInProcesses } from './worker/processes/work-in-processes.js';
@@ -56,6 +61,7 @@ import { Search } from './model/search.js';
 import type { QueueContext } from './model/context.js';
 import { waitFor } from './read/wait-for.js';
 import { QueueMaintenance } from './maintenance/maintenance.js';
+import { StartToken } from './worker/start-token.js';
 import { reportReceiving } from './worker/tracing.js';
 import { type Receive, work, type WorkOptions } from './worker/work.js';
 
@@ -108,6 +114,7 @@ export class Queue<T = unknown> {
   readonly #consumer: Consumer;
   readonly #permits: Permits;
   readonly #schedules: Schedules;
+  readonly #limits: LimitControl;
   readonly #groups: GroupPromotion;
   readonly #maintenance: QueueMaintenance;
 
@@ -122,12 +129,17 @@ export class Queue<T = unknown> {
     this.#client = client;
     this.#options = checkQueueOptions(options, layout.title);
     this.#context = { client, layout, retention: Retention.of(client, this.#options.keepMs) };
-    this.#groups = new GroupPromotion(this.#context, this.#options.groupConcurrency);
+    this.#groups = new GroupPromotion(this.#context, this.#options);
+    this.#limits = new LimitControl(this.#context, (group) => this.#groups.promote(group, 'recheck'));
     const onGroup = (group: string | undefined): void => this.#afterWrite(group);
     const search = new Search(client.store, layout.ready);
-    const permits = new Permits(this.#context, this.#options.maxRunning);
+    const permits = new Permits(this.#context, this.#options);
     const onJobsLeft = (left: JobsLeft): void => permits.adaptTo(left);
-    this.#consumer = new Consumer(this.#context, this.#options, search, { onGroup, onJobsLeft });
+    this.#consumer = new Consumer(this.#context, this.#options, search, {
+      onGroup,
+      onJobsLeft,
+      recheckGroup: (...args) => this.#groups.recheck(...args),
+    });
     this.#permits = permits;
     const onNextRun = (): void => this.#afterHolding();
     this.#producer = new Producer(this.#context, this.#options, { onGroup, onNextRun });
@@ -308,22 +320,40 @@ export class Queue<T = unknown> {
     wait.abortOn(this.#client.closing);
     const keeper = worker?.keepsProcessAlive ? undefined : keepProcessAlive(this.#client.runtime);
     const limit = wait.immediate ? this.#limitAttempt(wait) : undefined;
+    const token = worker?.token ?? new StartToken(this.#context);
     let endUse = (): void => {};
     try {
       wait.ended.throwIfAborted();
       this.#groups.isWorker = true;
       endUse = this.#maintenance.use();
-      const call = { wait, worker };
-      const receive = (permit?: Hold): Promise<Delivery> => this.#consumer.receive(call, permit);
-      const attempt = (): Promise<Delivery> => this.#permits.with(call, receive);
-      const catchUp = wait.immediate ? this.#maintenance.catchUp : undefined;
-      return (await (catchUp ? catchUp.poll(wait, attempt) : attempt())) as Delivery<OutputOf<T>>;
+      for (;;) {
+        try {
+          const delivery = await this.#claim({ wait, worker, token });
+          if (worker?.token || token.spend() || (await token.spendLate(wait.ended, delivery.signal)))
+            return delivery as Delivery<OutputOf<T>>;
+          await delivery[Symbol.asyncDispose]();
+        } catch (error) {
+          if (error !== limitsChanged || worker?.isPrefetch) throw error;
+          wait.waitReason = '';
+        }
+      }
     } finally {
       endUse();
       limit?.cancel();
       keeper?.cancel();
       wait.end();
     }
+  }
+
+  /** Claims a job under the limits that this process knows. @throws `limitsChanged` */
+  #claim({ wait, worker, token }: Omit<ReceiveCall, 'outdated'>): Promise<Delivery> {
+    const { key, outdated } = QueueLimits.of(this.#context);
+    if (key || this.#options.groupRate) this.#maintenance.keepLimits();
+    const call = { wait, worker, token, outdated };
+    const receive = (permit?: Hold): Promise<Delivery> => this.#consumer.receive(call, permit);
+    const attempt = (): Promise<Delivery> => this.#permits.with(call, receive);
+    const catchUp = wait.immediate ? this.#maintenance.catchUp : undefined;
+    return catchUp ? catchUp.poll(wait, attempt) : attempt();
   }
 
   /**
@@ -367,9 +397,11 @@ export class Queue<T = unknown> {
     handler: URL | ((delivery: Delivery<OutputOf<T>>) => unknown),
     options: WorkOptions,
   ): Promise<void> {
-    if (this.#options.maxRunning !== Infinity && (options as WorkOptions | null)?.prefetch)
+    const limit =
+      this.#options.maxRunning === Infinity ? this.#options.groupRate && 'groupRate' : 'maxRunning';
+    if (limit && (options as WorkOptions | null)?.prefetch)
       throw new TypeError(
-        `${this.#context.layout.title}: work: prefetch cannot be combined with maxRunning, because prefetched jobs would count as running. Remove one of them.`,
+        `${this.#context.layout.title}: work: prefetch cannot be combined with ${limit}, because prefetched jobs would count as running. Remove one of them.`,
       );
     const receive: Receive<OutputOf<T>> = (wait, slot) => this.#receive(wait, slot);
     if (!(handler instanceof URL)) return work(this.#context, receive, handler, options);
@@ -494,43 +526,58 @@ export class Queue<T = unknown> {
   }
 
   /**
-   * Pauses the queue. Once this resolves, no process claims a job until `resume` is called. Running jobs
-   * continue. Within one Conclave, `pause` and `resume` take effect in call order.
+   * Pauses the queue or one `group`, until `resume` is called or for the given time. Once this resolves, no process
+   * claims one of its jobs. Running jobs continue. A longer pause is never shortened. Within one Conclave, `pause` and
+   * `resume` take effect in call order.
    *
    * @throws the same errors as `enqueue`
    */
-  pause(options?: AbortOptions): Promise<void>;
+  pause(options?: PauseOptions): Promise<void>;
   /** The signature without options, for use as a callback. @hidden */
   pause(): Promise<void>;
-  async pause(options?: AbortOptions): Promise<void> {
-    const { holder, runtime } = this.#client.options;
-    const { paused } = this.#context.layout;
-    await this.#writePaused('pause', options, (signal) =>
-      commitExactlyOnceAcrossSessions(
-        this.#client,
-        {
-          if: [compare.createRevision(paused, '=', 0n)],
-          then: [put(paused, encodeTicket(holder, runtime.wallNow()))],
-        },
-        signal,
-      ),
-    );
+  pause(options?: PauseOptions): Promise<void> {
+    return this.#limits.pause(options);
   }
 
   /**
-   * Resumes a paused queue in all processes.
+   * Ends the pause of the queue or of one `group`, in all processes. Resuming the queue does not resume its groups.
    *
    * @throws the same errors as `enqueue`
    */
-  resume(options?: AbortOptions): Promise<void>;
+  resume(options?: GroupScope): Promise<void>;
   /** The signature without options, for use as a callback. @hidden */
   resume(): Promise<void>;
-  async resume(options?: AbortOptions): Promise<void> {
-    const { store } = this.#client;
-    await this.#writePaused('resume', options, async (signal) => {
-      const { kvs } = await store.get(this.#context.layout.paused, { signal });
-      if (kvs[0]) await removeExactlyOnce(this.#client, kvs[0], signal);
-    });
+  resume(options?: GroupScope): Promise<void> {
+    return this.#limits.resume(options);
+  }
+
+  /**
+   * Stores limits for the queue or one `group`, which replace the defaults from the code until they are set to
+   * `null`. Every claim after this resolves obeys them. Lowering a limit stops no running job.
+   *
+   * @throws TypeError or RangeError, before any I/O
+   * @throws the same errors as `enqueue`
+   */
+  setLimits(changes: LimitChanges): Promise<void> {
+    return this.#limits.set(changes);
+  }
+
+  /**
+   * Returns the stored limits and the pause of the queue or of one `group`.
+   *
+   * @throws UnavailableError, ClosedError, AuthError
+   */
+  limits(options: GroupScope = {}): Promise<StoredLimits> {
+    return this.#limits.get(options);
+  }
+
+  /**
+   * Lists all groups that have a stored limit or are paused.
+   *
+   * @throws the same errors as `limits`
+   */
+  groupLimits(options: AbortOptions = {}): Promise<readonly StoredGroupLimits[]> {
+    return this.#limits.listGroups(options);
   }
 
   /**
@@ -597,7 +644,8 @@ export class Queue<T = unknown> {
     const what = this.#title('change');
     const call = { id: toJobId(id, what), signal: signalOf(options, what) };
     const groups = await changeJob(this.#context, this.#options, call, change);
-    for (const group of groups ?? []) this.#groups.promote(group);
+    for (const group of groups ?? [])
+      this.#groups.promote(group, change.priority === undefined ? undefined : 'recheck');
     return groups !== undefined;
   }
 
@@ -718,16 +766,6 @@ export class Queue<T = unknown> {
 
   #title(method: string): string {
     return `${this.#context.layout.title}: ${method}`;
-  }
-
-  async #writePaused(
-    method: string,
-    options: AbortOptions | undefined,
-    write: (signal: AbortSignal) => Promise<unknown>,
-  ): Promise<void> {
-    const what = this.#title(method);
-    const call = { key: this.#context.layout.paused, what, signal: signalOf(options, what) };
-    await writeInOrder(this.#client, call, ({ signal }) => write(signal));
   }
 
   /**

@@ -147,14 +147,35 @@ export class TokenSupply {
    * @returns false if the rate limit is exhausted or other callers are waiting
    * @throws the abort reason of `wait`, and the same errors as `createTicket`
    */
-  async tryTake(count: number, wanted: number, wait: Wait): Promise<boolean> {
+  tryTake(count: number, wanted: number, wait: Wait): Promise<boolean> {
+    return this.#withoutQueuing({ count, wanted, wait }, () => this.#use(count));
+  }
+
+  /** Like `tryTake` for one token, but leaves it to the caller to spend or refund it. */
+  async reserveIfFree(wait: Wait): Promise<Reservation | undefined> {
+    let reservation: Reservation | undefined;
+    const reserve = (): boolean => (reservation = this.#block?.reserve()) !== undefined;
+    await this.#withoutQueuing({ count: 1, wanted: 1, wait }, reserve);
+    return reservation;
+  }
+
+  /** Returns the tokens that were reserved ahead of demand, because another rate has replaced this one. */
+  returnUnused(): void {
+    void this.#block?.giveUp();
+  }
+
+  /** @param take takes the tokens from the current block, and returns false if it has too few */
+  async #withoutQueuing(
+    { count, wanted, wait }: Pick<Waiter, 'count' | 'wait'> & { readonly wanted: number },
+    take: () => boolean,
+  ): Promise<boolean> {
     const waitQueue = this.#waitQueue;
     for (let conflicts = 0; ;) {
       wait.ended.throwIfAborted();
       // Local waiters may only be waiting for etcd, and an outage must not look like an exhausted limit.
       if (!this.#waiters.isEmpty && !this.#isQueued) await wait.race(waitQueue.refresh());
       if (!this.#waiters.isEmpty) return false;
-      if (this.#use(count)) return true;
+      if (take()) return true;
       if (waitQueue.free < count) await wait.race(waitQueue.refresh());
       if (waitQueue.free + (this.#block?.left ?? 0) < count) return false;
       if (this.#block) {
@@ -173,8 +194,9 @@ export class TokenSupply {
         taking.then((late) => late?.remove()).catch(() => {});
         throw error;
       });
-      if (!ticket) conflicts++;
-      else if (this.#startBlock(ticket).use(count)) return true;
+      if (ticket) this.#startBlock(ticket);
+      else conflicts++;
+      if (ticket && take()) return true;
     }
   }
 
@@ -226,7 +248,7 @@ export class TokenSupply {
     }
   }
 
-  #startBlock(ticket: KeptTicket): TokenBlock {
+  #startBlock(ticket: KeptTicket): void {
     void this.#block?.giveUp();
     const { perMs } = this.#rate;
     const { isSaturated, blockCount } = this.#waitQueue;
@@ -238,7 +260,6 @@ export class TokenSupply {
       this.#expectedUntil = this.#client.runtime.now() + estimateMs;
     };
     this.#block = new TokenBlock(this.#client, ticket, { perMs, useMs, onEnded });
-    return this.#block;
   }
 
   #use(count: number): boolean {

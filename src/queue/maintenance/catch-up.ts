@@ -1,9 +1,11 @@
 import { Batcher } from '../../base/batcher.js';
+import { sleep } from '../../base/runtime.js';
 import { settledWithin, type Wait } from '../../base/wait.js';
 import { contentOf } from '../../core/wait-queue/ticket-value.js';
 import type { Session } from '../../core/session/session.js';
 import { get, prefix } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
+import { backoffMs, fastBackoff } from '../../store/request/retry.js';
 import { fireSchedules } from './fire-schedules.js';
 import { promoteAllWaiting } from './group-lanes.js';
 import { promoteOverdue } from './promote-delayed.js';
@@ -24,6 +26,8 @@ const maxRechecked = 100;
 export class MaintenanceCatchUp {
   /** The latest loop of each task, while this process runs maintenance. */
   readonly loops: Map<MaintenanceTask, TaskLoop> = new Map();
+  /** The same for the limit keeper. Undefined unless this process campaigns for that. */
+  limitLoops: Map<MaintenanceTask, TaskLoop> | undefined;
   readonly #context: MaintenanceContext;
   /** The session under which this process last caught up. Without it, maintenance may not have run. */
   #session: Session | undefined;
@@ -87,7 +91,7 @@ export class MaintenanceCatchUp {
 
   get #isBehind(): boolean {
     if (this.#isRunning || this.#hasWritten || !this.#session?.isAlive()) return true;
-    return [...this.loops.values()].some((loop) => loop.isBusy);
+    return [...this.loops.values(), ...(this.limitLoops?.values() ?? [])].some((loop) => loop.isBusy);
   }
 
   async #run(): Promise<void> {
@@ -98,6 +102,8 @@ export class MaintenanceCatchUp {
     this.#hasWritten = false;
     this.#isRunning = true;
     try {
+      if (isFirst && this.limitLoops) await this.#untilKeeperIsElected();
+      for (const loop of this.limitLoops?.values() ?? []) await loop.untilCaughtUp();
       const loops = [...this.loops.values()];
       await Promise.all(loops.map((loop) => loop.untilCaughtUp()));
       const isMaintained = loops.length > 0 && loops.every((loop) => loop.isHealthy);
@@ -108,6 +114,17 @@ export class MaintenanceCatchUp {
       throw error;
     } finally {
       this.#isRunning = false;
+    }
+  }
+
+  /** Only the limit keeper ends pauses and returns tokens, and this process may be about to become it. */
+  async #untilKeeperIsElected(): Promise<void> {
+    const { client, layout, signal } = this.#context;
+    const options = { sort: ['create', 'ascend'], limit: 1, signal } as const;
+    for (let reads = 0; this.limitLoops?.size === 0; reads++) {
+      const [keeper] = (await client.store.get(prefix(layout.limitKeepers), options)).kvs;
+      if (keeper && keeper.lease !== client.openSession?.leaseId) return;
+      await sleep(client.runtime, backoffMs(client.runtime, reads, fastBackoff), { signal });
     }
   }
 

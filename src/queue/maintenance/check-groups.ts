@@ -18,7 +18,7 @@ import { readFloors } from '../model/floors.js';
 import { hex16 } from '../model/lane.js';
 import { delayIn } from '../model/location.js';
 import { type GroupLane, lanesIn, promoteAllWaiting, promoteWaiting } from './group-lanes.js';
-import { ifReadable } from './if-readable.js';
+import { ifReadable } from '../model/if-readable.js';
 import { readEach } from './move-jobs.js';
 import type { TaskLoop, MaintenanceContext, TaskPass } from './reconcile.js';
 import { GroupWatch } from './watch-groups.js';

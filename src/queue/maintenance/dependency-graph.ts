@@ -3,7 +3,7 @@ import type { QueueLayout } from '../model/keys.js';
 import { idIn } from '../model/lane.js';
 import { type NextRun, nextRunIn, waitingAt, type WaitingLocation } from '../model/location.js';
 import type { HeldRecord, Dependency } from '../model/records.js';
-import { ifReadable } from './if-readable.js';
+import { ifReadable } from '../model/if-readable.js';
 import type { MirroredChange } from './reconcile.js';
 
 /** A held job, or a pending next run, which depends on the current job with its id. */

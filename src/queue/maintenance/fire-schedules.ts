@@ -15,7 +15,7 @@ import {
   scheduleIn,
   type ScheduleRecord,
 } from '../schedule/schedule.js';
-import { ifReadable } from './if-readable.js';
+import { ifReadable } from '../model/if-readable.js';
 import { skipBadJob } from './move-jobs.js';
 import { type TaskLoop, type MaintenanceContext, type TaskPass, reportRetry } from './reconcile.js';
 

@@ -4,7 +4,7 @@ import type { KeyValue } from '../../store/model/results.js';
 import { scan } from '../../store/read/scan.js';
 import { firstLaneOf } from '../model/floors.js';
 import { floorIn, type Lane } from '../model/lane.js';
-import { ifReadable } from './if-readable.js';
+import { ifReadable } from '../model/if-readable.js';
 import { whereFound } from './move-jobs.js';
 import type { MaintenanceContext } from './reconcile.js';
 

@@ -9,12 +9,14 @@ import { exclusive } from '../../core/wait-queue/ticket-spec.js';
 import { get, prefix } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { backoffMs, restartBackoff } from '../../store/request/retry.js';
+import { QueueLimits } from '../limits/queue-limits.js';
 import type { QueueContext } from '../model/context.js';
 import { MaintenanceCatchUp } from './catch-up.js';
 import { checkGroups } from './check-groups.js';
 import { fireSchedules } from './fire-schedules.js';
+import { keepLimits } from './keep-limits.js';
 import { promoteDelayed } from './promote-delayed.js';
-import { type MaintenanceContext, reconcile, type MaintenanceTask } from './reconcile.js';
+import { type MaintenanceContext, type MaintenanceTask, reconcile, type TaskLoop } from './reconcile.js';
 import { rescueOrphans } from './rescue-orphans.js';
 import { resolveDependencies } from './resolve-dependencies.js';
 
@@ -51,14 +53,9 @@ const candidaciesOf = weakMemo<ClientContext, Map<string, Candidacy>>(() => new 
  */
 export class QueueMaintenance {
   readonly #context: Omit<MaintenanceContext, 'signal'>;
-  readonly #acquirer: Acquirer;
 
   constructor(context: QueueContext, options: Pick<MaintenanceContext, 'maxCrashes' | 'groups'>) {
-    const { client, layout } = context;
-    const waitQueue = new WaitQueue({ prefix: layout.maintenance, title: `maintenance of ${layout.title}` });
-    this.#context = { ...context, ...options, dueBy: () => client.runtime.wallNow() };
-    const { idleViews: views } = client;
-    this.#acquirer = new Acquirer(client, { waitQueues: [waitQueue], title: waitQueue.title, views });
+    this.#context = { ...context, ...options, dueBy: () => context.client.runtime.wallNow() };
   }
 
   /** Undefined unless this client takes part in the queue's maintenance, as it does during a `use`. */
@@ -83,7 +80,13 @@ export class QueueMaintenance {
     };
     if (!candidacies.has(layout.prefix)) {
       candidacies.set(layout.prefix, candidacy);
-      void this.#campaign(candidacy);
+      QueueLimits.open(this.#context, candidacy.stop.signal);
+      const { loops } = candidacy.catchUp;
+      void this.#campaign(
+        candidacy,
+        { prefix: layout.maintenance, title: `maintenance of ${layout.title}` },
+        (context) => Promise.all(tasks.map((task) => reconcile(context, task, loops))),
+      );
       void this.#stopWhenUnused(candidacy, () => candidacies.delete(layout.prefix));
     }
     candidacy.uses++;
@@ -91,6 +94,19 @@ export class QueueMaintenance {
       candidacy.uses--;
       candidacy.usedAt = client.runtime.now();
     };
+  }
+
+  /**
+   * Also campaigns to be the limit keeper, for as long as the client takes part in the maintenance. That is a wait
+   * queue of its own, because older releases may run the other tasks, and most queues do not need it.
+   */
+  keepLimits(): void {
+    const { client, layout } = this.#context;
+    const candidacy = candidaciesOf(client).get(layout.prefix);
+    if (!candidacy || candidacy.catchUp.limitLoops) return;
+    const loops = (candidacy.catchUp.limitLoops = new Map<MaintenanceTask, TaskLoop>());
+    const role = { prefix: layout.limitKeepers, title: `limits of ${layout.title}` };
+    void this.#campaign(candidacy, role, (context) => keepLimits(context, loops));
   }
 
   /** Never rejects. */
@@ -119,20 +135,26 @@ export class QueueMaintenance {
   }
 
   /** Never rejects. */
-  async #campaign(candidacy: Candidacy): Promise<void> {
+  async #campaign(
+    candidacy: Candidacy,
+    role: { readonly prefix: string; readonly title: string },
+    run: (context: MaintenanceContext) => Promise<unknown>,
+  ): Promise<void> {
     const stop = candidacy.stop.signal;
-    const { loops } = candidacy.catchUp;
     const { client } = this.#context;
+    const acquirer = new Acquirer(client, {
+      waitQueues: [new WaitQueue(role)],
+      title: role.title,
+      views: client.idleViews,
+    });
     const { closing, runtime } = client;
     let failures = 0;
     while (!closing.aborted && !stop.aborted) {
       try {
-        const hold = await this.#acquirer.acquire(exclusive, { signal: stop }, (grant) => new Hold(grant));
+        const hold = await acquirer.acquire(exclusive, { signal: stop }, (grant) => new Hold(grant));
         failures = 0;
         const context = { ...this.#context, signal: AbortSignal.any([hold.signal, stop]) };
-        await client.track(
-          hold.runAndRelease(() => Promise.all(tasks.map((task) => reconcile(context, task, loops)))),
-        );
+        await client.track(hold.runAndRelease(() => run(context)));
       } catch (error) {
         if (isConclaveError(error, 'SESSION_LOST') && client.isForOneSession) return;
         const options = { signal: AbortSignal.any([closing, stop]), background: true };

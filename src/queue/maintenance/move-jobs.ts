@@ -10,7 +10,7 @@ import type { QueueLayout } from '../model/keys.js';
 import { type RunningLocation, type WaitingLocation, withBody } from '../model/location.js';
 import type { Routing } from '../model/records.js';
 import { transition } from '../model/transition.js';
-import { ifReadable } from './if-readable.js';
+import { ifReadable } from '../model/if-readable.js';
 import { type MaintenanceContext, reportRetry } from './reconcile.js';
 
 /** A move that is built once its batch is known. */

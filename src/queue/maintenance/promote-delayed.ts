@@ -9,7 +9,7 @@ import { jobsPerTransaction } from '../model/batch.js';
 import { waitingAt, type WaitingLocation } from '../model/location.js';
 import { transition } from '../model/transition.js';
 import { inDueOrder, sortedByDue } from './due-order.js';
-import { ifReadable } from './if-readable.js';
+import { ifReadable } from '../model/if-readable.js';
 import {
   bodiesPerRead,
   bytesOf,

@@ -4,7 +4,7 @@ import { get, type GetOp, prefix } from '../../store/model/operations.js';
 import { runningAt, type RunningLocation } from '../model/location.js';
 import type { JobTarget } from '../model/target.js';
 import { transition } from '../model/transition.js';
-import { ifReadable } from './if-readable.js';
+import { ifReadable } from '../model/if-readable.js';
 import {
   bodiesPerRead,
   bytesOf,

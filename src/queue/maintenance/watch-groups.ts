@@ -5,7 +5,7 @@ import type { StoreEvent } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { maxBatchOps } from '../../store/request/txn-limit.js';
 import { lanesIn, promoteAllWaiting, promoteWaiting } from './group-lanes.js';
-import { ifReadable } from './if-readable.js';
+import { ifReadable } from '../model/if-readable.js';
 import type { TaskLoop } from './reconcile.js';
 
 /** How long changes are collected before their groups are checked. */

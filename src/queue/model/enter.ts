@@ -7,6 +7,7 @@ import type { QueueLayout } from './keys.js';
 import { type Lane, revisionIn } from './lane.js';
 import { isUnfinished, isWaiting, type JobLocation } from './location.js';
 import {
+  type SlotAdmission,
   type DeadRecord,
   type DelayRecord,
   encode,
@@ -19,7 +20,15 @@ import {
   type Routing,
 } from './records.js';
 import type { State } from './state.js';
-import type { DelayedTarget, FinalTarget, FrontTarget, HeldTarget, LaneTarget, JobTarget } from './target.js';
+import type {
+  DelayedTarget,
+  FinalTarget,
+  FrontTarget,
+  GroupFrontTarget,
+  HeldTarget,
+  JobTarget,
+  LaneTarget,
+} from './target.js';
 
 /** A job in transit: where it comes from, and the data that it will have. */
 export interface MovingJob {
@@ -47,6 +56,8 @@ export function enter(layout: QueueLayout, job: MovingJob, to: JobTarget): Place
       return mover.toLane(to);
     case 'front':
       return mover.toFront(to);
+    case 'group front':
+      return mover.toGroupFront(to);
     case 'delayed':
       return mover.toDelayed(to);
     case 'held':
@@ -79,7 +90,7 @@ class Mover {
     this.#slot = before?.group === this.#routing.group ? slotAt(from) : undefined;
   }
 
-  toLane({ position, slot: wanted }: LaneTarget): Placement {
+  toLane({ position, slot: wanted, admission }: LaneTarget): Placement {
     const layout = this.#layout;
     const { from } = this.#job;
     const { priority, group } = this.#routing;
@@ -95,7 +106,11 @@ class Mover {
     const readyKey = front?.key ?? keyIn(ready);
     const hasSlot = from.state === 'running' || (from.state === 'ready' && this.#slot !== undefined);
     if (group === undefined || hasSlot) {
-      const then = [...this.#store(readyKey, this.#record(this.#slot)), ...this.#freeSlotUnless(this.#slot)];
+      const record = this.#record(
+        this.#slot,
+        admission ?? (from.state === 'ready' ? from.record.admission : undefined),
+      );
+      const then = [...this.#store(readyKey, record), ...this.#freeSlotUnless(this.#slot)];
       return { states: ['ready'], key: readyKey, if: floors(ready), then };
     }
     if (typeof wanted === 'number') {
@@ -104,7 +119,7 @@ class Mover {
         states: ['ready'],
         key: readyKey,
         if: [compare.createRevision(slot, '=', 0n), ...floors(ready)],
-        then: [put(slot, this.#id), ...this.#store(readyKey, this.#record(wanted))],
+        then: [put(slot, this.#id), ...this.#store(readyKey, this.#record(wanted, admission))],
       };
     }
     const grouped = firstLaneOf(layout, this.#routing);
@@ -120,13 +135,15 @@ class Mover {
         ? [
             // The slots come first: while one is occupied, etcd does not need to load the waiting jobs.
             compare.createRevision(prefix(layout.slotsOf(group)), '=', 0n),
+            compare.createRevision(prefix(layout.limitsOf(group)), '=', 0n),
             compare.createRevision(prefix(layout.group(group).prefix), '=', 0n),
             ready.endsBefore(revision),
           ]
         : [compare.value(slotKey, '=', this.#id)];
+    const admitted = this.#record(slot, this.#slot === undefined ? { group, slots: 1 } : undefined);
     const choice = txn({
       if: canHaveSlot,
-      then: [put(slotKey, this.#id), put(readyKey, encode(this.#record(slot))), this.#pointTo(readyKey)],
+      then: [put(slotKey, this.#id), put(readyKey, encode(admitted)), this.#pointTo(readyKey)],
       else: [put(key, encode(this.#record())), this.#pointTo(key)],
     });
     const then = [choice, ...this.#storeBody(readyKey)];
@@ -146,6 +163,15 @@ class Mover {
   toFront({ key, floor }: FrontTarget): Placement {
     const front = frontOf(this.#layout.ready.lane(this.#routing.priority), key, floor);
     return { states: ['ready'], ...front, then: this.#store(front.key, this.#record(this.#slot)) };
+  }
+
+  toGroupFront({ position }: GroupFrontTarget): Placement {
+    const lane = firstLaneOf(this.#layout, this.#routing);
+    const floor = position.floorOf?.(lane);
+    const key = lane.keyAheadOfAll(floor ?? position.revision - 1n, position, this.#id);
+    const slot = this.#layout.slot(this.#routing.group ?? '', this.#slot ?? 0);
+    const then = [...this.#store(key, this.#record()), this.#removeIfOwned(slot)];
+    return { states: ['grouped'], key, if: floor === undefined ? [] : [lane.isAbove(floor + 1n)], then };
   }
 
   toDelayed({ runAt, delayMs = Infinity, keepsSlot, index: given }: DelayedTarget): Placement {
@@ -229,8 +255,10 @@ class Mover {
     return [put(layout.result(this.#id), encode(outcome), { lease })];
   }
 
-  #record(slot?: number): JobRecord {
-    return slot === undefined ? this.#job.record : { ...this.#job.record, slot };
+  #record(slot?: number, admission?: SlotAdmission): JobRecord {
+    return slot === undefined
+      ? this.#job.record
+      : { ...this.#job.record, slot, ...(admission && { admission }) };
   }
 
   /** Stores a waiting job at a key, where `locate` can find it. */
@@ -265,7 +293,11 @@ class Mover {
       return [];
     const key = this.#layout.slot(from.routing.group, slot);
     if (from.state !== 'delayed') return [remove(key)];
-    return [txn({ if: [compare.value(key, '=', this.#id)], then: [remove(key)] })];
+    return [this.#removeIfOwned(key)];
+  }
+
+  #removeIfOwned(key: string): Op {
+    return txn({ if: [compare.value(key, '=', this.#id)], then: [remove(key)] });
   }
 }
 

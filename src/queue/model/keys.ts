@@ -63,6 +63,14 @@ export class QueueLayout {
   readonly waiting: string;
   /** No job is claimed while this key exists. */
   readonly paused: string;
+  /** The overrides of the queue's limits. Workers check the limits of groups only while this key exists. */
+  readonly limits: string;
+  /** The range of `limits` and `paused`. */
+  readonly controls: KeyRange;
+  /** The limits of all groups. See `limitsOf`. */
+  readonly groupLimits: string;
+  /** The wait queue of the workers that can end pauses and return tokens. The first one is the limit keeper. */
+  readonly limitKeepers: string;
   /** The wait queue of the processes that can run maintenance. The first one runs it. */
   readonly maintenance: string;
   /** The maintenance wait queue of releases that cannot resolve dependencies. */
@@ -96,6 +104,10 @@ export class QueueLayout {
     this.workers = `${prefix}workers/`;
     this.waiting = `${prefix}workers/t/`;
     this.paused = `${prefix}workers/paused`;
+    this.limits = `${prefix}workers/limits`;
+    this.controls = range(this.limits, `${this.paused}\0`);
+    this.groupLimits = `${prefix}limits/`;
+    this.limitKeepers = `${prefix}limit-keepers/`;
     this.maintenance = `${prefix}keepers/`;
     this.legacyMaintenance = `${prefix}upkeep/`;
     this.permits = `${prefix}permits/`;
@@ -253,6 +265,37 @@ export class QueueLayout {
 
   slot(group: string, index: number): string {
     return `${this.slotsOf(group)}${index}`;
+  }
+
+  /** Returns the prefix of a group's overrides, pause and rate keys. */
+  limitsOf(group: string): string {
+    return `${this.groupLimits}${encodeName(group)}/`;
+  }
+
+  /** Returns the group of a key in `groupLimits`, and the key's name within `limitsOf`. */
+  limitIn(key: string): { readonly group: string; readonly name: string } {
+    const [group, name] = namesIn(key, this.groupLimits);
+    return { group, name };
+  }
+
+  /** @param group undefined for the whole queue */
+  overridesOf(group: string | undefined): string {
+    return group === undefined ? this.limits : `${this.limitsOf(group)}overrides`;
+  }
+
+  /** @param group undefined for the whole queue */
+  pauseOf(group: string | undefined): string {
+    return group === undefined ? this.paused : `${this.limitsOf(group)}paused`;
+  }
+
+  /** Returns the key of the log of a group's recent starts. */
+  startsOf(group: string): string {
+    return `${this.limitsOf(group)}starts`;
+  }
+
+  /** Returns the key of the rate token that the job in a slot has reserved, or has spent and is not logged yet. */
+  tokenOf(group: string, slot: number): string {
+    return `${this.limitsOf(group)}token-${slot}`;
   }
 
   schedule(name: string): string {

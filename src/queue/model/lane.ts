@@ -46,6 +46,15 @@ export class Lane {
     return this.prefix + hex16(revision) + `-0000-${original}`; // "-" sorts before "/"
   }
 
+  /** Returns a key directly above the floor, and ahead of all that were inserted there at earlier revisions. */
+  keyAheadOfAll(
+    floor: bigint,
+    { revision, index = 0 }: { readonly revision: bigint; readonly index?: number },
+    id: string,
+  ): string {
+    return this.keyAtFrontOf(floor + 1n, this.keyOf(BigInt.asUintN(64, -revision), index, id));
+  }
+
   /** Compares that this revision is above the floor. False if there is no floor yet. */
   isAbove(revision: bigint): Compare {
     return compare.value(this.floorKey, '<', hex16(revision));

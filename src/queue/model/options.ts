@@ -4,6 +4,7 @@ import { isoTime, toWallMs } from '../../base/runtime.js';
 import { checkSchema, type StandardSchema } from '../../base/schema.js';
 import { checkOptions, checkTimeout } from '../../base/wait.js';
 import { warnOnce } from '../../base/warnings.js';
+import { checkRate, type Rate } from '../../core/rate-tokens/rate.js';
 import { type JobId, toJobId } from './job-id.js';
 import type { Backoff } from './records.js';
 
@@ -43,14 +44,21 @@ export interface QueueOptions<Schema extends StandardSchema = StandardSchema> {
    */
   readonly maxSize?: number;
   /**
-   * The maximum number of jobs running concurrently across all processes. The limit is not stored in etcd.
+   * The maximum number of jobs running concurrently across all processes. `setLimits` can override it.
    * While two versions of an application use different values, the larger value applies.
    *
    * @default Infinity
    */
   readonly maxRunning?: number;
-  /** The maximum number of jobs per group that are running or ready to run. @default 1 */
+  /** The maximum number of jobs per group that are running or ready. `setLimits` can override it. @default 1 */
   readonly groupConcurrency?: number;
+  /**
+   * Limits how often the jobs of each group start, across all processes. Give all workers the same value.
+   * `setLimits` can override it.
+   *
+   * @default no limit
+   */
+  readonly groupRate?: Rate;
   /**
    * Makes a job keep its group slot while it waits for a retry or is postponed, so that later jobs of the group
    * wait until it finishes. It applies to the jobs that this process runs, and requires a `groupConcurrency`
@@ -153,7 +161,8 @@ const enqueueOptionNames = [
   'group',
 ] satisfies (keyof EnqueueOptions)[];
 
-export type CheckedQueueOptions = Required<Omit<QueueOptions, 'schema' | 'backoff'>> & {
+export type CheckedQueueOptions = Required<Omit<QueueOptions, 'schema' | 'backoff' | 'groupRate'>> & {
+  readonly groupRate: Rate | undefined;
   readonly schema: StandardSchema | undefined;
   readonly backoff: Required<Backoff>;
 };
@@ -167,6 +176,7 @@ const queueOptionNames = [
   'maxSize',
   'maxRunning',
   'groupConcurrency',
+  'groupRate',
   'strictGroupOrder',
   'keepMs',
 ] satisfies (keyof QueueOptions)[];
@@ -204,6 +214,8 @@ export function checkQueueOptions(options: QueueOptions, what: string): CheckedQ
     maxSize: maxSize === Infinity ? maxSize : checkIntegerRange(maxSize, `${what}: maxSize`),
     maxRunning: maxRunning === Infinity ? maxRunning : checkIntegerRange(maxRunning, `${what}: maxRunning`),
     groupConcurrency: checkIntegerRange(groupConcurrency, `${what}: groupConcurrency`),
+    groupRate:
+      options.groupRate === undefined ? undefined : checkRate(options.groupRate, `${what}: groupRate`),
     keepMs,
   };
 }
@@ -301,6 +313,21 @@ export function checkName(name: string, what: string): void {
   }
 }
 
+/** Returns the group that a call changes, or undefined if the option is absent. @throws TypeError, RangeError */
+export function groupToChange(
+  options: { readonly group?: string | undefined },
+  what: string,
+): string | undefined {
+  if (!('group' in options)) return undefined;
+  const { group } = options;
+  if (group === undefined || group === '')
+    throw new TypeError(
+      `${what}: group is ${group === '' ? 'empty' : 'undefined'}. Pass the name of a group, or omit the option to affect the whole queue.`,
+    );
+  checkName(group, `${what}: group`);
+  return group;
+}
+
 function checkBackoff(backoff: Backoff, defaults: Required<Backoff>, what: string): Required<Backoff> {
   checkOptions(backoff, ['minMs', 'maxMs'], `${what}: backoff`);
   const minMs = checkTimeout(
@@ -314,7 +341,7 @@ function checkBackoff(backoff: Backoff, defaults: Required<Backoff>, what: strin
 }
 
 /** @returns milliseconds since the Unix epoch */
-function checkTime(time: Date | number | undefined, now: number, what: string): number | undefined {
+export function checkTime(time: Date | number | undefined, now: number, what: string): number | undefined {
   if (time === undefined) return undefined;
   const ms = toWallMs(time);
   if (ms === undefined)

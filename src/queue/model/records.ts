@@ -1,5 +1,6 @@
 import { toText } from '../../base/bytes.js';
 import { checkFormat } from '../../base/json.js';
+import type { Rate } from '../../core/rate-tokens/rate.js';
 import type { Holder } from '../../core/session/holder.js';
 import type { KeyValue } from '../../store/model/results.js';
 
@@ -60,6 +61,8 @@ export interface JobRecord {
   readonly losses?: WorkerLosses;
   /** The group slot that a ready or running job occupies. */
   readonly slot?: number;
+  /** Missing if an older release gave a ready job its slot, or if the job has kept the slot from an earlier attempt. */
+  readonly admission?: SlotAdmission;
   /** The most recent error. */
   readonly error?: string;
   /** The failed attempts, oldest first. */
@@ -69,6 +72,17 @@ export interface JobRecord {
   readonly delay?: DelayRecord;
   /** The dependencies of a held job, or of a job that was dead-lettered while it was held. */
   readonly after?: readonly Dependency[];
+}
+
+/** The limits under which a ready job got its group slot. */
+export interface SlotAdmission {
+  readonly group: string;
+  /** The lowest concurrency that allows the job to start. */
+  readonly slots: number;
+  /** The group's stored overrides, and their mod revision in decimal. */
+  readonly overrides?: { readonly concurrency?: number; readonly rate?: Rate; readonly revision: string };
+  /** The rate of which a token is reserved for the job. */
+  readonly rate?: Rate;
 }
 
 /** Which of a job's lost workers count toward `maxCrashes`. If an older release has dropped it, all of them do. */

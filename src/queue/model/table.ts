@@ -34,6 +34,8 @@ export type TransitionCause =
   | 'becomeDue'
   | 'correctDueTime'
   | 'takeSlot'
+  | 'readmit'
+  | 'yieldSlot'
   | 'claim'
   | 'deferSuspect'
   | 'claimSuspect'
@@ -103,6 +105,8 @@ export const transitions: Readonly<Record<TransitionCause, TransitionRule>> = {
   becomeDue: { ...keep, from: ['delayed'], to: ['grouped', 'ready'] },
   correctDueTime: { ...keep, from: ['delayed'], to: ['delayed'] },
   takeSlot: { ...keep, from: ['grouped'], to: ['ready'] },
+  readmit: { ...keep, from: ['ready'], to: ['ready'] },
+  yieldSlot: { ...keep, from: ['ready'], to: ['grouped'] },
   startNextRun: { ...fresh, from: notQueued, to: unblocked, nextRun: 'start' },
   discard: { ...keep, from: [...waiting, 'running'], to: ['absent'] },
 

@@ -1,9 +1,10 @@
 import type { Op } from '../../store/model/operations.js';
 import type { LanePosition } from './floors.js';
-import type { DeadReason, JobRun, Dependency } from './records.js';
+import type { SlotAdmission, DeadReason, Dependency, JobRun } from './records.js';
 
 /** Where a transition takes a job. Times are wall-clock milliseconds since the Unix epoch. */
-export type JobTarget = LaneTarget | FrontTarget | DelayedTarget | HeldTarget | RunningTarget | FinalTarget;
+export type JobTarget =
+  LaneTarget | FrontTarget | GroupFrontTarget | DelayedTarget | HeldTarget | RunningTarget | FinalTarget;
 
 /**
  * The back of the job's lane: `grouped` if the job needs a group slot, and otherwise `ready`. A job that is
@@ -14,9 +15,11 @@ export interface LaneTarget {
   readonly position: LanePosition;
   /**
    * A free slot for the job to occupy. With `if idle`, a new job occupies the first slot if its group has no
-   * other jobs, which saves the transaction that would promote it.
+   * other jobs and no limit keys, which saves the transaction that would promote it.
    */
   readonly slot?: number | 'if idle';
+  /** The limits that allow the job to have that slot. */
+  readonly admission?: SlotAdmission;
 }
 
 /** The job's original position in its ready lane, or directly above the floor if the floor has passed it. */
@@ -25,6 +28,13 @@ export interface FrontTarget {
   readonly key: string;
   /** The lane's floor, as far as it is known. The transition fails if the floor is higher. */
   readonly floor: bigint;
+}
+
+/** The front of the job's lane in its group, without a slot. */
+export interface GroupFrontTarget {
+  readonly kind: 'group front';
+  /** Must come from `Floors` that were read. */
+  readonly position: LanePosition;
 }
 
 export interface DelayedTarget {

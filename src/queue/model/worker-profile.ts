@@ -1,14 +1,19 @@
+import type { Rate } from '../../core/rate-tokens/rate.js';
 import { contentOf, rateIn } from '../../core/wait-queue/ticket-value.js';
 import type { KeyValue } from '../../store/model/results.js';
 
 /**
- * What a process reports about its workers of one queue, in the `worker` field of its own tickets. Only the
+ * What a process reports about its workers of one queue, in the `worker` field of its own tickets. Mainly the
  * dashboard reads it. The figures count from the time the process started to use the queue.
  */
 export interface WorkerProfile {
   /** The number of jobs that its `work` calls can run concurrently. Absent if it only calls `receive`. */
   readonly concurrency?: number;
+  /** In a claim, this may be the stored override, and is absent if the job has no permit. */
   readonly maxRunning?: number;
+  /** Absent if it is 1. */
+  readonly groupConcurrency?: number;
+  readonly groupRate?: Rate;
   readonly rate?: { readonly max: number; readonly perMs: number };
   /** The mean duration of its recently completed jobs. Absent until it has completed one. */
   readonly usualMs?: number;
@@ -25,6 +30,7 @@ export interface WorkerProfile {
 const numberFields = [
   'concurrency',
   'maxRunning',
+  'groupConcurrency',
   'usualMs',
   'longestMs',
   'failures',
@@ -38,10 +44,12 @@ export function workerProfileIn(ticket: KeyValue): WorkerProfile | undefined {
   const fields: Partial<Record<keyof WorkerProfile, unknown>> = worker;
   const numbers = numberFields.filter((name) => isAmount(fields[name])).map((name) => [name, fields[name]]);
   const rate = rateIn(fields.rate);
+  const groupRate = rateIn(fields.groupRate);
   const { lastError } = fields;
   return {
     ...(Object.fromEntries(numbers) as WorkerProfile),
     ...(rate && { rate }),
+    ...(groupRate && { groupRate }),
     ...(typeof lastError === 'string' && { lastError }),
   };
 }

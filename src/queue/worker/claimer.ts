@@ -3,7 +3,7 @@ import type { Hold } from '../../core/hold/hold.js';
 import { noOlderTicket } from '../../core/wait-queue/rules.js';
 import { withLeaseCapacity } from '../../core/session/lease-pool.js';
 import type { Session } from '../../core/session/session.js';
-import { compare } from '../../store/model/operations.js';
+import { QueueLimits } from '../limits/queue-limits.js';
 import type { QueueContext } from '../model/context.js';
 import type { CheckedQueueOptions } from '../model/options.js';
 import { BodyReader } from './body-reader.js';
@@ -15,6 +15,7 @@ import type { PendingReceive, PendingReceives } from './pending-receives.js';
 import { type ReadContext, type ReadJob, readJob } from './read-job.js';
 import type { ClaimReport } from './receive-call.js';
 import { settle } from './settle.js';
+import type { ProfileOptions } from './worker-stats.js';
 import { workerTicketSpec } from './worker-ticket.js';
 
 export interface ClaimerContext extends QueueContext {
@@ -87,10 +88,10 @@ export class Claimer {
 
   async #claim(receives: readonly PendingReceive[], request: PlannedClaim): Promise<readonly ClaimedJob[]> {
     const { client, layout, options, pending, bodies } = this.#context;
-    const spec = workerTicketSpec(this.#context, noOlderTicket, options.maxRunning);
+    const spec = workerTicketSpec(this.#context, noOlderTicket, this.#profileFor(receives[0]));
     const count = Math.min(receives.length, bodies.limit);
     const conditions = [
-      compare.createRevision(layout.paused, '=', 0n),
+      ...QueueLimits.of(this.#context).guard(),
       ...request.if,
       ...receives.flatMap(({ permit }) => permit?.guard() ?? []),
     ];
@@ -157,6 +158,13 @@ export class Claimer {
     onEnd(receiver);
   }
 
+  /** Records in a claim whether it has a permit. */
+  #profileFor(receive: PendingReceive | undefined): ProfileOptions {
+    const { options } = this.#context;
+    if (!receive?.permit) return options;
+    return { ...options, maxRunning: QueueLimits.of(this.#context).concurrency(options.maxRunning) };
+  }
+
   #deliveryOf({ job, value }: ReadJob, receiver: PendingReceive | undefined, onEnd: () => void): Delivery {
     const { options, onGroup } = this.#context;
     // The producer may have been configured with fewer slots.
@@ -164,7 +172,7 @@ export class Claimer {
     return Delivery.of(this.#context, job, value, {
       waitedMs: receiver?.wait.waitedMs() ?? 0,
       timeoutMs: job.body.timeoutMs ?? options.timeoutMs,
-      maxRunning: options.maxRunning,
+      profile: this.#profileFor(receiver),
       permit: receiver?.permit,
       onEnd: () => {
         void receiver?.permit?.release().catch(() => {});

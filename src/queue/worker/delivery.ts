@@ -15,19 +15,22 @@ import { encodeTicket } from '../../core/wait-queue/ticket-value.js';
 import { detachCallback } from '../../core/session/tasks.js';
 import { isUnavailable, retry } from '../../store/request/retry.js';
 import { enqueueWith, NextJob, prepareNext, nextJobsMove } from '../enqueue/next-job.js';
+import { QueueLimits } from '../limits/queue-limits.js';
 import { storedFailure } from '../model/attempts.js';
 import type { QueueContext } from '../model/context.js';
+import { checkChoice } from '../model/options.js';
 import { attemptOf, type JobBody } from '../model/records.js';
 import { transition } from '../model/transition.js';
 import { SettleDecision, type SettleMethod } from './decision.js';
 import { afterFailure, completed, type Completion, type AttemptFailure } from './disposition.js';
 import { FailJob } from './fail-job.js';
+import { announceLimits } from './idle/wake-up.js';
 import { ProgressWriter } from './progress.js';
 import { locationOf, type OwnedJob, settle } from './settle.js';
 import { Steps } from './steps.js';
 import { beginProcessing, reportSettling, type JobVerdict } from './tracing.js';
 import { inUploadWindow, valueBytesOf } from './upload-window.js';
-import { WorkerStats } from './worker-stats.js';
+import { type ProfileOptions, WorkerStats } from './worker-stats.js';
 
 export interface RetryOptions {
   /**
@@ -38,6 +41,16 @@ export interface RetryOptions {
   readonly delayMs?: number;
   /** The reason for the failure, which is stored with the job. */
   readonly error?: unknown;
+}
+
+export interface PostponeOptions {
+  /** The delay in milliseconds. With 0, the job goes behind the waiting jobs of its priority. */
+  readonly delayMs: number;
+  /**
+   * Also pauses the job's group, or the whole queue, for `delayMs` in the same transaction. Use it for HTTP 429 and
+   * Retry-After. A longer pause is never shortened.
+   */
+  readonly pause?: 'group' | 'queue';
 }
 
 export interface AckOptions {
@@ -65,6 +78,8 @@ export interface AckOptions {
 export class Delivery<T = unknown> extends Hold {
   readonly id: string;
   readonly value: T;
+  /** The job's group, if it has one. */
+  declare readonly group?: string;
   /**
    * The attempt number, starting at 1. Failures and lost workers count; deliveries that were returned to the
    * queue do not.
@@ -94,6 +109,7 @@ export class Delivery<T = unknown> extends Hold {
     super(new Grant(job.ticket, options.waitedMs, () => this.#commitDecision()));
     this.id = job.id;
     this.value = value;
+    if (job.body.group !== undefined) this.group = job.body.group;
     this.attempt = attemptOf(job.record);
     this.enqueuedAt = toDate(job.body.enqueuedAt);
     this.ack = boundMethod(this, 'ack');
@@ -189,14 +205,24 @@ export class Delivery<T = unknown> extends Hold {
    * Returns the job to the queue with a delay, after which any worker can claim it. This never counts as an
    * attempt, no matter how often the job is postponed.
    *
-   * @param options `delayMs` is the delay in milliseconds. With 0, the job goes behind the waiting jobs of
-   *   its priority.
-   * @throws the same errors as `ack`; RangeError for an invalid delay
+   * @throws the same errors as `ack`; RangeError for an invalid delay; TypeError for `pause: 'group'` if the job has
+   *   no group
    */
-  async postpone(options: { readonly delayMs: number }): Promise<void> {
-    checkOptions(options, ['delayMs'], 'postpone');
+  async postpone(options: PostponeOptions): Promise<void> {
+    checkOptions(options, ['delayMs', 'pause'], 'postpone');
     const delayMs = checkDuration(options.delayMs, 'delayMs');
-    return this.#settle('postpone', { kind: 'requeue', delayMs });
+    if (options.pause === undefined) return this.#settle('postpone', { kind: 'requeue', delayMs });
+
+    checkChoice(options.pause, ['group', 'queue'], 'postpone: pause');
+    const group = options.pause === 'group' ? this.#job.body.group : undefined;
+    if (options.pause === 'group' && group === undefined)
+      throw new TypeError(
+        `postpone: job ${JSON.stringify(this.id)} has no group to pause. Enqueue it with a group, or use pause: 'queue'.`,
+      );
+    const pause = { group, until: this.#context.client.runtime.wallNow() + delayMs, forMs: delayMs };
+    const hadLimits = QueueLimits.of(this.#context).key !== undefined;
+    await this.#settle('postpone', { kind: 'requeue', delayMs, pause });
+    if (!hadLimits) announceLimits(this.#context);
   }
 
   /**
@@ -413,7 +439,7 @@ export class Delivery<T = unknown> extends Hold {
     const { holder, runtime } = this.grant.ticket.session.options;
     this.#progress ??= this.#progressWriter();
     const progress = checkJson(value, 'delivery.progress');
-    const worker = WorkerStats.of(this.#context).profile(this.#options.maxRunning);
+    const worker = WorkerStats.of(this.#context).profile(this.#options.profile);
     await this.#progress.write(encodeTicket(holder, runtime.wallNow(), { progress, worker }));
   }
 
@@ -522,8 +548,8 @@ export interface DeliveryOptions {
   readonly waitedMs: number;
   /** The timeout of the attempt. */
   readonly timeoutMs: number;
-  /** The queue's option, which progress reports repeat in the worker's profile. */
-  readonly maxRunning: number;
+  /** The limits that progress reports repeat in the worker's profile. */
+  readonly profile: ProfileOptions;
   /** The permit with which the job runs, if the queue has a `maxRunning`. */
   readonly permit: Hold | undefined;
   /** Called after the last attempt to settle the job, however it ends. */

@@ -1,6 +1,7 @@
 import { checkJson } from '../../base/json.js';
 import type { Runtime } from '../../base/runtime.js';
 import { backoffMs } from '../../store/request/retry.js';
+import type { PauseRequest } from '../limits/pause.js';
 import { type StoredFailure, storedFailure } from '../model/attempts.js';
 import type { Move } from '../model/batch.js';
 import type { DeadReason, JobBody, JobRecord } from '../model/records.js';
@@ -8,7 +9,12 @@ import type { DeadReason, JobBody, JobRecord } from '../model/records.js';
 /** How a delivery is settled. `counted` is set if the attempt counts as failed. */
 export type Disposition =
   | Completion
-  | { readonly kind: 'requeue'; readonly delayMs: number; readonly counted?: StoredFailure }
+  | {
+      readonly kind: 'requeue';
+      readonly delayMs: number;
+      readonly counted?: StoredFailure;
+      readonly pause?: PauseRequest;
+    }
   /** The job goes back to the front of its lane. */
   | { readonly kind: 'returned' }
   | {

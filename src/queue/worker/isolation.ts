@@ -101,6 +101,11 @@ export class Isolation {
     };
   }
 
+  /** Gives up the reserved suspect, which becomes ready again when it is due. */
+  cancelReservation(): void {
+    if (this.reserved) this.#process.reserved = undefined;
+  }
+
   /** Records that no job is waiting. */
   caughtUp(): void {
     this.#yieldsUntil = -Infinity;

@@ -1,4 +1,5 @@
 import type { Hold } from '../../core/hold/hold.js';
+import { limitsChanged } from '../limits/queue-limits.js';
 import type { Delivery } from './delivery.js';
 import { noteRetry, type ReceiveCall } from './receive-call.js';
 
@@ -56,12 +57,16 @@ export class PendingReceives {
 
   reject(receive: PendingReceive, error: unknown): void {
     this.#all = this.#all.filter((each) => each !== receive);
-    receive.worker?.token?.refund();
+    receive.token.refund();
     receive.reject(error);
   }
 
   timeOut(receives: readonly PendingReceive[]): void {
     for (const receive of receives) this.reject(receive, receive.wait.timeout());
+  }
+
+  rejectOutdated(): void {
+    for (const receive of this.#all) if (receive.outdated.aborted) this.reject(receive, limitsChanged);
   }
 
   rejectLostPermits(): void {
@@ -86,7 +91,7 @@ export class PendingReceives {
   }
 
   refundTokens(): void {
-    for (const { worker } of this.#all) worker?.token?.refund();
+    for (const { token } of this.#all) token.refund();
   }
 
   /** Records a transient error, or its absence, in these calls and in those of a claim in flight. */

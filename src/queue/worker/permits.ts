@@ -1,19 +1,22 @@
+import { Cancellation } from '../../base/cancellation.js';
 import { isConclaveError } from '../../base/errors.js';
 import { LinkedList } from '../../base/linked-list.js';
 import { sleep } from '../../base/runtime.js';
 import type { Wait } from '../../base/wait.js';
-import { whenAborted } from '../../base/when-aborted.js';
+import { untilAborted, whenAborted } from '../../base/when-aborted.js';
 import { Acquirer } from '../../core/hold/acquirer.js';
 import { Hold } from '../../core/hold/hold.js';
 import { WaitQueue } from '../../core/wait-queue/wait-queue.js';
 import { amongTheFirst } from '../../core/wait-queue/rules.js';
 import type { TicketSpec } from '../../core/wait-queue/ticket-spec.js';
 import { isTransient } from '../../core/context/is-transient.js';
+import { QueueLimits } from '../limits/queue-limits.js';
 import type { JobsLeft } from './consumer.js';
 import { permitLost, permitSpare } from './pending-receives.js';
 import { backoffMs, defaultBackoff } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
 import { noteRetry, type ReceiveCall } from './receive-call.js';
+import type { ProfileOptions } from './worker-stats.js';
 import { workerTicketSpec } from './worker-ticket.js';
 
 /**
@@ -23,34 +26,36 @@ import { workerTicketSpec } from './worker-ticket.js';
  * the idle processes. Each claim that leaves jobs behind doubles the number of permits acquired in advance.
  */
 export class Permits {
-  readonly #maxRunning: number;
+  readonly #options: ProfileOptions;
   readonly #context: QueueContext;
   readonly #acquirer: Acquirer;
-  readonly #spec: TicketSpec;
+
   /** The number of calls without a job that hold a permit or are waiting for one in etcd. */
   #ahead = 0;
   #maxAhead = 1;
   /** Resumes the calls that are waiting locally. */
   readonly #waiting = new LinkedList<() => void>();
 
-  /** With a `maxRunning` of Infinity, no permits are needed. */
-  constructor(context: QueueContext, maxRunning: number) {
+  constructor(context: QueueContext, options: ProfileOptions) {
     const { client, layout } = context;
     const title = `permit of ${layout.title}`;
     const prefix = layout.permits;
     const waitQueue = new WaitQueue({ prefix, ticketPrefix: `${prefix}t/`, title, reusesNames: true });
-    this.#maxRunning = maxRunning;
+    this.#options = options;
     this.#context = context;
-    const rule = amongTheFirst(maxRunning);
-    this.#spec = workerTicketSpec(context, rule, maxRunning, { rule: rule.id });
     this.#acquirer = new Acquirer(client, { waitQueues: [waitQueue], title, queuesLocally: 'until granted' });
   }
 
   /**
    * Acquires a permit and calls `receive`, which must release it when the job finishes or no job is claimed.
+   * Without a limit, no permit is needed.
+   *
+   * @throws `limitsChanged`
    */
   with<T>(call: ReceiveCall, receive: (permit?: Hold) => Promise<T>): Promise<T> {
-    if (this.#maxRunning === Infinity) return receive();
+    const limits = QueueLimits.of(this.#context);
+    if (limits.concurrency(this.#options.maxRunning) === Infinity) return receive();
+    limits.watch();
     return this.#withPermit(call, receive);
   }
 
@@ -105,9 +110,11 @@ export class Permits {
     const { runtime } = this.#context.client;
     for (let failures = 0; ; failures++) {
       try {
-        return await (wait.immediate ? this.#tryAcquire(wait) : this.#acquire(wait));
+        call.outdated.throwIfAborted();
+        return await (wait.immediate ? this.#tryAcquire(call) : this.#acquire(call));
       } catch (error) {
         wait.signal.throwIfAborted();
+        call.outdated.throwIfAborted();
         if (!isTransient(this.#context.client, error, 'COMPACTED')) throw error;
         noteRetry(call, this.#context.layout.title, error);
         if (wait.immediate && !isConclaveError(error, 'SESSION_LOST')) throw wait.timeout();
@@ -116,20 +123,42 @@ export class Permits {
     }
   }
 
-  async #acquire(wait: Wait): Promise<Hold> {
+  async #acquire({ wait, outdated }: ReceiveCall): Promise<Hold> {
+    const spec = this.#spec();
     if (wait.waitReason !== '') {
       await wait.race(this.#context.client.session());
       wait.waitReason = ''; // the error has passed
     }
-    const { signal } = wait;
-    return this.#acquirer.acquire(this.#spec, { signal }, (grant) => new Hold(grant));
+    const stop = new Cancellation();
+    const subscriptions = [wait.ended, outdated].map((each) =>
+      whenAborted(each, () => stop.abort(each.reason)),
+    );
+    try {
+      if (spec)
+        return await this.#acquirer.acquire(spec, { signal: stop.signal }, (grant) => new Hold(grant));
+      await untilAborted(stop);
+      throw stop.reason;
+    } finally {
+      for (const unsubscribe of subscriptions) unsubscribe();
+    }
   }
 
-  async #tryAcquire(wait: Wait): Promise<Hold> {
+  async #tryAcquire({ wait }: ReceiveCall): Promise<Hold> {
     const { signal } = wait;
-    const permit = await this.#acquirer.tryAcquire(this.#spec, { signal }, (grant) => new Hold(grant));
+    const spec = this.#spec();
+    const permit = spec && (await this.#acquirer.tryAcquire(spec, { signal }, (grant) => new Hold(grant)));
     if (permit) return permit;
-    wait.waitReason = `; ${this.#maxRunning} jobs are already running`;
+    const limits = QueueLimits.of(this.#context);
+    await limits.untilKnown(wait); // a stored limit may be higher
+    wait.waitReason = `; ${limits.concurrency(this.#options.maxRunning)} jobs are already running`;
     throw wait.timeout();
+  }
+
+  /** Returns undefined while the jobs that have no permit use up the whole limit. */
+  #spec(): TicketSpec | undefined {
+    const permits = QueueLimits.of(this.#context).permits(this.#options.maxRunning);
+    if (permits === 0) return undefined;
+    const rule = amongTheFirst(permits);
+    return workerTicketSpec(this.#context, rule, this.#options, { rule: rule.id });
   }
 }

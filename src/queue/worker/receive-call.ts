@@ -1,3 +1,4 @@
+import type { Cancellation } from '../../base/cancellation.js';
 import { ResourceExhaustedError } from '../../base/errors.js';
 import type { Wait } from '../../base/wait.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
@@ -8,12 +9,17 @@ export interface ReceiveCall {
   readonly wait: Wait;
   /** Undefined for a call of `Queue.receive`. */
   readonly worker: WorkerSlot | undefined;
+  readonly token: StartToken;
+  /** Aborts when the queue's limits are no longer those under which the call started. */
+  readonly outdated: Cancellation;
 }
 
 /** One of the `concurrency` loops of a `work` call. */
 export interface WorkerSlot {
-  /** Undefined if the worker has no `rate`. */
+  /** The token that the worker spends when its handler starts. @default a token that the call itself spends */
   readonly token: StartToken | undefined;
+  /** Makes the call reject with `limitsChanged` instead of starting over. @default false */
+  readonly isPrefetch?: boolean;
   /** Whether the caller keeps the process alive, so that the call needs no timer for it. @default false */
   readonly keepsProcessAlive?: boolean;
   /** Called with errors after which the call keeps waiting. */

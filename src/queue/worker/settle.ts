@@ -6,10 +6,11 @@ import {
 } from '../../base/errors.js';
 import { leaveWaitQueue } from '../../core/wait-queue/remove-ticket.js';
 import type { Ticket } from '../../core/wait-queue/ticket.js';
-import { get, txn } from '../../store/model/operations.js';
+import { get, type Op, remove, txn } from '../../store/model/operations.js';
 import { type KeyValue, kvsOf } from '../../store/model/results.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { fastBackoff, isUnavailableOrUnknown, retry, tryAgain } from '../../store/request/retry.js';
+import { pauseOps, type PauseRequest } from '../limits/pause.js';
 import { combineMoves, type Move } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { afterHealthyRun } from '../model/crashes.js';
@@ -133,12 +134,16 @@ interface Inputs {
   readonly revision?: bigint;
   /** Enqueues the follow-up jobs. */
   readonly next?: Move | undefined;
+  /** Pauses the job's group or queue. */
+  readonly pause?: readonly Op[];
 }
 
 class Settlement {
   readonly #context: QueueContext;
   readonly #job: OwnedJob;
   #disposition: Disposition;
+  /** Applies even if the job turns out to be canceled. */
+  readonly #pause: PauseRequest | undefined;
   /** The move that `attemptTogether` built, which the first `attempt` reuses. */
   #firstMove: Move | undefined;
   /** An earlier request got no response and may have been applied. */
@@ -154,6 +159,7 @@ class Settlement {
     this.#context = context;
     this.#job = job;
     this.#disposition = disposition;
+    this.#pause = disposition.kind === 'requeue' ? disposition.pause : undefined;
   }
 
   /** Tries to settle the job together with others. Never rejects. @returns false if `attempt` has to follow */
@@ -161,6 +167,7 @@ class Settlement {
     const { session } = this.#job.ticket;
     const disposition = this.#disposition;
     if (!session.isAlive() || (disposition.kind === 'completed' && disposition.next)) return false;
+    if (this.#pause) return false; // a transaction can write a key only once
     try {
       this.#firstMove = this.#move(this.#needsInputs() ? await this.#readInputs() : {});
       const isApplied = await settleTogether(session, this.#firstMove);
@@ -205,7 +212,7 @@ class Settlement {
       .catch((error: unknown) => {
         this.#noteFailure(error);
         if (!isConclaveError(error, 'NOT_FOUND')) throw error;
-        retention.forget(); // the only lease that this transaction uses
+        retention.forget(); // a pause gets a new lease anyway
         throw tryAgain;
       });
     session.options.runtime.probe('queue.settled');
@@ -285,7 +292,8 @@ class Settlement {
       return { revision: header.revision };
     }
     const next = disposition.kind === 'completed' ? await disposition.next?.() : undefined;
-    return { next, lease: this.#storesOutcome() ? await retention.leaseIfRetained() : undefined };
+    const pause = this.#pause ? await pauseOps(this.#context, this.#pause) : [];
+    return { next, pause, lease: this.#storesOutcome() ? await retention.leaseIfRetained() : undefined };
   }
 
   #move(inputs: Inputs): Move {
@@ -294,8 +302,19 @@ class Settlement {
     const failsIfCancelled = kind === 'completed' ? this.#needsNoOutcome() : kind !== 'cancelled';
     const from = locationOf(this.#context, this.#job, failsIfCancelled);
     const own = transition(this.#context.layout, this.#transition(from, inputs));
-    const move = { if: own.if, then: [this.#job.ticket.removeRequest(), ...own.then] };
+    const move = {
+      if: own.if,
+      then: [this.#job.ticket.removeRequest(), ...own.then, ...(inputs.pause ?? []), ...this.#refund()],
+    };
     return inputs.next ? combineMoves([move, inputs.next]) : move;
+  }
+
+  /** Returns the token of a job that expired before its claim, so that such jobs do not use up a group's rate. */
+  #refund(): readonly Op[] {
+    const { slot, admission } = this.#job.record;
+    const isExpired = this.#disposition.kind === 'dead' && this.#disposition.reason === 'expired';
+    if (!isExpired || slot === undefined || !admission) return [];
+    return [remove(this.#context.layout.tokenOf(admission.group, slot))];
   }
 
   #transition(from: RunningLocation, { lease, revision }: Inputs): Transition {

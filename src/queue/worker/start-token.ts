@@ -3,24 +3,39 @@ import { Wait } from '../../base/wait.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import type { Reservation } from '../../core/rate-tokens/token-block.js';
 import type { TokenSupply } from '../../core/rate-tokens/token-supply.js';
+import { QueueLimits } from '../limits/queue-limits.js';
+import type { QueueContext } from '../model/context.js';
 
 /**
  * The rate limit token for the next job of one worker slot. It is reserved once a job is ready, before the
  * job is claimed, and spent when the handler starts. A throttled job therefore stays in the queue, and an
- * idle worker holds no token.
+ * idle worker holds no token. While no rate applies, reserving and spending always succeed.
  */
 export class StartToken {
-  readonly supply: TokenSupply;
+  readonly #context: QueueContext;
   readonly #client: ClientContext;
+  readonly #default: TokenSupply | undefined;
+  #supply: TokenSupply | undefined;
   #reservation: Reservation | undefined;
   /** The wait for a reservation, while there is one. */
   #wait: Wait | undefined;
   /** The number of consecutive reservations that expired between the claim and the start of the handler. */
   #expiries = 0;
 
-  constructor(client: ClientContext, supply: TokenSupply) {
-    this.#client = client;
-    this.supply = supply;
+  /** @param supply the tokens of the worker's own `rate` */
+  constructor(context: QueueContext, supply?: TokenSupply) {
+    this.#context = context;
+    this.#client = context.client;
+    this.#default = this.#supply = supply;
+  }
+
+  /** Returns the tokens of the rate that applies now, and gives up a reservation of an earlier rate. */
+  currentSupply(): TokenSupply | undefined {
+    const supply = QueueLimits.of(this.#context).tokens ?? this.#default;
+    if (supply === this.#supply) return supply;
+    this.refund();
+    this.#supply?.returnUnused();
+    return (this.#supply = supply);
   }
 
   get isReserved(): boolean {
@@ -29,10 +44,21 @@ export class StartToken {
 
   /** Checks whether a token is reserved, and reserves one if that needs no request. */
   tryReserve(): boolean {
-    if (this.#reservation?.isValid()) return true;
+    const supply = this.currentSupply();
+    if (!supply || this.#reservation?.isValid()) return true;
     this.#reservation?.refund();
-    this.#reservation = this.supply.tryReserve();
+    this.#reservation = supply.tryReserve();
     return this.#reservation !== undefined;
+  }
+
+  /** Like `tryReserve`, but also requests a token that is free. */
+  async reserveIfFree(wait: Wait): Promise<boolean> {
+    if (this.tryReserve()) return true;
+    const supply = this.#supply;
+    const reservation = await supply?.reserveIfFree(wait);
+    if (wait.ended.aborted || supply !== this.#supply) reservation?.refund();
+    else this.#reservation = reservation;
+    return reservation !== undefined;
   }
 
   /**
@@ -42,11 +68,13 @@ export class StartToken {
    * @throws AuthError, ClosedError
    */
   async reserve(onRetry: (error: unknown) => void): Promise<boolean> {
+    const supply = this.currentSupply();
+    if (!supply) return true;
     if (this.#wait) return false;
     const wait = (this.#wait = Wait.start(this.#client.runtime, {}, 'rate'));
     wait.abortOn(this.#client.closing);
     try {
-      const reservation = await this.supply.reserve(wait, onRetry);
+      const reservation = await supply.reserve(wait, onRetry);
       if (wait.ended.aborted) reservation.refund();
       else this.#reservation = reservation;
       return !wait.ended.aborted;
@@ -88,7 +116,7 @@ export class StartToken {
     const wait = Wait.start(this.#client.runtime, {}, 'rate');
     for (const signal of signals) wait.abortOn(signal);
     try {
-      await this.supply.take(1, wait);
+      await this.currentSupply()?.take(1, wait);
       return true;
     } catch {
       return false; // a permanent error recurs in the next reservation

@@ -9,8 +9,9 @@ import { defaultDrainTimeoutMs } from '../../core/context/client-context.js';
 import { checkDrainOptions, CallbackDrain, type DrainOptions } from '../../core/context/drain.js';
 import { isTransient } from '../../core/context/is-transient.js';
 import { checkRate, type Rate } from '../../core/rate-tokens/rate.js';
-import { TokenSupply } from '../../core/rate-tokens/token-supply.js';
+import type { TokenSupply } from '../../core/rate-tokens/token-supply.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
+import { queueTokens } from '../limits/queue-limits.js';
 import type { QueueContext } from '../model/context.js';
 import type { Delivery } from './delivery.js';
 import { inspectThrown, ErrorWarnings } from './error-warnings.js';
@@ -55,9 +56,8 @@ export class WorkerSupervisor {
     this.drainTimeoutMs = drainTimeoutMs;
     if (onError !== undefined && typeof onError !== 'function')
       throw new TypeError('onError must be a function');
-    const supply = { prefix: layout.rate, title: `${layout.title}: rate` };
-    this.#rate = rate === undefined ? undefined : checkRate(rate, supply.title);
-    if (this.#rate) this.tokens = new TokenSupply(client, this.#rate, supply);
+    this.#rate = rate === undefined ? undefined : checkRate(rate, `${layout.title}: rate`);
+    if (this.#rate) this.tokens = queueTokens(context, this.#rate);
   }
 
   /**

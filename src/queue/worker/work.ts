@@ -21,8 +21,8 @@ export interface WorkOptions {
   /**
    * The maximum number of jobs to claim in advance, up to 1,000, so that short jobs do not each wait for a
    * round trip. A job that does not start within 250 ms returns to the queue without using up an attempt. In
-   * etcd, prefetched jobs count as running, so a crash counts against them. Cannot be combined with `rate` or
-   * `maxRunning`.
+   * etcd, prefetched jobs count as running, so a crash counts against them. Cannot be combined with `rate`,
+   * `groupRate` or `maxRunning`, and has no effect while the queue has stored limits.
    *
    * @default 0
    */
@@ -143,7 +143,7 @@ class Worker<T> {
     const supervisor = this.#supervisor;
     const { signal } = supervisor.stop;
     const isStopped = (): boolean => signal.aborted;
-    const token = supervisor.tokens && new StartToken(client, supervisor.tokens);
+    const token = new StartToken(this.#context, supervisor.tokens);
     // The consumer is shared, so it runs in the async context of whichever call started it.
     const onError = AsyncResource.bind((error: unknown) => supervisor.reportWhileWaiting(error));
     const slot: WorkerSlot = { token, onError, keepsProcessAlive: true, stop: signal };
@@ -173,26 +173,23 @@ class Worker<T> {
           continue;
         }
         // Nothing may be awaited between spending the token, or checking a prefetched job, and the handler.
-        if (this.#prefetching) await this.#handleWithOverlap(delivery, this.#prefetching.settlements);
-        else if (
-          !token ||
-          token.spend() ||
-          ((await token.spendLate(signal, delivery.signal)) && delivery.isHeld())
-        )
-          await this.#handle(delivery, onHandled);
-        else await delivery[Symbol.asyncDispose]();
+        const mayStart =
+          token.spend() || ((await token.spendLate(signal, delivery.signal)) && delivery.isHeld());
+        if (!mayStart) await delivery[Symbol.asyncDispose]();
+        else if (this.#prefetching) await this.#handleWithOverlap(delivery, this.#prefetching.settlements);
+        else await this.#handle(delivery, onHandled);
       } catch (error) {
         const wasStopped = isStopped();
         supervisor.stopOrReport(error, delivery);
         if (wasStopped) break;
         // Do not back off after a lost delivery, or if the next job may already be claimed.
         if (next || isConclaveError(error, 'HOLD_LOST')) continue;
-        token?.refund();
+        token.refund();
         const delayMs = backoffMs(client.runtime, failures++, restartBackoff);
         await sleep(client.runtime, delayMs, { signal }).catch(() => {});
       }
     }
-    token?.refund();
+    token.refund();
     await next?.then(
       (unwanted) => unwanted[Symbol.asyncDispose](),
       () => {},

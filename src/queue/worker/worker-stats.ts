@@ -3,6 +3,7 @@ import type { ClientContext } from '../../core/context/client-context.js';
 import { keepRecent } from '../../core/context/per-client.js';
 import type { Rate } from '../../core/rate-tokens/rate.js';
 import type { QueueContext } from '../model/context.js';
+import type { CheckedQueueOptions } from '../model/options.js';
 import type { WorkerProfile } from '../model/worker-profile.js';
 
 /** Durations are summed in windows of this many jobs. A profile covers the current and previous window. */
@@ -23,6 +24,9 @@ interface ClientStats {
   /** A bounded number of other queues, least recently used first. */
   readonly recent: Map<string, WorkerStats>;
 }
+
+/** The limits of the `Queue` object that writes a ticket. */
+export type ProfileOptions = Pick<CheckedQueueOptions, 'maxRunning' | 'groupConcurrency' | 'groupRate'>;
 
 const statsOf = weakMemo<ClientContext, ClientStats>(() => ({ working: new Map(), recent: new Map() }));
 
@@ -82,8 +86,7 @@ export class WorkerStats {
     this.#lastFailure = { id, error };
   }
 
-  /** @param maxRunning the option of the `Queue` object that writes the ticket */
-  profile(maxRunning: number): WorkerProfile {
+  profile({ maxRunning, groupConcurrency, groupRate }: ProfileOptions): WorkerProfile {
     const current = this.#current;
     const previous = this.#previous;
     const attempts = current.attempts + previous.attempts;
@@ -91,6 +94,8 @@ export class WorkerStats {
     if (this.#concurrency > 0) profile.concurrency = this.#concurrency;
     if (maxRunning < Infinity) profile.maxRunning = maxRunning;
     if (this.#rate) profile.rate = this.#rate;
+    if (groupConcurrency > 1) profile.groupConcurrency = groupConcurrency;
+    if (groupRate) profile.groupRate = groupRate;
     if (attempts > 0) {
       // At least 1, so that a reader can multiply and divide by them.
       profile.usualMs = Math.max(1, Math.round((current.totalMs + previous.totalMs) / attempts));

@@ -360,6 +360,8 @@ it('the largest profile is within the bytes that a claim reserves for it', () =>
   const worker: Required<WorkerProfile> = {
     concurrency: max * max,
     maxRunning: max,
+    groupConcurrency: max,
+    groupRate: { max, perMs: 604_799_999.9999999 },
     rate: { max, perMs: 604_799_999.9999999 },
     usualMs: max,
     longestMs: max,

@@ -17,7 +17,7 @@ const maxPending = 100;
 interface Job<T> {
   readonly delivery: Delivery<T>;
   /** Reserved before the claim, and spent when the batch starts. */
-  readonly token: StartToken | undefined;
+  readonly token: StartToken;
 }
 
 /** Claims jobs and keeps them until their batch starts. Their attempts and timeouts have not started yet. */
@@ -91,7 +91,7 @@ export class BatchBuffer<T> {
       // An expired job is dead-lettered by its next claim.
       const isExpired = now > (delivery.job.body.expiresAt ?? Infinity);
       if (isExpired || delivery.isCancelled || !delivery.isHeld()) this.#release(job);
-      else if (!token || token.spend()) batch.push(delivery);
+      else if (token.spend()) batch.push(delivery);
       else void this.#add(this.#renewToken(delivery, token));
     }
     return batch.sort(inQueueOrder);
@@ -141,7 +141,7 @@ export class BatchBuffer<T> {
     const { client } = this.#context;
     const supervisor = this.#supervisor;
     const { signal } = this.#unneeded;
-    const token = supervisor.tokens && new StartToken(client, supervisor.tokens);
+    const token = new StartToken(this.#context, supervisor.tokens);
     const slot = {
       token,
       onError: this.#onError,
@@ -157,7 +157,7 @@ export class BatchBuffer<T> {
       return { delivery, token };
     } catch (error) {
       this.expected.dropped(slot);
-      token?.refund();
+      token.refund();
       if (signal.aborted || supervisor.stop.signal.aborted) return undefined;
       // One error can reject all pending receives, and counts only once.
       if (error !== this.#lastError) {
@@ -185,7 +185,7 @@ export class BatchBuffer<T> {
   }
 
   #release({ delivery, token }: Job<T>): void {
-    token?.refund();
+    token.refund();
     const released: Promise<void> = delivery[Symbol.asyncDispose]().then(() => {
       this.#releases.delete(released);
     });

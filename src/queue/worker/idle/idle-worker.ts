@@ -11,6 +11,7 @@ import { compare, remove } from '../../../store/model/operations.js';
 import type { Move } from '../../model/batch.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Search } from '../../model/search.js';
+import type { ProfileOptions } from '../worker-stats.js';
 import { workerTicketSpec } from '../worker-ticket.js';
 import type { IdleContext, IdlePosition } from './position.js';
 import { IdleWait } from './idle-wait.js';
@@ -21,11 +22,11 @@ export class IdleWorker {
   readonly #spec: TicketSpec;
   #ticket: Ticket | undefined;
 
-  constructor(context: QueueContext, search: Search, maxRunning: number) {
+  constructor(context: QueueContext, search: Search, options: ProfileOptions) {
     const { workers, waiting, title } = context.layout;
     const waitQueue = new WaitQueue({ prefix: workers, ticketPrefix: waiting, title, reusesNames: true });
     this.#context = { ...context, search, waitQueue };
-    this.#spec = workerTicketSpec(context, noOlderTicket, maxRunning, { backup: true });
+    this.#spec = workerTicketSpec(context, noOlderTicket, options, { backup: true });
   }
 
   /** Joins the back of the wait queue, unless the process has a position. */

@@ -5,6 +5,7 @@ import type { Ticket } from '../../../core/wait-queue/ticket.js';
 import { get, prefix } from '../../../store/model/operations.js';
 import type { GetResult, KeyValue, StoreEvent } from '../../../store/model/results.js';
 import type { Watch } from '../../../store/watch/watch.js';
+import { QueueLimits } from '../../limits/queue-limits.js';
 import type { IdleContext } from './position.js';
 
 /** What may have outdated a position that was read before `revision`. */
@@ -91,10 +92,11 @@ export class PositionWatch implements Resyncable {
   resyncRead(): ResyncRead {
     const { layout, search } = this.#context;
     const keys = this.#keysRead();
-    const reads = [...keys.reads, get(layout.paused, { keysOnly: true }), ...search.probeReads()];
+    const reads = [...keys.reads, get(layout.controls), ...search.probeReads()];
     const onResult = (revision: bigint, results: readonly GetResult[]): void => {
-      const [pause, ...probe] = results.slice(keys.reads.length);
-      if (pause?.count === 0 && search.mayHaveJobs(probe))
+      const [controls, ...probe] = results.slice(keys.reads.length);
+      const pause = QueueLimits.of(this.#context).observe(revision, controls?.kvs);
+      if (!pause && search.mayHaveJobs(probe))
         this.#listener.changed({ kind: 'unreported job', revision: revision + 1n });
       keys.onResult(revision, results);
     };

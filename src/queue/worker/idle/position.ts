@@ -3,6 +3,7 @@ import type { Ticket } from '../../../core/wait-queue/ticket.js';
 import { get } from '../../../store/model/operations.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import { readAtLeast } from '../../../store/read/read-at-least.js';
+import { QueueLimits } from '../../limits/queue-limits.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Search, WaitingJob } from '../../model/search.js';
 import { maxSpares } from '../claim.js';
@@ -47,14 +48,16 @@ export function isAsleep(ticket: KeyValue): boolean {
 
 /** @throws SessionLostError; ConflictError if another client removed the ticket */
 export async function readPosition(
-  { layout, waitQueue, search }: IdleContext,
+  context: IdleContext,
   ticket: Ticket,
   signal: AbortSignal,
 ): Promise<IdlePosition> {
-  const reads = [get(layout.paused), ...waitQueue.neighborQueries(ticket.createRevision, maxNeighbors)];
+  const { layout, waitQueue, search } = context;
+  const reads = [get(layout.controls), ...waitQueue.neighborQueries(ticket.createRevision, maxNeighbors)];
   const reading = search.first(maxSharedJobs, signal, reads);
   const { revision, jobs, others } = await readAtLeast(ticket.createRevision, reading);
-  const [[pause] = [], [self, ...ahead] = [], behind = []] = others.map(({ kvs }) => kvs);
+  const [controls, [self, ...ahead] = [], behind = []] = others.map(({ kvs }) => kvs);
+  const pause = QueueLimits.of(context).observe(revision, controls);
   if (self?.createRevision !== ticket.createRevision) return ticket.explainGone(signal);
   const tickets = others[1]?.count ?? 1;
   const stalled = [...ahead, ...behind].filter(({ version }) => version >= ticketVersions.stalled);

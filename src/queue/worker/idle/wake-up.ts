@@ -1,6 +1,7 @@
 import { chunks } from '../../../base/chunks.js';
 import { compare, type Compare, prefix, put, txn, type TxnOp } from '../../../store/model/operations.js';
 import type { KeyValue } from '../../../store/model/results.js';
+import { isUnavailableOrUnknown, retry } from '../../../store/request/retry.js';
 import { maxBatchOps } from '../../../store/request/txn-limit.js';
 import type { QueueContext } from '../../model/context.js';
 import { maxNeighbors, type IdlePosition, ticketVersions } from './position.js';
@@ -35,6 +36,24 @@ export async function wakeAll({ client: { store }, layout }: QueueContext, revis
     const rewrites = kvs.filter((each) => each.version < version).map((each) => advance(each, version));
     for (const then of chunks(rewrites, maxBatchOps)) await store.commitAlone({ then });
   }
+}
+
+/**
+ * Wakes the workers that have been idle since before the queue had limits, so that they campaign to be the limit
+ * keeper. It runs in the background. After a failure, they find the limits at their next job or resync.
+ */
+export function announceLimits(context: QueueContext): void {
+  const { client, layout } = context;
+  const announce = async (): Promise<void> => {
+    const [limits] = (await client.store.get(layout.limits, { keysOnly: true })).kvs;
+    if (limits) await wakeAll(context, limits.createRevision);
+  };
+  const shouldRetry = (error: unknown): boolean => isUnavailableOrUnknown(error) && !client.closing.aborted;
+  void client.track(
+    retry(client.runtime, announce, { signal: client.closed, shouldRetry, isBackground: true }).catch(
+      () => {},
+    ),
+  );
 }
 
 /** Rewrites a ticket unchanged, up to a version. A late request does not affect a newer ticket of that name. */

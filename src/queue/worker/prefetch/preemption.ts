@@ -1,6 +1,8 @@
 import { toText } from '../../../base/bytes.js';
+import { prefix } from '../../../store/model/operations.js';
 import type { StoreEvent } from '../../../store/model/results.js';
 import type { Watch, WatchListener } from '../../../store/watch/watch.js';
+import { QueueLimits } from '../../limits/queue-limits.js';
 import type { QueueContext } from '../../model/context.js';
 import { priorities } from '../../model/keys.js';
 import type { Delivery } from '../delivery.js';
@@ -11,18 +13,21 @@ type Preemptors = 'pause' | 'pause or priority';
 const pauseRank = Infinity;
 
 /**
- * Watches for what would have kept a buffered job in the queue: a pause, or a ready job of higher priority.
- * Jobs of the lowest priority that the worker has buffered cause no events.
+ * Watches for what would have kept a buffered job in the queue: a pause, a new limit, or a ready job of higher
+ * priority. Jobs of the lowest priority that the worker has buffered cause no events.
  */
 export class Preemption {
   readonly #context: QueueContext;
   readonly #onChange: () => void;
   readonly #by: Preemptors;
   #watches: Watch[] = [];
+  #groupWatch: Watch | undefined;
   /** The priority above which the lanes are watched, or Infinity if nothing is watched. */
   #priority = Infinity;
   /** The latest revision at which a job of each priority became ready, or the queue was paused. */
   readonly #revisionByRank = new Map<number, bigint>();
+  /** The groups that were paused since the watches started, and still are. Undefined if groups are not watched. */
+  #pausedGroups: Map<string, bigint> | undefined;
 
   /** @param onChange called when `affects` may have a new result */
   constructor(context: QueueContext, by: Preemptors, onChange: () => void) {
@@ -34,21 +39,16 @@ export class Preemption {
   /** Makes sure that the watches cover this job, and every job claimed since `oldest`. */
   cover(delivery: Delivery, oldest: Delivery = delivery): void {
     const priority = this.#priorityOf(delivery);
+    const needsGroups = delivery.group !== undefined && QueueLimits.of(this.#context).key !== undefined;
+    if (needsGroups && !this.#pausedGroups) this.#watchGroups(oldest);
     if (priority >= this.#priority) return;
     this.#cancelWatches();
     this.#priority = priority;
     const { client, layout } = this.#context;
     const options = { startRevision: oldest.fencingToken + 1n, exclude: ['delete'] } as const;
-    const listener: WatchListener = {
-      created: () => {},
-      events: (revision, events) => this.#record(revision, events),
-      ended: () => {
-        this.close();
-        this.#onChange();
-      },
-    };
+    const listener = this.#listener((revision, events) => this.#record(revision, events));
     const lanes = layout.ready.above(priority);
-    const targets = lanes ? [layout.paused, lanes] : [layout.paused];
+    const targets = lanes ? [layout.controls, lanes] : [layout.controls];
     this.#watches = targets.map((target) => client.store.listen(target, options, listener));
   }
 
@@ -57,6 +57,7 @@ export class Preemption {
     const priority = this.#priorityOf(delivery);
     const claimedAt = delivery.fencingToken;
     if (priority < this.#priority) return true;
+    if ((this.#pausedGroups?.get(delivery.group ?? '') ?? 0n) > claimedAt) return true;
     for (const [rank, revision] of this.#revisionByRank)
       if (rank > priority && revision > claimedAt) return true;
     return false;
@@ -66,6 +67,32 @@ export class Preemption {
     this.#cancelWatches();
     this.#priority = Infinity;
     this.#revisionByRank.clear();
+    this.#groupWatch?.cancel();
+    this.#groupWatch = this.#pausedGroups = undefined;
+  }
+
+  #watchGroups(oldest: Delivery): void {
+    const { client, layout } = this.#context;
+    const paused = (this.#pausedGroups = new Map<string, bigint>());
+    const listener = this.#listener((revision, events) => {
+      for (const { type, kv } of events) {
+        const { group, name } = layout.limitIn(toText(kv.key));
+        if (name !== 'paused') continue;
+        if (type === 'put') paused.set(group, revision);
+        else paused.delete(group);
+        this.#onChange();
+      }
+    });
+    const options = { startRevision: oldest.fencingToken + 1n };
+    this.#groupWatch = client.store.listen(prefix(layout.groupLimits), options, listener);
+  }
+
+  #listener(events: WatchListener['events']): WatchListener {
+    const ended = (): void => {
+      this.close();
+      this.#onChange();
+    };
+    return { created: () => {}, events, ended };
   }
 
   /** Only a pause outranks the highest priority. */
@@ -77,7 +104,10 @@ export class Preemption {
     const { layout } = this.#context;
     for (const { kv } of events) {
       const key = toText(kv.key);
-      this.#revisionByRank.set(key === layout.paused ? pauseRank : layout.laneIn(key).priority, revision);
+      this.#revisionByRank.set(
+        key.startsWith(layout.workers) ? pauseRank : layout.laneIn(key).priority,
+        revision,
+      );
     }
     this.#onChange();
   }

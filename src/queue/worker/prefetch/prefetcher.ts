@@ -1,5 +1,6 @@
 import type { Timer } from '../../../base/runtime.js';
 import { whenAborted } from '../../../base/when-aborted.js';
+import { limitsChanged, QueueLimits } from '../../limits/queue-limits.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Delivery } from '../delivery.js';
 import type { WorkerSlot } from '../receive-call.js';
@@ -92,6 +93,7 @@ export class Prefetcher<T> {
   #mayStart({ delivery, deadline }: Prefetched<T>): boolean {
     const { runtime } = this.#context.client;
     const { expiresAt = Infinity } = delivery.job.body;
+    if (QueueLimits.of(this.#context).key) return false;
     return runtime.now() < deadline && runtime.wallNow() <= expiresAt && delivery.isHeld();
   }
 
@@ -105,6 +107,7 @@ export class Prefetcher<T> {
   /** Claims in bulk once the buffer is half empty, and immediately for a slot that would get no job. */
   #refill(slot: WorkerSlot | undefined = this.#waiters[0]?.slot): void {
     if (!slot || this.#releases.size > 0) return;
+    if (QueueLimits.of(this.#context).key) return this.#claimForWaiters();
     const claims = this.#claims;
     const depth = this.#depth.value;
     const ahead = this.#buffer.length + claims.count - this.#waiters.length;
@@ -118,10 +121,18 @@ export class Prefetcher<T> {
     const onFailed = (error: unknown): void => {
       if (!signal.aborted) this.#fail(error, slot);
     };
+    const prefetch = { ...slot, token: undefined, isPrefetch: true };
     for (let i = ahead; i < depth; i++) {
       claims.count++;
-      this.#options.receive({ signal }, slot).then(onClaimed, onFailed);
+      this.#options.receive({ signal }, prefetch).then(onClaimed, onFailed);
     }
+  }
+
+  /** Limits count claims, so under a stored limit each slot claims only the job that it starts. */
+  #claimForWaiters(): void {
+    const { receive, signal } = this.#options;
+    for (const { slot, resolve, reject } of this.#waiters.splice(0))
+      receive({ signal }, slot).then(resolve, reject);
   }
 
   #add(delivery: Delivery<T>): void {
@@ -135,6 +146,7 @@ export class Prefetcher<T> {
 
   /** Passes on the error of a claim. A permanent error recurs when a slot needs its next job. */
   #fail(error: unknown, slot: WorkerSlot): void {
+    if (error === limitsChanged) return this.#reset();
     const waiter = this.#waiters.shift();
     this.#reset();
     if (waiter) waiter.reject(error);

@@ -128,13 +128,17 @@ export class HandlerProcess {
 
   /** Runs one job, and settles like the handler. Rejects if the process exits first. */
   async run(delivery: Delivery): Promise<unknown> {
-    const { id, value, attempt, enqueuedAt, key, fencingToken, signal, stopping } = delivery;
+    const { id, value, group, attempt, enqueuedAt, key, fencingToken, signal, stopping } = delivery;
     const guard = delivery.guard();
     signal.throwIfAborted(); // `guard` has just checked the session deadline
     this.#delivery = delivery;
     this.#jobCount++;
     this.#renewDeadline();
-    const running = this.#channel.call('run', { id, value, attempt, enqueuedAt, key, fencingToken }, guard);
+    const running = this.#channel.call(
+      'run',
+      { id, value, attempt, enqueuedAt, key, fencingToken, ...(group !== undefined && { group }) },
+      guard,
+    );
     const forwardAbort = (): void =>
       this.#channel.notify('abort', packError(signal.reason), { isCancelled: delivery.isCancelled });
     const listeners = [

@@ -13,6 +13,7 @@ export interface ProcessDelivery<T = unknown> extends Pick<
   | 'id'
   | 'value'
   | 'attempt'
+  | 'group'
   | 'enqueuedAt'
   | 'key'
   | 'fencingToken'

@@ -1,4 +1,5 @@
 import type { Compare, Op } from '../../../store/model/operations.js';
+import type { PostponeOptions } from '../delivery.js';
 import type { ProcessDelivery } from './process-handler.js';
 import type { PackedError } from './packed-error.js';
 import type { PackedJson } from './packed-json.js';
@@ -13,7 +14,7 @@ export const lifelineFd = 4;
 
 export type JobFields = Pick<
   ProcessDelivery,
-  'id' | 'value' | 'attempt' | 'enqueuedAt' | 'key' | 'fencingToken'
+  'id' | 'value' | 'group' | 'attempt' | 'enqueuedAt' | 'key' | 'fencingToken'
 >;
 
 /** The calls from the parent to the child, which runs one job at a time. */
@@ -38,7 +39,7 @@ export interface ParentCalls {
   ack(result: PackedJson): void;
   retry(options: object, error: PackedError): void;
   fail(error: PackedError): void;
-  postpone(options: { readonly delayMs: number }): void;
+  postpone(options: PostponeOptions): void;
   release(): void;
   progress(value: PackedJson): void;
   /** @param call identifies the step's function in the child */

@@ -133,6 +133,8 @@ function isPossible(
     case 'becomeDue':
     case 'correctDueTime':
     case 'takeSlot':
+    case 'readmit':
+    case 'yieldSlot':
       return true;
   }
 }

@@ -1,0 +1,140 @@
+import { toText } from '../../base/bytes.js';
+import type { Rate } from '../../core/rate-tokens/rate.js';
+import { compare, prefix, put, remove } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
+import type { Move } from '../model/batch.js';
+import type { QueueLayout } from '../model/keys.js';
+import { encode } from '../model/records.js';
+import { fieldsIn, type LimitOverrides, overridesIn, validRate } from './limits.js';
+
+/** Jobs of a group that were claimed at or before one revision. */
+export interface Starts {
+  readonly count: number;
+  readonly revision: bigint;
+  /** The time of the latest of these claims, by its worker's wall clock. */
+  readonly at: number;
+}
+
+/** The keys under a group's `limitsOf`, at one revision. */
+export interface GroupLimitState {
+  readonly overrides: LimitOverrides;
+  /** The mod revision of the overrides, or 0 if there are none. */
+  readonly overridesRevision: bigint;
+  readonly pause: KeyValue | undefined;
+  /** The starts that count against the rate, oldest first. Only the limit keeper drops them. */
+  readonly starts: readonly Starts[];
+  /** The mod revision of the log of starts, or 0 if there is none. */
+  readonly logRevision: bigint;
+  /** The slots that have a token, each with the id of the job that reserved it, or undefined once it is spent. */
+  readonly tokens: ReadonlyMap<number, string | undefined>;
+  /** The `groupRate` of the worker that started the latest job. */
+  readonly workerRate: Rate | undefined;
+}
+
+/** Bounds the log to about 1.5 kB. With a higher `max`, some tokens return a few percent of the window late. */
+const maxLogEntries = 50;
+
+export function groupLimitStateIn(layout: QueueLayout, kvs: Iterable<KeyValue>): GroupLimitState {
+  const byName = new Map([...kvs].map((kv) => [layout.limitIn(toText(kv.key)).name, kv]));
+  const [overrides, log] = [byName.get('overrides'), byName.get('starts')];
+  const logged = fieldsIn(log);
+  const starts = log ? startsIn(logged['starts'], log.modRevision) : [];
+  const tokens = new Map<number, string | undefined>();
+  let { groupRate } = logged;
+  for (const [name, kv] of byName) {
+    if (!/^token-\d+$/.test(name)) continue;
+    const { id, at, groupRate: ofWorker } = fieldsIn(kv);
+    tokens.set(Number(name.slice('token-'.length)), typeof id === 'string' ? id : undefined);
+    if (typeof at !== 'number') continue;
+    starts.push({ count: 1, revision: kv.modRevision, at });
+    groupRate = ofWorker;
+  }
+  return {
+    overrides: overridesIn(overrides),
+    overridesRevision: overrides?.modRevision ?? 0n,
+    pause: byName.get('paused'),
+    starts: starts.sort((a, b) => Number(a.revision - b.revision)),
+    logRevision: log?.modRevision ?? 0n,
+    tokens,
+    workerRate: validRate(groupRate),
+  };
+}
+
+/** @param latest no start is later, even if the log was copied from a cluster with higher revisions */
+function startsIn(stored: unknown, latest: bigint): Starts[] {
+  const isEntry = (entry: unknown): entry is readonly [number, number, number] =>
+    Array.isArray(entry) && entry.length === 3 && entry.every(Number.isInteger);
+  return (Array.isArray(stored) ? stored : [])
+    .filter(isEntry)
+    .map(([count, revision, at]) => ({ count, revision: revision < latest ? BigInt(revision) : latest, at }));
+}
+
+export function countOf(starts: readonly Starts[]): number {
+  return starts.reduce((sum, { count }) => sum + count, 0);
+}
+
+/** Checks whether the stored starts and reservations leave no token. */
+export function isExhausted({ starts, tokens }: GroupLimitState, { max }: Rate): boolean {
+  return countOf(starts) + [...tokens.values()].filter((id) => id !== undefined).length >= max;
+}
+
+export function hasRateKeys({ logRevision, tokens }: GroupLimitState): boolean {
+  return logRevision > 0n || tokens.size > 0;
+}
+
+export function reservedToken(id: string): string {
+  return encode({ id });
+}
+
+export function spentToken(at: number, groupRate: Rate | undefined): string {
+  return encode({ at: Math.ceil(at), groupRate });
+}
+
+/** What a group's rate keys are to contain. */
+export interface RateUpdate {
+  readonly group: string;
+  /** The keys as they were read at `revision`. */
+  readonly state: GroupLimitState;
+  readonly revision: bigint;
+  readonly starts: readonly Starts[];
+  /** The ids of the jobs that have a reservation, by slot. */
+  readonly reserved: ReadonlyMap<number, string>;
+}
+
+/**
+ * Moves the spent tokens into the log, and writes the reservations. A concurrent claim that spends a reservation
+ * is no conflict, because that token is counted either way.
+ */
+export function updateRateKeys(layout: QueueLayout, update: RateUpdate): Move {
+  const { group, state, revision, starts, reserved } = update;
+  const log = layout.startsOf(group);
+  const entries = merged(starts).map((each) => [each.count, Number(each.revision), each.at]);
+  const added = [...reserved].filter(([slot, id]) => state.tokens.get(slot) !== id);
+  const dropped = [...state.tokens.keys()].filter((slot) => !reserved.has(slot));
+  return {
+    if: [
+      compare.modRevision(log, '=', state.logRevision),
+      compare.createRevision(prefix(layout.limitsOf(group)), '<', revision + 1n),
+    ],
+    then: [
+      entries.length + reserved.size === 0
+        ? remove(log)
+        : put(log, encode({ starts: entries, groupRate: state.workerRate })),
+      ...added.map(([slot, id]) => put(layout.tokenOf(group, slot), reservedToken(id))),
+      ...dropped.map((slot) => remove(layout.tokenOf(group, slot))),
+    ],
+  };
+}
+
+/** Adds entries to their successors where that delays tokens least. A start never moves to an earlier time. */
+function merged(starts: readonly Starts[]): readonly Starts[] {
+  const log = [...starts];
+  while (log.length > maxLogEntries) {
+    const delays = log.map(({ count, at }, i) => count * Math.abs((log[i + 1]?.at ?? Infinity) - at));
+    const index = delays.indexOf(Math.min(...delays));
+    const pair = log.slice(index, index + 2);
+    const at = Math.max(...pair.map((each) => each.at));
+    log.splice(index, 2, { count: countOf(pair), revision: pair[1]?.revision ?? 0n, at });
+  }
+  return log;
+}

@@ -1,0 +1,73 @@
+import { isoTime, toDate } from '../../base/runtime.js';
+import type { Holder } from '../../core/session/holder.js';
+import { contentOf, encodeTicket } from '../../core/wait-queue/ticket-value.js';
+import { compare, type Op, put, txn } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
+import type { QueueContext } from '../model/context.js';
+import { enableLimits, fieldsIn } from './limits.js';
+
+/** A pause to store. */
+export interface PauseRequest {
+  /** Undefined for the whole queue. */
+  readonly group: string | undefined;
+  /** The wall-clock time at which the pause ends, or Infinity if it lasts until it is resumed. */
+  readonly until: number;
+  /** The requested duration, unless the pause is until a fixed time. It lets others correct clock skew. */
+  readonly forMs?: number | undefined;
+}
+
+/** A pause of a queue or group. Its times are by the clock of the process that requested it. */
+export interface PauseInfo {
+  /** When the pause started, or was last extended. */
+  readonly since: Date | undefined;
+  /** When the pause ends, or `undefined` if it lasts until `resume`. */
+  readonly until: Date | undefined;
+  /** The process that requested the pause. */
+  readonly by: Holder | undefined;
+}
+
+/** 100 years, which is within the longest lease that etcd grants. A longer pause lasts until it is resumed. */
+const longestMs = 100 * 366 * 86_400_000;
+
+/**
+ * Returns the operations that store a pause, unless a longer one exists. They need no read, because the values sort
+ * by the end of the pause: a timed one starts with `{"until":` and its time, and any other with `{"v":`.
+ *
+ * A timed pause has a lease, which ends it even if only older releases are running.
+ */
+export async function pauseOps(
+  { client, layout }: QueueContext,
+  { group, until, forMs }: PauseRequest,
+): Promise<readonly Op[]> {
+  const { holder, runtime } = client.options;
+  const key = layout.pauseOf(group);
+  const now = runtime.wallNow();
+  const ticket = encodeTicket(holder, now);
+  const unlessAfter = (end: string, write: Op): Op =>
+    txn({ if: [compare.value(key, '>', end)], else: [write] });
+
+  if (until <= now) return [];
+  if (until - now > longestMs)
+    return [unlessAfter('{"v"', put(key, ticket)), ...(group === undefined ? [] : [enableLimits(layout)])];
+
+  const { id: lease } = await client.store.lease.grant({ ttlSeconds: Math.ceil((until - now) / 1_000) + 1 });
+  const end = JSON.stringify({ until: isoTime(Math.ceil(until)), forMs }).slice(0, -1);
+  return [unlessAfter(end, put(key, `${end},${ticket.slice(1)}`, { lease })), enableLimits(layout)];
+}
+
+export function pauseEndIn(kv: KeyValue): Omit<PauseRequest, 'group'> {
+  const { until, forMs } = fieldsIn(kv);
+  const time = typeof until === 'string' ? Date.parse(until) : NaN;
+  if (Number.isNaN(time)) return { until: Infinity };
+  return { until: time, forMs: typeof forMs === 'number' ? forMs : undefined };
+}
+
+export function pauseInfoIn(kv: KeyValue): PauseInfo {
+  const { since, holder } = contentOf(kv) ?? {};
+  const { until } = pauseEndIn(kv);
+  return {
+    since: since === undefined ? undefined : toDate(since),
+    until: until === Infinity ? undefined : toDate(until),
+    by: holder,
+  };
+}

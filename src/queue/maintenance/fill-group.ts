@@ -1,0 +1,231 @@
+import { toText } from '../../base/bytes.js';
+import type { Rate } from '../../core/rate-tokens/rate.js';
+import { compare, get, prefix, txn } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
+import { readInBatches, readTogether } from '../../store/read/read-together.js';
+import { maxBatchOps } from '../../store/request/txn-limit.js';
+import {
+  type GroupLimitState,
+  groupLimitStateIn,
+  hasRateKeys,
+  isExhausted,
+  type Starts,
+  updateRateKeys,
+} from '../limits/group-state.js';
+import { type GroupDefaults, type GroupLimits, groupLimitsOf } from '../limits/limits.js';
+import {
+  type AdmittedJob,
+  type GroupSnapshot,
+  needsReadyJobs,
+  planGroup,
+  reservationsOf,
+  slotsIn,
+} from '../limits/plan-group.js';
+import { QueueLimits } from '../limits/queue-limits.js';
+import { combineMoves, type Move, noMove, packed } from '../model/batch.js';
+import type { QueueContext } from '../model/context.js';
+import { readFloors } from '../model/floors.js';
+import { ifReadable } from '../model/if-readable.js';
+import { runningAt, type WaitingLocation } from '../model/location.js';
+import { Search, type WaitingJob } from '../model/search.js';
+import { transition } from '../model/transition.js';
+
+/** The maximum number of jobs that one transaction moves. */
+const maxMoved = 16;
+/** The number of consecutive conflicts after which the rest is left to the next fill. */
+const maxConflicts = 5;
+
+export interface FillRequest {
+  readonly group: string;
+  readonly defaults: GroupDefaults;
+  /** If false, the defaults that the group's workers have recorded take precedence. */
+  readonly isWorker: boolean;
+  /** Checks the group's ready jobs too. They are found through its slots, and at these keys. */
+  readonly recheck?: readonly string[] | undefined;
+  readonly search: Search;
+  readonly signal: AbortSignal;
+}
+
+/** Brings a group's ready jobs in line with its limits. */
+export class GroupFill {
+  readonly #context: QueueContext;
+  readonly #request: FillRequest;
+  /** The default concurrency. A process that is not a worker raises it if the workers use more slots. */
+  #groupConcurrency: number;
+  /** The number of waiting jobs to read. */
+  #wanted: number;
+
+  constructor(context: QueueContext, request: FillRequest) {
+    this.#context = context;
+    this.#request = request;
+    this.#groupConcurrency = this.#wanted = request.defaults.groupConcurrency;
+  }
+
+  async run(): Promise<void> {
+    for (let conflicts = 0; conflicts < maxConflicts;) {
+      const result = await this.#context.client.store.txnLimit.adapt(() => this.#step());
+      if (result === 'done') return;
+      conflicts = result === 'conflict' ? conflicts + 1 : 0;
+    }
+  }
+
+  async #step(): Promise<'done' | 'again' | 'conflict'> {
+    const batchSize = this.#context.client.store.txnLimit.scale(maxMoved);
+    const count = Math.min(this.#wanted, batchSize);
+    const group = await this.#read(count);
+    const { demoted, admitted, isLimited } = planGroup(group);
+    this.#wanted = group.limits.concurrency;
+    // The last ones first, because each transaction inserts at the front.
+    if (demoted.length > 0)
+      return (await this.#commit(await this.#demote(demoted.slice(-batchSize)))) ? 'again' : 'conflict';
+
+    const batch = admitted.slice(0, batchSize);
+    const move = combineMoves([this.#admit(group, batch), this.#updateRate(group, batch)]);
+    if (move.then.length > 0 && !(await this.#commit(move))) return 'conflict';
+    if (batch.length === 0) return (await this.#adoptWorkersConcurrency(group)) ? 'again' : 'done';
+    void this.#request.search.moveFloors();
+    return admitted.length > batchSize || (!isLimited && group.waiting.length === count) ? 'again' : 'done';
+  }
+
+  async #read(count: number): Promise<GroupSnapshot> {
+    const { layout } = this.#context;
+    const { group, isWorker, recheck, search, signal } = this.#request;
+    const reads = [get(prefix(layout.slotsOf(group))), get(prefix(layout.limitsOf(group)))];
+    const { revision, jobs: waiting, others } = await search.first(count, signal, reads);
+    const slots = slotsIn(others[0]?.kvs ?? []);
+    const state = groupLimitStateIn(layout, others[1]?.kvs ?? []);
+    const limits = this.#limitsOf(state);
+    const starts = this.#startsInWindow(state, limits.rate);
+    const snapshot = { name: group, revision, waiting, ready: [], slots, state, limits, starts };
+    if (!recheck && !needsReadyJobs(snapshot, search.lowestPriority)) return snapshot;
+
+    if (!isWorker)
+      for (const index of slots.keys()) this.#groupConcurrency = Math.max(this.#groupConcurrency, index + 1);
+    return { ...snapshot, limits: this.#limitsOf(state), ready: await this.#readReady(snapshot) };
+  }
+
+  #limitsOf({ overrides, workerRate }: GroupLimitState): GroupLimits {
+    const { defaults, isWorker } = this.#request;
+    const groupRate = isWorker ? defaults.groupRate : (workerRate ?? defaults.groupRate);
+    const strictGroupOrder = defaults.strictGroupOrder && (isWorker || this.#groupConcurrency === 1);
+    return groupLimitsOf(
+      { groupConcurrency: this.#groupConcurrency, groupRate, strictGroupOrder },
+      overrides,
+    );
+  }
+
+  /** Only the limit keeper can tell that a start has left the window without trusting another clock. */
+  #startsInWindow({ starts }: GroupLimitState, rate: Rate | undefined): readonly Starts[] {
+    const clock = rate && this.#request.isWorker ? QueueLimits.of(this.#context).clock : undefined;
+    if (!rate || !clock) return starts;
+    const now = this.#context.client.runtime.now();
+    return starts.filter(({ revision, at }) => clock.timeOf(revision, at) + rate.perMs > now);
+  }
+
+  async #readReady({ slots, revision }: GroupSnapshot): Promise<readonly WaitingJob[]> {
+    const { client, layout } = this.#context;
+    const { recheck = [], signal } = this.#request;
+    const read = async (keys: readonly string[]): Promise<readonly KeyValue[]> => {
+      const reads = keys.map((key) => get(key, { revision }));
+      return (await readInBatches(client.store, reads, signal)).flatMap(({ kvs }) => kvs);
+    };
+    const pointers = await read(
+      [...slots.values()].flatMap(({ id }) => ifReadable(() => layout.placeOf(id)) ?? []),
+    );
+    const keys = new Set([...pointers.map(({ value }) => toText(value)), ...recheck]);
+    const kvs = await read([...keys].filter((key) => key.startsWith(layout.ready.prefix)).sort());
+    const lanes = new Search(client.store, layout.ready);
+    return kvs.map((kv) => lanes.decode(kv)).filter(({ record }) => record.slot !== undefined);
+  }
+
+  async #demote(jobs: readonly WaitingJob[]): Promise<Move> {
+    const { client, layout } = this.#context;
+    const { group, signal } = this.#request;
+    const lanes = jobs.map(({ lane }) => layout.group(group).lane(lane.priority));
+    const floors = await readFloors(client.store, lanes, { signal });
+    const moves = jobs.map((job, index) =>
+      transition(layout, {
+        cause: 'yieldSlot',
+        from: this.#locationOf(job),
+        to: { kind: 'group front', position: floors.at(index) },
+      }),
+    );
+    return combineMoves([floors, ...moves]);
+  }
+
+  #admit({ name, revision, state }: GroupSnapshot, jobs: readonly AdmittedJob[]): Move {
+    const { layout } = this.#context;
+    const moves = jobs.map(({ job, slot, admission }, index): Move => {
+      const from = this.#locationOf(job);
+      const to = { kind: 'lane', position: { revision, index }, slot, admission } as const;
+      const move = transition(layout, { cause: from.state === 'ready' ? 'readmit' : 'takeSlot', from, to });
+      if (from.state === 'ready' || jobs[index - 1]?.job.lane === job.lane) return move;
+      // A job that has yielded its slot since the read comes first.
+      return { if: [...move.if, this.#request.search.isFirstInLane(job)], then: move.then };
+    });
+    if (state.overridesRevision === 0n && !this.#request.recheck) return combineMoves(moves);
+    // After a change of the limit, a free index does not prove that the group has room.
+    const noNewSlot = compare.createRevision(prefix(layout.slotsOf(name)), '<', revision + 1n);
+    return combineMoves([...moves, { if: [noNewSlot], then: [] }]);
+  }
+
+  /** Reserves the jobs' tokens. Without jobs, it writes only to unblock the group or to delete unused keys. */
+  #updateRate(group: GroupSnapshot, jobs: readonly AdmittedJob[]): Move {
+    const { layout } = this.#context;
+    const { name, revision, state, starts, limits } = group;
+    const read = { group: name, revision, state };
+    if (!limits.rate) {
+      const isObsolete = this.#request.isWorker && hasRateKeys(state);
+      return isObsolete ? updateRateKeys(layout, { ...read, starts: [], reserved: new Map() }) : noMove;
+    }
+    const reserved = new Map([
+      ...reservationsOf(group),
+      ...jobs.map(({ slot, job }) => [slot, job.id] as const),
+    ]);
+    const isUnblocked = starts.length < state.starts.length && isExhausted(state, limits.rate);
+    const isUnused = starts.length === 0 && (state.starts.length > 0 || reserved.size === 0);
+    const isNeeded = jobs.length > 0 || isUnblocked || (isUnused && hasRateKeys(state));
+    return isNeeded ? updateRateKeys(layout, { ...read, starts, reserved }) : noMove;
+  }
+
+  /** @returns whether the group is full only by this process's default, and its workers have a higher one */
+  async #adoptWorkersConcurrency({ waiting, slots, state, limits }: GroupSnapshot): Promise<boolean> {
+    const { isWorker, signal } = this.#request;
+    if (isWorker || waiting.length === 0 || slots.size < limits.concurrency) return false;
+    if (state.pause || state.overrides.concurrency !== undefined) return false;
+    const holders = [...slots.values()].map(({ id }) => id);
+    const ofWorkers = await slotsOfWorkers(this.#context, holders, signal);
+    if (ofWorkers <= this.#groupConcurrency) return false;
+    this.#groupConcurrency = this.#wanted = ofWorkers;
+    return true;
+  }
+
+  #locationOf({ lane, ...job }: WaitingJob): WaitingLocation {
+    const state = job.key.startsWith(this.#context.layout.grouped) ? 'grouped' : 'ready';
+    return { ...job, state, routing: { priority: lane.priority, group: this.#request.group } };
+  }
+
+  /** Commits atomically, or a job could overtake an earlier job whose slot was filled concurrently. */
+  async #commit(move: Move): Promise<boolean> {
+    const { store, openSession } = this.#context.client;
+    const timeoutMs = openSession?.requestTimeoutMs ?? store.timeoutMs;
+    const then = packed(move.then, store.txnLimit.scale(4 * maxMoved));
+    return (await store.commit(txn({ if: move.if, then }), { timeoutMs })).succeeded;
+  }
+}
+
+/** Returns the largest `groupConcurrency` that the workers of these jobs recorded, or 0 for none. */
+export async function slotsOfWorkers(
+  { client, layout }: QueueContext,
+  ids: readonly string[],
+  signal: AbortSignal,
+): Promise<number> {
+  const reads = ids.slice(0, maxBatchOps).flatMap((id) => ifReadable(() => get(layout.activeOf(id))) ?? []);
+  const { results } = await readTogether(client.store, reads, { signal });
+  return Math.max(
+    0,
+    ...results.flatMap(({ kvs }) =>
+      kvs.map((kv) => ifReadable(() => runningAt(kv, undefined))?.record.groupConcurrency ?? 0),
+    ),
+  );
+}

@@ -1,0 +1,184 @@
+import { toText } from '../../base/bytes.js';
+import { chunks } from '../../base/chunks.js';
+import { compare, get, prefix, remove, txn } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
+import { maxBatchOps } from '../../store/request/txn-limit.js';
+import { type GroupLimitState, groupLimitStateIn, hasRateKeys, isExhausted } from '../limits/group-state.js';
+import { groupLimitsOf } from '../limits/limits.js';
+import { pauseEndIn } from '../limits/pause.js';
+import { QueueLimits } from '../limits/queue-limits.js';
+import { RevisionClock } from '../limits/revision-clock.js';
+import { ifReadable } from '../model/if-readable.js';
+import { encode } from '../model/records.js';
+import { DueTimes } from './due-times.js';
+import { promoteAllWaiting } from './group-lanes.js';
+import { whereFound } from './move-jobs.js';
+import {
+  type MaintenanceContext,
+  type MaintenanceTask,
+  type MirroredChange,
+  reconcile,
+  type TaskLoop,
+  type TaskPass,
+} from './reconcile.js';
+
+const resyncIntervals = { everyMs: 60_000, whileEmptyMs: 600_000 };
+/** The clock skew that is not corrected, as for delayed jobs. */
+const toleranceMs = 1_000;
+/** When a group is due again if its fill has changed nothing, for example after conflicts. */
+const refillMs = 5_000;
+
+/**
+ * Runs the limit keeper until the signal aborts. It does all that time changes about limits: it ends timed pauses,
+ * and returns the tokens of group rates. It also refills a group whose limits have changed, in case the process that
+ * changed them is lost first. Never rejects.
+ */
+export async function keepLimits(
+  context: MaintenanceContext,
+  loops: Map<MaintenanceTask, TaskLoop>,
+): Promise<void> {
+  const limits = QueueLimits.of(context);
+  const clock = (limits.clock = new RevisionClock(context.client.runtime));
+  const task: MaintenanceTask = (loop) => new LimitKeeper(loop, limits, clock).start();
+  const stopListening = limits.onChange(() => loops.get(task)?.wakeAt(0));
+  limits.watch();
+  await reconcile(context, task, loops);
+  stopListening();
+  limits.clock = undefined;
+}
+
+/** All times in this class are by the monotonic clock. */
+class LimitKeeper {
+  readonly #loop: TaskLoop;
+  readonly #limits: QueueLimits;
+  readonly #clock: RevisionClock;
+  readonly #keysByGroup = new Map<string, Map<string, KeyValue>>();
+  readonly #due = new DueTimes<string>();
+  #hasListed = false;
+  #hasFilledAll = false;
+
+  constructor(loop: TaskLoop, limits: QueueLimits, clock: RevisionClock) {
+    this.#loop = loop;
+    this.#limits = limits;
+    this.#clock = clock;
+  }
+
+  async start(): Promise<TaskPass> {
+    await this.#loop.mirror(this.#loop.context.layout.groupLimits, resyncIntervals, (changes, revision) =>
+      this.#onChanges(changes, revision),
+    );
+    this.#hasListed = true;
+    return (isResync) => this.#pass(isResync);
+  }
+
+  #onChanges(changes: readonly MirroredChange[], revision: bigint): void {
+    const { layout, groups } = this.#loop.context;
+    const changed = new Set<string>();
+    this.#clock.record(revision);
+    for (const { key, kv } of changes) {
+      const { group, name } = layout.limitIn(key);
+      if (!ifReadable(() => key.startsWith(layout.limitsOf(group)))) continue;
+      const keys = this.#keysByGroup.get(group) ?? new Map<string, KeyValue>();
+      if (kv) keys.set(key, kv);
+      else keys.delete(key);
+      if (keys.size > 0) this.#keysByGroup.set(group, keys);
+      else this.#keysByGroup.delete(group);
+      changed.add(group);
+      if (this.#hasListed && (name === 'overrides' || name === 'paused')) groups.promote(group, 'recheck');
+    }
+    for (const group of changed) {
+      const state = this.#stateOf(group);
+      this.#due.set(group, Math.min(this.#endOf(state.pause), this.#refillAt(state)));
+    }
+    this.#wakeAt(this.#due.next);
+  }
+
+  async #pass(isResync: boolean): Promise<void> {
+    const { context } = this.#loop;
+    const now = context.client.runtime.now();
+    const { pause } = this.#limits;
+    if (pause) this.#clock.record(pause.modRevision);
+
+    const due = this.#due.takeUntil(now);
+    for (const group of due) this.#due.set(group, now + refillMs);
+    const pauses = [pause, ...due.map((group) => this.#stateOf(group).pause)];
+    await this.#endPauses(pauses.flatMap((kv) => (kv && this.#endOf(kv) <= now + 1 ? [kv] : [])));
+    for (const group of due) context.groups.promote(group);
+    this.#wakeAt(this.#due.next);
+    if (this.#endOf(pause) > now + 1) this.#wakeAt(this.#endOf(pause));
+
+    // A pause may have ended while no process was the keeper.
+    if (!this.#hasFilledAll) await promoteAllWaiting(context);
+    this.#hasFilledAll = true;
+    if (isResync) await this.#dropLostReservations();
+    await this.#disableIfUnused(isResync);
+  }
+
+  async #endPauses(pauses: readonly KeyValue[]): Promise<void> {
+    const { client, signal } = this.#loop.context;
+    const removals = pauses.map(({ key, modRevision }) =>
+      txn({ if: [compare.modRevision(key, '=', modRevision)], then: [remove(key)] }),
+    );
+    for (const then of chunks(removals, maxBatchOps)) await client.store.commitAlone({ then }, { signal });
+  }
+
+  /** A reservation outlives its job if the process that removed the job was lost before its fill. */
+  async #dropLostReservations(): Promise<void> {
+    const { context } = this.#loop;
+    const reserving = [...this.#keysByGroup.keys()].filter((group) => {
+      const state = this.#stateOf(group);
+      return state.starts.length === 0 && hasRateKeys(state);
+    });
+    const busy = await whereFound(context, reserving, (group) =>
+      get(prefix(context.layout.slotsOf(group)), { limit: 1, keysOnly: true }),
+    );
+    for (const group of reserving) if (!busy.has(group)) context.groups.promote(group);
+  }
+
+  /** Waits for a resync, because enabling limits again wakes all idle workers. */
+  async #disableIfUnused(isResync: boolean): Promise<void> {
+    const { client, layout, signal } = this.#loop.context;
+    const { key, pause } = this.#limits;
+    if (!key || toText(key.value) !== encode({})) return;
+    if (this.#keysByGroup.size > 0 || this.#endOf(pause) < Infinity) return;
+    if (!isResync) return this.#loop.resyncWithin(resyncIntervals.everyMs);
+    const isUnused = [
+      compare.modRevision(layout.limits, '=', key.modRevision),
+      compare.modRevision(layout.paused, '=', pause?.modRevision ?? 0n),
+      compare.createRevision(prefix(layout.groupLimits), '=', 0n),
+    ];
+    await client.store.commitAlone({ if: isUnused, then: [remove(layout.limits)] }, { signal });
+  }
+
+  #endOf(pause: KeyValue | undefined): number {
+    if (!pause) return Infinity;
+    const { runtime } = this.#loop.context.client;
+    const { until, forMs } = pauseEndIn(pause);
+    const byWriter = runtime.now() + until - runtime.wallNow();
+    if (forMs === undefined) return byWriter;
+
+    // The first pause of a queue is older than its keeper.
+    const { enabled } = this.#limits;
+    const isFirst = enabled && pause.modRevision <= enabled.revision;
+    const byKeeper = forMs + (isFirst ? enabled.at : this.#clock.timeOf(pause.modRevision, until - forMs));
+    return Math.abs(byKeeper - byWriter) <= toleranceMs ? Math.min(byWriter, byKeeper) : byKeeper;
+  }
+
+  /** Returns when an exhausted rate has a token again. For any other, it returns when all starts have expired. */
+  #refillAt(state: GroupLimitState): number {
+    const { rate } = groupLimitsOf(this.#loop.context.groups.defaults, state.overrides);
+    if (state.starts.length === 0) return Infinity;
+    if (!rate) return -Infinity;
+    const expiries = state.starts.map(({ revision, at }) => this.#clock.timeOf(revision, at) + rate.perMs);
+    return isExhausted(state, rate) ? Math.min(...expiries) : Math.max(...expiries);
+  }
+
+  #stateOf(group: string): GroupLimitState {
+    return groupLimitStateIn(this.#loop.context.layout, this.#keysByGroup.get(group)?.values() ?? []);
+  }
+
+  #wakeAt(time: number): void {
+    const { runtime } = this.#loop.context.client;
+    this.#loop.wakeAt(runtime.wallNow() + Math.ceil(time - runtime.now()));
+  }
+}

@@ -1,0 +1,210 @@
+import { isDeepStrictEqual } from 'node:util';
+import { type AbortOptions, signalOf } from '../../base/abort-options.js';
+import { toText } from '../../base/bytes.js';
+import { isConclaveError } from '../../base/errors.js';
+import { checkDuration, checkIntegerRange } from '../../base/numbers.js';
+import { checkOptions, checkSignal, raceSignal } from '../../base/wait.js';
+import {
+  commitExactlyOnceAcrossSessions,
+  removeAllExactlyOnce,
+  removeExactlyOnce,
+} from '../../core/commit/exactly-once.js';
+import { writeInOrder } from '../../core/commit/write-in-order.js';
+import { checkRate, type Rate } from '../../core/rate-tokens/rate.js';
+import { compare, get, prefix, put, remove } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
+import { readTogether } from '../../store/read/read-together.js';
+import { scan } from '../../store/read/scan.js';
+import { retry } from '../../store/request/retry.js';
+import { enableLimits, type LimitOverrides, overridesIn } from '../limits/limits.js';
+import { type PauseInfo, pauseInfoIn, pauseOps, type PauseRequest } from '../limits/pause.js';
+import type { QueueContext } from '../model/context.js';
+import { checkName, checkTime, groupToChange } from '../model/options.js';
+import { decode, encode } from '../model/records.js';
+import { announceLimits } from '../worker/idle/wake-up.js';
+
+/** Selects one group of a queue. */
+export interface GroupScope extends AbortOptions {
+  /**
+   * The group. In a call that changes anything, an empty string or an explicit `undefined` is an error, so that a
+   * missing tenant id never affects all tenants.
+   *
+   * @default the whole queue
+   */
+  readonly group?: string;
+}
+
+export interface PauseOptions extends GroupScope {
+  /** The duration of the pause, in milliseconds. @default until `resume` */
+  readonly forMs?: number;
+  /** The end of the pause, as a Date or in milliseconds since the Unix epoch. Cannot be combined with `forMs`. */
+  readonly until?: Date | number;
+}
+
+/** Changes to the stored limits. An omitted limit stays as it is, and `null` restores the default from the code. */
+export interface LimitChanges extends GroupScope {
+  /** The maximum number of running jobs, from 1. To run none, use `pause`. */
+  readonly concurrency?: number | null;
+  /** How often jobs may start. */
+  readonly rate?: Rate | null;
+}
+
+/** The overrides and the pause of a queue or group. Defaults from the code are not included. */
+export interface StoredLimits extends LimitOverrides {
+  readonly paused?: PauseInfo;
+}
+
+export interface StoredGroupLimits extends StoredLimits {
+  readonly group: string;
+}
+
+/** Implements the methods of `Queue` that read and change limits. */
+export class LimitControl {
+  readonly #context: QueueContext;
+  readonly #onGroup: (group: string | undefined) => void;
+
+  /** @param onGroup called with a group whose limits have changed */
+  constructor(context: QueueContext, onGroup: (group: string | undefined) => void) {
+    this.#context = context;
+    this.#onGroup = onGroup;
+  }
+
+  async pause(options: PauseOptions | undefined): Promise<void> {
+    const { client, layout } = this.#context;
+    const what = `${layout.title}: pause`;
+    const { group, signal } = lenientScope(options, what, ['forMs', 'until']);
+    const end = checkPauseEnd(options ?? {}, client.runtime.wallNow(), what);
+    await writeInOrder(client, { key: layout.pauseOf(group), what, signal }, async (wait) => {
+      const commit = async (): Promise<unknown> => {
+        const then = await wait.race(pauseOps(this.#context, { group, ...end }));
+        return then.length > 0 && commitExactlyOnceAcrossSessions(client, { if: [], then }, wait.signal);
+      };
+      // The lease of a short pause can expire during an outage.
+      await retry(client.runtime, commit, {
+        signal: wait.signal,
+        shouldRetry: (error) => isConclaveError(error, 'NOT_FOUND'),
+      });
+    });
+    if (group !== undefined || end.until < Infinity) announceLimits(this.#context);
+    this.#onGroup(group);
+  }
+
+  async resume(options: GroupScope | undefined): Promise<void> {
+    const { client, layout } = this.#context;
+    const what = `${layout.title}: resume`;
+    const scope = lenientScope(options, what, []);
+    const key = layout.pauseOf(scope.group);
+    await writeInOrder(client, { key, what, signal: scope.signal }, async ({ signal }) => {
+      const { kvs } = await client.store.get(key, { signal });
+      if (kvs[0]) await removeExactlyOnce(client, kvs[0], signal);
+    });
+    this.#onGroup(scope.group);
+  }
+
+  async set(changes: LimitChanges): Promise<void> {
+    const { client, layout } = this.#context;
+    const what = `${layout.title}: setLimits`;
+    const checked = checkChanges(changes, what);
+    const group = groupToChange(changes, what);
+    const call = { key: layout.overridesOf(group), what, signal: checkSignal(changes, what) };
+    await writeInOrder(client, call, async ({ signal }) => {
+      while (!(await this.#tryToSet(group, checked, signal)));
+    });
+    announceLimits(this.#context);
+    this.#onGroup(group);
+  }
+
+  /** Keeps the fields that a newer version has added. @returns false after a concurrent change */
+  async #tryToSet(group: string | undefined, changes: LimitChanges, signal: AbortSignal): Promise<boolean> {
+    const { client, layout } = this.#context;
+    const key = layout.overridesOf(group);
+    const [kv] = (await client.store.get(key, { signal })).kvs;
+    const before = (kv && decode(kv)) ?? {};
+    const fields = Object.entries({ ...before, ...changes }).filter(([, value]) => value !== null);
+    const after = Object.fromEntries(fields);
+    if (isDeepStrictEqual(before, after)) return true;
+
+    const isUnchanged = [compare.modRevision(key, '=', kv?.modRevision ?? 0n)];
+    if (group !== undefined && fields.length === 0)
+      return removeAllExactlyOnce(client, { if: isUnchanged, then: [remove(key)] }, signal);
+    const then = [put(key, encode(after)), ...(group === undefined ? [] : [enableLimits(layout)])];
+    return (await commitExactlyOnceAcrossSessions(client, { if: isUnchanged, then }, signal)).isDone;
+  }
+
+  async get(scope: GroupScope): Promise<StoredLimits> {
+    const { client, layout } = this.#context;
+    const what = `${layout.title}: limits`;
+    checkOptions(scope, ['group', 'signal'], what);
+    const { group } = scope;
+    if (group !== undefined) checkName(group, `${what}: group`);
+    const signal = checkSignal(scope, what);
+    client.closing.throwIfAborted();
+    const reads = [get(layout.overridesOf(group)), get(layout.pauseOf(group))] as const;
+    const { results } = await raceSignal(readTogether(client.store, reads), signal);
+    return storedLimits(results[0].kvs[0], results[1].kvs[0]);
+  }
+
+  async listGroups(options: AbortOptions): Promise<readonly StoredGroupLimits[]> {
+    const { client, layout } = this.#context;
+    const what = `${layout.title}: groupLimits`;
+    checkOptions(options, ['signal'], what);
+    const signal = checkSignal(options, what) ?? client.closing;
+    client.closing.throwIfAborted();
+    const groups = new Map<string, Partial<Record<'overrides' | 'paused', KeyValue>>>();
+    for await (const page of scan(client.store, prefix(layout.groupLimits), { pageSize: 1_000, signal })) {
+      for (const kv of page) {
+        const { group, name } = layout.limitIn(toText(kv.key));
+        if (name === 'overrides' || name === 'paused')
+          groups.set(group, { ...groups.get(group), [name]: kv });
+      }
+    }
+    return [...groups].map(([group, { overrides, paused }]) => ({
+      group,
+      ...storedLimits(overrides, paused),
+    }));
+  }
+}
+
+function storedLimits(overrides: KeyValue | undefined, pause: KeyValue | undefined): StoredLimits {
+  return { ...overridesIn(overrides), ...(pause && { paused: pauseInfoIn(pause) }) };
+}
+
+/** Checks the options of a call to which released programs may pass anything. See `signalOf`. */
+function lenientScope(
+  options: GroupScope | undefined,
+  what: string,
+  others: readonly string[],
+): { readonly group: string | undefined; readonly signal: AbortSignal | undefined } {
+  const given: object = Object(options) as object;
+  if (!['group', ...others].some((name) => name in given))
+    return { group: undefined, signal: signalOf(options, what, ['group', ...others, 'signal']) };
+  checkOptions(given, ['group', ...others, 'signal'], what);
+  return { group: groupToChange(given, what), signal: checkSignal(given, what) };
+}
+
+function checkPauseEnd(
+  { forMs, until }: PauseOptions,
+  now: number,
+  what: string,
+): Omit<PauseRequest, 'group'> {
+  if (forMs === undefined) return { until: checkTime(until, now, `${what}: until`) ?? Infinity };
+  if (until !== undefined)
+    throw new TypeError(`${what}: forMs and until are mutually exclusive. Pass only one of them.`);
+  return { until: now + checkDuration(forMs, `${what}: forMs`), forMs };
+}
+
+/** Returns a copy that has only the limits that change. */
+function checkChanges(changes: LimitChanges, what: string): LimitChanges {
+  checkOptions(changes, ['group', 'concurrency', 'rate', 'signal'], what);
+  const { concurrency, rate } = changes;
+  if (concurrency === undefined && rate === undefined)
+    throw new TypeError(`${what} requires concurrency or rate. Pass null to remove a stored limit.`);
+  if (concurrency === 0)
+    throw new RangeError(`${what}: concurrency must be at least 1, got 0. To start no jobs, call pause().`);
+  if (concurrency !== undefined && concurrency !== null)
+    checkIntegerRange(concurrency, `${what}: concurrency`);
+  return {
+    ...(concurrency !== undefined && { concurrency }),
+    ...(rate !== undefined && { rate: rate === null ? null : checkRate(rate, `${what}: rate`) }),
+  };
+}
