@@ -22,10 +22,9 @@ export class BlockLeases {
   #latest: BlockLease | undefined;
 
   constructor(store: Store, perMs: number) {
-    const neededMs = perMs * (1 + 1 / parts);
     this.#store = store;
-    this.#spareMs = Math.max(minSpareMs, neededMs / 10);
-    this.#ttlSeconds = Math.ceil((neededMs + 2 * this.#spareMs) / 1_000);
+    this.#spareMs = spareMs(perMs);
+    this.#ttlSeconds = leaseTtlSeconds(perMs);
   }
 
   /** Returns a lease for one more ticket. */
@@ -51,4 +50,17 @@ export class BlockLeases {
     this.discard(lease);
     await this.#store.lease.revoke(lease.id).catch(() => {}); // on failure, the lease expires
   }
+}
+
+/** Returns the TTL of a block's lease, which is the same in every release. */
+export function leaseTtlSeconds(perMs: number): number {
+  return Math.ceil((neededMs(perMs) + 2 * spareMs(perMs)) / 1_000);
+}
+
+function neededMs(perMs: number): number {
+  return perMs * (1 + 1 / parts);
+}
+
+function spareMs(perMs: number): number {
+  return Math.max(minSpareMs, neededMs(perMs) / 10);
 }

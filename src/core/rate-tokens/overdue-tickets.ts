@@ -1,10 +1,11 @@
 import { toText } from '../../base/bytes.js';
 import type { Signal } from '../../base/cancellation.js';
 import { sleep } from '../../base/runtime.js';
-import { contentOf } from '../wait-queue/ticket-value.js';
-import { compare, remove, txn } from '../../store/model/operations.js';
+import { contentOf, withFields } from '../wait-queue/ticket-value.js';
+import { compare, put, remove, txn, type TxnOp } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import type { Store } from '../../store/store.js';
+import { countsForMs } from './counted-tokens.js';
 
 /** The head start of a ticket's owner, so that its waiters do not all send the same removal. */
 const graceMs = 500;
@@ -12,6 +13,7 @@ const retryDelayMs = 1_000;
 
 interface Deadline {
   readonly ticket: KeyValue;
+  readonly action: 'remove' | 'discount';
   /** A value of `Runtime.now()`. */
   readonly at: number;
 }
@@ -22,18 +24,23 @@ interface Deadline {
  *
  * A kept ticket states how long it was still needed when it was written. That time has passed for certain
  * once this process has known the ticket for as long, so no two clocks are compared.
+ *
+ * A ticket with a longer window than this process's is overdue earlier, but must stay for the processes that
+ * still have that rate. It is *discounted* instead: it gets `outsideMs`, so no later process waits for it again.
  */
 export class OverdueTickets {
   readonly #store: Store;
+  readonly #perMs: number;
   #deadlines = new Map<string, Deadline>();
 
-  constructor(store: Store) {
+  constructor(store: Store, perMs: number) {
     this.#store = store;
+    this.#perMs = perMs;
   }
 
   /** The number of kept tickets that are known, overdue or not. */
   get size(): number {
-    return this.#deadlines.size;
+    return [...this.#deadlines.values()].filter(({ action }) => action === 'remove').length;
   }
 
   /**
@@ -45,26 +52,28 @@ export class OverdueTickets {
     const now = this.#store.runtime.now();
     const [known, earliest] = [this.#deadlines, this.#earliest()];
     this.#deadlines = new Map();
+    const schedule = (action: Deadline['action'], ticket: KeyValue, delayMs: number): void => {
+      // An owner that rewrites its ticket may have used more tokens.
+      const revision = action === 'remove' ? ticket.createRevision : ticket.modRevision;
+      const id = `${action} ${revision} ${toText(ticket.key)}`;
+      this.#deadlines.set(id, { ticket, action, at: Math.min(known.get(id)?.at ?? Infinity, now + delayMs) });
+    };
     for (const ticket of tickets) {
       const keepMs = contentOf(ticket)?.keepMs;
-      if (keepMs === undefined) continue;
-      const id = `${ticket.createRevision} ${toText(ticket.key)}`;
-      this.#deadlines.set(id, {
-        ticket,
-        at: Math.min(known.get(id)?.at ?? Infinity, now + keepMs + graceMs),
-      });
+      if (keepMs !== undefined) schedule('remove', ticket, keepMs + graceMs);
+      const countsMs = countsForMs(ticket, this.#perMs);
+      if (countsMs > 0 && countsMs < Infinity) schedule('discount', ticket, countsMs);
     }
     return this.#earliest() < earliest;
   }
 
-  /** @returns true if any ticket was overdue */
+  /** Removes or discounts the overdue tickets. @returns true if any ticket was overdue */
   async remove(): Promise<boolean> {
     const now = this.#store.runtime.now();
     const overdue = [...this.#deadlines].filter(([, { at }]) => at <= now);
     await Promise.all(
-      overdue.map(async ([id, { ticket }]) => {
-        const isSame = compare.createRevision(ticket.key, '=', ticket.createRevision);
-        await this.#store.commit(txn({ if: [isSame], then: [remove(ticket.key)] }));
+      overdue.map(async ([id, { ticket, action }]) => {
+        await this.#store.commit(action === 'remove' ? toRemove(ticket) : toDiscount(ticket, this.#perMs));
         this.#deadlines.delete(id);
       }),
     );
@@ -89,4 +98,15 @@ export class OverdueTickets {
     for (const { at } of this.#deadlines.values()) earliest = Math.min(earliest, at);
     return earliest;
   }
+}
+
+function toRemove(ticket: KeyValue): TxnOp {
+  const isSame = compare.createRevision(ticket.key, '=', ticket.createRevision);
+  return txn({ if: [isSame], then: [remove(ticket.key)] });
+}
+
+function toDiscount(ticket: KeyValue, outsideMs: number): TxnOp {
+  const isUnchanged = compare.modRevision(ticket.key, '=', ticket.modRevision);
+  const write = put(ticket.key, withFields(ticket, { outsideMs }), { ignoreLease: true });
+  return txn({ if: [isUnchanged], then: [write] });
 }

@@ -20,6 +20,8 @@ export interface BlockOptions {
   readonly useMs: number;
   /** Called when the block stops issuing tokens, with the expected demand for the next block. */
   readonly onEnded: (demand: number) => void;
+  /** Called when the block's tokens have left the window. */
+  readonly onRemoved: (block: TokenBlock) => void;
 }
 
 /**
@@ -108,6 +110,13 @@ export class TokenBlock {
     await this.#shrinking;
   }
 
+  /** Stops issuing tokens, and records in the ticket how long ago the last one was used. */
+  handOver(): void {
+    if (this.#phase !== 'retired') return this.#end(0);
+    const usage = this.#usage();
+    if (usage) void this.#ticket.shrink(usage);
+  }
+
   #recordUse(count: number): void {
     this.#used += count;
     this.#usedAt = this.#client.runtime.now();
@@ -137,6 +146,7 @@ export class TokenBlock {
     this.#timer?.cancel();
     this.#forgetClosing?.();
     this.#ticket.remove();
+    this.#options.onRemoved(this);
   }
 
   #close(): void {

@@ -54,6 +54,8 @@ export class TokenSupply {
   /** Aborts when the block that is being reserved is no longer needed. */
   #unwanted = new Cancellation();
   #block: TokenBlock | undefined;
+  /** The blocks whose tickets exist, unless `returnUnused` has handed them over. */
+  readonly #blocks = new Set<TokenBlock>();
   /** The expected demand during the next block, estimated from the previous block. */
   #expected = 0;
   /** When the estimate expires. An occasional call would otherwise reserve tokens that it never uses. */
@@ -159,9 +161,13 @@ export class TokenSupply {
     return reservation;
   }
 
-  /** Returns the tokens that were reserved ahead of demand, because another rate has replaced this one. */
+  /**
+   * Returns the tokens that were reserved ahead of demand, because another rate has replaced this one. Also
+   * records the age of the used tokens, so that a shorter window does not wait for those that have left it.
+   */
   returnUnused(): void {
-    void this.#block?.giveUp();
+    for (const block of this.#blocks) block.handOver();
+    this.#blocks.clear();
   }
 
   /** @param take takes the tokens from the current block, and returns false if it has too few */
@@ -259,7 +265,9 @@ export class TokenSupply {
       this.#expected = demand;
       this.#expectedUntil = this.#client.runtime.now() + estimateMs;
     };
-    this.#block = new TokenBlock(this.#client, ticket, { perMs, useMs, onEnded });
+    const onRemoved = (block: TokenBlock): void => void this.#blocks.delete(block);
+    this.#block = new TokenBlock(this.#client, ticket, { perMs, useMs, onEnded, onRemoved });
+    this.#blocks.add(this.#block);
   }
 
   #use(count: number): boolean {

@@ -3,7 +3,6 @@ import { raceSignal } from '../../base/wait.js';
 import { isAdmittedImmediately, untilWaitQueueAdmits } from '../wait-queue/admission.js';
 import { WaitQueue, type WaitQueueState, unread } from '../wait-queue/wait-queue.js';
 import { leaveWaitQueue } from '../wait-queue/remove-ticket.js';
-import { totalWeight, withinTotal } from '../wait-queue/rules.js';
 import type { WaitListener } from '../wait-queue/session-waiters.js';
 import { type CreateTicketOptions, createTicket, createTicketIf } from '../wait-queue/create-ticket.js';
 import { Ticket, type TicketRequest } from '../wait-queue/ticket.js';
@@ -11,6 +10,7 @@ import { ticketSpec } from '../wait-queue/ticket-spec.js';
 import { withLeaseCapacity } from '../session/lease-pool.js';
 import type { ClientContext } from '../context/client-context.js';
 import { BlockLeases } from './block-leases.js';
+import { countedTokens, withinRate } from './counted-tokens.js';
 import { KeptTicket } from './kept-ticket.js';
 import { OverdueTickets } from './overdue-tickets.js';
 import type { Rate } from './rate.js';
@@ -36,7 +36,6 @@ export class TokenWaitQueue {
   readonly #waitQueue: WaitQueue;
   readonly #max: number;
   readonly #perMs: number;
-  /** Written to each ticket for the dashboard. */
   readonly #rate: Rate;
   readonly #leases: BlockLeases;
   readonly #overdue: OverdueTickets;
@@ -52,7 +51,7 @@ export class TokenWaitQueue {
     this.#perMs = perMs;
     this.#rate = { max, perMs };
     this.#leases = new BlockLeases(client.store, perMs);
-    this.#overdue = new OverdueTickets(client.store);
+    this.#overdue = new OverdueTickets(client.store, perMs);
     this.#known = { revision: unread.revision, free: max };
   }
 
@@ -147,7 +146,7 @@ export class TokenWaitQueue {
     options: CreateTicketOptions,
     create: (request: TicketRequest) => Promise<T>,
   ): Promise<T> {
-    const spec = ticketSpec(withinTotal(this.#max), { weight, rate: this.#rate });
+    const spec = ticketSpec(withinRate(this.#rate), { weight, rate: this.#rate });
     const request = {
       waitQueues: [this.#waitQueue],
       title: this.#waitQueue.title,
@@ -165,10 +164,14 @@ export class TokenWaitQueue {
    */
   #freeTokensFor({ entries: [entry], createRevision }: Ticket): number {
     if (!entry || entry.initialState.revision < createRevision) return 0;
-    return (
-      this.#max -
-      totalWeight(entry.initialState.tickets.filter((each) => each.createRevision < createRevision))
+    return this.#freeBeside(
+      entry.initialState.tickets.filter((each) => each.createRevision < createRevision),
     );
+  }
+
+  #freeBeside(tickets: WaitQueueState['tickets']): number {
+    const counted = tickets.reduce((sum, ticket) => sum + countedTokens(ticket, this.#perMs), 0);
+    return Math.max(0, this.#max - counted);
   }
 
   /** Waits for admission, and in the meantime removes the tickets that become overdue. */
@@ -192,7 +195,7 @@ export class TokenWaitQueue {
 
   /** @returns the result of `OverdueTickets.observe` */
   #observe({ revision, tickets }: WaitQueueState): boolean {
-    this.#known = { revision, free: Math.max(0, this.#max - totalWeight(tickets)) };
+    this.#known = { revision, free: this.#freeBeside(tickets) };
     return this.#overdue.observe(tickets);
   }
 }

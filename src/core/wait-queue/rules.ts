@@ -23,7 +23,7 @@ export interface Rule {
   readonly id?: string;
 }
 
-function withId(id: string, rule: Rule): Required<Rule> & Rule {
+export function withId(id: string, rule: Rule): Required<Rule> & Rule {
   return Object.assign(rule, { id });
 }
 
@@ -103,20 +103,6 @@ const rulesByLimit = new Map<number, Rule>();
 export function amongTheFirst(limit: number): Rule {
   const rule = rulesByLimit.get(limit) ?? withId(`first ${limit}`, (older) => older.length < limit);
   rulesByLimit.set(limit, rule);
-  return rule;
-}
-
-const rulesByTotal = new Map<number, Rule>();
-
-/**
- * Returns a rule that admits a ticket if its weight plus the weight of all older tickets is at most `limit`,
- * for wait queues whose limit is configured in each client.
- *
- * @returns the same rule object for the same limit
- */
-export function withinTotal(limit: number): Rule {
-  const rule = rulesByTotal.get(limit) ?? withId(`total ${limit}`, (older, mine) => fits(older, mine, limit));
-  rulesByTotal.set(limit, rule);
   return rule;
 }
 

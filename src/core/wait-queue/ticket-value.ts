@@ -48,8 +48,10 @@ export interface TicketFields {
   readonly rule?: string | undefined;
   /** For a rate limiter, the time after this write at which any client may remove the ticket. */
   readonly keepMs?: number;
-  /** For a rate limiter, the rate that the ticket's owner enforces. It is informational. */
+  /** For a rate limiter, the rate that the ticket's owner enforces. */
   readonly rate?: { readonly max: number; readonly perMs: number };
+  /** For a rate limiter, the longest window in which the tokens no longer count. Set by another process. */
+  readonly outsideMs?: number;
   /** For an election, the candidate's value. */
   readonly value?: string;
   /** For an election, the candidate's priority. Other candidates yield to a higher priority. */
@@ -156,7 +158,7 @@ function parse(bytes: Uint8Array): Content | undefined {
   try {
     const content: unknown = JSON.parse(toText(bytes));
     if (typeof content !== 'object' || content === null) return undefined;
-    const { v, holder, since, heldSince, mode, weight, rule, keepMs, progress, parties, entered, backup } =
+    const { v, holder, since, heldSince, mode, weight, rule, worker, progress, parties, entered, backup } =
       content as Fields;
     if (typeof v !== 'number') return undefined;
     return {
@@ -167,10 +169,10 @@ function parse(bytes: Uint8Array): Content | undefined {
       ...((mode === 'read' || mode === 'write') && { mode }),
       ...(typeof weight === 'number' && weight >= 1 && { weight }),
       ...(typeof rule === 'string' && { rule }),
-      ...(typeof keepMs === 'number' && keepMs >= 0 && { keepMs }),
+      ...rateFields(content),
       ...electionFields(content),
       ...(progress !== undefined && { progress }),
-      ...diagnosticFields(content),
+      ...(worker !== undefined && { worker }),
       ...(backup === true && { backup }),
       ...(typeof parties === 'number' && { parties }),
       ...(typeof entered === 'string' && { entered }),
@@ -192,10 +194,11 @@ function electionFields(fields: Fields): TicketFields {
   };
 }
 
-function diagnosticFields({ worker, rate: stored }: Fields): TicketFields {
+function rateFields({ keepMs, outsideMs, rate: stored }: Fields): TicketFields {
   const rate = rateIn(stored);
   return {
-    ...(worker !== undefined && { worker }),
+    ...(typeof keepMs === 'number' && keepMs >= 0 && { keepMs }),
+    ...(typeof outsideMs === 'number' && { outsideMs }),
     ...(rate && { rate }),
   };
 }

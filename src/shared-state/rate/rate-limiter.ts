@@ -32,7 +32,7 @@ export const tokenSources: PerClient<TokenSource> = perClient(keepRecent);
  * late.
  *
  * The rate is not stored in etcd, so configure the same rate in every client. While the rates differ, each
- * client enforces its own.
+ * client enforces its own, and counts the tokens of another rate for the shorter of the two windows.
  *
  * Within one Conclave, the objects with the same name and rate share their reserved tokens and their
  * requests.

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { withinRate } from '../../../src/core/rate-tokens/counted-tokens.js';
 import { ConflictError, type KeyValue } from '../../../src/index.js';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,7 +18,6 @@ import {
   type RuleBySettings,
   weightOf,
   withinLimit,
-  withinTotal,
 } from '../../../src/core/wait-queue/rules.js';
 import { encodeTicket, readContent, type TicketFields } from '../../../src/core/wait-queue/ticket-value.js';
 import { asManyAsFit, type ModelRule, oneAtATime, readersTogether } from './rule-models.js';
@@ -72,7 +72,7 @@ const rules: readonly (
   ['readersShare', readersShare, readersTogether],
   ['withinLimit', withinLimit, asManyAsFit, limits],
   ['amongTheFirst', amongTheFirst(2), twoAtATime],
-  ['withinTotal', withinTotal(4), upToFour],
+  ['withinRate', withinRate({ max: 4, perMs: 1_000 }), upToFour],
   ['oldestWithSameCount', oldestWithSameCount({ shards: 8, title: 'shards' }), oneAtATime],
 ];
 

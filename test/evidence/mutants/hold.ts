@@ -46,8 +46,8 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'rate: a ticket is removed before it is overdue',
     file: 'src/core/rate-tokens/overdue-tickets.ts',
-    find: 'now + keepMs + graceMs',
-    replace: 'now + keepMs / 2',
+    find: 'keepMs + graceMs',
+    replace: 'keepMs / 2',
     test: 'rate-overdue',
   },
   {
