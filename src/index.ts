@@ -87,7 +87,15 @@ export type {
 export type { Enqueued } from './queue/enqueue/producer.js';
 export type { KnownJobState } from './queue/model/locate.js';
 export type { FailedAttempt } from './queue/model/attempts.js';
-export type { JobEnd, JobInfo, RunningJob } from './queue/read/job-info.js';
+export type { GroupFilter } from './queue/read/group-filter.js';
+export type {
+  FinishedJob,
+  FinishedJobDetails,
+  GetJobOptions,
+  JobEnd,
+  JobInfo,
+  RunningJob,
+} from './queue/read/job-info.js';
 export type { JobPage, JobsByState, JobsOptions } from './queue/read/jobs.js';
 export type { JobState } from './queue/model/state.js';
 export type { QueueEvent } from './queue/read/events.js';

@@ -30,11 +30,19 @@ import { withEnqueued } from './enqueue/partial-failure.js';
 import { type Enqueued, Producer } from './enqueue/producer.js';
 import { type QueueEvent, queueEvents } from './read/events.js';
 import { type FlowOptions, prepareFlow } from './enqueue/flow.js';
-import { getJob, type JobEnd, type JobInfo } from './read/job-info.js';
+import {
+  type FinishedJob,
+  type FinishedJobDetails,
+  getJob,
+  type GetJobOptions,
+  type JobEnd,
+  type JobInfo,
+} from './read/job-info.js';
 import { type JobPage, type JobsByState, type JobsOptions, listJobs } from './read/jobs.js';
 import { forceReleaseJob } from './manage/force-release.js';
 import { GroupPromotion } from './maintenance/promote-grouped.js';
-import { inspectQueue, type QueueState } from './read/inspect.js';
+import { checkGroupFilter, type GroupFilter } from './read/group-filter.js';
+import { inspectGroup, inspectQueue, type QueueState } from './read/inspect.js';
 import { type JobId, toJobId } from './model/job-id.js';
 import { QueueLayout } from './model/keys.js';
 import { NextJob } from './enqueue/next-job.js';
@@ -582,31 +590,45 @@ export class Queue<T = unknown> {
 
   /**
    * Returns the number of jobs in each state, and the worker of each running job. etcd does the counting, so
-   * waiting jobs are not transferred.
+   * waiting jobs are not transferred. With `group`, the delayed, held and dead jobs of all groups are read.
    *
+   * @throws TypeError or RangeError for an invalid group, before any I/O
    * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
-  inspect(options?: AbortOptions): Promise<QueueState>;
+  inspect(options?: GroupFilter): Promise<QueueState>;
   /** The signature without options, for use as a callback. @hidden */
   inspect(): Promise<QueueState>;
-  async inspect(options?: AbortOptions): Promise<QueueState> {
-    return abortableRead(options, this.#title('inspect'), () => inspectQueue(this.#context));
+  async inspect(options?: GroupFilter): Promise<QueueState> {
+    const { group, signal } = checkGroupFilter(options, this.#title('inspect'));
+    const context = this.#context;
+    return raceSignal(
+      group === undefined ? inspectQueue(context) : inspectGroup(context, group, signal),
+      signal,
+    );
   }
 
   /**
-   * Returns the current state of a job, or its outcome if it has finished and the outcome is still retained.
+   * Returns the current state of a job, or its outcome and group if it has finished and they are still retained.
    * If the job has finished and its pending next run is not enqueued yet, returns that run as a `held` job.
    *
    * @returns undefined if there is no such job, or nothing about it is retained
    * @throws ConflictError if a newer version of Conclave wrote the job
    * @throws UnavailableError, ClosedError, AuthError
    */
-  get(id: JobId, options?: AbortOptions): Promise<JobInfo | JobEnd | undefined>;
+  get(
+    id: JobId,
+    options?: AbortOptions & { readonly details?: false },
+  ): Promise<JobInfo | FinishedJob | undefined>;
+  /** With `details`, a finished job also has its attempts, its times and, if it is dead, its value. */
+  get(id: JobId, options: GetJobOptions): Promise<JobInfo | (FinishedJob & FinishedJobDetails) | undefined>;
   /** The signature without options, for use as a callback. @hidden */
-  get(id: string): Promise<JobInfo | JobEnd | undefined>;
-  async get(id: JobId, options?: AbortOptions): Promise<JobInfo | JobEnd | undefined> {
+  get(id: string): Promise<JobInfo | FinishedJob | undefined>;
+  async get(id: JobId, options?: GetJobOptions): Promise<JobInfo | JobEnd | undefined> {
     const what = this.#title('get');
-    return abortableRead(options, what, () => getJob(this.#context, toJobId(id, what)));
+    const { details = false } = options ?? {};
+    if (typeof details !== 'boolean') throw new TypeError(`${what}: details must be true or false`);
+    const signal = signalOf(options, what, ['details', 'signal']);
+    return raceSignal(getJob(this.#context, toJobId(id, what), { details }), signal);
   }
 
   /**
@@ -650,8 +672,8 @@ export class Queue<T = unknown> {
   }
 
   /**
-   * Removes all waiting jobs, or only those older than `olderThanMs`. Running jobs and dead-letter jobs are
-   * not affected. Works while etcd is over quota.
+   * Removes all waiting jobs, or only those of one `group` or older than `olderThanMs`. Running jobs and
+   * dead-letter jobs are not affected. Works while etcd is over quota.
    *
    * @returns the number of jobs removed
    * @throws TypeError or RangeError, before any I/O

@@ -41,7 +41,6 @@ describe('queue.jobs', () => {
 
   it.each([
     [{ state: 'failed' }, errorMatching(RangeError, /state.*ready, grouped, delayed, held, running/)],
-    [{ state: 'completed', group: 'g' }, errorMatching(RangeError, /completed.*group/)],
     [{ limit: 101 }, errorMatching(RangeError, /limit.*\b100\b/)],
     [{ after: 'elsewhere' }, errorMatching(RangeError, /after.*next/)],
     [{ before: 'x' }, errorMatching(TypeError, '"before"')],

@@ -23,13 +23,17 @@ import { lanesOf, readFloors } from '../model/floors.js';
 import { type JobId, toJobId } from '../model/job-id.js';
 import { idIn } from '../model/lane.js';
 import { deadAt, type DeadLocation } from '../model/location.js';
+import { groupToChange } from '../model/options.js';
 import { overheadBytes } from '../model/prepare-job.js';
 import type { Dependency } from '../model/records.js';
 import type { JobTarget } from '../model/target.js';
 import { transition } from '../model/transition.js';
 import { type DeadLetter, letterIn } from '../read/dead-letter.js';
+import { checkGroupFilter, type GroupFilter } from '../read/group-filter.js';
+import { lenientScope } from './lenient-scope.js';
+import type { GroupScope } from './limits.js';
 
-export interface DropOptions extends AbortOptions {
+export interface DropOptions extends GroupScope {
   /**
    * Deletes only jobs that were dead-lettered at least this many milliseconds ago, according to their
    * `diedAt`.
@@ -62,17 +66,17 @@ export class DeadLetters {
   }
 
   /**
-   * Iterates over all dead-letter jobs, ordered by id. Pages are read as you iterate, so the result is not a
-   * single snapshot.
+   * Iterates over all dead-letter jobs, or those of one `group`, ordered by id. Pages are read as you iterate,
+   * so the result is not a single snapshot.
    *
    * @throws UnavailableError, ClosedError, AuthError
    */
-  list(options?: AbortOptions): AsyncGenerator<DeadLetter, void, undefined>;
+  list(options?: GroupFilter): AsyncGenerator<DeadLetter, void, undefined>;
   /** The signature without options, for use as a callback. @hidden */
   list(): AsyncGenerator<DeadLetter, void, undefined>;
-  async *list(options?: AbortOptions): AsyncGenerator<DeadLetter, void, undefined> {
-    const signal = signalOf(options, this.#title('list'));
-    for await (const page of this.#pages(signal)) yield* page.map(letterIn);
+  async *list(options?: GroupFilter): AsyncGenerator<DeadLetter, void, undefined> {
+    const filter = checkGroupFilter(options, this.#title('list'));
+    for await (const page of this.#pages(filter)) yield* page.map(letterIn);
   }
 
   /**
@@ -109,10 +113,14 @@ export class DeadLetters {
     const what = this.#title('retry');
     const id = toJobId(jobId, what);
     encodeName(id); // rejects an invalid id before any I/O
-    return this.#withStoreTimeout({ what, signal: signalOf(options, what) }, async (signal) => {
+    return this.#retryOne(id, { what, signal: signalOf(options, what) });
+  }
+
+  #retryOne(id: string, call: AbortableCall & GroupFilter): Promise<boolean> {
+    return this.#withStoreTimeout(call, async (signal) => {
       while (true) {
         const kv = await this.#read(id, signal);
-        if (!kv) return false;
+        if (!kv || !isInGroup(kv, call.group)) return false;
         const dead = deadAt(kv);
         if (!dead.letter)
           throw new ConflictError(
@@ -124,19 +132,20 @@ export class DeadLetters {
   }
 
   /**
-   * Moves all readable dead-letter jobs back to the queue, one page at a time, with one or a few transactions
-   * per page. Jobs that are dead-lettered during the call may be skipped.
+   * Moves all readable dead-letter jobs, or those of one `group`, back to the queue, with one or a few
+   * transactions per page. Jobs that are dead-lettered during the call may be skipped.
    *
    * @returns the number of jobs retried
+   * @throws TypeError or RangeError for an invalid or misspelled `group`, before any I/O
    * @throws the same errors as `retry`. Jobs from earlier transactions are already back in the queue.
    */
-  retryAll(options?: AbortOptions): Promise<number>;
+  retryAll(options?: GroupScope): Promise<number>;
   /** The signature without options, for use as a callback. @hidden */
   retryAll(): Promise<number>;
-  async retryAll(options?: AbortOptions): Promise<number> {
+  async retryAll(options?: GroupScope): Promise<number> {
     const { layout } = this.#context;
     const what = this.#title('retryAll');
-    const call = { what, signal: signalOf(options, what) };
+    const call = { what, ...lenientScope(options, what) };
     return this.#countOverPages(call, async (page, count) => {
       const jobs = page.flatMap((kv) => {
         const dead = leniently(kv);
@@ -148,7 +157,7 @@ export class DeadLetters {
           this.#retry(batch, signal).catch(unlessTooLarge),
         );
         if (isDone) count(batch.length);
-        else for (const { id } of batch) if (await this.retry(id, { signal: call.signal })) count(1);
+        else for (const { id } of batch) if (await this.#retryOne(id, call)) count(1);
       }
     });
   }
@@ -173,9 +182,9 @@ export class DeadLetters {
   }
 
   /**
-   * Deletes all dead-letter jobs, or only those older than `olderThanMs`, with one transaction per page.
-   * Works while etcd is over quota. An unreadable job has no age, so it is deleted only when you delete all
-   * jobs.
+   * Deletes all dead-letter jobs, or only those of one `group` or older than `olderThanMs`, with one transaction
+   * per page. Works while etcd is over quota. An unreadable job has no age or group, so it is deleted only when
+   * you delete all jobs.
    *
    * @returns the number of jobs that this call deleted
    * @throws TypeError or RangeError for invalid options, before any I/O
@@ -184,10 +193,10 @@ export class DeadLetters {
   async dropAll(options: DropOptions = {}): Promise<number> {
     const { client } = this.#context;
     const what = this.#title('dropAll');
-    checkOptions(options, ['olderThanMs', 'signal'], what);
+    checkOptions(options, ['group', 'olderThanMs', 'signal'], what);
     const olderThanMs = checkDuration(options.olderThanMs ?? 0, `${what}: olderThanMs`);
     const latest = olderThanMs === 0 ? Infinity : client.runtime.wallNow() - olderThanMs;
-    const call = { what, signal: checkSignal(options, what) };
+    const call = { what, group: groupToChange(options, what), signal: checkSignal(options, what) };
     const drop = (jobs: readonly DeadLocation[]): Promise<boolean> =>
       this.#withStoreTimeout(call, (signal) => this.#drop(jobs, signal));
     return this.#countOverPages(call, async (page, count) => {
@@ -200,12 +209,12 @@ export class DeadLetters {
 
   /** Calls `act` with each page. @returns the number of jobs that it reported as changed */
   #countOverPages(
-    call: AbortableCall,
+    call: AbortableCall & GroupFilter,
     act: (page: readonly KeyValue[], count: (jobs: number) => void) => Promise<void>,
   ): Promise<number> {
     let total = 0;
     const run = async (): Promise<number> => {
-      for await (const page of this.#pages(call.signal)) await act(page, (jobs) => (total += jobs));
+      for await (const page of this.#pages(call)) await act(page, (jobs) => (total += jobs));
       return total;
     };
     return abortableWrites(call, () => total > 0, run);
@@ -267,11 +276,11 @@ export class DeadLetters {
     return (await client.store.get(layout.deadOf(id), { signal })).kvs[0];
   }
 
-  async *#pages(signal: AbortSignal | undefined): AsyncGenerator<readonly KeyValue[], void, undefined> {
+  async *#pages({ group, signal }: GroupFilter): AsyncGenerator<readonly KeyValue[], void, undefined> {
     const { client, layout } = this.#context;
     client.closing.throwIfAborted();
     for await (const page of scan(client.store, prefix(layout.dead), { pageSize, signal })) {
-      yield page;
+      yield page.filter((kv) => isInGroup(kv, group));
       client.closing.throwIfAborted();
     }
   }
@@ -286,6 +295,10 @@ export class DeadLetters {
   #title(method: string): string {
     return `${this.#context.layout.title}: deadLetters.${method}`;
   }
+}
+
+function isInGroup(kv: KeyValue, group: string | undefined): boolean {
+  return group === undefined || letterIn(kv).group === group;
 }
 
 /** Like `deadAt`, but treats a dead letter in a newer format as unreadable. */

@@ -7,6 +7,7 @@ import type { QueueLayout } from './keys.js';
 import { type Lane, revisionIn } from './lane.js';
 import { isUnfinished, isWaiting, type JobLocation } from './location.js';
 import {
+  attemptOf,
   type SlotAdmission,
   type DeadRecord,
   type DelayRecord,
@@ -250,8 +251,13 @@ class Mover {
     }
     const { kind, result, at, lease } = to;
     if (lease === undefined) return [];
-    if (from.state !== 'running') return [put(layout.cancelledOf(this.#id), encode({ at }), { lease })];
-    const outcome: EndRecord = { state: kind, at, ...(result !== undefined && { result }) };
+    const { group, enqueuedAt } = this.#job.body ?? {};
+    const attempts = attemptOf(record);
+    if (from.state !== 'running') {
+      const cancelled = { at, group, attempts: attempts - 1, enqueuedAt };
+      return [put(layout.cancelledOf(this.#id), encode(cancelled), { lease })];
+    }
+    const outcome: EndRecord = { state: kind, at, group, attempts, enqueuedAt, result };
     return [put(layout.result(this.#id), encode(outcome), { lease })];
   }
 

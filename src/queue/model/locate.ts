@@ -94,7 +94,7 @@ function finishedReads(layout: QueueLayout, id: string): readonly GetOp[] {
     get(layout.heldOf(id)),
     get(layout.deadOf(id)),
     get(layout.result(id)),
-    get(layout.cancelledOf(id), { keysOnly: true }),
+    get(layout.cancelledOf(id)),
   ];
 }
 
@@ -103,7 +103,9 @@ function finishedIn(id: string, results: readonly GetResult[]): FinishedLocation
   const nextRun = nextRunIn(held);
   if (dead) return { ...deadAt(dead), nextRun };
   if (result) return { ...outcomeAt(result), nextRun };
-  return { id, state: cancelled ? 'cancelled' : 'absent', nextRun };
+  return cancelled
+    ? { ...outcomeAt(cancelled), state: 'cancelled', nextRun }
+    : { id, state: 'absent', nextRun };
 }
 
 /**

@@ -15,6 +15,7 @@ import {
   type JobBody,
   type JobRecord,
   type JobRun,
+  type JobSummary,
   type NewBody,
   type NextRunRecord,
   recordIn,
@@ -84,10 +85,10 @@ export interface DeadLocation extends Located {
   readonly letter: DeadRecord | undefined;
 }
 
-export interface OutcomeLocation extends Located {
+export interface OutcomeLocation extends Located, JobSummary {
   readonly state: 'completed' | 'cancelled';
   readonly result?: unknown;
-  /** Undefined for a job that was canceled while waiting, whose key is read without its value. */
+  /** Undefined if no outcome was stored. */
   readonly finishedAt?: number | undefined;
 }
 
@@ -163,11 +164,18 @@ export function deadAt(kv: KeyValue): DeadLocation {
   return { id: idIn(toText(kv.key)), state: 'dead', modRevision: kv.modRevision, letter: deadIn(kv) };
 }
 
-/** Decodes a key in `results`. */
+/** Decodes a key in `results`, or all but the state of a key in `cancelled`. */
 export function outcomeAt(kv: KeyValue): OutcomeLocation {
-  const { state, result, at: finishedAt } = (decode(kv) ?? {}) as Partial<EndRecord>;
-  const id = idIn(toText(kv.key));
-  return state === 'cancelled' ? { id, state, finishedAt } : { id, state: 'completed', result, finishedAt };
+  const {
+    state,
+    result,
+    at: finishedAt,
+    group,
+    attempts,
+    enqueuedAt,
+  } = (decode(kv) ?? {}) as Partial<EndRecord>;
+  const job = { id: idIn(toText(kv.key)), finishedAt, group, attempts, enqueuedAt };
+  return state === 'cancelled' ? { ...job, state } : { ...job, state: 'completed', result };
 }
 
 /** Decodes a key in `held`. @returns undefined unless it is a pending next run */

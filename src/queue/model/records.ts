@@ -173,8 +173,16 @@ export interface DeadRecord {
   readonly at: number;
 }
 
+/** What the outcome of a completed or canceled job retains about it. Older releases write none of it. */
+export interface JobSummary {
+  readonly group?: string | undefined;
+  /** The number of attempts, including the one that finished the job. */
+  readonly attempts?: number | undefined;
+  readonly enqueuedAt?: number | undefined;
+}
+
 /** The retained outcome of a job that ran. */
-export interface EndRecord {
+export interface EndRecord extends JobSummary {
   readonly state: 'completed' | 'cancelled';
   readonly result?: unknown;
   readonly at: number;

@@ -11,6 +11,8 @@ export interface DeadLetter {
   readonly id: string;
   /** The value as it was enqueued. It is not validated against the queue's schema. */
   readonly value: unknown;
+  /** The job's group, if it has one. */
+  readonly group?: string;
   /**
    * The reason why the job was dead-lettered:
    *
@@ -70,6 +72,7 @@ function readable(id: string, { body, record, reason, at }: DeadRecord): DeadLet
   return {
     id,
     value: body.value,
+    ...(body.group !== undefined && { group: body.group }),
     reason,
     error: record.error,
     errors: failedAttemptsIn(record),

@@ -1,17 +1,21 @@
 import { toText } from '../../base/bytes.js';
+import { isConclaveError } from '../../base/errors.js';
 import { serializable } from '../../base/serializable.js';
 import { get, prefix } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
-import { readTogether } from '../../store/read/read-together.js';
+import { readInBatches, readTogether } from '../../store/read/read-together.js';
+import { scan } from '../../store/read/scan.js';
 import type { QueueContext } from '../model/context.js';
 import type { QueueLayout } from '../model/keys.js';
 import { runningAt } from '../model/location.js';
 import { countReads, countsIn } from './counts.js';
+import { GroupReader } from './group-reader.js';
 import { type RunningJob, runningJobOf } from './job-info.js';
 
-/** A snapshot of a queue at one etcd revision. */
+/** A snapshot of a queue, or of one of its groups, at one etcd revision. */
 export interface QueueState {
   readonly revision: bigint;
+  /** Whether the queue is paused. For a group, whether the group or its queue is paused. */
   readonly isPaused: boolean;
   /** The number of jobs that workers can claim. */
   readonly ready: number;
@@ -23,7 +27,7 @@ export interface QueueState {
   readonly held: number;
   readonly dead: number;
   readonly running: readonly RunningJob[];
-  /** The number of processes waiting for a job. */
+  /** The number of processes waiting for a job of any group. */
   readonly workers: number;
 }
 
@@ -39,6 +43,63 @@ export async function inspectQueue({ client, layout }: QueueContext): Promise<Qu
   const { jobs, workers } = countsIn(layout, counted);
   const running = runningIn(layout, active.kvs);
   return serializable({ revision, isPaused: paused.kvs.length > 0, ...jobs, workers, running });
+}
+
+/** Like `inspectQueue`, for one group. It scans the delayed, held and dead jobs of all groups. */
+export async function inspectGroup(
+  context: QueueContext,
+  group: string,
+  signal?: AbortSignal,
+): Promise<QueueState> {
+  try {
+    return await readGroup(context, group, signal);
+  } catch (error) {
+    if (!isConclaveError(error, 'COMPACTED')) throw error;
+    return inspectGroup(context, group, signal);
+  }
+}
+
+async function readGroup(
+  { client, layout }: QueueContext,
+  group: string,
+  signal: AbortSignal | undefined,
+): Promise<QueueState> {
+  const { store, closing } = client;
+  closing.throwIfAborted();
+  const counted = [
+    prefix(layout.group(group).prefix),
+    prefix(layout.waiting),
+    layout.paused,
+    layout.pauseOf(group),
+  ];
+  const counts = counted.map((keys) => get(keys, { countOnly: true }));
+  const { revision, results } = await readTogether(store, counts, { signal });
+  const [grouped = 0, workers = 0, ...pauses] = results.map(({ count }) => count);
+
+  const reader = new GroupReader(store, layout, group);
+  const countAt = async (start: string): Promise<number> => {
+    let count = 0;
+    for await (const page of scan(store, prefix(start), {
+      pageSize: reader.pageSizeAt(start),
+      revision,
+      signal,
+    }))
+      count += (await reader.filter(page, revision)).length;
+    return count;
+  };
+  const [holders, delayed, held, dead] = await Promise.all([
+    reader.slotHolders(revision),
+    countAt(layout.delayed),
+    countAt(layout.held),
+    countAt(layout.dead),
+  ]);
+  const reads = holders.running.map(({ key }) =>
+    get(prefix(layout.relatedTo(toText(key)).claims), { revision }),
+  );
+  const claims = await readInBatches(store, reads, signal);
+  const running = holders.running.map((kv, i) => runningJobOf(runningAt(kv, claims[i]?.kvs[0])));
+  const jobs = { ready: holders.ready.length, delayed, grouped, held, dead };
+  return serializable({ revision, isPaused: pauses.includes(1), ...jobs, workers, running });
 }
 
 /** @param kvs the running jobs and their claims */

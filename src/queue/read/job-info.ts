@@ -1,3 +1,4 @@
+import type { AbortOptions } from '../../base/abort-options.js';
 import { isoTime, isTime, toDate } from '../../base/runtime.js';
 import { readContent } from '../../core/wait-queue/ticket-value.js';
 import { type Holder, isHolder } from '../../core/session/holder.js';
@@ -13,6 +14,7 @@ import {
 } from '../model/location.js';
 import { attemptOf, type DeadReason, freshRecord, type JobRecord, type NewBody } from '../model/records.js';
 import type { JobState } from '../model/state.js';
+import { letterAt } from './dead-letter.js';
 
 /** Details of an unfinished job. */
 export interface JobInfo {
@@ -76,15 +78,58 @@ export type JobEnd<Result = unknown> =
   /** The job was canceled while waiting, or it was canceled while running and its worker stopped. */
   | { readonly state: 'cancelled' };
 
+/** A finished job as `Queue.get` returns it: the outcome, and the group if the job has one. */
+export type FinishedJob = JobEnd & { readonly group?: string };
+
+/** What `details` adds to a finished job. A job that version 0.1 completed or canceled has only `finishedAt`. */
+export interface FinishedJobDetails {
+  /** The number of attempts that were made, including those whose worker was lost. */
+  readonly attempts?: number;
+  /** The time the job was enqueued, by the clock of the enqueuing process. */
+  readonly enqueuedAt?: Date;
+  /** The time the job finished, by the clock of the process that finished it. */
+  readonly finishedAt?: Date;
+  /** The value as it was enqueued. Only a dead-letter job keeps it. */
+  readonly value?: unknown;
+}
+
+export interface GetJobOptions extends AbortOptions {
+  /** Adds the `FinishedJobDetails` to a finished job. @default false */
+  readonly details?: boolean | undefined;
+}
+
 /** See `Queue.get`. */
-export async function getJob(context: QueueContext, id: string): Promise<JobInfo | JobEnd | undefined> {
+export async function getJob(
+  context: QueueContext,
+  id: string,
+  { details }: GetJobOptions,
+): Promise<JobInfo | (FinishedJob & FinishedJobDetails) | undefined> {
   const { location } = await locate(context, id);
   // A mod revision of 0 means that another application deleted the job's key.
   if (isUnfinished(location)) return location.modRevision === 0n ? undefined : infoOf(location);
   if (location.nextRun) return nextRunInfo(id, location.nextRun);
   if (location.state === 'absent') return undefined;
   const errors = location.state === 'dead' && failedAttemptsIn(location.letter?.record ?? freshRecord);
-  return { ...jobEndOf(location), ...(errors && { errors }) };
+  const group = location.state === 'dead' ? location.letter?.body.group : location.group;
+  return {
+    ...jobEndOf(location),
+    ...(errors && { errors }),
+    ...(group !== undefined && { group }),
+    ...(details && detailsOf(location)),
+  };
+}
+
+function detailsOf(location: FinishedLocation): FinishedJobDetails {
+  if (location.state === 'dead') {
+    const { attempts, enqueuedAt, diedAt, value } = letterAt(location);
+    return location.letter ? { attempts, enqueuedAt, finishedAt: diedAt, value } : {};
+  }
+  const { attempts, enqueuedAt, finishedAt } = location;
+  return {
+    ...(attempts !== undefined && { attempts }),
+    ...(isTime(enqueuedAt) && { enqueuedAt: toDate(enqueuedAt) }),
+    ...(isTime(finishedAt) && { finishedAt: toDate(finishedAt) }),
+  };
 }
 
 export function infoOf(location: WaitingLocation | RunningLocation): JobInfo {

@@ -11,23 +11,28 @@ import type { QueueLayout } from '../model/keys.js';
 import { idIn } from '../model/lane.js';
 import { nextRunIn, outcomeAt, runningAt, waitingAt, withBody } from '../model/location.js';
 import { checkChoice, checkName } from '../model/options.js';
-import { deadIn } from '../model/records.js';
 import type { JobState } from '../model/state.js';
 import { type DeadLetter, letterIn } from './dead-letter.js';
 import { infoOf, type JobInfo, nextRunInfo } from './job-info.js';
+import { listGroupKeys } from './list-group-keys.js';
 import { listKeys, parseCursor } from './list-keys.js';
 
 /** What `Queue.jobs` lists for each state. `waiting` stands for `ready`, `grouped`, `delayed` and `held`. */
 export interface JobsByState extends Readonly<Record<JobState | 'waiting', JobInfo>> {
   readonly dead: DeadLetter & { readonly state: 'dead' };
-  readonly completed: { readonly id: string; readonly state: 'completed'; readonly result: unknown };
-  readonly cancelled: { readonly id: string; readonly state: 'cancelled' };
+  readonly completed: {
+    readonly id: string;
+    readonly state: 'completed';
+    readonly result: unknown;
+    readonly group?: string;
+  };
+  readonly cancelled: { readonly id: string; readonly state: 'cancelled'; readonly group?: string };
 }
 
 export interface JobsOptions<State extends keyof JobsByState = JobState> {
   /** The state of the jobs to list. @default 'ready' */
   readonly state?: State;
-  /** Lists only the jobs of this group. `completed` and `cancelled` jobs do not record their group. */
+  /** Lists only the jobs of this group. Jobs that version 0.1 completed or canceled have no group. */
   readonly group?: string | undefined;
   /** The `next` cursor of the previous page. @default the first page */
   readonly after?: string | undefined;
@@ -78,20 +83,22 @@ export async function listJobs(
   checkOptions(options, ['state', 'group', 'after', 'limit'], what);
   const { state = 'ready', group, after, limit = 20 } = options;
   checkChoice(state, listedStates, `${what}: state`);
-  if (group !== undefined && (state === 'completed' || state === 'cancelled'))
-    throw new RangeError(`${what}: ${state} jobs do not record their group, so omit the group option`);
   if (group !== undefined) checkName(group, `${what}: group`);
   checkIntegerRange(limit, `${what}: limit`, { max: 100 });
   const start = parseCursor(after, rangesOf(layout, state, group), what);
   try {
     // One more key than the page holds shows whether another page follows.
-    const { revision, keys, cursorAfter } = await listKeys(store, layout, start, limit + 1);
+    const { revision, keys, cursorAfter, rest } = await (group === undefined
+      ? listKeys(store, layout, start, limit + 1)
+      : listGroupKeys(store, layout, { group, cursor: start, limit: limit + 1 }));
     const reads = keys.slice(0, limit).map((key) => readsOf(layout, key, revision));
     const values = await read(store, reads);
     const last = keys[values.length - 1];
     return {
-      jobs: values.flatMap((each) => jobIn(layout, each, state, group) ?? []),
-      next: last !== undefined && values.length < keys.length ? cursorAfter(last) : undefined,
+      jobs: values
+        .flatMap((each) => jobIn(layout, each, state) ?? [])
+        .filter((job) => group === undefined || job.group === group),
+      next: last !== undefined && values.length < keys.length ? cursorAfter(last) : rest,
     };
   } catch (error) {
     if (!isConclaveError(error, 'COMPACTED')) throw error;
@@ -129,32 +136,26 @@ function readsOf(layout: QueueLayout, key: string, revision: bigint): readonly G
   ].map((target) => get(target, { revision }));
 }
 
-/** @returns undefined if the job is in another state or group */
+/** @returns undefined if the job is in another state */
 function jobIn(
   layout: QueueLayout,
   [kv, body, held, claim]: JobValues,
   state: ListableState,
-  group: string | undefined,
 ): ListedJob | undefined {
   if (!kv) return undefined;
   const key = toText(kv.key);
   const id = idIn(key);
   const role = layout.parse(key)?.role;
-  if (state === 'dead') {
-    const letter = letterIn(kv);
-    // An unreadable dead letter has neither a time nor a group.
-    const isListed = group === undefined || (letter.diedAt.getTime() > 0 && deadIn(kv)?.body.group === group);
-    return isListed ? { state, ...letter } : undefined;
-  }
+  if (state === 'dead') return { state, ...letterIn(kv) };
   if (state === 'completed' || state === 'cancelled') {
-    const { state: stored, result } = outcomeAt(kv);
+    const { state: stored, result, group } = outcomeAt(kv);
     if (role === 'result' && stored !== state) return undefined;
-    return state === 'completed' ? { id, state, result } : { id, state };
+    const job = state === 'completed' ? { id, state, result } : { id, state };
+    return group === undefined ? job : { ...job, group };
   }
   const pending = role === 'held' && nextRunIn(kv);
   const location = waitingAt(layout, key, kv) ?? runningAt(kv, claim);
-  const job = pending
+  return pending
     ? nextRunInfo(id, pending)
     : infoOf({ ...withBody(location, body), nextRun: nextRunIn(held) });
-  return group === undefined || job.group === group ? job : undefined;
 }

@@ -16,6 +16,8 @@ export interface ListedKeys {
   readonly revision: bigint;
   readonly keys: readonly string[];
   readonly cursorAfter: (key: string) => string;
+  /** The cursor at which to continue, if the search stopped before it had found enough keys. */
+  readonly rest?: string;
 }
 
 /**
@@ -63,17 +65,26 @@ export async function listKeys(
       depth = position?.depth;
     }
   }
-  const cursorAfter = (key: string): string => (depth === undefined ? key : `${key} ${depth}`);
-  return { revision, keys: keys.slice(0, limit), cursorAfter };
+  return { revision, keys: keys.slice(0, limit), cursorAfter: (key) => formatCursor(key, depth) };
 }
 
-/** Saves the first page a request per empty lane. For later pages, counting would cost more than it saves. */
-async function withoutEmptyRanges(
+export function formatCursor(key: string, depth: number | undefined): string {
+  return depth === undefined ? key : `${key} ${depth}`;
+}
+
+/**
+ * Saves the first page a request per empty lane. For later pages, counting would cost more than it saves.
+ *
+ * @param within counts only the ranges under this prefix
+ */
+export async function withoutEmptyRanges(
   store: Store,
   { ranges, position }: Cursor,
+  within = '',
 ): Promise<{ readonly revision: bigint; readonly ranges: readonly KeyRange[] }> {
-  if (position || ranges.length === 1) return { revision: 0n, ranges };
-  const counts = ranges.map((range) => get(range, { countOnly: true }));
+  const counted = ranges.filter(({ key }) => toText(key).startsWith(within));
+  if (position || counted.length <= 1) return { revision: 0n, ranges };
+  const counts = counted.map((range) => get(range, { countOnly: true }));
   const { revision, results } = await readTogether(store, counts);
-  return { revision, ranges: ranges.filter((_, i) => results[i]?.count !== 0) };
+  return { revision, ranges: ranges.filter((range) => results[counted.indexOf(range)]?.count !== 0) };
 }

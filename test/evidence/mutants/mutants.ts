@@ -13,6 +13,7 @@ import type { Mutant } from './mutant.js';
 import { nestjsMutants } from './nestjs.js';
 import { nodeCronMutants } from './node-cron.js';
 import { outboxMutants } from './outbox.js';
+import { queueManageMutants } from './queue-manage.js';
 import { queueMutants } from './queue.js';
 import { rateMutants } from './rate.js';
 import { sessionMutants } from './session.js';
@@ -32,6 +33,7 @@ export const mutants: readonly Mutant[] = [
   ...lockMutants,
   ...electionMutants,
   ...barrierMutants,
+  ...queueManageMutants,
   ...queueMutants,
   ...membershipMutants,
   ...configMutants,

@@ -20,7 +20,7 @@ describe('a job that is canceled while it waits', () => {
 
     expect(await world.run(waiting)).toEqual({ state: 'cancelled' });
     expect(await queue.waitFor('job')).toEqual({ state: 'cancelled' });
-    expect(await queue.get('job')).toEqual({ state: 'cancelled' });
+    expect(await queue.get('job')).toMatchObject({ state: 'cancelled' });
     expect(await queue.enqueue('second', { id: 'job', priority: 9 })).toEqual({ id: 'job', created: true });
     const delivery = await queue.receive();
     expect(delivery.value).toBe('second');
