@@ -2,7 +2,7 @@ import { toText } from '../../base/bytes.js';
 import type { KeyValue } from '../../store/model/results.js';
 import type { SlotAdmission } from '../model/records.js';
 import type { WaitingJob } from '../model/search.js';
-import { countOf, type GroupLimitState, hasRateKeys, type Starts } from './group-state.js';
+import { countOf, type GroupLimitState, hasRateKeys, isExhausted, type Starts } from './group-state.js';
 import { type GroupLimits, isSameRate } from './limits.js';
 
 /** A group at one revision. */
@@ -97,15 +97,31 @@ export function reservationsOf({ state, slots }: GroupSnapshot): readonly (reado
   return [...slots].flatMap(([slot, { id }]) => (state.tokens.get(slot) === id ? [[slot, id] as const] : []));
 }
 
+/** Checks whether starts have left the window of a rate that other processes see as exhausted. */
+export function returnsTokens({ state, starts, limits: { rate } }: GroupSnapshot): boolean {
+  return rate !== undefined && starts.length < state.starts.length && isExhausted(state, rate);
+}
+
+/** Returns the number of tokens for the ready and waiting jobs. */
+export function freeTokens(group: GroupSnapshot): number {
+  const {
+    limits: { rate },
+    starts,
+  } = group;
+  return rate ? rate.max - countOf(starts) - countUnlessReady(group, reservationsOf(group)) : Infinity;
+}
+
 /** Returns how many of the ready and waiting jobs may start. */
 function capacityOf(group: GroupSnapshot): number {
-  const { state, limits, slots, starts } = group;
+  const { state, limits, slots } = group;
   if (state.pause) return 0;
-  const readySlots = new Map(group.ready.map(({ id, record }) => [id, record.slot]));
-  const otherSlots = [...slots].filter(([slot, { id }]) => readySlots.get(id) !== slot).length;
-  const otherTokens = reservationsOf(group).filter(([slot, id]) => readySlots.get(id) !== slot).length;
-  const tokens = (limits.rate?.max ?? Infinity) - countOf(starts) - otherTokens;
-  return Math.max(0, Math.min(limits.concurrency - otherSlots, tokens));
+  const holders = [...slots].map(([slot, { id }]) => [slot, id] as const);
+  return Math.max(0, Math.min(limits.concurrency - countUnlessReady(group, holders), freeTokens(group)));
+}
+
+function countUnlessReady({ ready }: GroupSnapshot, holders: readonly (readonly [number, string])[]): number {
+  const readySlots = new Map(ready.map(({ id, record }) => [id, record.slot]));
+  return holders.filter(([slot, id]) => readySlots.get(id) !== slot).length;
 }
 
 function hasStarted({ record: { because } }: WaitingJob): boolean {

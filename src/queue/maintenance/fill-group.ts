@@ -8,17 +8,18 @@ import {
   type GroupLimitState,
   groupLimitStateIn,
   hasRateKeys,
-  isExhausted,
   type Starts,
   updateRateKeys,
 } from '../limits/group-state.js';
 import { type GroupDefaults, type GroupLimits, groupLimitsOf } from '../limits/limits.js';
 import {
   type AdmittedJob,
+  freeTokens,
   type GroupSnapshot,
   needsReadyJobs,
   planGroup,
   reservationsOf,
+  returnsTokens,
   slotsIn,
 } from '../limits/plan-group.js';
 import { QueueLimits } from '../limits/queue-limits.js';
@@ -77,13 +78,17 @@ export class GroupFill {
     this.#wanted = group.limits.concurrency;
     // The last ones first, because each transaction inserts at the front.
     if (demoted.length > 0)
-      return (await this.#commit(await this.#demote(demoted.slice(-batchSize)))) ? 'again' : 'conflict';
+      return (await this.#commit(await this.#demote(group, demoted.slice(-batchSize))))
+        ? 'again'
+        : 'conflict';
 
     const batch = admitted.slice(0, batchSize);
     const move = combineMoves([this.#admit(group, batch), this.#updateRate(group, batch)]);
     if (move.then.length > 0 && !(await this.#commit(move))) return 'conflict';
+    if (batch.length > 0) void this.#request.search.moveFloors();
+    // Since the read, another process may have freed a slot or added a job, and found no token yet.
+    if (returnsTokens(group) && freeTokens(group) > batch.length) return 'again';
     if (batch.length === 0) return (await this.#adoptWorkersConcurrency(group)) ? 'again' : 'done';
-    void this.#request.search.moveFloors();
     return admitted.length > batchSize || (!isLimited && group.waiting.length === count) ? 'again' : 'done';
   }
 
@@ -138,7 +143,7 @@ export class GroupFill {
     return kvs.map((kv) => lanes.decode(kv)).filter(({ record }) => record.slot !== undefined);
   }
 
-  async #demote(jobs: readonly WaitingJob[]): Promise<Move> {
+  async #demote(snapshot: GroupSnapshot, jobs: readonly WaitingJob[]): Promise<Move> {
     const { client, layout } = this.#context;
     const { group, signal } = this.#request;
     const lanes = jobs.map(({ lane }) => layout.group(group).lane(lane.priority));
@@ -150,10 +155,12 @@ export class GroupFill {
         to: { kind: 'group front', position: floors.at(index) },
       }),
     );
-    return combineMoves([floors, ...moves]);
+    // A later job that has become ready since the read would overtake these.
+    return combineMoves([floors, ...moves, this.#noNewSlot(snapshot)]);
   }
 
-  #admit({ name, revision, state }: GroupSnapshot, jobs: readonly AdmittedJob[]): Move {
+  #admit(snapshot: GroupSnapshot, jobs: readonly AdmittedJob[]): Move {
+    const { revision, state } = snapshot;
     const { layout } = this.#context;
     const moves = jobs.map(({ job, slot, admission }, index): Move => {
       const from = this.#locationOf(job);
@@ -165,8 +172,14 @@ export class GroupFill {
     });
     if (state.overridesRevision === 0n && !this.#request.recheck) return combineMoves(moves);
     // After a change of the limit, a free index does not prove that the group has room.
-    const noNewSlot = compare.createRevision(prefix(layout.slotsOf(name)), '<', revision + 1n);
-    return combineMoves([...moves, { if: [noNewSlot], then: [] }]);
+    return combineMoves([...moves, this.#noNewSlot(snapshot)]);
+  }
+
+  #noNewSlot({ name, revision }: GroupSnapshot): Move {
+    return {
+      if: [compare.createRevision(prefix(this.#context.layout.slotsOf(name)), '<', revision + 1n)],
+      then: [],
+    };
   }
 
   /** Reserves the jobs' tokens. Without jobs, it writes only to unblock the group or to delete unused keys. */
@@ -182,9 +195,8 @@ export class GroupFill {
       ...reservationsOf(group),
       ...jobs.map(({ slot, job }) => [slot, job.id] as const),
     ]);
-    const isUnblocked = starts.length < state.starts.length && isExhausted(state, limits.rate);
     const isUnused = starts.length === 0 && (state.starts.length > 0 || reserved.size === 0);
-    const isNeeded = jobs.length > 0 || isUnblocked || (isUnused && hasRateKeys(state));
+    const isNeeded = jobs.length > 0 || returnsTokens(group) || (isUnused && hasRateKeys(state));
     return isNeeded ? updateRateKeys(layout, { ...read, starts, reserved }) : noMove;
   }
 
