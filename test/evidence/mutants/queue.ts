@@ -1,6 +1,8 @@
 import type { Mutant } from './mutant.js';
+import { flowControlMutants } from './queue-flow-control.js';
 
 export const queueMutants: readonly Mutant[] = [
+  ...flowControlMutants,
   {
     name: 'queue: the job of an aborted call is sent with its batch',
     file: 'src/queue/enqueue/job-creator.ts',
@@ -67,7 +69,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a rate-limited job is claimed before a token is available',
     file: 'src/queue/worker/consumer.ts',
-    find: '(worker.token?.tryReserve() ?? true)',
+    find: 'token.tryReserve()',
     replace: 'true',
     test: 'rate-pause',
   },
@@ -123,8 +125,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: priority does not apply to prefetched jobs',
     file: 'src/queue/worker/prefetch/preemption.ts',
-    find: '[layout.paused, lanes]',
-    replace: '[layout.paused]',
+    find: '[layout.controls, lanes]',
+    replace: '[layout.controls]',
     test: 'prefetch-priority',
   },
   {
@@ -398,8 +400,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a batch starts with expired rate limit tokens',
     file: 'src/queue/worker/batches/batch-buffer.ts',
-    find: '!token || token.spend()',
-    replace: '!token || token.spend() || true',
+    find: 'token.spend()',
+    replace: 'token.spend() || true',
     test: 'batch-rate',
   },
   {
@@ -726,8 +728,8 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue: resume overtakes pause',
-    file: 'src/queue/queue.ts',
-    find: 'key: this.#context.layout.paused',
+    file: 'src/queue/manage/limits.ts',
+    find: 'key: layout.pauseOf(group)',
     replace: 'key: what',
     test: 'pause-order',
   },
@@ -1042,8 +1044,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: "queue: maintenance ignores the workers' number of slots",
     file: 'src/queue/maintenance/promote-grouped.ts',
-    find: 'Math.max(this.#concurrency, ofWorkers)',
-    replace: 'this.#concurrency',
+    find: 'Math.max(concurrency, ofWorkers)',
+    replace: 'concurrency',
     test: 'fill-for-producer',
   },
   {
@@ -1323,7 +1325,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a busy worker keeps claiming from a paused queue',
     file: 'src/queue/worker/consumer.ts',
-    find: 'jobs.length > 0 && found.others[0]?.count === 0',
+    find: 'jobs.length > 0 && !pause',
     replace: 'jobs.length > 0',
     test: 'claim-paused',
   },
@@ -1351,7 +1353,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a job is claimed just after the queue is paused',
     file: 'src/queue/worker/claimer.ts',
-    find: "compare.createRevision(layout.paused, '=', 0n),",
+    find: '...QueueLimits.of(this.#context).guard(),',
     replace: '',
     simulation: { workload: 'managed-queue', size: 'micro', rule: 'I5' },
   },
@@ -1779,8 +1781,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: the limit on running jobs is exceeded',
     file: 'src/queue/worker/permits.ts',
-    find: 'if (this.#maxRunning === Infinity)',
-    replace: 'if (this.#maxRunning > 0)',
+    find: '=== Infinity) return receive();',
+    replace: '> 0) return receive();',
     simulation: { workload: 'managed-queue', size: 'micro', rule: 'I5' },
   },
   {
@@ -2121,9 +2123,9 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue: a job overtakes an earlier job of its group whose slot was taken',
-    file: 'src/queue/maintenance/promote-grouped.ts',
-    find: 'txn(combineMoves(moves))',
-    replace: 'txn({ then: moves.map((move) => txn(move)) })',
+    file: 'src/queue/maintenance/fill-group.ts',
+    find: 'return combineMoves(moves);',
+    replace: 'return { if: [], then: moves.map((move) => txn(move)) };',
     test: 'queue-group-order',
   },
   {

@@ -20,6 +20,21 @@ const hourMs = 3_600_000;
  * inspection.
  */
 export function controlContract(harness: Harness): void {
+  it('holds back a group until its pause has ended and its rate has a token', async () => {
+    const { one, other } = pairOn(harness);
+    await one.setLimits({ group: 'a', concurrency: 3, rate: { max: 2, perMs: hourMs } });
+    await one.enqueueAll([1, 2, 3].map((value) => ({ value, group: 'a' })));
+    await (await other.receive()).postpone({ delayMs: hourMs, pause: 'group' });
+    await one.pause({ group: 'a', forMs: 1 });
+    await expectNothing(other);
+
+    await one.resume({ group: 'a' });
+    expect((await completeNext(other)).value).toBe(2);
+    await expectNothing(other);
+    await one.setLimits({ group: 'a', rate: null });
+    expect((await completeNext(other)).value).toBe(3);
+  });
+
   it('delivers no jobs from when any process pauses it until any process resumes it', async () => {
     const { one, other } = pairOn(harness);
     await one.enqueue('x');
