@@ -141,7 +141,8 @@ class LimitKeeper {
     const { key, pause } = this.#limits;
     if (!key || toText(key.value) !== encode({})) return;
     if (this.#keysByGroup.size > 0 || this.#endOf(pause) < Infinity) return;
-    if (!isResync) return this.#loop.resyncWithin(resyncIntervals.everyMs);
+    this.#loop.resyncWithin(resyncIntervals.everyMs);
+    if (!isResync) return;
     const isUnused = [
       compare.modRevision(layout.limits, '=', key.modRevision),
       compare.modRevision(layout.paused, '=', pause?.modRevision ?? 0n),

@@ -77,8 +77,9 @@ it.each([{ concurrency: 2 }, { rate: perHour(2) }])('%j applies to polls', async
   await t.queue.setLimits(limits);
   await t.enqueue(3);
   const poll = async () => t.world.run((await t.world.client()).queue('q').receive({ timeoutMs: 0 }));
-  await using _first = await poll();
-  await using _second = await poll();
+  await using first = await poll();
+  await using second = await poll();
+  expect([first.value, second.value]).toEqual([0, 1]);
   await expect(poll()).rejects.toThrow(/2 jobs are already running|rate limit is exhausted/);
 });
 
