@@ -1,7 +1,7 @@
 // The command line of the fleet benchmark.
 import { parseArgs } from 'node:util';
 import { releases } from '../comparison/cache.js';
-import { defaults, shapeOf } from './shape.js';
+import { defaults, hasGroups, shapeOf } from './shape.js';
 import { realSuites, suites } from './suites.js';
 import { legend } from './table.js';
 
@@ -56,7 +56,9 @@ export function parseArguments(args) {
   if (!isReal && peers.includes('bullmq'))
     throw new RangeError('bullmq cannot run in virtual time; add --real');
   const shapes = shapesOf(positionals, mode);
-  for (const [label, { crashed, etcdMs, kind, groups }] of shapes) {
+  for (const [label, shape] of shapes) {
+    const { crashed, etcdMs, kind } = shape;
+    const groups = hasGroups(shape);
     if (isReal && (crashed || etcdMs))
       throw new RangeError(`${label}: crashed and etcdMs need virtual time; omit --real and --production`);
     if (peers.includes('bullmq') && (kind !== 'queue' || groups))

@@ -1,17 +1,19 @@
 // Computes the figures of a fleet from its history. table.js explains them. NaN means "not applicable".
-import { planOf, roundTripMsOf } from './shape.js';
+import { hasGroups, planOf, roundTripMsOf } from './shape.js';
 
 /** @param {import('./shape.js').Shape} shape @param {import('./fleet.js').History} history */
 export function figuresOf(shape, history) {
   const { from, to } = history;
   const { perSecond, isBacklog } = planOf(shape);
   const starts = history.starts.filter(({ at }) => at >= from && at < to);
-  const waits = isBacklog ? [] : starts.map(({ at, job }) => at - job.dueAt).sort((a, b) => a - b);
+  // Beside arrivals, the jobs of throttled groups count only toward the costs.
+  const measured = isBacklog ? starts : starts.filter(({ job }) => !job.limit);
+  const waits = isBacklog ? [] : measured.map(({ at, job }) => at - job.dueAt).sort((a, b) => a - b);
   return {
     started: starts.length,
     idealPerSecond: shape.burst ? NaN : perSecond,
-    perSecond: shape.burst ? NaN : (1_000 * starts.length) / (to - from),
-    percentOfIdeal: 100 * fractionOfIdeal(shape, history, starts.length),
+    perSecond: shape.burst ? NaN : (1_000 * measured.length) / (to - from),
+    percentOfIdeal: 100 * fractionOfIdeal(shape, history, measured.length),
     p50Ms: waits[Math.floor(0.5 * waits.length)] ?? NaN,
     p99Ms: waits[Math.floor(0.99 * waits.length)] ?? NaN,
     ...fairnessOf(shape, starts),
@@ -29,7 +31,7 @@ function fractionOfIdeal(shape, { jobs, starts, from, to }, started) {
   const { slots, limit, perSecond } = planOf(shape);
   if (shape.burst) return started / shape.burst;
   if (shape.load) return started / jobs.filter(({ dueAt }) => dueAt >= from && dueAt < to).length;
-  if (shape.rate) return (1_000 * started) / (to - from) / perSecond;
+  if (shape.rate || shape.throttled) return (1_000 * started) / (to - from) / perSecond;
   const busyMs = sum(starts.map(({ at, ms }) => Math.max(0, Math.min(to, at + ms) - Math.max(from, at))));
   return busyMs / ((limit ?? slots) * (to - from));
 }
@@ -50,7 +52,20 @@ function fairnessOf(shape, starts) {
 function faultsOf(shape, { starts, errors }) {
   if (shape.crashed) return errors; // The jobs of a crashed worker start again, and out of order.
   const repeats = starts.length - new Set(starts.map(({ job }) => job)).size;
-  return errors + repeats + (shape.groups || shape.delayMs ? 0 : overtakesIn(starts));
+  const overtakes = hasGroups(shape) || shape.delayMs ? 0 : overtakesIn(starts);
+  return errors + repeats + overtakes + excessStartsIn(shape, starts);
+}
+
+/** Counts the starts that a group's limit forbids. A rate counts claims, which reach a worker within a round trip. */
+function excessStartsIn(shape, starts) {
+  const { max, perMs } = planOf(shape).throttle ?? {};
+  const timesByGroup = new Map();
+  return starts.filter(({ at, job: { limit, options } }) => {
+    if (limit !== 'throttled') return limit === 'paused';
+    const earlier = timesByGroup.get(options.group) ?? [];
+    timesByGroup.set(options.group, [...earlier, at].slice(-max));
+    return earlier.length === max && at - earlier[0] < perMs - shape.farMs;
+  }).length;
 }
 
 /** Counts the jobs that were claimed before a job whose enqueue had resolved before theirs started. */

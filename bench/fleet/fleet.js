@@ -21,6 +21,7 @@ import { planOf, roundTripMsOf } from './shape.js';
  * @property {number} queue
  * @property {{ group?: string, priority?: number, delayMs?: number }} options
  * @property {number} dueAt
+ * @property {'throttled' | 'paused'} [limit] what holds back the job's group
  * @property {number} [precedes] the value of the first job that FIFO order puts behind this job
  */
 
@@ -103,14 +104,16 @@ export class Fleet {
 
   async #warmUpQueues() {
     const { load, producers, concurrency, warmUpMs } = this.#shape;
-    const { isBacklog, rate } = this.#plan;
+    const { isBacklog, rate, throttle } = this.#plan;
     this.#producers = await this.#connect(load ? producers : 1);
-    if (isBacklog) await this.#fillBacklog();
+    if (isBacklog && !throttle) await this.#fillBacklog();
+    if (throttle || this.#shape.paused) await this.#environment.run(this.#fillLimitedGroups());
     const options = { concurrency, onError: this.#onError, ...(rate && { rate }) };
     await this.#startWorkers((client, worker) => {
       const handler = ({ value, fencingToken }) => this.#handle(worker, this.#jobs[value], fencingToken);
       for (const queue of this.#queuesOf(client)) queue.work(handler, options).catch(this.#onError);
     });
+    if (throttle) await this.#resumeThrottledGroups();
     if (load) {
       await this.#environment.advance(Math.min(warmUpMs, 3_000)); // The workers become idle.
       for (const client of this.#producers) this.#produce(client).catch(this.#onError);
@@ -161,6 +164,28 @@ export class Fleet {
       await this.#environment.run(this.#enqueueAll(queue, Math.ceil(count / queues)));
   }
 
+  /** Leaves the throttled groups paused too. */
+  async #fillLimitedGroups() {
+    const queue = this.#queueOf(this.#producers[0], 0);
+    for (const limit of ['throttled', 'paused']) {
+      for (const group of times(this.#shape[limit], (index) => `${limit}${index}`)) {
+        await queue.pause({ group });
+        if (limit === 'throttled') await queue.setLimits({ group, rate: this.#plan.throttle });
+        const jobs = times(this.#shape.heldJobs, () => this.#record({ queue: 0, options: { group }, limit }));
+        await queue.enqueueAll(jobs.map(({ value }) => ({ value, group })));
+      }
+    }
+  }
+
+  async #resumeThrottledGroups() {
+    const { throttled, stagger } = this.#shape;
+    const queue = this.#queueOf(this.#producers[0], 0);
+    for (let index = 0; index < throttled; index++) {
+      queue.resume({ group: `throttled${index}` }).catch(this.#onError);
+      await this.#environment.advance((stagger * this.#plan.throttle.perMs) / throttled);
+    }
+  }
+
   #enqueueAll(queue, count) {
     const jobs = times(count, () => this.#newJob(queue));
     for (const job of jobs) job.precedes = job.value + 1;
@@ -184,14 +209,19 @@ export class Fleet {
   }
 
   #newJob(queue) {
-    const { groups, priorities, delayMs } = this.#shape;
+    const { tenants, priorities, delayMs } = this.#shape;
+    const groups = tenants || this.#shape.groups * this.#plan.slots;
     const options = {
-      ...(groups && { group: `g${this.#pick(groups * this.#plan.slots)}` }),
+      ...(groups && { group: `g${this.#pick(groups)}` }),
       ...(priorities > 1 && { priority: this.#pick(priorities) }),
       ...(delayMs && { delayMs: 1 + this.#pick(delayMs) }),
     };
-    const dueAt = this.#environment.now() + (options.delayMs ?? 0);
-    const job = { value: this.#jobs.length, queue, options, dueAt };
+    return this.#record({ queue, options });
+  }
+
+  #record(fields) {
+    const dueAt = this.#environment.now() + (fields.options.delayMs ?? 0);
+    const job = { value: this.#jobs.length, dueAt, ...fields };
     this.#jobs.push(job);
     return job;
   }
@@ -202,7 +232,12 @@ export class Fleet {
 
   #queueOf(client, index) {
     const { limit } = this.#plan;
-    return client.queue(`q${index}`, limit ? { maxRunning: limit } : {});
+    const { groupConcurrency, groupRate } = this.#shape;
+    return client.queue(`q${index}`, {
+      ...(limit && { maxRunning: limit }),
+      ...(groupConcurrency > 1 && { groupConcurrency }),
+      ...(groupRate && { groupRate: { max: groupRate, perMs: 1_000 } }),
+    });
   }
 
   #pick(count) {

@@ -9,11 +9,19 @@ export const defaults = {
   nearMs: 1, // The round trips of the processes are spread evenly from nearMs to farMs.
   farMs: 10,
   etcdMs: 0, // The simulated etcd serves requests sequentially, and needs this long for each and for every 7 kB.
-  load: 0, // Random arrivals, as a fraction of the capacity. 0 is a backlog that never runs out.
+  load: 0, // Random arrivals, as a fraction of the capacity. 0 is a backlog that never runs out, or only `throttled`.
   burst: 0, // Replaces the backlog with this many jobs, which arrive together at idle workers.
   producers: 10,
   queues: 1,
   groups: 0, // Per slot.
+  tenants: 0, // Replaces `groups` with this many groups in total.
+  throttled: 0, // Further groups, each with a stored rate and a backlog,
+  paused: 0, // and further groups that are paused, each with a backlog
+  heldJobs: 1_000, // of this many jobs.
+  throttledLoad: 0.1, // The rates of all throttled groups together, as a fraction of the capacity.
+  stagger: 1, // The first starts of the throttled groups are spread over this fraction of their window.
+  groupConcurrency: 1,
+  groupRate: 0, // The default rate of every group, per second.
   priorities: 1,
   delayMs: 0, // Each job is delayed by up to this time.
   rate: 0, // A rate limit, as a fraction of the capacity.
@@ -26,9 +34,9 @@ export const defaults = {
 };
 
 const kinds = ['queue', 'semaphore', 'limiter', 'counter'];
-const counts = ['workers', 'concurrency', 'producers', 'queues', 'priorities'];
-const integers = [...counts, 'burst', 'seed'];
-const positive = [...counts, 'handlerMs', 'minMs'];
+const counts = ['workers', 'concurrency', 'producers', 'queues', 'priorities', 'groupConcurrency', 'heldJobs'];
+const integers = [...counts, 'burst', 'seed', 'tenants', 'throttled', 'paused', 'groupRate'];
+const positive = [...counts, 'handlerMs', 'minMs', 'throttledLoad'];
 
 /**
  * Completes the parameters with their defaults.
@@ -59,10 +67,22 @@ export function planOf(shape) {
   const limit = shape.maxRunning ? Math.round(slots * shape.maxRunning) : undefined;
   const capacity = ((limit ?? slots) * 1_000) / shape.handlerMs;
   const rate = shape.rate ? { max: Math.round(capacity * shape.rate), perMs: 1_000 } : undefined;
-  const perSecond = (rate?.max ?? capacity) * (shape.load || 1);
+  const throttle = shape.throttled ? rateOf((capacity * shape.throttledLoad) / shape.throttled) : undefined;
+  const perSecond = (rate?.max ?? capacity) * (shape.load || (throttle ? shape.throttledLoad : 1));
   const measureMs = shape.burst ? 3_000 : Math.max(shape.minMs, 1_000 * Math.ceil(shape.jobs / perSecond));
   const isBacklog = shape.kind === 'queue' && !shape.load && !shape.burst;
-  return { slots, limit, rate, perSecond, measureMs, isBacklog };
+  return { slots, limit, rate, throttle, perSecond, measureMs, isBacklog };
+}
+
+/** Returns a rate whose window is at least a second. */
+function rateOf(perSecond) {
+  const max = Math.ceil(perSecond);
+  return { max, perMs: Math.round((1_000 * max) / perSecond) };
+}
+
+/** @param {Shape} shape */
+export function hasGroups({ groups, tenants, throttled, paused }) {
+  return groups + tenants + throttled + paused > 0;
 }
 
 /** The golden ratio spreads the round trips evenly, and independently of the order in which processes start. */

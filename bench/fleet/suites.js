@@ -11,12 +11,17 @@ const allSizes = (shape) => [
 ];
 const withTokens = { rate: 0.1, jobs: 200, minMs: 4_000, warmUpMs: 2_000 };
 const withPermits = { maxRunning: 0.1, jobs: 200 };
+const withTenants = { load: 0.5, tenants: 900, groupConcurrency: 4, jobs: 1_000 };
+const withLimits = { throttled: 50, paused: 50 };
 
 /** @type {Record<string, Partial<import('./shape.js').Shape>[]>} */
 export const suites = {
   backlog: allSizes({}),
   steady: allSizes({ load: 0.7 }),
   groups: growing({ load: 0.7, groups: 10 }),
+  tenants: growing(withTenants),
+  limited: growing({ ...withTenants, ...withLimits }),
+  throttled: growing({ ...withLimits, groupConcurrency: 4 }),
   priorities: growing({ load: 0.7, priorities: 3 }),
   delays: growing({ load: 0.7, delayMs: 500 }),
   rate: growing(withTokens, 100),

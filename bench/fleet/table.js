@@ -21,7 +21,7 @@ const columns = {
   serverCpuMs: ['srv ms', 'CPU time per job of the server, or of all members together'],
   clientCpuMs: ['cli ms', 'CPU time per job of all workers and producers'],
   loopPercent: ['loop %', 'the use of the event loop that all clients share; near 100, it limited the row'],
-  faults: ['faults', 'errors, repeated starts and violations of FIFO order'],
+  faults: ['faults', 'errors, repeated starts and violations of FIFO order or of the limits of groups'],
 };
 const cellWidth = 9;
 

@@ -14,6 +14,14 @@ export interface FleetParameters {
   readonly producers?: number;
   readonly queues?: number;
   readonly groups?: number;
+  readonly tenants?: number;
+  readonly throttled?: number;
+  readonly paused?: number;
+  readonly heldJobs?: number;
+  readonly throttledLoad?: number;
+  readonly stagger?: number;
+  readonly groupConcurrency?: number;
+  readonly groupRate?: number;
   readonly priorities?: number;
   readonly delayMs?: number;
   readonly rate?: number;
