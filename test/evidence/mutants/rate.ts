@@ -78,4 +78,11 @@ export const rateMutants: readonly Mutant[] = [
     replace: '',
     test: 'rate-hand-over',
   },
+  {
+    name: 'rate: the tickets of a release that records no rate do not count',
+    file: 'src/core/rate-tokens/counted-tokens.ts',
+    find: '1_000 * leaseTtlSeconds(perMs)',
+    replace: 'perMs / 2',
+    test: 'released-same-rate',
+  },
 ];

@@ -58,9 +58,7 @@ describe('the tokens of a longer window', () => {
   it.each([-1e9, 0, 1e9])('count for one shorter window at a clock offset of %i ms', async (offsetMs) => {
     await using world = await World.open();
     const old = await world.client();
-    const { runtime } = old.store;
-    const wallNow = runtime.wallNow.bind(runtime);
-    runtime.wallNow = () => wallNow() + offsetMs;
+    world.jumpWall(old, offsetMs);
     await world.run(old.rateLimiter('api', long).take({ tokens: 10 }));
     const limiter = (await world.client()).rateLimiter('api', short);
 
