@@ -34,7 +34,15 @@ export const defaults = {
 };
 
 const kinds = ['queue', 'semaphore', 'limiter', 'counter'];
-const counts = ['workers', 'concurrency', 'producers', 'queues', 'priorities', 'groupConcurrency', 'heldJobs'];
+const counts = [
+  'workers',
+  'concurrency',
+  'producers',
+  'queues',
+  'priorities',
+  'groupConcurrency',
+  'heldJobs',
+];
 const integers = [...counts, 'burst', 'seed', 'tenants', 'throttled', 'paused', 'groupRate'];
 const positive = [...counts, 'handlerMs', 'minMs', 'throttledLoad'];
 

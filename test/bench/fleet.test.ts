@@ -35,6 +35,17 @@ it.each([
 });
 
 it.each([
+  ['throttled', [0, 1_000], 0],
+  ['throttled', [0, 1_000, 1_900], 1],
+  ['paused', [0], 1],
+])('the fleet benchmark counts the faults of a %s group with starts at %j', (limit, times, faults) => {
+  const shape = { ...defaults, throttled: 25 }; // one start per second each
+  const starts = times.map((at) => ({ worker: 0, job: { limit, options: { group: 'g' } }, at, ms: 1 }));
+
+  expect(figuresOf(shape, { jobs: [], starts, errors: 0, from: 0, to: 2_000 }).faults).toBe(faults);
+});
+
+it.each([
   ['stedy', 'steady'],
   ['worker=5', 'workers'],
   ['workers=5,many', 'many'],

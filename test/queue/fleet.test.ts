@@ -42,3 +42,19 @@ it('too many workers for their etcd do not reduce the throughput #fleet-overload
   expect(figures.faults).toBe(0);
   expect(figures.perSecond).toBeGreaterThanOrEqual(450);
 });
+
+it('throttled and paused tenants do not delay the others, and their jobs cost no more than twice as much', async () => {
+  const fleet = { workers: 10, groupConcurrency: 4, heldJobs: 50, jobs: 150 };
+  const others = { load: 0.5, tenants: 90 };
+  const limited = { throttled: 5, paused: 5 };
+
+  const ordinary = await runFleet({ ...fleet, ...others });
+  const both = await runFleet({ ...fleet, ...others, ...limited });
+  const throttled = await runFleet({ ...fleet, ...limited, jobs: 50 });
+
+  expect([both.faults, throttled.faults]).toEqual([0, 0]);
+  expect(both.percentOfIdeal).toBeGreaterThanOrEqual(97);
+  expect(both.p99Ms).toBeLessThanOrEqual(2 * ordinary.p99Ms);
+  expect(throttled.percentOfIdeal).toBeGreaterThanOrEqual(95);
+  expect(throttled.requests).toBeLessThanOrEqual(2 * ordinary.requests);
+});
