@@ -20,17 +20,11 @@ import type { Options } from './args/option.js';
 import { queueCancel } from './commands/queue/cancel.js';
 import { queueDead, queueDrop, queueRetry } from './commands/queue/dead.js';
 import { queueJobs, queueShow } from './commands/queue/jobs.js';
+import { queueLimits, queuePause, queueResume, queueSetLimits } from './commands/queue/limits.js';
 import { queueList } from './commands/queue/list.js';
 import { queuePush } from './commands/queue/push.js';
 import { queueStat } from './commands/queue/stat.js';
-import {
-  queueClear,
-  queueDrain,
-  queuePause,
-  queueResume,
-  queueSchedules,
-  queueUnschedule,
-} from './commands/queue/steer.js';
+import { queueClear, queueDrain, queueSchedules, queueUnschedule } from './commands/queue/steer.js';
 import { queueWork } from './commands/queue/work.js';
 import { release } from './commands/release.js';
 import { rwlock } from './commands/rwlock.js';
@@ -46,7 +40,8 @@ export const commands: readonly Command[] = [
   ...barrierCommands,
   ...[queuePush, queueWork, queueList, queueStat, queueJobs, queueShow, queueCancel],
   ...[queueDead, queueRetry, queueDrop],
-  ...[queuePause, queueResume, queueClear, queueDrain, queueSchedules, queueUnschedule],
+  ...[queuePause, queueResume, queueLimits, queueSetLimits],
+  ...[queueClear, queueDrain, queueSchedules, queueUnschedule],
   members,
   ...configCommands,
   ...[kvGet, kvPut, kvDel, kvWatch, kvTxn],

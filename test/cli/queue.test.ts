@@ -1,4 +1,5 @@
 import { describe, expect, it, vi } from 'vitest';
+import { findCommand } from '../../src/cli/commands.js';
 import { queueRetry } from '../../src/cli/commands/queue/dead.js';
 import { queuePush } from '../../src/cli/commands/queue/push.js';
 import { queueWork } from '../../src/cli/commands/queue/work.js';
@@ -61,6 +62,45 @@ it.each([[['q']], [['q', 'a', '--all']]])(
     expect(await usageErrorOf(queueRetry, args)).toMatch(mentioning('ID', '--all'));
   },
 );
+
+it.each([
+  'stat',
+  'jobs',
+  'clear',
+  'drain',
+  'dead',
+  'retry',
+  'drop',
+  'pause',
+  'resume',
+  'limits',
+  'set-limits',
+])('queue %s rejects an empty group', async (name) => {
+  const { command, args } = findCommand(['queue', name, 'q', '--group', '']);
+  expect(await usageErrorOf(command!, args)).toMatch(mentioning('--group', 'empty'));
+});
+
+it.each([
+  ['drop q --group g', '--all'],
+  ['drop q id --group g', '--group'],
+  ['retry q id --group g', '--group'],
+  ['dead q --drop id --group g', '--group'],
+  ['pause q --for 0', '--for'],
+  ['pause q --for 1m --until 2999-01-01T00:00Z', '--until'],
+  ...['2001-01-01T00:00Z', '2999-01-01T00:00', '2999-02-30T00:00Z', '2999-13-01T00:00Z', '5'].map((time) => [
+    `pause q --until ${time}`,
+    '--until',
+  ]),
+  ['set-limits q', '--rate'],
+  ['set-limits q --concurrency 0', '--concurrency'],
+  ...['10', '0/s', '1.5/s', '10/0', '10/5', '10/8d', '10/month', '10/.5s'].map((rate) => [
+    `set-limits q --rate ${rate}`,
+    '--rate',
+  ]),
+])('queue %s is rejected with a message that mentions %s', async (line, option) => {
+  const { command, args } = findCommand(['queue', ...line.split(' ')]);
+  expect(await usageErrorOf(command!, args)).toMatch(mentioning(option));
+});
 
 it('queue work runs one command at a time by default', async () => {
   expect(await queueWork.prepare(['q', '--', 'make', '-j'])).toEqual({

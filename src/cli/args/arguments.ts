@@ -137,7 +137,8 @@ function readOptions<Own extends Options>(syntax: Syntax, options: Own, given: G
     if (option.value === undefined) return [name, text === true];
     if (text === undefined && option.isRequired)
       throw usageError(`missing required option --${name} (${option.description}). ${usageOf(syntax)}`);
-    return [name, typeof text === 'string' && option.parse ? option.parse(text.trim(), `--${name}`) : text];
+    if (typeof text !== 'string' || !option.parse) return [name, text];
+    return [name, option.parse(option.keepsSpaces ? text : text.trim(), `--${name}`)];
   });
   return Object.fromEntries(values) as OptionValues<Own>;
 }

@@ -1,3 +1,4 @@
+import type { Rate } from '../../index.js';
 import { type Failure, usageError } from '../failure.js';
 
 const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
@@ -40,6 +41,27 @@ export function parseSeconds(text: string, option: string): number {
   const seconds = parseDuration(text, option) / 1_000;
   if (Number.isInteger(seconds) && seconds > 0) return seconds;
   throw unexpected(option, 'a whole number of seconds, at least 1s', text);
+}
+
+/** Parses a rate such as `100/1m`, `5/30s` or `10/s`. */
+export function parseRate(text: string, option: string): Rate {
+  const [, max, window] = /^(\d+)\s*\/\s*(.+)$/.exec(text) ?? [];
+  if (!max || !window) throw unexpected(option, 'a count per duration, such as 10/s or 100/5m', text);
+  const perMs = parseDuration(
+    /^[a-z]/i.test(window) && duration.test(`1${window}`) ? `1${window}` : window,
+    option,
+  );
+  if (perMs === 0 || perMs > 7 * 86_400_000) throw unexpected(option, 'a duration from 1ms to 7d', window);
+  return { max: parseCount(max, option), perMs };
+}
+
+/** Parses an ISO 8601 time. It needs a zone, because a server's zone is often not the operator's. */
+export function parseTime(text: string, option: string): Date {
+  const [, day] = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)$/.exec(text) ?? [];
+  const time = new Date(text);
+  // Date turns February 30 into a day in March.
+  if (day && !Number.isNaN(time.getTime()) && new Date(day).toISOString().startsWith(day)) return time;
+  throw unexpected(option, 'a time with a zone, such as 2030-01-31T09:00Z or 2030-01-31T10:00+01:00', text);
 }
 
 /** Parses a positive integer. */

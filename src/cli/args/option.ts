@@ -11,6 +11,8 @@ export interface Option {
    * @default the text is used unchanged
    */
   readonly parse?: (text: string, option: string) => unknown;
+  /** Passes the text to `parse` without trimming it, because it is a name. */
+  readonly keepsSpaces?: true;
   /** The default value, written as a user would type it. */
   readonly default?: string;
   readonly isRequired?: true;

@@ -404,6 +404,19 @@ function handlers(): void {
     );
   });
 
+  it('obey groupRate, and the limits that the injected Conclave stores', async () => {
+    const run = vi.fn(({ group }: Delivery) => group);
+    const Mails = service([Processor('mails', { queue: { groupRate: { max: 1, perMs: 60_000 } } })], run);
+    const mails = (await start(Mails)).get(Conclave).queue('mails');
+    await mails.enqueueAll(['a', 'b'].map((id) => ({ id, value: 0, group: 'acme' })));
+    await world.advance(5_000);
+    expect(run).toHaveBeenCalledTimes(1);
+
+    await mails.setLimits({ group: 'acme', rate: { max: 2, perMs: 60_000 } });
+    await world.advance(1_000);
+    expect(await mails.get('b')).toMatchObject({ result: 'acme' });
+  });
+
   it('warn once of queue options that apply only to enqueue', async () => {
     const warnings = collectWarnings();
     const Invoices = service([

@@ -3,6 +3,14 @@ import { type Command, command, type Context } from '../../command.js';
 import { oneLine, usageError } from '../../failure.js';
 import { printJson, printTable, warn, wording } from '../../io/printing.js';
 import { notFoundFailure } from '../../hints/other-namespaces.js';
+import { defined } from '../../args/option.js';
+import { groupOption, inGroup } from './group-option.js';
+
+/** A queue, or one of its groups. */
+interface Scope {
+  readonly name: string;
+  readonly group: string | undefined;
+}
 
 const statuses = { 66: 'dead-letter job not found' };
 
@@ -11,10 +19,11 @@ export const queueDead: Command = command({
   description: `List dead-letter jobs.
 
 Shows when and why each job failed. --json adds the job's value and the error of each attempt, which "conclave queue
-show" prints for a single job. Use "conclave queue retry" to retry jobs, and "conclave queue drop" to delete one.`,
+show" prints for a single job. Use "conclave queue retry" to retry jobs, and "conclave queue drop" to delete them.`,
   examples: ['conclave queue dead mails'],
   operands: ['NAME'],
   options: {
+    group: { ...groupOption('list only the jobs in this group'), excludes: ['retry', 'drop'] },
     retry: { value: 'ID', description: 'deprecated: use "queue retry NAME ID"', excludes: ['all', 'drop'] },
     all: { description: 'deprecated: RETRIES all jobs; use "queue retry NAME --all"', excludes: ['drop'] },
     drop: { value: 'ID', description: 'deprecated: use "queue drop NAME ID"' },
@@ -30,10 +39,10 @@ show" prints for a single job. Use "conclave queue retry" to retry jobs, and "co
     if (drop !== undefined) warn('queue dead --drop is deprecated. Use conclave queue drop NAME ID');
     return args;
   },
-  run(conclave, { operands: [name], options: { retry, all, drop } }, context) {
+  run(conclave, { operands: [name], options: { group, retry, all, drop } }, context) {
     if (retry !== undefined) return settle(conclave, { name, id: retry, did: 'retry' }, context);
     if (drop !== undefined) return settle(conclave, { name, id: drop, did: 'drop' }, context);
-    return all ? retryAll(conclave, name, context) : list(conclave, name, context);
+    return all ? retryAll(conclave, { name, group }, context) : list(conclave, { name, group }, context);
   },
 });
 
@@ -44,32 +53,54 @@ export const queueRetry: Command = command({
 Moves the job back to the queue and resets its attempt count.`,
   examples: ['conclave queue retry mails welcome-ada', 'conclave queue retry mails --all'],
   operands: ['NAME', '[ID]'],
-  options: { all: { description: 'retry all dead-letter jobs and print the count' } },
-  statuses,
-  prepare({ operands: [name, id], options: { all } }) {
-    if (all && id !== undefined) throw usageError('--all and ID cannot be used together');
-    if (!all && id === undefined)
-      throw usageError('missing ID. Pass the ID of a dead-letter job, or --all to retry all of them');
-    return { name, id };
+  options: {
+    all: { description: 'retry all dead-letter jobs and print the count' },
+    group: groupOption('with --all, retry only the jobs in this group'),
   },
-  run: (conclave, { name, id }, context) =>
+  statuses,
+  prepare: ({ operands: [name, id], options }) => checkSelection({ name, id, ...options }, 'retry'),
+  run: (conclave, { name, id, group }, context) =>
     id === undefined
-      ? retryAll(conclave, name, context)
+      ? retryAll(conclave, { name, group }, context)
       : settle(conclave, { name, id, did: 'retry' }, context),
 });
 
 export const queueDrop: Command = command({
   name: 'queue drop',
-  description: 'Delete a dead-letter job.',
-  examples: ['conclave queue drop mails welcome-ada'],
-  operands: ['NAME', 'ID'],
-  options: {},
+  description: 'Delete one or all dead-letter jobs.',
+  examples: ['conclave queue drop mails welcome-ada', 'conclave queue drop mails --all --group acme'],
+  operands: ['NAME', '[ID]'],
+  options: {
+    all: { description: 'delete all dead-letter jobs and print the count' },
+    group: groupOption('with --all, delete only the jobs in this group'),
+  },
   statuses,
-  run: (conclave, { operands: [name, id] }, context) => settle(conclave, { name, id, did: 'drop' }, context),
+  prepare: ({ operands: [name, id], options }) => checkSelection({ name, id, ...options }, 'delete'),
+  async run(conclave, { name, id, group }, context) {
+    if (id !== undefined) return settle(conclave, { name, id, did: 'drop' }, context);
+    const dropped = await conclave.queue(name).deadLetters.dropAll(defined({ group }));
+    context.print({ dropped }, `${dropped} dropped`);
+  },
 });
 
-async function retryAll(conclave: Conclave, name: string, { print }: Context): Promise<void> {
-  const retried = await conclave.queue(name).deadLetters.retryAll();
+interface Selection extends Scope {
+  readonly id: string | undefined;
+  readonly all: boolean;
+}
+
+function checkSelection(selection: Selection, verb: string): Selection {
+  const { id, all, group } = selection;
+  if (id !== undefined && (all || group !== undefined))
+    throw usageError(`${all ? '--all' : '--group'} and ID cannot be used together`);
+  if (!all && id === undefined)
+    throw usageError(
+      `missing ID. Pass the ID of a dead-letter job, or --all to ${verb} all of them${inGroup(group)}`,
+    );
+  return selection;
+}
+
+async function retryAll(conclave: Conclave, { name, group }: Scope, { print }: Context): Promise<void> {
+  const retried = await conclave.queue(name).deadLetters.retryAll(defined({ group }));
   print({ retried }, wording({ terminal: `${retried} retried`, piped: `${retried} put back` }));
 }
 
@@ -89,12 +120,17 @@ export function deadCells({ id, reason, attempts, diedAt, error = '' }: DeadLett
   return [id, reason, String(attempts), diedAt.toISOString(), oneLine(error)];
 }
 
-async function list(conclave: Conclave, name: string, { isJson, reportEmpty }: Context): Promise<void> {
+async function list(
+  conclave: Conclave,
+  { name, group }: Scope,
+  { isJson, reportEmpty }: Context,
+): Promise<void> {
   const rows: (readonly string[])[] = [];
-  for await (const letter of conclave.queue(name).deadLetters.list()) {
+  for await (const letter of conclave.queue(name).deadLetters.list({ group })) {
     if (isJson) printJson(letter);
     rows.push(deadCells(letter));
   }
   if (!isJson) printTable(deadColumns, rows);
-  if (rows.length === 0) await reportEmpty(`queue ${JSON.stringify(name)} has no dead-letter jobs`);
+  if (rows.length === 0)
+    await reportEmpty(`queue ${JSON.stringify(name)} has no dead-letter jobs${inGroup(group)}`);
 }

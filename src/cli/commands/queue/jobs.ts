@@ -6,6 +6,7 @@ import { oneLine } from '../../failure.js';
 import { oneOf, parseCount } from '../../args/option-values.js';
 import { formatHolder, printJson, printLine, printTable, warn } from '../../io/printing.js';
 import { notFoundFailure } from '../../hints/other-namespaces.js';
+import { groupOption, inGroup } from './group-option.js';
 import { remaining } from './observe-state.js';
 import { summary } from './stat.js';
 
@@ -38,7 +39,7 @@ and held together. Completed and cancelled jobs are listed for as long as their 
       description: `one of ${listedStates.join(', ')} (default ready)`,
       parse: parseState,
     },
-    group: { value: 'GROUP', description: 'list only the jobs in this group' },
+    group: groupOption('list only the jobs in this group'),
     limit: { value: 'N', description: 'maximum number of jobs to list (default 20)', parse: parseCount },
   },
   async run(conclave, { operands: [name], options }, { isJson, reportEmpty }) {
@@ -53,7 +54,7 @@ and held together. Completed and cancelled jobs are listed for as long as their 
     } while (after !== undefined && found.length < limit);
     const jobs = found.slice(0, limit);
     if (jobs.length === 0) {
-      const nothing = `no ${state} jobs${group === undefined ? '' : ` in group ${JSON.stringify(group)}`}`;
+      const nothing = `no ${state} jobs${inGroup(group)}`;
       const all = await queue.inspect();
       const options = group === undefined ? '--state' : '--state and --group';
       if (remaining(all) > 0) warn(`${nothing}; ${summary(name, all)}. Use ${options} to list other jobs`);
@@ -82,10 +83,14 @@ Shows the state of the job, its worker if it is running, and the errors of its f
 stack. For a finished job, shows the outcome for as long as it is retained.`,
   examples: ['conclave queue show mails welcome-ada'],
   operands: ['NAME', 'ID'],
-  options: {},
+  options: {
+    details: {
+      description: 'add the attempts and times of a finished job, and the value of a dead-letter job',
+    },
+  },
   statuses: { 66: 'job not found, or its outcome is no longer retained' },
-  async run(conclave, { operands: [name, id] }, { isJson }) {
-    const job = await conclave.queue(name).get(id);
+  async run(conclave, { operands: [name, id], options }, { isJson }) {
+    const job = await conclave.queue(name).get(id, options);
     if (!job)
       throw await notFoundFailure(conclave, `no job or retained outcome with ID ${JSON.stringify(id)}`);
     if (isJson) {

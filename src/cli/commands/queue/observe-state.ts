@@ -16,22 +16,24 @@ const maxIntervalMs = 2_000;
  * Yields the state of a queue, initially and after each change. Keeps running while etcd is unavailable, and
  * stops when the signal aborts.
  *
+ * @param group is polled, because events do not name their group. `ended` then stays 0.
  * @throws AuthError
  */
 export async function* observeQueue(
   queue: Queue,
   signal: AbortSignal,
+  group?: string,
 ): AsyncGenerator<QueueProgress, void, undefined> {
   const stop = new AbortController();
   const observed = { ended: 0, wake: (): void => {}, error: undefined as unknown };
   const onAbort = (): void => stop.abort();
   signal.addEventListener('abort', onAbort, { once: true });
   if (signal.aborted) onAbort();
-  const reading = readEvents(queue, observed, stop.signal);
+  const reading = group === undefined ? readEvents(queue, observed, stop.signal) : undefined;
   try {
     while (!stop.signal.aborted) {
       const woken = new Promise<void>((resolve) => (observed.wake = resolve));
-      const state = await queue.inspect().catch((error: unknown) => {
+      const state = await queue.inspect({ group }).catch((error: unknown) => {
         if (!isConclaveError(error, 'UNAVAILABLE')) throw error;
       });
       if (state) yield { state, ended: observed.ended };

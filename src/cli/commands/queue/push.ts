@@ -45,7 +45,7 @@ the ID of each job. On failure, reports on stderr how many jobs were enqueued.`,
       description: 'delay the job by this duration, measured by the clock of this machine',
       parse: parseDuration,
     },
-    group: { value: 'G', description: 'job group; jobs in the same group run one at a time' },
+    group: { value: 'G', description: 'job group, such as a tenant; by default, its jobs run one at a time' },
     attempts: { value: 'N', description: 'maximum number of attempts (default 3)', parse: parseCount },
   },
   prepare({ operands: [name, given], options: { as, delay, ...others } }) {

@@ -3,6 +3,7 @@ import type { Queue, QueueState, RunningJob } from '../../../index.js';
 import { type Command, command, type Context } from '../../command.js';
 import { formatHolder, printTable, wording } from '../../io/printing.js';
 import { progressBar, StatusLine } from '../../io/status-line.js';
+import { groupOption, inGroup } from './group-option.js';
 import { observeQueue, type QueueProgress, remaining } from './observe-state.js';
 
 export const queueStat: Command = command({
@@ -10,9 +11,12 @@ export const queueStat: Command = command({
   description: `Show the job counts and running jobs of a queue.
 
 The counts include dead-letter jobs. Each running job is listed with its worker, start time and progress.`,
-  examples: ['conclave queue stat mails --watch'],
+  examples: ['conclave queue stat mails --watch', 'conclave queue stat mails --group acme'],
   operands: ['NAME'],
   options: {
+    group: groupOption(
+      'show only the jobs in this group; --watch then checks every 2 s, without a progress bar',
+    ),
     watch: {
       description:
         'print a line for each change until SIGINT or SIGTERM; also shows a progress bar on a terminal',
@@ -20,31 +24,38 @@ The counts include dead-letter jobs. Each running job is listed with its worker,
   },
   async run(conclave, { operands: [name], options }, context) {
     const queue = conclave.queue(name);
-    if (options.watch) return watch(name, queue, context);
-    const state = await queue.inspect();
-    context.print({ name, ...state }, summary(name, state));
+    const { group } = options;
+    if (options.watch) return watch({ name, group }, queue, context);
+    const state = await queue.inspect({ group });
+    context.print({ name, group, ...state }, summary(name, state, group));
     if (remaining(state) + state.dead + state.workers === 0)
-      await context.reportEmpty(`queue ${JSON.stringify(name)} has no jobs or workers`);
+      await context.reportEmpty(
+        `queue ${JSON.stringify(name)} has no jobs${inGroup(group) || ' or workers'}`,
+      );
     if (context.isJson || state.running.length === 0) return;
     const columns = ['JOB', 'ATTEMPT', 'WORKER', 'SINCE', 'PROGRESS'];
     printTable(columns, state.running.map(cellsOf), ['PROGRESS']);
   },
 });
 
-async function watch(name: string, queue: Queue, { isJson, print, signals }: Context): Promise<void> {
+async function watch(
+  { name, group }: { readonly name: string; readonly group: string | undefined },
+  queue: Queue,
+  { isJson, print, signals }: Context,
+): Promise<void> {
   using status = new StatusLine();
   await signals.untilStopped(async (signal) => {
     let last = '';
-    for await (const view of observeQueue(queue, signal)) {
-      const text = summary(name, view.state);
+    for await (const view of observeQueue(queue, signal, group)) {
+      const text = summary(name, view.state, group);
       // A revision that advanced because of unrelated writes is not a change.
       const seen = isJson ? JSON.stringify({ ...view.state, revision: 0 }) : text;
       if (seen !== last) {
         status.clear();
-        print({ name, ...view.state }, text);
+        print({ name, group, ...view.state }, text);
       }
       last = seen;
-      status.show(barOf(view));
+      if (group === undefined) status.show(barOf(view));
     }
   });
 }
@@ -55,8 +66,8 @@ export function barOf({ state, ended }: QueueProgress): string {
   return `${bar}, ${state.running.length} running${state.dead > 0 ? `, ${state.dead} dead` : ''}`;
 }
 
-/** Returns a one-line summary of a queue. */
-export function summary(name: string, state: QueueState): string {
+/** Returns a one-line summary of a queue, or of one of its groups. */
+export function summary(name: string, state: QueueState, group?: string): string {
   const { ready, delayed, grouped, held, running, dead, workers, isPaused } = state;
   const counts = [
     `${ready} ready`,
@@ -71,7 +82,8 @@ export function summary(name: string, state: QueueState): string {
     piped: plural(workers, 'worker waits', 'workers wait'),
   });
   const idle = workers > 0 ? `; ${workers} ${label}` : '';
-  return `queue ${name}${isPaused ? ', paused' : ''}: ${counts.join(', ')}${idle}`;
+  const scope = group === undefined ? name : `${name}, group ${group}`;
+  return `queue ${scope}${isPaused ? ', paused' : ''}: ${counts.join(', ')}${idle}`;
 }
 
 function cellsOf({ id, attempt, holder, since = '', progress, isOrphan }: RunningJob): readonly string[] {

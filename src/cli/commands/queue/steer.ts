@@ -2,41 +2,18 @@ import { type Command, command } from '../../command.js';
 import { parseDuration } from '../../args/option-values.js';
 import { printJson, printTable, warn, wording } from '../../io/printing.js';
 import { notFoundFailure } from '../../hints/other-namespaces.js';
-
-export const queuePause: Command = command({
-  name: 'queue pause',
-  description: `Pause a queue.
-
-Workers stop claiming jobs until you run "conclave queue resume". Running jobs continue.`,
-  examples: ['conclave queue pause mails'],
-  operands: ['NAME'],
-  options: {},
-  async run(conclave, { operands: [name] }, { print }) {
-    await conclave.queue(name).pause();
-    print({ name, isPaused: true }, 'paused');
-  },
-});
-
-export const queueResume: Command = command({
-  name: 'queue resume',
-  description: `Resume a paused queue.`,
-  examples: ['conclave queue resume mails'],
-  operands: ['NAME'],
-  options: {},
-  async run(conclave, { operands: [name] }, { print }) {
-    await conclave.queue(name).resume();
-    print({ name, isPaused: false }, 'resumed');
-  },
-});
+import { defined } from '../../args/option.js';
+import { groupOption } from './group-option.js';
 
 export const queueClear: Command = command({
   name: 'queue clear',
-  description: `Delete all waiting jobs.
+  description: `Delete the waiting jobs of a queue or group.
 
 Running jobs and dead-letter jobs are not affected. This command works even while etcd is over quota.`,
-  examples: ['conclave queue clear mails', 'conclave queue clear mails --older-than 24h'],
+  examples: ['conclave queue clear mails', 'conclave queue clear mails --group acme --older-than 24h'],
   operands: ['NAME'],
   options: {
+    group: groupOption('delete only the jobs in this group'),
     'older-than': {
       value: 'TIME',
       description: 'delete only jobs enqueued at least this long ago',
@@ -44,8 +21,9 @@ Running jobs and dead-letter jobs are not affected. This command works even whil
     },
   },
   async run(conclave, { operands: [name], options }, { print }) {
-    const removed = await conclave.queue(name).clear({ olderThanMs: options['older-than'] ?? 0 });
-    print({ name, removed }, `${removed} removed`);
+    const { group, 'older-than': olderThanMs } = options;
+    const removed = await conclave.queue(name).clear(defined({ group, olderThanMs }));
+    print({ name, group, removed }, `${removed} removed`);
   },
 });
 

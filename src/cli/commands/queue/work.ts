@@ -4,7 +4,8 @@ import { runChild } from '../../exec/child.js';
 import { type Command, command } from '../../command.js';
 import { exitStatus, Failure, oneLine } from '../../failure.js';
 import { holdOptions } from '../../exec/hold.js';
-import { parseCount } from '../../args/option-values.js';
+import { defined } from '../../args/option.js';
+import { parseCount, parseRate } from '../../args/option-values.js';
 import { warn } from '../../io/printing.js';
 import { Interrupted, type Signals, statusOfSignal } from '../../signals.js';
 import { StatusLine } from '../../io/status-line.js';
@@ -15,8 +16,9 @@ export const queueWork: Command = command({
   name: 'queue work',
   description: `Run a command for each job.
 
-CMD receives the job's value on stdin: a string as is, any other value as JSON. CONCLAVE_JOB_ID contains the job ID, and
-CONCLAVE_JOB_ATTEMPT the attempt number, starting at 1. The exit status of CMD determines the outcome:
+CMD receives the job's value on stdin: a string as is, any other value as JSON. CONCLAVE_JOB_ID contains the job ID,
+CONCLAVE_JOB_GROUP its group or an empty string, and CONCLAVE_JOB_ATTEMPT the attempt number, starting at 1.
+The exit status of CMD determines the outcome:
 
   0              the job is completed
   65             the job is dead-lettered (see "conclave queue dead")
@@ -44,6 +46,18 @@ SIGTERM to CMD. The third signal exits immediately.`,
       parse: parseCount,
       default: '1',
     },
+    'group-concurrency': {
+      value: 'N',
+      description:
+        'maximum number of running jobs per group across all workers, unless the group has a stored limit (default 1)',
+      parse: parseCount,
+    },
+    'group-rate': {
+      value: 'RATE',
+      description:
+        'maximum number of starts per group and duration, such as 100/1m, unless the group has a stored limit',
+      parse: parseRate,
+    },
     ttl: holdOptions.ttl,
     'until-empty': {
       description:
@@ -57,13 +71,18 @@ SIGTERM to CMD. The third signal exits immediately.`,
     '128 + N': 'with --until-empty, signal N arrived before the queue was empty',
   },
   sessionTtlMs: ({ options }) => options.ttl,
-  run: (conclave, { operands: [name], options, child }, { signals }) =>
-    new Work(conclave.queue(name), {
+  run: (conclave, { operands: [name], options, child }, { signals }) => {
+    const defaults = defined({
+      groupConcurrency: options['group-concurrency'],
+      groupRate: options['group-rate'],
+    });
+    return new Work(conclave.queue(name, defaults), {
       command: child,
       concurrency: options.concurrency,
       ttlMs: options.ttl,
       isUntilEmpty: options['until-empty'],
-    }).run(signals),
+    }).run(signals);
+  },
 });
 
 interface WorkOptions {
@@ -177,13 +196,13 @@ class Work {
    */
   #runFor(delivery: Delivery): Promise<number> {
     const { command, ttlMs } = this.#options;
-    const { id, value, attempt } = delivery;
+    const { id, value, attempt, group = '' } = delivery;
     return runChild(delivery, {
       command,
       noun: `job ${JSON.stringify(id)}`,
       ttlMs,
       input: typeof value === 'string' ? value : JSON.stringify(value),
-      env: { CONCLAVE_JOB_ID: id, CONCLAVE_JOB_ATTEMPT: String(attempt) },
+      env: { CONCLAVE_JOB_ID: id, CONCLAVE_JOB_GROUP: group, CONCLAVE_JOB_ATTEMPT: String(attempt) },
       stop: this.#stop.signal,
     });
   }
