@@ -11,7 +11,9 @@ describe.each(releasesSince())('%s', (commit) => {
     const old = released.queue('q', { groupConcurrency: 2 });
     const queue = (await world.client()).queue('q');
     for (const group of ['a', 'b']) {
-      await world.run(old.enqueueAll([1, 2, 3, 4].map((value) => ({ value, group, id: group + value }))));
+      await world.run(
+        old.enqueueAll([1, 2, 3, 4].map((value) => ({ value, group, id: `${group}${value}` }))),
+      );
       await world.run((await world.run(old.receive())).ack('result'));
       await world.run((await world.run(old.receive())).fail('no'));
       await world.run((await world.run(old.receive())).retry({ delayMs: 60_000 }));
