@@ -76,24 +76,21 @@ describe("a group's rate", () => {
     expect([t.peak(1_000), t.starts.length]).toEqual([1, 2]);
   });
 
-  it.each(['shutdown', 'crash'])(
-    'continues on time after a %s of the keeper #limits-announced',
-    async (end) => {
-      await using t = await Tenants.open();
-      const workers = [await t.worker(), await t.worker()] as const;
-      await t.world.advance(1_000);
-      await t.queue.setLimits({ group: 'a', rate: { max: 1, perMs: end === 'crash' ? 30_000 : 3_000 } });
-      await t.enqueue(2, 'a');
-      await t.world.advance(1_000);
-      if (end === 'crash') t.world.crash(workers[0]);
-      else await t.world.run(workers[0].shutdown());
+  it.each(['shutdown', 'crash'])('continues on time after a %s of the keeper', async (end) => {
+    await using t = await Tenants.open();
+    const workers = [await t.worker(), await t.worker()] as const;
+    await t.world.advance(1_000);
+    await t.queue.setLimits({ group: 'a', rate: { max: 1, perMs: end === 'crash' ? 30_000 : 3_000 } });
+    await t.enqueue(2, 'a');
+    await t.world.advance(1_000);
+    if (end === 'crash') t.world.crash(workers[0]);
+    else await t.world.run(workers[0].shutdown());
 
-      await t.world.advance(end === 'crash' ? 28_900 : 1_900);
-      expect(t.values).toEqual([0]);
-      await t.world.advance(200);
-      expect(t.values).toEqual([0, 1]);
-    },
-  );
+    await t.world.advance(end === 'crash' ? 28_900 : 1_900);
+    expect(t.values).toEqual([0]);
+    await t.world.advance(200);
+    expect(t.values).toEqual([0, 1]);
+  });
 
   it('changes at run time, and returns to the default', async () => {
     await using t = await Tenants.open();
@@ -242,6 +239,15 @@ it.each([
     expect(t.values.sort()).toEqual([...upTo(allowed).map(() => 'a'), 'b']);
   },
 );
+
+it('an idle worker ends the first pause of a queue on time #limits-announced', async () => {
+  await using t = await Tenants.open();
+  await t.worker();
+  await t.queue.pause({ group: 'a', forMs: 500 });
+  await t.enqueue(1, 'a');
+  await t.world.advance(550);
+  expect(t.values).toEqual([0]);
+});
 
 it('the keeper fills a group whose resuming process is lost #keeper-refills', async () => {
   await using t = await Tenants.open();

@@ -93,7 +93,10 @@ it('a worker stops prefetching under a stored limit, and resumes after it #limit
 
   await t.queue.setLimits({ rate: perSecond(50) });
   await t.world.advance(300);
-  expect(await claimed()).toBeLessThanOrEqual(1);
+  for (let ms = 0; ms < 50; ms++) {
+    await t.world.advance(1);
+    expect(await claimed()).toBeLessThanOrEqual(1);
+  }
   await t.queue.setLimits({ rate: null });
   await t.world.advance(65_000);
   expect(t.values).toEqual(upTo(150));
