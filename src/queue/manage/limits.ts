@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { type AbortOptions, signalOf } from '../../base/abort-options.js';
+import { type AbortOptions } from '../../base/abort-options.js';
 import { toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
 import { checkDuration, checkIntegerRange } from '../../base/numbers.js';
@@ -22,6 +22,7 @@ import type { QueueContext } from '../model/context.js';
 import { checkName, checkTime, groupToChange } from '../model/options.js';
 import { decode, encode } from '../model/records.js';
 import { announceLimits } from '../worker/idle/wake-up.js';
+import { lenientScope } from './lenient-scope.js';
 
 /** Selects one group of a queue. */
 export interface GroupScope extends AbortOptions {
@@ -167,19 +168,6 @@ export class LimitControl {
 
 function storedLimits(overrides: KeyValue | undefined, pause: KeyValue | undefined): StoredLimits {
   return { ...overridesIn(overrides), ...(pause && { paused: pauseInfoIn(pause) }) };
-}
-
-/** Checks the options of a call to which released programs may pass anything. See `signalOf`. */
-function lenientScope(
-  options: GroupScope | undefined,
-  what: string,
-  others: readonly string[],
-): { readonly group: string | undefined; readonly signal: AbortSignal | undefined } {
-  const given: object = Object(options) as object;
-  if (!['group', ...others].some((name) => name in given))
-    return { group: undefined, signal: signalOf(options, what, ['group', ...others, 'signal']) };
-  checkOptions(given, ['group', ...others, 'signal'], what);
-  return { group: groupToChange(given, what), signal: checkSignal(given, what) };
 }
 
 function checkPauseEnd(

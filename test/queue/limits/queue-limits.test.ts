@@ -137,6 +137,7 @@ it.each<[keyof Pick<Queue, 'setLimits' | 'pause' | 'resume' | 'limits'>, unknown
   ['setLimits', { group: undefined, concurrency: 1 }, /group is undefined/],
   ['pause', { group: '' }, /group is empty/],
   ['pause', { group: null }, /group/],
+  ['pause', { groupId: 'a' }, /groupId/],
   ['pause', { group: 'a', for: 5 }, /"for"/],
   ['pause', { forMs: NaN }, /forMs/],
   ['pause', { forMs: -1 }, /forMs/],

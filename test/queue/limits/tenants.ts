@@ -2,6 +2,7 @@ import {
   type Conclave,
   type Queue,
   type QueueOptions,
+  type Rate,
   toText,
   type WorkOptions,
 } from '../../../src/index.js';
@@ -85,5 +86,5 @@ export class Tenants {
 }
 
 export const upTo = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
-export const perSecond = (max: number) => ({ max, perMs: 1_000 });
-export const perHour = (max: number) => ({ max, perMs: 3_600_000 });
+export const perSecond = (max: number): Rate => ({ max, perMs: 1_000 });
+export const perHour = (max: number): Rate => ({ max, perMs: 3_600_000 });
