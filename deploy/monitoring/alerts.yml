@@ -70,6 +70,34 @@ groups:
             Run `conclave status` to see the root cause and what to do about it. The `cause` label of
             `conclave_queue_problem` also names the cause.
 
+      - alert: ConclaveJobGroupStuck
+        expr: conclave_queue_oldest_grouped_job_age_seconds > 1800
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'A job group in queue {{ $labels.queue }} ({{ $labels.namespace }}) has been waiting for {{ $value | humanizeDuration }}'
+          description: >-
+            Run `conclave status` to see the group and the limit that holds it back. If you throttle groups for that
+            long on purpose, raise the threshold.
+
+      - alert: ConclaveQueuePostponing
+        expr: max_over_time(conclave_queue_problem{cause="postponing"}[5m])
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Queue {{ $labels.queue }} ({{ $labels.namespace }}) postpones its jobs and completes none'
+          description: >-
+            Check the service that the handlers call. Postponing uses no attempts, so these jobs do not fail.
+
+      - alert: ConclaveLimitsIgnored
+        expr: conclave_queue_problem{cause="outdated-worker"}
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Workers of Conclave 0.1 ignore the limits of queue {{ $labels.queue }} ({{ $labels.namespace }})'
+          description: >-
+            Run `conclave status` to see these workers, and upgrade or stop them.
+
       - alert: ConclaveQueueBlocked
         expr: conclave_queue_problem{cause=~"hung-handlers|blocked-by-lock|blocked-by-barrier|dead-dependency"}
         for: 10m

@@ -24,7 +24,7 @@ it('shows problems first, then the holders and their ages', async () => {
   expect((await report(terminal)).join('\n')).toMatchInlineSnapshot(`
     "etcd at member-1 is reachable; namespace conclave
 
-    CRITICAL  Paused: queue mails was paused by api 3 m ago and has 1 waiting job
+    CRITICAL  Paused: queue mails was paused by api 3 m ago and has 1 ready job
               Resume the queue once the pause is no longer needed.
     warning   Long wait for a lock: worker has been waiting 3 m for lock orders/42,
               held by api for 3 m

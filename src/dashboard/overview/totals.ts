@@ -17,6 +17,7 @@ export function namespaceView(name: string, resources: Resources, sessions: numb
     waiters: sum(waitQueues, ({ kind, waiters }) => (kind === 'election' ? 0 : waiters.length)),
     queues: queues.length,
     jobs: sum(queues, ({ jobs }) => sum(Object.values(jobs), (count) => count) - jobs.dead),
+    running: sum(queues, ({ jobs }) => jobs.running),
     dead: sum(queues, ({ jobs }) => jobs.dead),
     members: sum(groups, ({ memberCount }) => memberCount),
     barriers: barriers.length,

@@ -35,8 +35,14 @@ export type ProblemCause =
   | 'rate-limited'
   | 'max-running'
   | 'paused'
+  | 'group-concurrency'
+  | 'group-rate'
+  | 'group-paused'
+  | 'postponing'
+  | 'outdated-worker'
   | 'dead-dependency'
   | 'failing'
+  | 'some-failing'
   | 'dead-letters'
   | 'etcd-quota'
   | 'etcd-health'
@@ -47,11 +53,13 @@ export interface Symptom {
   readonly cause: ProblemCause;
   /** Absent if it concerns etcd. */
   readonly about?: ResourceId;
+  /** The job group, if it concerns one group of a queue. */
+  readonly group?: string;
   /** A label of a few words that does not repeat the name in `about`, such as "No worker". */
   readonly title: string;
   /**
    * One self-contained sentence with names and ages, such as "queue mails was paused by ops 3 m ago and has
-   * 1,204 waiting jobs".
+   * 1,204 ready jobs".
    */
   readonly text: string;
   /** Other resources that `text` names, such as the locks of a deadlock. */
@@ -114,22 +122,59 @@ export type CountedState = 'ready' | 'grouped' | 'delayed' | 'held' | 'running' 
 /** The states whose jobs can be listed. */
 export type JobTab = CountedState | 'completed';
 
-export interface QueueView extends ResourceId {
+/** A limit and its origin. A `default` comes from the workers' code, and an `override` is stored in etcd. */
+export interface LimitView<Value> {
+  readonly value: Value;
+  readonly source: 'default' | 'override' | 'strictGroupOrder';
+}
+
+/** A limit is absent if there is none, or if no worker has reported its default. */
+export interface LimitsView {
+  readonly concurrency?: LimitView<number>;
+  readonly rate?: LimitView<RateView>;
+}
+
+export interface PauseView {
+  readonly isPaused: boolean;
+  readonly pausedBy?: Holder;
+  readonly pausedSince?: string;
+  /** The end of a timed pause. */
+  readonly pausedUntil?: string;
+}
+
+/** What holds back the jobs of a group. `queue` stands for the workers and the limits of its queue. */
+export type GroupLimitName = 'concurrency' | 'rate' | 'pause' | 'queue';
+
+/** A group of jobs in a queue. */
+export interface JobGroupView extends PauseView {
+  readonly name: string;
+  /** The number of its `grouped` jobs. */
+  readonly grouped: number;
+  /** The number of its occupied slots. */
+  readonly slots: number;
+  /** When its oldest `grouped` job started to wait. Known only for the groups with the longest waits. */
+  readonly oldestSince?: string;
+  readonly limits: LimitsView;
+  /** Absent if it has no `grouped` jobs. */
+  readonly limitedBy?: GroupLimitName;
+}
+
+export interface QueueView extends ResourceId, PauseView {
   readonly kind: 'queue';
   readonly jobs: Readonly<Record<CountedState, number>>;
-  /** The number of idle processes that are waiting for a job. */
+  /** The number of processes that are waiting for a job. They may be running other jobs. */
   readonly workers: number;
   /** The number of worker processes, idle or busy. */
   readonly processes: number;
   /** The number of running jobs whose worker is alive. */
   readonly claims: number;
-  readonly isPaused: boolean;
-  readonly pausedBy?: Holder;
-  readonly pausedSince?: string;
+  readonly limits?: LimitsView;
   /**
    * When the oldest ready job was enqueued. After a delay or a retry, when the job was first seen ready.
    */
   readonly oldestSince?: string;
+  /** The same for the oldest `grouped` job, except in groups that are paused until they are resumed. */
+  readonly oldestGroupedSince?: string;
   /** The number of jobs in the last minute. Absent until the queue has been observed for 10 s. */
   readonly perMinute?: { readonly enqueued: number; readonly ended: number };
   /** The most urgent of its problems. */
@@ -387,6 +432,8 @@ export interface NamespaceView {
   readonly queues: number;
   /** The number of unfinished jobs. */
   readonly jobs: number;
+  /** How many of them are running. The others are waiting. */
+  readonly running?: number;
   readonly dead: number;
   readonly members: number;
   readonly sessions: number;
@@ -502,6 +549,8 @@ export type View = { readonly summary: Summary } & (
       readonly schedules: readonly ScheduleView[];
       /** The first 100. */
       readonly workers: readonly WorkerView[];
+      /** Up to 20 job groups with the longest waits, longest first. */
+      readonly jobGroups?: readonly JobGroupView[];
       /** The state of `jobs`. */
       readonly state: JobTab;
       readonly jobs: Page<JobView>;

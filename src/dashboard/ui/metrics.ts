@@ -6,7 +6,7 @@ import type { LockCounts, NamespaceView, QueueView, StoreView, Summary, View } f
 export const metricsType = 'text/plain; version=0.0.4; charset=utf-8';
 
 /**
- * Bounds the number of series. A queue has 10 and a namespace has 15, plus one per cause of their problems.
+ * Bounds the number of series. A queue has 10, or 11 with groups, and a namespace has 15, plus one per cause of their problems.
  * With one problem each, that makes about 6,000 in total. `conclave_omitted` counts the rest.
  */
 const limits = { queues: 400, namespaces: 100 };
@@ -21,7 +21,7 @@ type Sample = readonly [labels: Readonly<Record<string, string>>, value: number]
 
 /**
  * Exports the state in etcd in the Prometheus text format. Metric names and labels are public and stable. No
- * label contains a lock name, a key or a process, because their cardinality is unbounded.
+ * label contains a lock name, a job group, a key or a process, because their cardinality is unbounded.
  */
 export class Metrics {
   readonly #overview: Overview;
@@ -109,8 +109,15 @@ function queueGauges(queues: readonly QueueView[], { at }: Summary): readonly Ga
       samples: each(({ oldestSince }) => (oldestSince === undefined ? 0 : secondsBetween(oldestSince, at))),
     },
     {
+      name: 'conclave_queue_oldest_grouped_job_age_seconds',
+      help: 'Time that the oldest grouped job has been waiting, except in groups that are paused until resumed. No series if there is none.',
+      samples: queues.flatMap(({ namespace, name, oldestGroupedSince: since }): readonly Sample[] =>
+        since === undefined ? [] : [[{ namespace, queue: name }, secondsBetween(since, at)]],
+      ),
+    },
+    {
       name: 'conclave_queue_waiting_workers',
-      help: 'Number of idle worker processes waiting for a job.',
+      help: 'Number of worker processes that have a free slot and are waiting for a job.',
       samples: each(({ workers }) => workers),
     },
     {

@@ -7,6 +7,8 @@ import type { KeyValue } from '../../store/model/results.js';
  * dashboard reads it. The figures count from the time the process started to use the queue.
  */
 export interface WorkerProfile {
+  /** The process obeys stored limits and `groupRate`. Absent in 0.1. */
+  readonly limits?: true;
   /** The number of jobs that its `work` calls can run concurrently. Absent if it only calls `receive`. */
   readonly concurrency?: number;
   /** In a claim, this may be the stored override, and is absent if the job has no permit. */
@@ -14,6 +16,7 @@ export interface WorkerProfile {
   /** Absent if it is 1. */
   readonly groupConcurrency?: number;
   readonly groupRate?: Rate;
+  readonly strictGroupOrder?: true;
   readonly rate?: { readonly max: number; readonly perMs: number };
   /** The mean duration of its recently completed jobs. Absent until it has completed one. */
   readonly usualMs?: number;
@@ -45,9 +48,11 @@ export function workerProfileIn(ticket: KeyValue): WorkerProfile | undefined {
   const numbers = numberFields.filter((name) => isAmount(fields[name])).map((name) => [name, fields[name]]);
   const rate = rateIn(fields.rate);
   const groupRate = rateIn(fields.groupRate);
-  const { lastError } = fields;
+  const { lastError, limits, strictGroupOrder } = fields;
   return {
     ...(Object.fromEntries(numbers) as WorkerProfile),
+    ...(limits === true && { limits }),
+    ...(strictGroupOrder === true && { strictGroupOrder }),
     ...(rate && { rate }),
     ...(groupRate && { groupRate }),
     ...(typeof lastError === 'string' && { lastError }),

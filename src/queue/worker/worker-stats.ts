@@ -26,7 +26,10 @@ interface ClientStats {
 }
 
 /** The limits of the `Queue` object that writes a ticket. */
-export type ProfileOptions = Pick<CheckedQueueOptions, 'maxRunning' | 'groupConcurrency' | 'groupRate'>;
+export type ProfileOptions = Pick<
+  CheckedQueueOptions,
+  'maxRunning' | 'groupConcurrency' | 'groupRate' | 'strictGroupOrder'
+>;
 
 const statsOf = weakMemo<ClientContext, ClientStats>(() => ({ working: new Map(), recent: new Map() }));
 
@@ -86,16 +89,17 @@ export class WorkerStats {
     this.#lastFailure = { id, error };
   }
 
-  profile({ maxRunning, groupConcurrency, groupRate }: ProfileOptions): WorkerProfile {
+  profile({ maxRunning, groupConcurrency, groupRate, strictGroupOrder }: ProfileOptions): WorkerProfile {
     const current = this.#current;
     const previous = this.#previous;
     const attempts = current.attempts + previous.attempts;
-    const profile: { -readonly [Name in keyof WorkerProfile]: WorkerProfile[Name] } = {};
+    const profile: { -readonly [Name in keyof WorkerProfile]: WorkerProfile[Name] } = { limits: true };
     if (this.#concurrency > 0) profile.concurrency = this.#concurrency;
     if (maxRunning < Infinity) profile.maxRunning = maxRunning;
     if (this.#rate) profile.rate = this.#rate;
     if (groupConcurrency > 1) profile.groupConcurrency = groupConcurrency;
     if (groupRate) profile.groupRate = groupRate;
+    if (strictGroupOrder) profile.strictGroupOrder = true;
     if (attempts > 0) {
       // At least 1, so that a reader can multiply and divide by them.
       profile.usualMs = Math.max(1, Math.round((current.totalMs + previous.totalMs) / attempts));

@@ -5,7 +5,7 @@ import type { QueueContext } from '../model/context.js';
 import { maxErrorLength, type ProfileOptions, WorkerStats } from './worker-stats.js';
 
 /** An upper bound on what the `worker` field adds to a ticket. JSON needs up to six bytes per character. */
-export const maxProfileBytes: number = 450 + 6 * maxErrorLength;
+export const maxProfileBytes: number = 490 + 6 * maxErrorLength;
 
 /** Returns the spec of a ticket that contains this client's `WorkerProfile` as of the time it is written. */
 export function workerTicketSpec(

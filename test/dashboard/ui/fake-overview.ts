@@ -52,9 +52,9 @@ export class FakeOverview implements Overview {
   static withOneOfEach(): FakeOverview {
     const fake = new FakeOverview();
     const member = { name: 'etcd-0', address: 'https://etcd-0:2379', isLeader: true, databaseBytes: 1 };
-    fake.queues = (['no-worker', 'failing', 'hung-handlers', 'blocked-by-lock'] as const).map((cause) =>
-      fakeQueue('shop', cause, { causes: [cause] }),
-    );
+    fake.queues = (
+      ['no-worker', 'failing', 'hung-handlers', 'blocked-by-lock', 'postponing', 'outdated-worker'] as const
+    ).map((cause) => fakeQueue('shop', cause, { causes: [cause], oldestGroupedSince: at }));
     fake.summary = {
       ...fake.summary,
       namespaces: [fakeNamespace('shop')],

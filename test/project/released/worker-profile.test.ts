@@ -30,8 +30,8 @@ it.each(releasesSince())(
     expect(running.map(({ progress }) => progress)).toEqual(['started', 'started']);
     const { kvs } = await world.store.get(prefix('conclave/queue/q/active/'));
     const profile = { concurrency: 3, maxRunning: 2 };
-    expect(kvs.flatMap((kv) => workerProfileIn(kv) ?? [])).toEqual(
-      release.isAtLeast('5411ad2') ? [profile, profile] : [profile],
+    expect(new Set(kvs.flatMap((kv) => workerProfileIn(kv) ?? []))).toEqual(
+      new Set([{ ...profile, limits: true }, ...(release.isAtLeast('5411ad2') ? [profile] : [])]),
     );
     await world.advance(5_000);
     expect(done.toSorted()).toEqual([0, 1, 2, 3, 4, 5]);

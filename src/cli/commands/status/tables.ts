@@ -21,7 +21,13 @@ export interface TextTable {
 }
 
 /** The columns that a narrow terminal omits, least important first. */
-export const droppableColumns: readonly string[] = ['IN/OUT PER MIN', 'LATER', 'WORKERS'];
+export const droppableColumns: readonly string[] = [
+  'IN/OUT PER MIN',
+  'HELD',
+  'DELAYED',
+  'WORKERS',
+  'GROUPED',
+];
 
 /** Cell formatters, keyed by column heading. */
 type Columns<Row> = Readonly<Record<string, (row: Row) => string>>;
@@ -55,9 +61,11 @@ export function tablesOf(
       READY: ({ jobs }) => numberText(jobs.ready),
       OLDEST: ({ oldestSince }) => ageOf(oldestSince, now),
       RUNNING: ({ jobs }) => numberText(jobs.running),
-      LATER: ({ jobs }) => unlessZero(jobs.grouped + jobs.delayed + jobs.held),
+      GROUPED: ({ jobs }) => unlessZero(jobs.grouped),
+      DELAYED: ({ jobs }) => unlessZero(jobs.delayed),
+      HELD: ({ jobs }) => unlessZero(jobs.held),
       DEAD: ({ jobs }) => unlessZero(jobs.dead),
-      WORKERS: ({ isPaused, workers }) => (isPaused ? 'paused' : `${numberText(workers)} idle`),
+      WORKERS: ({ isPaused, processes }) => (isPaused ? 'paused' : numberText(processes)),
       'IN/OUT PER MIN': ({ perMinute }) => (perMinute ? `${perMinute.enqueued}/${perMinute.ended}` : ''),
       WHY: ({ problem }) => problem?.title ?? '',
     }),

@@ -112,7 +112,7 @@ export class Cache {
   async #startPolling(): Promise<void> {
     await this.#repeat(this.#paced(discoverEveryMs, () => this.#namespaces.discover()));
     await this.#repeat(this.#paced(countEveryMs, () => this.#countJobs()));
-    await this.#repeat(this.#paced(indexEveryMs, () => this.#namespaces.indexDeadLetters()));
+    await this.#repeat(this.#paced(indexEveryMs, () => this.#namespaces.index()));
     await this.#namespaces.ready();
     // A wait queue that cannot be decoded fails the snapshot instead, where the error reaches the caller.
     for (const { cache } of this.#namespaces.shown)

@@ -87,8 +87,8 @@ export class Namespaces {
     for (const { queues } of this.#watched.values()) await queues.count();
   }
 
-  async indexDeadLetters(): Promise<void> {
-    for (const { queues } of this.#watched.values()) await queues.indexDeadLetters();
+  async index(): Promise<void> {
+    for (const { queues } of this.#watched.values()) await queues.index();
   }
 
   async #search(): Promise<void> {

@@ -1,17 +1,21 @@
 import { counted, durationText, exactDurationText, numberText } from '../../../base/format.js';
-import type { WorkerProfile } from '../../../queue/model/worker-profile.js';
-import type { PolledQueue } from '../queues/queue-state.js';
+import { limitingFactor, limitsOfQueue, workerSlotsOf } from '../queues/limits.js';
+import { backlogOf, type PolledQueue } from '../queues/queue-state.js';
 import { idOf } from '../resource-id.js';
 import type { RateView, ResourceId } from '../views.js';
-import { ageText, type Finding, longBacklogMs } from './finding.js';
+import { ageText, backlogText, type Finding, longBacklogMs } from './finding.js';
 import { blockageBy, resourceText, type Waits, waitsAfter } from './waits.js';
 
 /** Reports the limit that has kept jobs waiting for a long time, although the queue's handlers are healthy. */
 export function checkCapacity(queue: PolledQueue, waits: Waits): Finding | undefined {
   const { name, jobs, countedAt, oldestSince = countedAt } = queue;
-  const ageMs = countedAt - oldestSince;
+  // Only a few jobs of a group are ready at a time, so the age of an overloaded queue shows in its groups.
+  const group = queue.groups.longest.find(
+    (each) => each.since < oldestSince && limitingFactor(queue, each) === 'queue',
+  );
+  const ageMs = Math.max(countedAt - oldestSince, group?.waitMs ?? 0);
   if (jobs.ready === 0 || ageMs < longBacklogMs) return undefined;
-  const backlog = `queue ${name} has ${counted(jobs.ready, 'waiting job')} (oldest: ${ageText(ageMs)})`;
+  const backlog = `queue ${name} has ${backlogText(queue)} (oldest: ${ageText(ageMs)}${group ? `, in group ${group.name}` : ''})`;
   const limits = limitsOf(queue);
   const { text, ...limit } =
     rateLimit(queue, limits) ??
@@ -24,7 +28,7 @@ export function checkCapacity(queue: PolledQueue, waits: Waits): Finding | undef
 /** The part of the finding that depends on the limit. `text` continues the description of the backlog. */
 type Limit = Omit<Finding, 'severity' | 'about' | 'ageMs'>;
 
-/** The limits that the workers report. */
+/** The limits that apply to the queue. */
 interface Limits {
   readonly rate: RateView | undefined;
   readonly maxRunning: number;
@@ -32,17 +36,13 @@ interface Limits {
   readonly slots: number;
 }
 
-function limitsOf({ activity }: PolledQueue): Limits {
-  const profiles = activity.workers.map(({ profile }): WorkerProfile => profile ?? {});
-  return {
-    rate: profiles.find((profile) => profile.rate)?.rate,
-    maxRunning: Math.max(0, ...profiles.map((profile) => profile.maxRunning ?? 0)) || Infinity,
-    slots: profiles.reduce((sum, { concurrency = NaN }) => sum + concurrency, 0) || NaN,
-  };
+function limitsOf(queue: PolledQueue): Limits {
+  const { rate, concurrency } = limitsOfQueue(queue);
+  return { rate: rate?.value, maxRunning: concurrency?.value ?? Infinity, slots: workerSlotsOf(queue) };
 }
 
 function rateLimit(queue: PolledQueue, { rate, maxRunning, slots }: Limits): Limit | undefined {
-  const { jobs, durations, activity } = queue;
+  const { durations, activity, overrides } = queue;
   // Every worker with a rate has a token ticket for a moment, so tickets decide only if the figures are missing.
   const possiblePerMs = Math.min(slots, maxRunning) / (durations?.usualMs ?? NaN);
   const applies =
@@ -51,9 +51,9 @@ function rateLimit(queue: PolledQueue, { rate, maxRunning, slots }: Limits): Lim
   return {
     ...{ cause: 'rate-limited', title: 'Rate-limited' },
     text: rate
-      ? `, which take about ${durationText((jobs.ready * rate.perMs) / rate.max, 1)} at its rate of ${rateText(rate)}`
+      ? `, which take about ${durationText((backlogOf(queue) * rate.perMs) / rate.max, 1)} at its rate of ${rateText(rate)}${overrides?.rate ? ' (override)' : ''}`
       : ', and its workers are waiting for their rate limit',
-    advice: 'Raise the rate option of the workers, or enqueue fewer jobs. More workers would not help.',
+    advice: `Raise ${overrides?.rate ? 'the rate with setLimits' : 'the rate option of the workers'}, or enqueue fewer jobs. More workers would not help.`,
   };
 }
 
@@ -76,13 +76,17 @@ function contention({ activity: { workers } }: PolledQueue, waits: Waits): Limit
   };
 }
 
-function runningLimit({ activity }: PolledQueue, { maxRunning, slots }: Limits): Limit | undefined {
+function runningLimit(
+  { activity, overrides }: PolledQueue,
+  { maxRunning, slots }: Limits,
+): Limit | undefined {
   if (!(slots >= maxRunning || activity.claimCount >= maxRunning || activity.permits > maxRunning))
     return undefined;
+  const isStored = overrides?.concurrency !== undefined;
   return {
-    ...{ cause: 'max-running', title: 'At maxRunning' },
-    text: `, and is at its limit of ${counted(maxRunning, 'running job')}`,
-    advice: 'Raise maxRunning, or make the jobs faster. More workers would not help.',
+    ...{ cause: 'max-running', title: isStored ? 'At its concurrency' : 'At maxRunning' },
+    text: `, and is at its limit of ${counted(maxRunning, 'running job')}${isStored ? ' (override)' : ''}`,
+    advice: `Raise ${isStored ? 'the concurrency with setLimits' : 'maxRunning'}, or make the jobs faster. More workers would not help.`,
   };
 }
 

@@ -1,14 +1,18 @@
 import { counted, numberText, plural } from '../../../base/format.js';
 import type { WorkerProfile } from '../../../queue/model/worker-profile.js';
+import { maxRetries, type Retry } from '../queues/activity.js';
 import { groupByPattern, shortError } from '../queues/error-groups.js';
 import type { PolledQueue } from '../queues/queue-state.js';
 import { idOf } from '../resource-id.js';
-import { type Finding, listText, longBacklogMs } from './finding.js';
+import { type Finding, groupsOf, groupsText, listText, longBacklogMs } from './finding.js';
 
 /** A job is failing repeatedly after this many failed attempts. */
 const repeatedFailures = 3;
 /** All jobs are failing after this many consecutive failed attempts, and at least two per slot. */
 const minFailureStreak = 5;
+/** Failures are isolated if they affect at most this many groups, or this share of the recently completed jobs. */
+const maxIsolatedGroups = 3;
+const maxIsolatedShare = 0.1;
 
 const failingAdvice = 'Fix the cause of this error. More workers would only fail faster.';
 
@@ -33,6 +37,8 @@ function checkFailureStreaks(queue: PolledQueue): Finding | undefined {
   const isHealthy = (profile: WorkerProfile | undefined): boolean =>
     !profile || (profile.usualMs !== undefined && !profile.failureStreak);
   if (queue.hasRecovered || profiles.some(isHealthy)) return undefined;
+  // One group can fail many attempts between two jobs of the other groups.
+  if (queue.completions.recent > 0 && groupsOf(activity.retries.jobs).length === 1) return undefined;
   const streak = profiles.reduce((sum, profile) => sum + (profile?.failureStreak ?? 0), 0);
   // One brief outage, or one failed batch, fails an attempt in every slot.
   const slots = profiles.reduce((sum, profile) => sum + (profile?.concurrency ?? 1), 0);
@@ -60,11 +66,31 @@ function checkRetries(queue: PolledQueue): Finding | undefined {
     commonest.length === 1 && !retries.isSample
       ? `job ${first.id}`
       : `${retries.isSample ? 'at least ' : ''}${counted(commonest.length, 'job')}`;
-  return {
+  const finding: Finding = {
     ...{ cause: 'failing', about: queue, ageMs: 0, severity: 'warning', title: 'Failing repeatedly' },
     advice: failingAdvice,
-    text: `${jobs} of queue ${queue.name} failed ${failures} times${commonest.length > 1 ? ' or more' : ''}, last with ${first.error}`,
+    text: `${jobs}${groupsText(commonest)} of queue ${queue.name} failed ${failures} times${commonest.length > 1 ? ' or more' : ''}, last with ${first.error}`,
   };
+  if (!areIsolated(queue, repeated)) return finding;
+  const [group, ...others] = groupsOf(commonest);
+  return {
+    ...{ ...finding, cause: 'some-failing', title: 'Some jobs failing' },
+    ...(group !== undefined && others.length === 0 && { group }),
+    advice: `Other jobs succeed. Fix the cause of this error${group === undefined ? '' : ', or pause the group so that its jobs keep their attempts'}.`,
+  };
+}
+
+/** Checks whether the rest of the queue is healthy. @param failing a sample, if many jobs are delayed */
+function areIsolated({ jobs, completions, activity }: PolledQueue, failing: readonly Retry[]): boolean {
+  const hasSuccesses =
+    completions.recent > 0 ||
+    activity.workers.some(
+      ({ profile }) => profile?.usualMs !== undefined && (profile.failureStreak ?? 0) <= 1,
+    );
+  const groups = groupsOf(failing).length;
+  const count = failing.length * Math.max(1, jobs.delayed / maxRetries);
+  const areFew = count <= Math.max(1, maxIsolatedShare * completions.recent);
+  return hasSuccesses && (areFew || (groups > 0 && groups <= maxIsolatedGroups));
 }
 
 function checkDeadDependencies(queue: PolledQueue): Finding | undefined {

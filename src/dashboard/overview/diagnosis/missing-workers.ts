@@ -1,7 +1,7 @@
 import { didYouMean } from '../../../base/did-you-mean.js';
 import { counted, plural } from '../../../base/format.js';
-import { backlogOf, type PolledQueue } from '../queues/queue-state.js';
-import { ageText, type Finding, handoverMs, longWaitMs } from './finding.js';
+import type { PolledQueue } from '../queues/queue-state.js';
+import { ageText, backlogText, type Finding, handoverMs, longWaitMs } from './finding.js';
 
 /** The number of idle queues whose names are compared with that of a queue without workers. */
 const maxComparedNames = 20;
@@ -15,10 +15,13 @@ export function checkMissingWorkers(queue: PolledQueue, now: number): Finding | 
   // A live worker has no ticket for a moment between two jobs, but it remains a candidate for maintenance.
   const hasNoWorker =
     activity.workers.length === 0 && !paused && (maintainers === 0 || queue.unattendedMs >= handoverMs);
-  if (hasNoWorker && jobs.ready > 0 && now - oldestEnqueuedAt >= handoverMs) {
-    const ageMs = now - oldestSince;
+  // A group that is at its rate has no ready job, and only a worker can give it one.
+  const groupWaitMs =
+    queue.groups.longest.find(({ stored, slots }) => !stored.pause && slots === 0)?.waitMs ?? 0;
+  if (hasNoWorker && Math.max(now - oldestEnqueuedAt, groupWaitMs) >= handoverMs) {
+    const ageMs = Math.max(now - oldestSince, groupWaitMs);
     const oldest = ageMs < handoverMs ? '' : ` (oldest: ${ageText(ageMs)})`;
-    const text = `queue ${name} has ${counted(backlogOf(queue), 'waiting job')}${oldest} and no workers`;
+    const text = `queue ${name} has ${backlogText(queue)}${oldest} and no workers`;
     return { ...finding, ageMs, text, advice };
   }
   if (hasNoWorker && jobs.running > 0) {

@@ -1,13 +1,15 @@
 import { counted } from '../../../base/format.js';
 import { maxTickets } from '../queues/activity.js';
 import { backlogOf, type PolledQueue } from '../queues/queue-state.js';
-import { holdersOf, sinceOf } from '../resources/tickets.js';
 import { checkCapacity } from './capacity.js';
 import { overQuota } from './etcd.js';
 import { checkFailures } from './failures.js';
-import { ageText, type Finding, ownerName } from './finding.js';
+import { ageText, type Finding, groupsText } from './finding.js';
 import { checkHandlers } from './handlers.js';
+import { checkJobGroups } from './job-groups.js';
 import { checkMissingWorkers, withSimilarQueue } from './missing-workers.js';
+import { checkOutdatedWorkers } from './outdated-workers.js';
+import { checkPause } from './pauses.js';
 import type { StalledJob } from './stalled-jobs.js';
 import type { Waits } from './waits.js';
 
@@ -42,23 +44,35 @@ export function checkQueues(
       (missing && typoChecks++ < maxTypoChecks ? withSimilarQueue(missing, queue, idle) : missing) ??
       (isRepeated ? undefined : capacity);
     const pause = checkPause(queue, now);
+    const groups = checkJobGroups(queue).filter(
+      ({ cause }) => cause === 'group-paused' || !(missing ?? isExplained),
+    );
+    const others = [missing || pause ? undefined : checkPostponed(queue, now), checkOutdatedWorkers(queue)];
     return [
       ...(pause ? [pause] : backlog ? [{ causedBy: overQuota, ...backlog }] : []),
       ...handlers,
       ...failures,
+      ...groups.map((finding) =>
+        finding.cause === 'group-paused' ? finding : { causedBy: overQuota, ...finding },
+      ),
+      ...others.filter((finding) => finding !== undefined),
     ];
   });
 }
 
-function checkPause(queue: PolledQueue, now: number): Finding | undefined {
-  const { name, paused } = queue;
-  if (!paused || backlogOf(queue) === 0) return undefined;
-  const since = sinceOf(paused);
-  const ago = since === undefined ? '' : ` ${ageText(now - since)} ago`;
+function checkPostponed(queue: PolledQueue, now: number): Finding | undefined {
+  const {
+    name,
+    postponedSince,
+    activity: { postponed, retries },
+  } = queue;
+  if (postponedSince === undefined || postponed.length === 0) return undefined;
+  const ageMs = now - postponedSince;
+  const jobs = `${retries.isSample ? 'at least ' : ''}${counted(postponed.length, 'job')}${groupsText(postponed)}`;
   return {
-    ...{ cause: 'paused', title: 'Paused', severity: 'critical', about: queue, ageMs: now - (since ?? now) },
-    text: `queue ${name} was paused by ${ownerName(paused)}${ago} and has ${counted(backlogOf(queue), 'waiting job')}`,
-    advice: 'Resume the queue once the pause is no longer needed.',
-    processes: holdersOf([paused]),
+    ...{ cause: 'postponing', title: 'Only postponing', severity: 'warning', about: queue, ageMs },
+    text: `queue ${name} completes no jobs, and its handlers keep postponing ${jobs} (one is ${ageText(ageMs)} old)`,
+    advice:
+      "Check the service that the handlers call. After HTTP 429, postpone with pause: 'group' or 'queue', and set a rate.",
   };
 }

@@ -122,12 +122,13 @@ function groupByRoot(findings: readonly Finding[]): ReadonlyMap<Finding, Finding
   return groups;
 }
 
-function symptomOf({ cause, about, title, text, resources = [], processes = [] }: Finding): Symptom {
+function symptomOf({ cause, about, group, title, text, resources = [], processes = [] }: Finding): Symptom {
   const distinct = new Map(
     processes.map(({ name, host, pid }) => [processKey({ name, host, pid }), { name, host, pid }]),
   );
   return {
     ...{ cause, title, text, ...(about && { about: resourceOf(about) }) },
+    ...(group !== undefined && { group }),
     resources: resources.slice(0, maxLinks).map(resourceOf),
     processes: [...distinct.values()].slice(0, maxLinks),
   };

@@ -21,7 +21,7 @@ import { readJobLinks } from './job-links.js';
 import { type JobListData, JobListReader, type JobListRequest } from './job-list.js';
 import { PageCache, type PageReader } from './page-cache.js';
 import { waitView } from './processes.js';
-import { emptyQueueView, maxOnPage, queueView, withProblem } from './rows.js';
+import { emptyQueueView, jobGroupView, maxOnPage, queueView, withProblem } from './rows.js';
 
 const maxErrorGroups = 20;
 /** The number of queues in which a job id is looked up. */
@@ -35,6 +35,11 @@ const statesByCause: Partial<Record<ProblemCause, readonly JobTab[]>> = {
   'dead-dependency': ['dead'],
   'dead-letters': ['dead'],
   failing: ['delayed', 'dead'],
+  'some-failing': ['delayed', 'dead'],
+  postponing: ['delayed'],
+  'group-concurrency': ['grouped'],
+  'group-rate': ['grouped'],
+  'group-paused': ['grouped'],
 };
 const usualStates = ['ready', 'running', 'grouped', 'delayed', 'held', 'dead'] as const;
 
@@ -90,6 +95,7 @@ export class QueuePages {
       ...{ view: 'queue', summary: snapshot.summary, problems, schedules, state, completedCount },
       queue: { ...view, ...(problems[0] && { problem: problems[0] }) },
       workers: (queue?.activity.workers ?? []).slice(0, maxOnPage).map(workerView),
+      ...(queue && { jobGroups: queue.groups.longest.map((each) => jobGroupView(queue, each)) }),
       jobs: { ...jobs, count },
       ...((queue ? !list?.jobs : mayBeMissing(snapshot, thing)) && { isUnread: true }),
       ...(list?.order && { order: list.order }),

@@ -1,9 +1,14 @@
 import { isoTime } from '../../../base/runtime.js';
+import { pauseInfoIn } from '../../../queue/limits/pause.js';
+import type { KeyValue } from '../../../store/model/results.js';
+import { isTimed } from '../diagnosis/pauses.js';
+import type { JobGroup } from '../queues/job-groups.js';
+import { limitingFactor, limitsOfGroup, limitsOfQueue } from '../queues/limits.js';
 import type { PolledQueue } from '../queues/queue-state.js';
 import { resourceOf } from '../resource-id.js';
-import { holderOf, sinceOf } from '../resources/tickets.js';
 import type { Snapshot } from '../snapshot.js';
-import type { Problem, QueueView, ResourceId } from '../views.js';
+import type { JobGroupView, PauseView, Problem, QueueView, ResourceId } from '../views.js';
+import { timeField } from './job-views.js';
 
 /** The number of holders, waiters, members or parties in a row of a list, and on the page of a resource. */
 export const maxInRow = 5;
@@ -20,15 +25,37 @@ export function withProblem<Row extends ResourceId>(
 
 export function queueView(queue: PolledQueue): QueueView {
   const { jobs, idleWorkers, activity, paused, oldestSince, perMinute } = queue;
-  const [pausedBy, since] = paused ? [holderOf(paused), sinceOf(paused)] : [];
+  const group = queue.groups.longest.find(({ stored: { pause } }) => !pause || isTimed(pause));
+  const limits = limitsOfQueue(queue);
   return {
-    ...{ ...resourceOf(queue), kind: 'queue', jobs, isPaused: paused !== undefined },
+    ...{ ...resourceOf(queue), kind: 'queue', jobs, ...pauseView(paused) },
     ...{ workers: idleWorkers, claims: activity.claimCount },
     processes: Math.max(idleWorkers, activity.workers.length),
-    ...(pausedBy && { pausedBy }),
-    ...(since !== undefined && { pausedSince: isoTime(since) }),
+    ...(Object.keys(limits).length > 0 && { limits }),
+    ...(group && { oldestGroupedSince: isoTime(group.since) }),
     ...(oldestSince !== undefined && { oldestSince: isoTime(oldestSince) }),
     ...(perMinute && { perMinute }),
+  };
+}
+
+export function jobGroupView(queue: PolledQueue, group: JobGroup): JobGroupView {
+  const { name, grouped, slots, stored } = group;
+  const since = queue.groups.longest.find((each) => each.name === name)?.since;
+  return {
+    ...{ name, grouped, slots, limits: limitsOfGroup(queue, group), ...pauseView(stored.pause) },
+    ...(grouped > 0 && { limitedBy: limitingFactor(queue, group) }),
+    ...(grouped > 0 && since !== undefined && { oldestSince: isoTime(since) }),
+  };
+}
+
+function pauseView(pause: KeyValue | undefined): PauseView {
+  if (!pause) return { isPaused: false };
+  const { by, since, until } = pauseInfoIn(pause);
+  return {
+    isPaused: true,
+    ...(by && { pausedBy: by }),
+    ...timeField('pausedSince', since),
+    ...timeField('pausedUntil', until),
   };
 }
 

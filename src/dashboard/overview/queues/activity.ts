@@ -2,7 +2,7 @@ import { toText } from '../../../base/bytes.js';
 import { isTime } from '../../../base/runtime.js';
 import { contentOf } from '../../../core/wait-queue/ticket-value.js';
 import type { QueueLayout } from '../../../queue/model/keys.js';
-import { runningAt, waitingAt } from '../../../queue/model/location.js';
+import { runningAt, waitingAt, type WaitingLocation } from '../../../queue/model/location.js';
 import { type WorkerProfile, workerProfileIn } from '../../../queue/model/worker-profile.js';
 import type { Holder } from '../../../core/session/holder.js';
 import { get, type GetOp, prefix } from '../../../store/model/operations.js';
@@ -13,13 +13,14 @@ import { isWaitingForTokens } from '../resources/rate-limiters.js';
 import { holderOf, leaseOf, sinceOf } from '../resources/tickets.js';
 import { patternOf, shortError } from './error-groups.js';
 import { VersionCache, versionId } from './version-cache.js';
+import { tryDecode } from './try-decode.js';
 
 /** Each running job has two keys. Beyond this many keys, jobs are only counted. */
 const maxActiveKeys = 2_000;
 /** The number of tickets that are listed of each kind, and of long-running jobs that are checked. */
 export const maxTickets = 100;
 /** The number of delayed jobs whose attempt history is read. */
-const maxRetries = 20;
+export const maxRetries = 20;
 /** Younger jobs cannot count as stalled, so their steps do not matter. */
 const minStepCheckAgeMs = 30_000;
 
@@ -53,9 +54,18 @@ export interface Worker {
 /** A job that is waiting for another attempt. */
 export interface Retry {
   readonly id: string;
+  readonly group: string | undefined;
   readonly failures: number;
   readonly error: string;
   readonly pattern: string;
+}
+
+/** A job that its handler has postponed. */
+export interface Postponed {
+  readonly key: string;
+  readonly group: string | undefined;
+  /** Infinity if it waits for a fixed time. */
+  readonly delayMs: number;
 }
 
 /** What the workers of a queue are doing, at one revision. */
@@ -70,6 +80,13 @@ export interface WorkerActivity {
   readonly isWaitingForTokens: boolean;
   /** The failed jobs among the first delayed jobs. `isSample` means that there are more delayed jobs. */
   readonly retries: { readonly jobs: readonly Retry[]; readonly isSample: boolean };
+  /** The postponed jobs among the first delayed jobs. */
+  readonly postponed: readonly Postponed[];
+}
+
+/** Returns the workers that ignore stored limits and `groupRate`. */
+export function outdatedWorkersOf({ workers }: WorkerActivity): readonly Holder[] {
+  return workers.flatMap(({ holder, profile }) => (holder && !profile?.limits ? [holder] : []));
 }
 
 /** Reads the activity of a queue from tickets and attempt histories. It never reads the value of a job. */
@@ -134,16 +151,17 @@ export class ActivityReader {
       const all = claims.map((keys) => this.#claimOf(keys, bodies.get(keys)));
       const { count = 0, more = false } = results[0] ?? {};
       const running = more ? Math.ceil(count / 2) : runningCount;
+      const delayedJobs = this.#valuesOf(delayed).flatMap(
+        (kv) => tryDecode(() => waitingAt(this.#layout, toText(kv.key), kv)) ?? [],
+      );
       this.#revision = revision;
       return {
         ...{ runningCount: running, claimCount: count - running, claims: all },
         workers: workersOf(this.#valuesOf(newest), all),
         permits: results[2]?.count ?? 0,
         isWaitingForTokens: rate.some(isWaitingForTokens),
-        retries: {
-          jobs: this.#valuesOf(delayed).flatMap((kv) => retryIn(this.#layout, kv) ?? []),
-          isSample: results[4]?.more ?? false,
-        },
+        postponed: delayedJobs.flatMap(postponedIn),
+        retries: { jobs: delayedJobs.flatMap(retryIn), isSample: results[4]?.more ?? false },
       };
     };
     return { reads, finish };
@@ -239,13 +257,12 @@ function startIn(record: KeyValue | undefined): number | undefined {
   }
 }
 
-function retryIn(layout: QueueLayout, kv: KeyValue): Retry | undefined {
-  try {
-    const job = waitingAt(layout, toText(kv.key), kv);
-    if (!job || !(job.record.failures > 0)) return undefined;
-    const error = shortError(job.record.error);
-    return { id: job.id, failures: job.record.failures, error, pattern: patternOf(error) };
-  } catch {
-    return undefined; // a newer version wrote it
-  }
+function retryIn({ id, record, routing: { group } }: WaitingLocation): readonly Retry[] {
+  if (!(record.failures > 0) || record.because === 'returned') return [];
+  const error = shortError(record.error);
+  return [{ id, group, failures: record.failures, error, pattern: patternOf(error) }];
+}
+
+function postponedIn({ key, record, routing: { group } }: WaitingLocation): readonly Postponed[] {
+  return record.because === 'returned' ? [{ key, group, delayMs: record.delay?.ms ?? Infinity }] : [];
 }

@@ -70,9 +70,9 @@ export class NamespaceQueues {
   }
 
   /** Never rejects. */
-  indexDeadLetters(): Promise<void> {
+  index(): Promise<void> {
     return this.#attempt('index', async () => {
-      for (const queue of [...this.#queues.values()]) await queue.indexDeadLetters(this.#signal);
+      for (const queue of [...this.#queues.values()]) await queue.index(this.#signal);
     });
   }
 

@@ -1,15 +1,22 @@
+import { toText } from '../../../base/bytes.js';
+import { overridesIn } from '../../../queue/limits/limits.js';
 import { QueueLayout } from '../../../queue/model/keys.js';
 import { bodyIn } from '../../../queue/model/records.js';
 import { countReads, countsIn } from '../../../queue/read/counts.js';
 import { get, type GetOp, prefix } from '../../../store/model/operations.js';
 import type { GetResult, KeyValue } from '../../../store/model/results.js';
 import type { Store } from '../../../store/store.js';
-import { ActivityReader } from './activity.js';
+import { ActivityReader, outdatedWorkersOf } from './activity.js';
 import { BacklogAges } from './backlog-ages.js';
 import { DeadLetterIndex } from './dead-letter-index.js';
-import { type Interval, maxIntervalMs, type PolledQueue } from './queue-state.js';
+import { JobGroupIndex } from './job-groups.js';
+import { PostponedJobs } from './postponed-jobs.js';
+import { type Completions, type Interval, maxIntervalMs, type PolledQueue } from './queue-state.js';
 import type { Rates } from './rates.js';
 import { WorkerStatistics } from './worker-statistics.js';
+
+/** The period that `Completions.recent` covers. */
+const recentMs = 300_000;
 
 /** The ready job that has waited longest. */
 interface Oldest {
@@ -45,6 +52,8 @@ export class ObservedQueue {
   readonly #statistics = new WorkerStatistics();
   readonly #activity: ActivityReader;
   readonly #deadLetters: DeadLetterIndex;
+  readonly #groups: JobGroupIndex;
+  readonly #postponed: PostponedJobs;
   #oldest: Oldest | undefined;
   #unattendedSince: number | undefined;
   #totals: Totals | undefined;
@@ -56,6 +65,8 @@ export class ObservedQueue {
     this.#namespace = namespace;
     this.#activity = new ActivityReader(this.layout);
     this.#deadLetters = new DeadLetterIndex(store, this.layout);
+    this.#groups = new JobGroupIndex(store, this.layout);
+    this.#postponed = new PostponedJobs(store, this.layout);
   }
 
   /** Returns the reads of the first phase of a count. */
@@ -64,7 +75,7 @@ export class ObservedQueue {
     const counted = [layout.jobs, layout.maintenance, layout.legacyMaintenance, layout.schedules];
     return [
       ...counted.map((start) => get(prefix(start), { countOnly: true })),
-      get(layout.paused),
+      get(layout.controls),
       ...countReads(layout),
       ...this.#activity.reads(),
     ];
@@ -74,7 +85,7 @@ export class ObservedQueue {
   prepare(results: readonly GetResult[], revision: bigint): PendingCount {
     const { layout } = this;
     const now = this.#store.runtime.wallNow();
-    const [all, maintainers, legacyMaintainers, schedules, pause, ...rest] = results;
+    const [all, maintainers, legacyMaintainers, schedules, controls, ...rest] = results;
     const counts = countsIn(layout, rest.splice(0, countReads(layout).length));
     const activity = this.#activity.prepare(rest, revision, now);
     const [oldest] = counts.firstReady.toSorted((a, b) =>
@@ -89,7 +100,9 @@ export class ObservedQueue {
       else if (oldest === undefined) this.#oldest = undefined;
       const current = activity.finish(responses.slice(bodyReads.length));
       const { ready, grouped, delayed, held, dead } = counts.jobs;
-      const paused = pause?.kvs[0];
+      const [paused, limits] = [layout.paused, layout.limits].map((key) =>
+        controls?.kvs.find((kv) => toText(kv.key) === key),
+      );
       const isUnattended = ready > 0 && current.workers.length === 0 && !paused;
       this.#unattendedSince = isUnattended ? (this.#unattendedSince ?? now) : undefined;
       const interval = this.#intervalUntil(now, dead, this.#statistics.observe(current.workers, now));
@@ -107,18 +120,33 @@ export class ObservedQueue {
         activity: current,
         durations: this.#statistics.durations,
         hasRecovered: hasRecovered(this.state, interval, dead),
-        deadLetters: this.#deadLetters.current,
+        overrides: limits && overridesIn(limits),
+        defaults: this.#statistics.defaults,
+        completions: completionsAfter(this.state, interval),
+        ...this.#indexed(),
         recentlyFinished: this.rates?.recent ?? [],
       };
     };
     return { reads: [...bodyReads, ...activity.reads], finish };
   }
 
-  /** @throws the same errors as `Store.txn` */
-  async indexDeadLetters(signal: AbortSignal): Promise<void> {
+  /** Reads the details of dead, grouped and postponed jobs. @throws the same errors as `Store.txn` */
+  async index(signal: AbortSignal): Promise<void> {
     if (!this.state) return;
-    await this.#deadLetters.refresh(this.state.jobs, signal);
-    this.state = { ...this.state, deadLetters: this.#deadLetters.current };
+    const { jobs, overrides, activity } = this.state;
+    const checksLimits = overrides !== undefined && outdatedWorkersOf(activity).length > 0;
+    await this.#deadLetters.refresh(jobs, signal);
+    await this.#groups.refresh({ grouped: jobs.grouped, checksLimits }, signal);
+    await this.#postponed.refresh(this.state, signal);
+    this.state = { ...this.state, ...this.#indexed() };
+  }
+
+  #indexed(): Pick<PolledQueue, 'deadLetters' | 'groups' | 'postponedSince'> {
+    return {
+      deadLetters: this.#deadLetters.current,
+      groups: this.#groups.current,
+      postponedSince: this.#postponed.since,
+    };
   }
 
   /** @param reported the failed attempts that the workers reported. Older releases report none */
@@ -145,6 +173,15 @@ function hasRecovered(
 ): boolean {
   if (!previous || dead > previous.jobs.dead) return false;
   return Boolean(interval?.completed) || (previous.hasRecovered && !interval?.failed);
+}
+
+function completionsAfter(previous: PolledQueue | undefined, interval: Interval | undefined): Completions {
+  const before = previous?.completions ?? { recent: 0, noneForMs: 0 };
+  if (interval?.completed === undefined) return before;
+  const ms = interval.to - interval.from;
+  const noneForMs = interval.completed > 0 ? 0 : before.noneForMs + ms;
+  const recent = before.recent * Math.exp(-ms / recentMs) + interval.completed;
+  return { recent: noneForMs < recentMs ? recent : 0, noneForMs };
 }
 
 /** A job that was not enqueued directly at its key has been ready since `seenAt`. */

@@ -1,8 +1,10 @@
+import type { LimitOverrides } from '../../../queue/limits/limits.js';
 import type { KeyValue } from '../../../store/model/results.js';
 import type { QueueView, ResourceId } from '../views.js';
 import type { WorkerActivity } from './activity.js';
 import type { IndexedDeadLetters } from './dead-letter-index.js';
-import type { Durations } from './worker-statistics.js';
+import type { JobGroups } from './job-groups.js';
+import type { DefaultLimits, Durations } from './worker-statistics.js';
 
 /** What is known about a queue. Times are wall-clock milliseconds since the Unix epoch. */
 export interface PolledQueue extends ResourceId {
@@ -16,6 +18,13 @@ export interface PolledQueue extends ResourceId {
   readonly maintainers: number;
   readonly schedules: number;
   readonly paused: KeyValue | undefined;
+  /** Undefined if no limit was ever stored for the queue or any of its groups. */
+  readonly overrides: LimitOverrides | undefined;
+  readonly defaults: DefaultLimits;
+  readonly groups: JobGroups;
+  /** See `PostponedJobs.since`. */
+  readonly postponedSince: number | undefined;
+  readonly completions: Completions;
   /** When the oldest ready job became ready. */
   readonly oldestSince: number | undefined;
   /** When that job was enqueued, which is earlier if it was delayed or retried. */
@@ -34,6 +43,14 @@ export interface PolledQueue extends ResourceId {
   readonly recentlyFinished: readonly Uint8Array[];
   /** What happened since the previous count. Undefined for the first count. */
   readonly interval: Interval | undefined;
+}
+
+/** The jobs that were seen completing. */
+export interface Completions {
+  /** Their number in about the last five minutes, or 0 if there were none in that time. */
+  readonly recent: number;
+  /** For how long the queue was watched without seeing one. */
+  readonly noneForMs: number;
 }
 
 export interface Interval {

@@ -1,3 +1,5 @@
+import type { Rate } from '../../../core/rate-tokens/rate.js';
+import type { WorkerProfile } from '../../../queue/model/worker-profile.js';
 import type { Worker } from './activity.js';
 
 /** A worker has no ticket for a moment between two jobs, so its count is kept for a while. */
@@ -9,10 +11,22 @@ export interface Durations {
   readonly longestMs: number;
 }
 
+/** The limits in the workers' code. */
+export interface DefaultLimits {
+  readonly maxRunning?: number | undefined;
+  readonly rate?: Rate | undefined;
+  /** Undefined if no worker reports the defaults for groups. */
+  readonly groupConcurrency?: number | undefined;
+  readonly groupRate?: Rate | undefined;
+  readonly strictGroupOrder?: boolean;
+}
+
 /** Accumulates the figures that the workers of a queue report. */
 export class WorkerStatistics {
   /** The latest reported durations. They are kept when the workers restart. */
   durations: Durations | undefined;
+  /** The latest reported limits. They are kept while no worker has a ticket. */
+  defaults: DefaultLimits = {};
   readonly #failures = new Map<
     string,
     { readonly count: number; readonly revision: bigint; readonly seenAt: number }
@@ -28,6 +42,7 @@ export class WorkerStatistics {
         usualMs: Math.max(...timed.map(({ usualMs }) => usualMs)),
         longestMs: Math.max(...timed.map(({ longestMs }) => longestMs)),
       };
+    if (workers.length > 0) this.defaults = defaultsOf(workers.flatMap(({ profile }) => profile ?? []));
     let failed = 0;
     for (const { key, revision, profile: { failures = 0 } = {} } of workers) {
       const previous = this.#failures.get(key);
@@ -40,4 +55,16 @@ export class WorkerStatistics {
       if (now - seenAt > keepCountMs) this.#failures.delete(key);
     return failed;
   }
+}
+
+function defaultsOf(profiles: readonly WorkerProfile[]): DefaultLimits {
+  const current = profiles.filter(({ limits }) => limits);
+  return {
+    maxRunning: Math.max(0, ...profiles.map(({ maxRunning = 0 }) => maxRunning)) || undefined,
+    rate: profiles.find(({ rate }) => rate)?.rate,
+    groupConcurrency:
+      Math.max(0, ...current.map(({ groupConcurrency = 1 }) => groupConcurrency)) || undefined,
+    groupRate: current.find(({ groupRate }) => groupRate)?.groupRate,
+    strictGroupOrder: current.some(({ strictGroupOrder }) => strictGroupOrder),
+  };
 }

@@ -1,0 +1,58 @@
+import { counted, numberText, plural } from '../../../base/format.js';
+import type { WaitingGroup } from '../queues/job-groups.js';
+import { limitingFactor, limitsOfGroup } from '../queues/limits.js';
+import type { PolledQueue } from '../queues/queue-state.js';
+import { holdersOf } from '../resources/tickets.js';
+import { rateText } from './capacity.js';
+import { ageText, type Finding, longBacklogMs } from './finding.js';
+import { pauseAdvice, pauseText } from './pauses.js';
+
+/** The part of the finding that depends on the limit. `text` continues the description of the group. */
+type Limit = Omit<Finding, 'severity' | 'about' | 'ageMs'>;
+
+/** Reports, for each kind of limit, the group that it has held back longest. */
+export function checkJobGroups(queue: PolledQueue): readonly Finding[] {
+  const late = queue.groups.longest.filter(({ waitMs }) => waitMs >= longBacklogMs);
+  return Object.entries({ pause, rate, concurrency }).flatMap(([name, describe]) => {
+    const [group, ...others] = late.filter((each) => limitingFactor(queue, each) === name);
+    const limit = group && describe(queue, group);
+    if (!limit) return [];
+    const jobs = `${counted(group.grouped, 'grouped job')} (oldest: ${ageText(group.waitMs)})`;
+    const more = `; at least ${counted(others.length, 'more group')} ${plural(others.length, 'waits', 'wait')} for the same kind of limit`;
+    return {
+      ...{ ...limit, severity: 'warning', about: queue, ageMs: group.waitMs, group: group.name },
+      text: `group ${group.name} of queue ${queue.name} has ${jobs}, and ${limit.text}${others.length > 0 ? more : ''}`,
+    };
+  });
+}
+
+function pause({ countedAt }: PolledQueue, { stored }: WaitingGroup): Limit | undefined {
+  if (!stored.pause) return undefined;
+  return {
+    ...{ cause: 'group-paused', title: 'Group paused', processes: holdersOf([stored.pause]) },
+    text: pauseText(stored.pause, countedAt),
+    advice: pauseAdvice(stored.pause, 'group'),
+  };
+}
+
+function rate(queue: PolledQueue, group: WaitingGroup): Limit | undefined {
+  const limit = limitsOfGroup(queue, group).rate;
+  if (!limit) return undefined;
+  return {
+    ...{ cause: 'group-rate', title: 'Group rate-limited' },
+    text: `is at its rate of ${rateText(limit.value)} (${limit.source})`,
+    advice: `Raise ${limit.source === 'default' ? 'groupRate, or ' : ''}the group's rate with setLimits. More workers would not help.`,
+  };
+}
+
+function concurrency(queue: PolledQueue, group: WaitingGroup): Limit {
+  const limit = limitsOfGroup(queue, group).concurrency;
+  return {
+    ...{ cause: 'group-concurrency', title: 'Group at its concurrency' },
+    text: `is at its concurrency ${limit ? `of ${numberText(limit.value)} (${limit.source})` : 'limit'}`,
+    advice:
+      limit?.source === 'strictGroupOrder'
+        ? "Check whether the group's first job is slow or keeps failing. More workers would not help."
+        : `Raise ${limit?.source === 'override' ? '' : 'groupConcurrency, or '}the group's concurrency with setLimits. More workers alone would not help.`,
+  };
+}
