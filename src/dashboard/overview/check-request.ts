@@ -1,5 +1,6 @@
 import { checkNamespace, encodeName } from '../../base/keys.js';
 import { checkOptions } from '../../base/wait.js';
+import { checkName } from '../../queue/model/options.js';
 import type { ProcessId, QueueRequest, ResourceId, ResourceKind, ViewRequest } from './views.js';
 
 interface Shape {
@@ -15,7 +16,7 @@ const shapes: Readonly<Record<ViewRequest['view'], Shape>> = {
   ...{ locks: list, elections: list, queues: list, groups: list, gates: list },
   ...{ barriers: list, rateLimiters: list, processes: list },
   line: { fields: ['thing'], kinds: ['mutex', 'rwLock', 'semaphore', 'election'] },
-  queue: { fields: ['thing', 'state', 'after', 'order', 'errorGroup', 'history'], kinds: ['queue'] },
+  queue: { fields: ['thing', 'state', 'after', 'order', 'errorGroup', 'group', 'history'], kinds: ['queue'] },
   job: { fields: ['thing', 'id'], kinds: ['queue'] },
   group: { fields: ['thing'], kinds: ['group'] },
   barrier: { fields: ['thing'], kinds: ['cyclicBarrier', 'doubleBarrier', 'latch'] },
@@ -40,6 +41,7 @@ export function checkViewRequest(request: ViewRequest): void {
     if (fields[name] !== undefined && typeof fields[name] !== 'string')
       throw new TypeError(`${name} must be a string`);
   if (fields['namespace'] !== undefined) checkNamespace(fields['namespace'] as string);
+  if (fields['group'] !== undefined) checkName(fields['group'] as string, 'group');
   checkChoice(fields['state'], 'state', states);
   checkChoice(fields['order'], 'order', ['newest']);
   checkChoice(fields['history'], 'history', [true, false]);

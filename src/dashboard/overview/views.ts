@@ -150,13 +150,15 @@ export interface JobGroupView extends PauseView {
   readonly name: string;
   /** The number of its `grouped` jobs. */
   readonly grouped: number;
-  /** The number of its occupied slots. */
-  readonly slots: number;
   /** When its oldest `grouped` job started to wait. Known only for the groups with the longest waits. */
   readonly oldestSince?: string;
   readonly limits: LimitsView;
   /** Absent if it has no `grouped` jobs. */
   readonly limitedBy?: GroupLimitName;
+}
+
+export interface JobGroupDetails extends JobGroupView {
+  readonly jobs: QueueView['jobs'];
 }
 
 export interface QueueView extends ResourceId, PauseView {
@@ -218,6 +220,7 @@ export interface JobView {
   readonly result?: string;
   /** The ids of its dependencies. */
   readonly after?: readonly string[];
+  /** The limit on `failures`. For a completed or canceled job, the attempts that were made, or 0 if unknown. */
   readonly attempts: number;
   readonly failures: number;
   readonly crashes: number;
@@ -510,6 +513,8 @@ export interface QueueRequest {
   readonly order?: 'newest';
   /** Lists only the dead letters of one `ErrorGroup`, newest first. */
   readonly errorGroup?: string;
+  /** Lists only the jobs of one job group. Finished jobs are then ordered by id, and `errorGroup` is ignored. */
+  readonly group?: string;
   readonly history?: boolean;
 }
 
@@ -551,6 +556,8 @@ export type View = { readonly summary: Summary } & (
       readonly workers: readonly WorkerView[];
       /** Up to 20 job groups with the longest waits, longest first. */
       readonly jobGroups?: readonly JobGroupView[];
+      /** The requested `group`, if it could be read. Its completed jobs are not counted. */
+      readonly jobGroup?: JobGroupDetails;
       /** The state of `jobs`. */
       readonly state: JobTab;
       readonly jobs: Page<JobView>;

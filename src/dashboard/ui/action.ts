@@ -22,7 +22,8 @@ export type Action =
       readonly key: string;
       readonly fencingToken: string;
     }
-  | { readonly do: 'pause' | 'resume'; readonly thing: Target }
+  /** Acts on a queue or, with `group`, on one of its job groups. */
+  | { readonly do: 'pause' | 'resume'; readonly thing: Target; readonly group?: string }
   /**
    * Acts on one job: `retry` or `drop` a dead-letter job, `run` a delayed job immediately, or `cancel` an
    * unfinished job.
@@ -38,6 +39,11 @@ export type Action =
        * must check this field.
        */
       readonly scope?: 'all' | 'schedule';
+      /**
+       * Restricts an action with the scope `'all'` to one job group. `cancel` with that scope requires it, and
+       * deletes all waiting jobs of the group.
+       */
+      readonly group?: string;
     }
   /** Opens a gate. */
   | { readonly do: 'open'; readonly thing: Target };

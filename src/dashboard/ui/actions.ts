@@ -2,6 +2,7 @@ import { counted } from '../../base/format.js';
 import { checkNamespace, encodeName } from '../../base/keys.js';
 import { checkOptions } from '../../base/wait.js';
 import type { Conclave, LineKind } from '../../index.js';
+import { checkName } from '../../queue/model/options.js';
 import type { Action, TargetKind } from './action.js';
 import { HttpError } from './responses.js';
 
@@ -12,8 +13,8 @@ interface Shape {
   readonly kinds: readonly TargetKind[];
   /** The action's required string fields, besides `do`. */
   readonly fields: readonly string[];
-  /** The value that the optional field `scope` can have. */
-  readonly scope?: JobAction['scope'];
+  /** The values that the optional field `scope` can have. */
+  readonly scopes?: readonly NonNullable<JobAction['scope']>[];
 }
 
 const waitQueueKinds: readonly LineKind[] = ['mutex', 'rwLock', 'semaphore', 'election'];
@@ -24,10 +25,10 @@ const shapes: Readonly<Record<Action['do'], Shape>> = {
   force: { kinds: waitQueueKinds, fields: ['reason', 'key', 'fencingToken'] },
   pause: queueAction,
   resume: queueAction,
-  retry: { ...jobAction, scope: 'all' },
-  drop: { ...jobAction, scope: 'all' },
+  retry: { ...jobAction, scopes: ['all'] },
+  drop: { ...jobAction, scopes: ['all'] },
   run: jobAction,
-  cancel: { ...jobAction, scope: 'schedule' },
+  cancel: { ...jobAction, scopes: ['schedule', 'all'] },
   open: { kinds: ['gate'], fields: [] },
 };
 
@@ -36,8 +37,14 @@ export function checkAction(body: object): Action {
   const action = body as Action & Readonly<Record<string, unknown>>;
   if (typeof action.do !== 'string' || !Object.hasOwn(shapes, action.do))
     throw new RangeError(`do must be one of ${Object.keys(shapes).join(', ')}`);
-  const { kinds, fields, scope } = shapes[action.do];
-  checkOptions(action, ['do', 'thing', ...fields, ...(scope ? ['scope'] : [])], action.do);
+  const { kinds, fields, scopes = [] } = shapes[action.do];
+  // Elsewhere a group would have no effect, but `beforeChange` might authorize the action because of it.
+  const allowsGroup = action.do === 'pause' || action.do === 'resume' || action.scope === 'all';
+  checkOptions(
+    action,
+    ['do', 'thing', ...fields, ...(scopes.length > 0 ? ['scope'] : []), ...(allowsGroup ? ['group'] : [])],
+    action.do,
+  );
   checkOptions(action.thing, ['namespace', 'kind', 'name'], 'thing');
   checkNamespace(action.thing.namespace);
   encodeName(action.thing.name);
@@ -45,9 +52,16 @@ export function checkAction(body: object): Action {
   for (const name of fields)
     if (typeof action[name] !== 'string' || action[name] === '')
       throw new TypeError(`${name} must be a non-empty string`);
-  if (action.scope !== undefined && action.scope !== scope)
-    throw new RangeError(`The scope of ${action.do} must be "${scope}", or be omitted to act on one job`);
+  if (action.scope !== undefined && !scopes.some((scope) => scope === action.scope))
+    throw new RangeError(
+      `The scope of ${action.do} must be "${scopes.join('" or "')}", or be omitted to act on one job`,
+    );
   if (action.scope === 'all' && action.id !== '*') throw new RangeError('id must be "*" if scope is "all"');
+  if (action.group !== undefined) checkName(action.group as string, 'group');
+  else if (action.do === 'cancel' && action.scope === 'all')
+    throw new TypeError(
+      'cancel with the scope "all" requires a group. To clear a whole queue, use conclave queue clear',
+    );
   if (action.do === 'cancel' && action.scope === 'schedule') encodeName(action.id);
   if (action.do === 'force' && !/^\d{1,19}$/.test(action.fencingToken))
     throw new RangeError('fencingToken must be a string of decimal digits');
@@ -80,18 +94,18 @@ export async function perform(conclave: Conclave, action: Action): Promise<strin
       return `Force-released ${name} from ${released.holder?.name ?? 'another program'}.`;
     }
     case 'pause':
-      await conclave.queue(name).pause();
-      return `Paused ${name}.`;
+      await conclave.queue(name).pause(groupOf(action));
+      return `Paused ${action.group === undefined ? name : subjectOf(action)}.`;
     case 'resume':
-      await conclave.queue(name).resume();
-      return `Resumed ${name}.`;
+      await conclave.queue(name).resume(groupOf(action));
+      return `Resumed ${action.group === undefined ? name : subjectOf(action)}.`;
     case 'retry':
-      if (action.scope === 'all') return retryAll(conclave, name);
+      if (action.scope === 'all') return retryAll(conclave, action);
       if (await conclave.queue(name).deadLetters.retry(action.id))
         return `Moved job ${action.id} back to queue ${name}.`;
       throw conflict(`Queue ${name} has no dead-letter job ${action.id}`);
     case 'drop':
-      if (action.scope === 'all') return dropAll(conclave, name);
+      if (action.scope === 'all') return dropAll(conclave, action);
       if (await conclave.queue(name).deadLetters.drop(action.id))
         return `Dropped job ${action.id} from queue ${name}.`;
       throw conflict(`Queue ${name} has no dead-letter job ${action.id}`);
@@ -100,6 +114,7 @@ export async function perform(conclave: Conclave, action: Action): Promise<strin
         return `Removed the delay of job ${action.id} in queue ${name}.`;
       throw conflict(`Queue ${name} has no waiting job ${action.id}`);
     case 'cancel':
+      if (action.scope === 'all') return clear(conclave, action);
       if (action.scope === 'schedule') return deleteSchedule(conclave, name, action.id);
       if (await conclave.queue(name).cancel(action.id)) return `Canceled job ${action.id} in queue ${name}.`;
       throw conflict(`Queue ${name} has no waiting or running job ${action.id}`);
@@ -109,16 +124,36 @@ export async function perform(conclave: Conclave, action: Action): Promise<strin
   }
 }
 
-async function retryAll(conclave: Conclave, queue: string): Promise<string> {
-  const count = await conclave.queue(queue).deadLetters.retryAll();
-  if (count === 0) throw conflict(`Queue ${queue} has no dead-letter jobs that can be retried`);
-  return `Moved ${counted(count, 'dead-letter job')} back to queue ${queue}.`;
+type QueueAction = Pick<JobAction, 'thing' | 'group'>;
+
+function groupOf({ group }: QueueAction): { readonly group?: string } {
+  return group === undefined ? {} : { group };
 }
 
-async function dropAll(conclave: Conclave, queue: string): Promise<string> {
-  const count = await conclave.queue(queue).deadLetters.dropAll();
-  if (count === 0) throw conflict(`Queue ${queue} has no dead-letter jobs`);
-  return `Dropped ${counted(count, 'dead-letter job')} from queue ${queue}.`;
+function subjectOf({ thing, group }: QueueAction): string {
+  return `${group === undefined ? '' : `group ${group} of `}queue ${thing.name}`;
+}
+
+function hasNo(what: string, { thing, group }: QueueAction): HttpError {
+  return conflict(`Queue ${thing.name} has no ${what}${group === undefined ? '' : ` in group ${group}`}`);
+}
+
+async function retryAll(conclave: Conclave, action: QueueAction): Promise<string> {
+  const count = await conclave.queue(action.thing.name).deadLetters.retryAll(groupOf(action));
+  if (count === 0) throw hasNo('dead-letter jobs that can be retried', action);
+  return `Moved ${counted(count, 'dead-letter job')} back to ${subjectOf(action)}.`;
+}
+
+async function dropAll(conclave: Conclave, action: QueueAction): Promise<string> {
+  const count = await conclave.queue(action.thing.name).deadLetters.dropAll(groupOf(action));
+  if (count === 0) throw hasNo('dead-letter jobs', action);
+  return `Dropped ${counted(count, 'dead-letter job')} from ${subjectOf(action)}.`;
+}
+
+async function clear(conclave: Conclave, action: QueueAction): Promise<string> {
+  const count = await conclave.queue(action.thing.name).clear(groupOf(action));
+  if (count === 0) throw hasNo('waiting jobs', action);
+  return `Deleted ${counted(count, 'waiting job')} from ${subjectOf(action)}.`;
 }
 
 async function deleteSchedule(conclave: Conclave, queue: string, schedule: string): Promise<string> {

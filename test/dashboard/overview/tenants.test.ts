@@ -206,3 +206,26 @@ describe('the number of requests', () => {
     expect(jobGroups.map(({ name }) => name)).toEqual(times(20, (i) => `tenant-${3_999 - i}`));
   });
 });
+
+it('the group filter restricts the counts and lists, and a finished job keeps its history', async () => {
+  for (const group of ['acme', 'globex']) {
+    for (const state of ['completed', 'dead', 'running']) {
+      await queue().enqueue(0, { id: `${group} ${state}`, group });
+      const job = await fixture.world.run(queue().receive());
+      if (state !== 'running') await (state === 'dead' ? job.fail('declined') : job.ack());
+    }
+    await queue().enqueue(0, { id: `${group} grouped`, group });
+    await queue().enqueue(0, { id: `${group} delayed`, group, delayMs: 60_000 });
+  }
+  for (const state of ['completed', 'dead', 'running', 'grouped', 'delayed'] as const)
+    for (const group of ['acme', 'globex'])
+      expect(
+        await fixture.read({ view: 'queue', thing: mails, state, group, order: 'newest' }),
+      ).toMatchObject({
+        jobs: { count: 1, rows: [{ id: `${group} ${state}`, group }] },
+        jobGroup: { name: group, jobs: { ready: 0, grouped: 1, delayed: 1, running: 1, dead: 1 } },
+      });
+  const { job } = await fixture.read({ view: 'job', thing: mails, id: 'acme completed' });
+  expect(job).toMatchObject({ ...acme, attempts: 1, enqueuedAt: expect.any(String) as string });
+  await expect(fixture.read({ view: 'queue', thing: mails, group: '' })).rejects.toThrow('group');
+});

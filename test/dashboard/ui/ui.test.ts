@@ -186,6 +186,7 @@ describe('a change', () => {
     { do: 'retry', thing: mails, id: '*', scope: 'all' },
     { do: 'drop', thing: mails, id: '*', scope: 'all' },
     { do: 'cancel', thing: mails, id: 'daily', scope: 'schedule' },
+    { do: 'cancel', thing: mails, id: '*', scope: 'all', group: 'acme' },
   ];
 
   it('is rejected outside the configured namespaces, as are reads', async () => {
@@ -322,4 +323,50 @@ it.each([
   { token: 't' },
 ])('createUi rejects %j', (options) => {
   expect(() => createUi(admin, options as UiOptions)).toThrow(TypeError);
+});
+
+describe('an action on a job group', () => {
+  const all = { thing: mails, id: '*', scope: 'all' };
+  const actions = [
+    pause,
+    { ...pause, do: 'resume' },
+    ...['retry', 'drop', 'cancel'].map((verb) => ({ do: verb, ...all })),
+  ];
+  let seen: unknown[];
+  beforeEach(async () => {
+    await world.run(ui.close());
+    seen = [];
+    ui = createUi(admin, { allowChanges: true, beforeChange: (action) => void seen.push(action) });
+  });
+
+  it('is rejected before the hook if the group is empty, missing or without effect #ui-group-checked', async () => {
+    const invalid = [
+      ...actions.flatMap((action) => ['', null, 7].map((group) => ({ ...action, group }))),
+      { do: 'cancel', ...all },
+      { do: 'drop', thing: mails, id: 'of-another-group', group: 'acme' },
+    ];
+    for (const action of invalid)
+      expect(await change(action)).toEqual({
+        status: 400,
+        error: expect.stringContaining('group') as string,
+      });
+    expect(seen).toEqual([]);
+  });
+
+  it('reaches the hook with its group, and leaves other groups unchanged #ui-group-only', async () => {
+    const queue = shop.queue('mails');
+    const fail = async (group: string): Promise<void> => {
+      await queue.enqueue(1, { group, priority: 9 });
+      await (await world.run(queue.receive())).fail('declined');
+    };
+    await fail('globex');
+    await queue.enqueue(2, { group: 'globex' });
+    for (const action of actions) {
+      if (action.do === 'retry' || action.do === 'drop') await fail('acme');
+      expect(await change({ ...action, group: 'acme' })).toMatchObject({ status: 200 });
+      expect(await queue.inspect({ group: 'globex' })).toMatchObject({ isPaused: false, ready: 1, dead: 1 });
+    }
+    expect(await queue.inspect()).toMatchObject({ ready: 1, grouped: 0, dead: 1 });
+    expect(seen).toEqual(actions.map((action) => ({ ...action, group: 'acme' })));
+  });
 });

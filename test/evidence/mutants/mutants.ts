@@ -2,6 +2,7 @@ import { barrierMutants } from './barrier.js';
 import { baseMutants } from './base.js';
 import { configMutants } from './config.js';
 import { counterMutants } from './counter.js';
+import { dashboardMutants } from './dashboard.js';
 import { electionMutants } from './election.js';
 import { holdMutants } from './hold.js';
 import { leasePoolMutants } from './lease-pool.js';
@@ -40,6 +41,7 @@ export const mutants: readonly Mutant[] = [
   ...counterMutants,
   ...rateMutants,
   ...baseMutants,
+  ...dashboardMutants,
   ...nestjsMutants,
   ...nodeCronMutants,
   ...outboxMutants,

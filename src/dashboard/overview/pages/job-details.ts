@@ -97,7 +97,6 @@ function storedOf(location: JobLocation): Stored | undefined {
   const job: JobView = {
     ...deadLetterView(letter, maxValueLength),
     ...(body && { priority: body.priority, attempts: body.attempts }),
-    ...(body?.group !== undefined && { group: body.group }),
     ...(record && { failures: record.failures, crashes: record.crashes }),
     ...(record?.after && { after: record.after.map(({ id }) => id) }),
   };

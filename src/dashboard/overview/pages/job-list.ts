@@ -4,7 +4,7 @@ import type { Conclave } from '../../../client/conclave.js';
 import { QueueLayout } from '../../../queue/model/keys.js';
 import { outcomeAt } from '../../../queue/model/location.js';
 import { letterIn } from '../../../queue/read/dead-letter.js';
-import { type ListedJob, listJobs } from '../../../queue/read/jobs.js';
+import { type JobValues, type ListedJob, listJobs } from '../../../queue/read/jobs.js';
 import type { Schedule } from '../../../queue/schedule/schedule.js';
 import { get, prefix } from '../../../store/model/operations.js';
 import type { KeyValue } from '../../../store/model/results.js';
@@ -20,7 +20,7 @@ const jobsPerPage = 20;
 /** Matches the cursor of a list that is ordered by time: a mod revision and a key. */
 const timeCursor = /^(\d{1,19}) (.+)$/s;
 
-export interface JobListRequest extends Pick<QueueRequest, 'after' | 'order' | 'errorGroup'> {
+export interface JobListRequest extends Pick<QueueRequest, 'after' | 'order' | 'errorGroup' | 'group'> {
   readonly queue: PolledQueue;
   readonly state: JobTab;
 }
@@ -64,8 +64,8 @@ export class JobListReader implements PageReader<JobListRequest, JobListData> {
   }
 
   async #jobs(layout: QueueLayout, request: JobListRequest): Promise<Jobs> {
-    const { queue, state, after, errorGroup } = request;
-    if (state === 'completed')
+    const { queue, state, after, errorGroup, group } = request;
+    if (state === 'completed' && group === undefined)
       return this.#page(await this.#newestOutcomes(layout, queue), after, (kv) => outcomeView(outcomeAt(kv)));
     if (listsDeadLettersByTime(request)) {
       const { keys, summaries } = queue.deadLetters;
@@ -73,11 +73,20 @@ export class JobListReader implements PageReader<JobListRequest, JobListData> {
         errorGroup === undefined ? keys : summaries.filter(({ pattern }) => pattern === errorGroup);
       return this.#page(listed, after, (kv) => deadLetterView(letterIn(kv)));
     }
-    const options = { state, after, limit: jobsPerPage };
-    const { jobs, next } = await listJobs(this.#conclave.store, layout, options, (...args) =>
-      this.#values.read(...args),
+    const options = { state, group, after, limit: jobsPerPage };
+    let values: readonly JobValues[] = [];
+    const { jobs, next } = await listJobs(
+      this.#conclave.store,
+      layout,
+      options,
+      async (...args) => (values = await this.#values.read(...args)),
     );
-    return { rows: jobs.flatMap(rowsOf), ...(next !== undefined && { next }) };
+    // A listed outcome lacks the times that are stored with it.
+    const rows =
+      state === 'completed'
+        ? values.flatMap(([kv]) => (kv ? outcomeView(outcomeAt(kv)) : []))
+        : jobs.flatMap(rowsOf);
+    return { rows, ...(next !== undefined && { next }) };
   }
 
   /** The scan may not cover all outcomes, so the jobs that were seen finishing are looked up as well. */
@@ -123,8 +132,8 @@ export class JobListReader implements PageReader<JobListRequest, JobListData> {
  * The list by id reaches all jobs, so it replaces the list by time if there are too many to order, or if they
  * have not been ordered yet.
  */
-function listsDeadLettersByTime({ queue, state, after, order, errorGroup }: JobListRequest): boolean {
-  if (state !== 'dead') return false;
+function listsDeadLettersByTime({ queue, state, after, order, errorGroup, group }: JobListRequest): boolean {
+  if (state !== 'dead' || group !== undefined) return false;
   if (errorGroup !== undefined) return true;
   if (order !== 'newest') return false;
   // A later page keeps the order of its cursor.

@@ -28,21 +28,24 @@ export function jobView(job: JobInfo, maxLength: number = maxListedLength): JobV
 }
 
 export function deadLetterView(letter: DeadLetter, maxLength: number = maxListedLength): JobView {
-  const { id, value, reason, error, errors, attempts, enqueuedAt, diedAt } = letter;
+  const { id, value, group, reason, error, errors, attempts, enqueuedAt, diedAt } = letter;
   const known = errors.length > 0 ? errors.map(errorView) : [{ attempt: attempts, error: error ?? reason }];
   return {
     ...{ id, state: 'dead', value: truncatedJson(value, maxLength), priority: 0 },
     ...{ attempts, failures: attempts, crashes: 0, errors: known },
+    ...(group !== undefined && { group }),
     ...timeField('enqueuedAt', enqueuedAt),
     ...timeField('diedAt', diedAt),
   };
 }
 
-/** The value and the attempts of a finished job are not retained. */
+/** The value and the errors of a finished job are not retained. */
 export function outcomeView(outcome: OutcomeLocation, maxLength: number = maxListedLength): JobView {
-  const { id, state, result, finishedAt = 0 } = outcome;
+  const { id, state, result, group, attempts = 0, enqueuedAt = 0, finishedAt = 0 } = outcome;
   return {
-    ...{ id, state, value: '', priority: 0, attempts: 0, failures: 0, crashes: 0, errors: [] },
+    ...{ id, state, value: '', priority: 0, attempts, failures: 0, crashes: 0, errors: [] },
+    ...(group !== undefined && { group }),
+    ...timeField('enqueuedAt', toDate(enqueuedAt)),
     ...(result !== undefined && { result: truncatedJson(result, maxLength) }),
     ...timeField('finishedAt', toDate(finishedAt)),
   };

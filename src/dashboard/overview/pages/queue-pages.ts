@@ -7,6 +7,7 @@ import { idOf, isSameResource, resourceOf } from '../resource-id.js';
 import type { Snapshot } from '../snapshot.js';
 import type {
   ProblemCause,
+  JobGroupDetails,
   JobLink,
   JobTab,
   ListRequest,
@@ -17,6 +18,7 @@ import type {
   WorkerView,
 } from '../views.js';
 import { type JobPageData, JobReader, type JobRequest } from './job-details.js';
+import { type CountedGroup, type JobGroupRequest, readJobGroup } from './job-group.js';
 import { readJobLinks } from './job-links.js';
 import { type JobListData, JobListReader, type JobListRequest } from './job-list.js';
 import { PageCache, type PageReader } from './page-cache.js';
@@ -50,6 +52,7 @@ const usualStates = ['ready', 'running', 'grouped', 'delayed', 'held', 'dead'] a
 export class QueuePages {
   readonly #lists: PageCache<JobListRequest, JobListData>;
   readonly #jobs: PageCache<JobRequest, JobPageData>;
+  readonly #groups: PageCache<JobGroupRequest, CountedGroup | undefined>;
   readonly #searches: PageCache<readonly JobRequest[], readonly JobLink[]>;
 
   constructor(conclave: Conclave, closing: AbortSignal) {
@@ -59,26 +62,34 @@ export class QueuePages {
     };
     this.#lists = new PageCache(store.runtime, () => new JobListReader(conclave));
     this.#jobs = new PageCache(store.runtime, () => new JobReader(store, closing));
+    this.#groups = new PageCache(store.runtime, () => ({ read: (input) => readJobGroup(conclave, input) }));
     this.#searches = new PageCache(store.runtime, () => search);
   }
 
   /** @throws AuthError; RangeError for an `after` of another list */
   async queue(snapshot: Snapshot, request: QueueRequest): Promise<View & { readonly view: 'queue' }> {
-    const { thing, after, order, errorGroup } = request;
+    const { thing, after, order, errorGroup, group } = request;
     // A cursor belongs to one state, which is the default unless the request names it.
     const wanted = (request.state === 'auto' && after !== undefined ? undefined : request.state) ?? 'ready';
     const queue = snapshot.queues.find((each) => isSameResource(each, thing));
-    const diagnosed = snapshot.problemsOf(thing);
+    const diagnosed = snapshot
+      .problemsOf(thing)
+      .filter((problem) => group === undefined || (problem.group ?? group) === group);
+    const jobGroup = queue && (await this.#jobGroup(snapshot, queue, group));
     const readList = async (state: JobTab): Promise<JobListData | undefined> => {
       const id = JSON.stringify([
         idOf(thing),
         state,
         after,
+        group,
         ...(state === 'dead' ? [order, errorGroup] : []),
       ]);
       return queue && read(this.#lists, snapshot, { id, input: { ...request, queue, state } });
     };
-    let state = wanted === 'auto' ? ((queue && relevantState(queue, diagnosed)) ?? 'completed') : wanted;
+    let state =
+      wanted === 'auto'
+        ? ((queue && relevantState({ ...queue, jobs: (jobGroup ?? queue).jobs }, diagnosed)) ?? 'completed')
+        : wanted;
     const list = await readList(state);
     if (wanted === 'auto' && state === 'completed' && !list?.completedCount) state = 'ready';
     const { schedules = [], jobs = { rows: [] }, completedCount = 0 } = list ?? {};
@@ -88,20 +99,33 @@ export class QueuePages {
         : diagnosed;
     const view = queue ? queueView(queue) : emptyQueueView(thing);
     const { groups = [], summaries = [] } = queue?.deadLetters ?? {};
-    const counts = { ...view.jobs, completed: completedCount };
-    const isFiltered = state === 'dead' && errorGroup !== undefined;
-    const count = isFiltered ? (groups.find(({ id }) => id === errorGroup)?.count ?? 0) : counts[state];
+    const dead =
+      errorGroup === undefined ? view.jobs.dead : (groups.find(({ id }) => id === errorGroup)?.count ?? 0);
+    const counts: Partial<Record<JobTab, number>> =
+      group === undefined ? { ...view.jobs, dead, completed: completedCount } : { ...jobGroup?.jobs };
     return {
       ...{ view: 'queue', summary: snapshot.summary, problems, schedules, state, completedCount },
       queue: { ...view, ...(problems[0] && { problem: problems[0] }) },
       workers: (queue?.activity.workers ?? []).slice(0, maxOnPage).map(workerView),
       ...(queue && { jobGroups: queue.groups.longest.map((each) => jobGroupView(queue, each)) }),
-      jobs: { ...jobs, count },
+      ...(jobGroup && { jobGroup }),
+      jobs: { ...jobs, count: counts[state] ?? jobs.rows.length },
       ...((queue ? !list?.jobs : mayBeMissing(snapshot, thing)) && { isUnread: true }),
       ...(list?.order && { order: list.order }),
       errorGroups: groups.slice(0, maxErrorGroups),
       groupedCount: summaries.length,
     };
+  }
+
+  async #jobGroup(
+    snapshot: Snapshot,
+    queue: PolledQueue,
+    group: string | undefined,
+  ): Promise<JobGroupDetails | undefined> {
+    if (group === undefined) return undefined;
+    const input = { queue: resourceOf(queue), group };
+    const found = await read(this.#groups, snapshot, { id: JSON.stringify(input), input });
+    return found && { ...jobGroupView(queue, found), jobs: found.jobs };
   }
 
   /** @throws AuthError */

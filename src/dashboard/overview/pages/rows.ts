@@ -39,10 +39,10 @@ export function queueView(queue: PolledQueue): QueueView {
 }
 
 export function jobGroupView(queue: PolledQueue, group: JobGroup): JobGroupView {
-  const { name, grouped, slots, stored } = group;
+  const { name, grouped, stored } = group;
   const since = queue.groups.longest.find((each) => each.name === name)?.since;
   return {
-    ...{ name, grouped, slots, limits: limitsOfGroup(queue, group), ...pauseView(stored.pause) },
+    ...{ name, grouped, limits: limitsOfGroup(queue, group), ...pauseView(stored.pause) },
     ...(grouped > 0 && { limitedBy: limitingFactor(queue, group) }),
     ...(grouped > 0 && since !== undefined && { oldestSince: isoTime(since) }),
   };

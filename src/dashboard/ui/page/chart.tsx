@@ -13,7 +13,7 @@ interface Series {
 const allSeries: readonly Series[] = [
   { field: 'completed', title: 'Throughput', unit: 'jobs/min' },
   { field: 'failed', title: 'Failures', unit: 'attempts/min' },
-  { field: 'backlog', title: 'Backlog', unit: 'waiting jobs' },
+  { field: 'backlog', title: 'Ready and grouped', unit: 'jobs' },
 ];
 
 /** A line needs two points. */

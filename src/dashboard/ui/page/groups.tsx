@@ -13,7 +13,7 @@ type Member = GroupView['members'][number];
 export function GroupTable({ groups }: { readonly groups: readonly GroupView[] }): JSX.Element {
   return (
     <Table
-      label="Groups"
+      label="Membership groups"
       columns={[nameColumn, ...whyColumn(groups), ...columns]}
       rows={groups}
       keyOf={resourceKey}

@@ -5,7 +5,7 @@ import { hrefOf, type ListRoute, type QueueRoute } from './route.js';
 
 interface PaginationProps {
   readonly route: ListRoute | QueueRoute;
-  readonly page: Page<unknown>;
+  readonly page: Omit<Page<unknown>, 'count'> & { readonly count: number | undefined };
 }
 
 /** Shows the links to the first and next page of a long list. */
@@ -15,9 +15,11 @@ export function Pagination({ route, page: { rows, count, next } }: PaginationPro
   return (
     <nav class="pagination" aria-label="Pages">
       {after !== undefined && <a href={hrefOf(first)}>First page</a>}
-      <span>
-        {numberText(rows.length)} of {numberText(count)}
-      </span>
+      {count !== undefined && (
+        <span>
+          {numberText(rows.length)} of {numberText(count)}
+        </span>
+      )}
       {next !== undefined && <a href={hrefOf({ ...route, after: next })}>Next page</a>}
     </nav>
   );

@@ -7,18 +7,18 @@ import { whyColumn } from './problems.js';
 import { resourceKey } from './route.js';
 import { type Column, Table } from './table.js';
 
-/** Lists queues with the reason why each one is stuck. The bars compare their pending jobs. */
+/** Lists queues with the reason why each one is stuck. The bars compare their waiting jobs. */
 export function QueueTable({ queues }: { readonly queues: readonly QueueView[] }): JSX.Element {
   return <Table label="Queues" columns={columns(queues)} rows={queues} keyOf={resourceKey} />;
 }
 
-/** Counts the jobs that have yet to run. Unlike the backlog, these include delayed and held jobs. */
-export function pendingJobs({ jobs }: QueueView): number {
+/** Counts the jobs that `queue.jobs` lists as `waiting`. */
+export function waitingJobs({ jobs }: Pick<QueueView, 'jobs'>): number {
   return jobs.ready + jobs.grouped + jobs.delayed + jobs.held;
 }
 
 function columns(queues: readonly QueueView[]): Column<QueueView>[] {
-  const deepest = Math.max(1, ...queues.map(pendingJobs));
+  const deepest = Math.max(1, ...queues.map(waitingJobs));
   return [
     {
       title: 'Queue',
@@ -30,8 +30,14 @@ function columns(queues: readonly QueueView[]): Column<QueueView>[] {
       ),
     },
     ...whyColumn(queues),
-    { title: 'Pending jobs', cell: (queue) => <Depth count={pendingJobs(queue)} deepest={deepest} /> },
-    { title: 'Oldest', cell: ({ oldestSince }) => oldestSince && <Age since={oldestSince} /> },
+    { title: 'Waiting jobs', cell: (queue) => <Depth count={waitingJobs(queue)} deepest={deepest} /> },
+    {
+      title: 'Oldest',
+      cell: ({ oldestSince, oldestGroupedSince }) => {
+        const [since] = [oldestSince, oldestGroupedSince].sort();
+        return since && <Age since={since} />;
+      },
+    },
     { title: 'Running', isNumber: true, cell: ({ jobs }) => numberText(jobs.running) },
     { title: 'Worker processes', isNumber: true, cell: ({ processes }) => numberText(processes) },
     {
@@ -61,7 +67,7 @@ function PausedBy({ queue: { pausedBy, pausedSince } }: { readonly queue: QueueV
       {pausedSince && (
         <>
           {' '}
-          for <Age since={pausedSince} />
+          <Age since={pausedSince} /> ago
         </>
       )}
     </small>

@@ -24,7 +24,7 @@ export const listTitles: Readonly<Record<ListName, string>> = {
   barriers: 'Barriers and latches',
   rateLimiters: 'Rate limiters',
   elections: 'Elections',
-  groups: 'Groups',
+  groups: 'Membership groups',
   gates: 'Closed gates',
   processes: 'Processes',
 };
@@ -67,10 +67,10 @@ function partsOf(route: PageRoute): Parts {
     return { path: ['process', host, String(pid), name] };
   }
   if (route.view === 'queue') {
-    const { thing, state, order, errorGroup, after } = route;
+    const { thing, group, state, order, errorGroup, after } = route;
     return {
       path: pathOf(thing),
-      query: { state: state === 'auto' ? undefined : state, order, errorGroup, after },
+      query: { group, state: state === 'auto' ? undefined : state, order, errorGroup, after },
     };
   }
   if ('thing' in route) return { path: pathOf(route.thing) };
@@ -117,7 +117,7 @@ function parseResource(path: readonly string[], query: URLSearchParams): PageRou
     ...route,
     ...(state && { state }),
     ...(query.get('order') === 'newest' && { order: 'newest' }),
-    ...pick(query, ['errorGroup', 'after']),
+    ...pick(query, ['group', 'errorGroup', 'after']),
   };
 }
 

@@ -14,8 +14,10 @@ interface SummaryStripProps {
 /** Shows the page heading, the totals of the selected namespace and the health of etcd in one line. */
 export function SummaryStrip({ summary, namespace, isEmpty }: SummaryStripProps): JSX.Element {
   const { critical, warning } = problemCounts(summary, namespace);
+  const running = totalOf(summary, namespace, 'running');
   const totals = [
-    [totalOf(summary, namespace, 'jobs'), 'unfinished job'],
+    [totalOf(summary, namespace, 'jobs') - running, 'waiting job'],
+    [running, 'running job'],
     [totalOf(summary, namespace, 'dead'), 'dead letter'],
     [totalOf(summary, namespace, 'locks'), 'lock'],
     [totalOf(summary, namespace, 'waiters'), 'waiter'],

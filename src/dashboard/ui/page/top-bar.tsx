@@ -15,7 +15,7 @@ const listLinks = [
   ['barriers', 'Barriers', 'barriers'],
   ['rateLimiters', 'Rate limiters', 'rateLimiters'],
   ['elections', 'Elections', 'elections'],
-  ['groups', 'Groups'],
+  ['groups', 'Membership'],
   ['gates', 'Gates', 'closedGates'],
   ['processes', 'Processes'],
 ] as const;

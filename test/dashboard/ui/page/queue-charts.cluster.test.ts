@@ -43,16 +43,16 @@ function drawnFifths(page: Page, rgb: string): Promise<boolean[]> {
 
 it('shows the current values as text, and updates them', async () => {
   const page = await open(history({ completed: [10, 1_234.4], failed: [0, 0.25], backlog: [7, 9] }));
-  await expect.poll(() => captions(page)).toEqual(['1,234 jobs/min', '0.3 attempts/min', '9 waiting jobs']);
+  await expect.poll(() => captions(page)).toEqual(['1,234 jobs/min', '0.3 attempts/min', '9 jobs']);
 
   show(history({ completed: [10, 20, null], backlog: [7, 9, 11] }));
-  await expect.poll(() => captions(page)).toEqual(['no data', 'no data', '11 waiting jobs']);
+  await expect.poll(() => captions(page)).toEqual(['no data', 'no data', '11 jobs']);
 });
 
 it('averages rates over a minute, but not the backlog', async () => {
   const values = [900, 60, null, 0];
   const page = await open(history({ completed: values, failed: values, backlog: values, stepMs: 20_000 }));
-  await expect.poll(() => captions(page)).toEqual(['30 jobs/min', '30 attempts/min', '0 waiting jobs']);
+  await expect.poll(() => captions(page)).toEqual(['30 jobs/min', '30 attempts/min', '0 jobs']);
 });
 
 it('describes each chart for screen readers', async () => {
@@ -67,10 +67,10 @@ it('shows the values of all charts at the time under the pointer', async () => {
   await throughput(page).hover();
   await expect
     .poll(async () => (await captions(page)).join())
-    .toMatch(/^20 jobs\/min at (\d\d:\d\d:\d\d),2 attempts\/min at \1,8 waiting jobs at \1$/);
+    .toMatch(/^20 jobs\/min at (\d\d:\d\d:\d\d),2 attempts\/min at \1,8 jobs at \1$/);
 
   await page.mouse.move(1, 1);
-  await expect.poll(() => captions(page)).toEqual(['30 jobs/min', '3 attempts/min', '9 waiting jobs']);
+  await expect.poll(() => captions(page)).toEqual(['30 jobs/min', '3 attempts/min', '9 jobs']);
 });
 
 it.each([[[]], [[null, 5]]])(

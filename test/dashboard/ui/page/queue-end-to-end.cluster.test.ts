@@ -29,7 +29,7 @@ function openQueue(query = ''): Promise<Page> {
 }
 
 function listedIds(page: Page) {
-  const links = page.getByRole('table', { name: /^Jobs/ }).locator('tbody tr:not(.removed) th a');
+  const links = page.getByRole('table', { name: /^Jobs/ }).locator('tbody tr:not(.removed) th > a');
   return expect.poll(() => links.allInnerTexts(), { timeout: guardMs });
 }
 
@@ -115,4 +115,47 @@ it('lists completed jobs whose result is kept, newest first', async () => {
 
   await page.getByRole('link', { name: 'a', exact: true }).click();
   expect(await page.getByRole('region', { name: 'Result' }).innerText()).toContain('"sent": "a"');
+});
+
+it('shows the limits of a queue and its groups in a narrow window, and pauses one group', async () => {
+  const queue = cli.other.queue(cli.name);
+  const group = `<b>acme/${'x'.repeat(80)}`;
+  await queue.setLimits({ concurrency: 7 });
+  await queue.setLimits({ group, rate: { max: 5, perMs: 60_000 } });
+  await queue.pause({ forMs: 600_000 });
+  await queue.enqueueAll([1, 2, 3].map((value) => ({ value, group })));
+  const page = await openQueue();
+  await page.setViewportSize({ width: 360, height: 800 });
+  await page.getByRole('table', { name: 'Job groups' }).getByText('5 per 1 m override').waitFor();
+  expect(await page.locator('main').innerText()).toMatch(/ends in \d+ m.*Concurrency\s+7 override/s);
+  expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(360);
+
+  await confirm(page, 'Pause: group');
+  expect(await queue.limits({ group })).toHaveProperty('paused');
+  await page.getByRole('table', { name: 'Job groups' }).getByRole('link').click();
+  await page.getByRole('link', { name: 'Show the whole queue' }).waitFor();
+  expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(360);
+  await confirm(page, 'Resume: group');
+  expect(await queue.limits({ group })).not.toHaveProperty('paused');
+});
+
+it('filters by group, and retries and clears only the jobs of that group', async () => {
+  const queue = cli.other.queue(cli.name);
+  for (const group of ['acme', 'globex']) {
+    await queue.enqueue(null, { id: `${group}-dead`, group });
+    await (await queue.receive()).fail('declined');
+    await queue.enqueue(null, { id: `${group}-delayed`, group, delayMs: 3_600_000 });
+  }
+  const page = await openQueue();
+  await page.getByRole('searchbox', { name: 'Filter by group' }).fill('acme');
+  await page.keyboard.press('Enter');
+  await page.getByRole('link', { name: 'Dead 1' }).click();
+  await listedIds(page).toEqual(['acme-dead']);
+
+  await confirm(page, 'Retry all');
+  await page.getByRole('link', { name: 'Ready 1' }).waitFor();
+  await confirm(page, 'Clear: group acme');
+  expect(await storedIds('ready')).toEqual([]);
+  expect(await storedIds('dead')).toEqual(['globex-dead']);
+  expect(await storedIds('delayed')).toEqual(['globex-delayed']);
 });

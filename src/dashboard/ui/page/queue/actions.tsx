@@ -1,10 +1,10 @@
 import type { JSX } from 'preact';
 import { counted } from '../../../../base/format.js';
-import type { JobView, QueueView } from '../../../overview/views.js';
+import type { JobGroupDetails, JobGroupView, JobView, QueueView } from '../../../overview/views.js';
 import type { Action, Target } from '../../action.js';
 import { ActionButton } from '../confirmation.js';
 import { Name } from '../names.js';
-import { pendingJobs } from '../queues.js';
+import { waitingJobs } from '../queues.js';
 
 // The buttons that change a queue, with the text of their confirmations. They render nothing unless the
 // server allows changes.
@@ -25,7 +25,7 @@ export function PauseButton({ queue }: QueueProps): JSX.Element {
           </>
         ),
         consequence: queue.isPaused
-          ? `Workers will start claiming jobs again. The queue has ${counted(pendingJobs(queue), 'pending job')}.`
+          ? `Workers will start claiming jobs again. The queue has ${counted(waitingJobs(queue), 'waiting job')}.`
           : `Workers will not claim jobs until the queue is resumed. ${counted(queue.jobs.running, 'running job')} will continue.`,
         verb,
         action: { do: queue.isPaused ? 'resume' : 'pause', thing: targetOf(queue) },
@@ -33,6 +33,70 @@ export function PauseButton({ queue }: QueueProps): JSX.Element {
     >
       {verb}
     </ActionButton>
+  );
+}
+
+export function PauseGroupButton({
+  queue,
+  group,
+}: QueueProps & { readonly group: JobGroupView }): JSX.Element {
+  const verb = group.isPaused ? 'Resume' : 'Pause';
+  return (
+    <ActionButton
+      about={`group ${group.name}`}
+      confirmation={{
+        title: (
+          <>
+            {verb} <Subject queue={queue} group={group} />?
+          </>
+        ),
+        consequence: group.isPaused
+          ? `Its jobs will start again, within the limits of the group and the queue. It has ${counted(group.grouped, 'grouped job')}.`
+          : 'No job of this group will start until the group is resumed. Running jobs and other groups will continue.',
+        verb: `${verb} group`,
+        action: { do: group.isPaused ? 'resume' : 'pause', thing: targetOf(queue), group: group.name },
+      }}
+    >
+      {verb}
+    </ActionButton>
+  );
+}
+
+export function ClearGroupButton({
+  queue,
+  group,
+}: QueueProps & { readonly group: JobGroupDetails }): JSX.Element {
+  return (
+    <ActionButton
+      about={`group ${group.name}`}
+      confirmation={{
+        title: (
+          <>
+            Clear <Subject queue={queue} group={group} />?
+          </>
+        ),
+        consequence:
+          `All waiting jobs of this group will be permanently deleted: ${counted(waitingJobs(group), 'job')} now, and any that arrive in the meantime. ` +
+          'Jobs that depend on them may be dead-lettered. Running and dead-letter jobs are kept.',
+        verb: 'Clear group',
+        action: { do: 'cancel', thing: targetOf(queue), id: '*', scope: 'all', group: group.name },
+      }}
+    >
+      Clear
+    </ActionButton>
+  );
+}
+
+function Subject({ queue, group }: QueueProps & { readonly group: JobGroupView | undefined }): JSX.Element {
+  return (
+    <>
+      {group && (
+        <>
+          group <Name>{group.name}</Name> of{' '}
+        </>
+      )}
+      queue <Name>{queue.name}</Name>
+    </>
   );
 }
 
@@ -47,26 +111,35 @@ const bulkActions = [
   },
 ] as const;
 
-/** Offers to retry or drop all dead letters of a queue. */
-export function DeadLetterButtons({ queue }: QueueProps): JSX.Element {
+/** Offers to retry or drop all dead letters of a queue, or of one of its groups. */
+export function DeadLetterButtons({
+  queue,
+  group,
+}: QueueProps & { readonly group?: JobGroupDetails }): JSX.Element {
   const scope =
-    `This applies to the whole queue, regardless of the selected error: ` +
-    `${counted(queue.jobs.dead, 'dead-letter job')} now, and any jobs that fail in the meantime.`;
+    `This applies ${group ? 'only to this group' : 'to the whole queue, regardless of the selected error'}: ` +
+    `${counted((group ?? queue).jobs.dead, 'dead-letter job')} now, and any jobs that fail in the meantime.`;
   return (
     <>
       {bulkActions.map(({ do: name, verb, effect }) => (
         <ActionButton
           key={name}
-          about={`dead-letter jobs of ${queue.name}`}
+          about={`dead-letter jobs of ${(group ?? queue).name}`}
           confirmation={{
             title: (
               <>
-                {verb} dead-letter jobs of queue <Name>{queue.name}</Name>?
+                {verb} dead-letter jobs of <Subject queue={queue} group={group} />?
               </>
             ),
             consequence: `${scope} ${effect}`,
             verb,
-            action: { do: name, thing: targetOf(queue), id: '*', scope: 'all' },
+            action: {
+              do: name,
+              thing: targetOf(queue),
+              id: '*',
+              scope: 'all',
+              ...(group && { group: group.name }),
+            },
           }}
         >
           {verb}

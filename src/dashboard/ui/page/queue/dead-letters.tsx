@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { counted, numberText } from '../../../../base/format.js';
-import type { ErrorGroup, View } from '../../../overview/views.js';
+import type { ErrorGroup, JobGroupDetails, QueueView, View } from '../../../overview/views.js';
 import { Name } from '../names.js';
 import { hrefOf, type QueueRoute } from '../route.js';
 import { type Column, Table } from '../table.js';
@@ -56,6 +56,23 @@ export function DeadLetterPanel({ view, route }: DeadLettersProps): JSX.Element 
         <DeadLetterButtons queue={queue} />
       </div>
     </>
+  );
+}
+
+/** Shows the actions on all dead letters of one job group. */
+export function GroupDeadLetters({
+  queue,
+  group,
+}: {
+  readonly queue: QueueView;
+  readonly group: JobGroupDetails;
+}): JSX.Element | null {
+  if (group.jobs.dead === 0) return null;
+  return (
+    <div class="list-toolbar">
+      <p>{counted(group.jobs.dead, 'dead-letter job')} in this group, ordered by id</p>
+      <DeadLetterButtons queue={queue} group={group} />
+    </div>
   );
 }
 

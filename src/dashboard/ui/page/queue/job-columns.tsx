@@ -5,6 +5,7 @@ import { Age, Until } from '../age.js';
 import { HolderName, JobIdLink, Name } from '../names.js';
 import type { Column } from '../table.js';
 import { JobButtons } from './actions.js';
+import { JobGroupLink } from './job-groups.js';
 import { stateLabels } from './states.js';
 
 /** The number of dependencies that a row names. The job's page lists more. */
@@ -71,7 +72,7 @@ function JobName({ queue, job: { id, state, group, priority } }: JobProps): JSX.
       {group !== undefined && (
         <small>
           {' '}
-          group <Name>{group}</Name>
+          group <JobGroupLink queue={queue} group={group} />
         </small>
       )}
       {priority !== 0 && <small> priority {priority}</small>}

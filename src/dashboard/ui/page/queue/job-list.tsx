@@ -3,7 +3,7 @@ import type { View } from '../../../overview/views.js';
 import { Pagination } from '../pagination.js';
 import { hrefOf, type QueueRoute } from '../route.js';
 import { Table } from '../table.js';
-import { DeadLetterPanel } from './dead-letters.js';
+import { DeadLetterPanel, GroupDeadLetters } from './dead-letters.js';
 import { jobColumns } from './job-columns.js';
 import { retentionNote, stateLabels } from './states.js';
 
@@ -14,11 +14,19 @@ interface JobListProps {
 
 /** Shows the content of the selected tab. */
 export function JobList({ view, route }: JobListProps): JSX.Element {
-  const { queue, state, jobs } = view;
+  const { queue, state, jobs, jobGroup } = view;
+  const isFiltered = route.group !== undefined;
   return (
     <div class="job-list">
-      {state === 'dead' && queue.jobs.dead > 0 && <DeadLetterPanel view={view} route={route} />}
-      {state === 'completed' && <p class="note">Newest first. {retentionNote}</p>}
+      {state === 'dead' && jobGroup && <GroupDeadLetters queue={queue} group={jobGroup} />}
+      {state === 'dead' && !isFiltered && queue.jobs.dead > 0 && (
+        <DeadLetterPanel view={view} route={route} />
+      )}
+      {state === 'completed' && (
+        <p class="note">
+          {isFiltered ? 'Ordered by id' : 'Newest first'}. {retentionNote}
+        </p>
+      )}
       {jobs.rows.length === 0 ? (
         <p class="empty">{emptyText({ view, route })}</p>
       ) : (
@@ -31,7 +39,10 @@ export function JobList({ view, route }: JobListProps): JSX.Element {
           keyOf={({ id }) => id}
         />
       )}
-      <Pagination route={route} page={jobs} />
+      <Pagination
+        route={route}
+        page={isFiltered && state === 'completed' ? { ...jobs, count: undefined } : jobs}
+      />
     </div>
   );
 }
@@ -40,6 +51,8 @@ function emptyText({ view: { jobs, state, summary, isUnread }, route }: JobListP
   if (jobs.count > 0 && !summary.store.isAnswering)
     return 'These jobs cannot be read while etcd is unreachable.';
   if (isUnread) return 'These jobs cannot be read at the moment.';
+  if (route.group !== undefined && jobs.next !== undefined)
+    return 'No jobs of this group were found so far. The search continues on the next page.';
   if (route.after !== undefined) return 'No more jobs.';
   if (state !== 'dead') return `No ${state} jobs.`;
   return route.errorGroup === undefined ? 'No dead-letter jobs.' : 'No dead-letter jobs with this error.';

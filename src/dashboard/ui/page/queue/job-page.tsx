@@ -55,7 +55,7 @@ function Job({ queue, job }: { readonly queue: QueueView; readonly job: JobDetai
         </div>
       </div>
       {job.finishedAt !== undefined && (
-        <p class="note">The value and the attempts of a finished job are not kept.</p>
+        <p class="note">The value and the errors of a finished job are not kept.</p>
       )}
     </>
   );

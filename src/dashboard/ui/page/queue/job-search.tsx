@@ -1,27 +1,48 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ResourceId } from '../../../overview/views.js';
-import { hrefOf } from '../route.js';
+import { hrefOf, type PageRoute } from '../route.js';
 
 /** Opens the page of the job whose id the user enters. */
 export function JobSearch({ queue }: { readonly queue: ResourceId }): JSX.Element {
-  const [id, setId] = useState('');
+  return <Search name="Jobs" label="Find job by id" routeTo={(id) => ({ view: 'job', thing: queue, id })} />;
+}
+
+/** Filters the page of a queue by the group that the user enters. */
+export function GroupSearch({ queue }: { readonly queue: ResourceId }): JSX.Element {
+  return (
+    <Search
+      name="Job groups"
+      label="Filter by group"
+      routeTo={(group) => ({ view: 'queue', thing: queue, group })}
+    />
+  );
+}
+
+interface SearchProps {
+  readonly name: string;
+  readonly label: string;
+  readonly routeTo: (text: string) => PageRoute;
+}
+
+function Search({ name, label, routeTo }: SearchProps): JSX.Element {
+  const [text, setText] = useState('');
   const submit = (event: Event): void => {
     event.preventDefault(); // The Content Security Policy forbids submitting forms.
-    if (id !== '') location.hash = hrefOf({ view: 'job', thing: queue, id });
+    if (text !== '') location.hash = hrefOf(routeTo(text));
   };
   return (
-    <form class="job-search" role="search" aria-label="Jobs" onSubmit={submit}>
+    <form class="job-search" role="search" aria-label={name} onSubmit={submit}>
       <input
         type="search"
-        aria-label="Find job by id"
-        placeholder="Find job by id"
+        aria-label={label}
+        placeholder={label}
         enterKeyHint="go"
         autocapitalize="off"
         autocomplete="off"
         spellcheck={false}
-        value={id}
-        onInput={(event) => setId(event.currentTarget.value)}
+        value={text}
+        onInput={(event) => setText(event.currentTarget.value)}
       />
     </form>
   );

@@ -6,6 +6,7 @@ import { HolderName, kindLabels, Name, ProcessLink, ResourceLink } from '../name
 import { ProblemList } from '../problems.js';
 import { hrefOf, processRowKey } from '../route.js';
 import { Ago, failuresText } from './job-columns.js';
+import { JobGroupLink } from './job-groups.js';
 import { Stat } from './queue-stats.js';
 import { stateDescriptions, stateLabels } from './states.js';
 
@@ -43,10 +44,13 @@ export function JobStatus({ queue, job }: JobStatusProps): JSX.Element {
 /** Returns the problem that explains why the job does not proceed, if there is one. */
 function relevantProblem({ queue: { problem, claims }, job }: JobStatusProps): Problem | undefined {
   if (job.blockedBy) return job.blockedBy.problem;
-  if (problem === undefined || problem.cause === 'dead-letters') return undefined;
+  if (problem === undefined || problem.cause === 'dead-letters' || problem.cause === 'outdated-worker')
+    return undefined;
+  if (problem.group !== undefined && problem.group !== job.group) return undefined;
   if (problem.cause === 'dead-dependency')
     return job.dependencies.some(({ state }) => state === 'dead') ? problem : undefined;
-  if (problem.cause === 'failing') return job.state !== 'dead' && job.failures > 0 ? problem : undefined;
+  if (problem.cause === 'failing' || problem.cause === 'some-failing')
+    return job.state !== 'dead' && job.failures > 0 ? problem : undefined;
   if (problem.cause === 'no-worker' && job.state === 'running') return claims === 0 ? problem : undefined;
   if (problem.cause === 'no-worker' && job.state === 'delayed')
     return Date.parse(job.runAt ?? '') < serverTime() ? problem : undefined;
@@ -117,11 +121,12 @@ function JobStats({ queue, job }: JobStatusProps): JSX.Element {
         </Stat>
       )}
       {!isFinished && <Stat title="Failed attempts">{failuresText(job)}</Stat>}
+      {isFinished && job.attempts > 0 && <Stat title="Attempts">{numberText(job.attempts)}</Stat>}
       {crashes > 0 && <Stat title="Lost workers">{numberText(crashes)}</Stat>}
       {priority !== 0 && <Stat title="Priority">{priority}</Stat>}
       {group !== undefined && (
         <Stat title="Group">
-          <Name>{group}</Name>
+          <JobGroupLink queue={queue} group={group} />
         </Stat>
       )}
     </dl>

@@ -5,8 +5,9 @@ import { Heading } from '../heading.js';
 import { ProblemList } from '../problems.js';
 import { type QueueRoute, resourceKey } from '../route.js';
 import { PauseButton } from './actions.js';
+import { JobGroupTable, SelectedGroup } from './job-groups.js';
 import { JobList } from './job-list.js';
-import { JobSearch } from './job-search.js';
+import { GroupSearch, JobSearch } from './job-search.js';
 import { PauseNotice, QueueStats } from './queue-stats.js';
 import { ScheduleTable } from './schedules.js';
 import { StateTabs } from './state-tabs.js';
@@ -18,25 +19,36 @@ interface QueuePageProps {
 }
 
 export function QueuePage({ view, route }: QueuePageProps): JSX.Element {
-  const { queue, problems, history } = view;
+  const { queue, problems, history, jobGroup, jobGroups = [] } = view;
+  const { group } = route;
   return (
     <div class="queue-page" key={resourceKey(queue)}>
       <Heading kind="queue" resource={queue}>
         <JobSearch queue={queue} />
-        <PauseButton queue={queue} />
+        <GroupSearch key={group} queue={queue} />
+        {group === undefined && <PauseButton queue={queue} />}
       </Heading>
-      {queue.isPaused && <PauseNotice queue={queue} />}
+      {queue.isPaused && <PauseNotice pause={queue} />}
       {problems.length > 0 && <ProblemList problems={problems} subject={queue} />}
-      <QueueStats queue={queue} />
-      {history && <HistoryCharts history={history} />}
-      <Workers queue={queue} workers={view.workers} />
+      {group === undefined ? (
+        <>
+          <QueueStats queue={queue} />
+          {history && <HistoryCharts history={history} />}
+          <Workers queue={queue} workers={view.workers} />
+          <JobGroupTable queue={queue} groups={jobGroups} />
+        </>
+      ) : (
+        <SelectedGroup queue={queue} name={group} group={jobGroup} />
+      )}
       <StateTabs
         route={route}
         selected={view.state}
-        counts={{ ...queue.jobs, completed: view.completedCount }}
+        counts={
+          group === undefined ? { ...queue.jobs, completed: view.completedCount } : { ...jobGroup?.jobs }
+        }
       />
       <JobList view={view} route={{ ...route, state: view.state }} />
-      <ScheduleTable queue={queue} schedules={view.schedules} />
+      {group === undefined && <ScheduleTable queue={queue} schedules={view.schedules} />}
     </div>
   );
 }

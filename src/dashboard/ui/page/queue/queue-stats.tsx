@@ -1,17 +1,15 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { numberText } from '../../../../base/format.js';
-import type { QueueView } from '../../../overview/views.js';
-import { Age } from '../age.js';
+import type { PauseView, QueueView } from '../../../overview/views.js';
+import { Age, Until } from '../age.js';
 import { figureText } from '../chart.js';
 import { HolderName } from '../names.js';
-import { pendingJobs } from '../queues.js';
+import { waitingJobs } from '../queues.js';
+import { Limit } from './limits.js';
 
-/** Shows which process paused a queue, and when. */
-export function PauseNotice({
-  queue: { pausedBy, pausedSince },
-}: {
-  readonly queue: QueueView;
-}): JSX.Element {
+/** Shows which process paused a queue or group, and when. */
+export function PauseNotice({ pause }: { readonly pause: PauseView }): JSX.Element {
+  const { pausedBy, pausedSince } = pause;
   return (
     <p class="lead">
       Paused
@@ -24,23 +22,40 @@ export function PauseNotice({
       {pausedSince && (
         <>
           {' '}
-          for <Age since={pausedSince} />
+          <Age since={pausedSince} /> ago
         </>
       )}
+      <PauseEnd pause={pause} />
     </p>
   );
 }
 
+export function PauseEnd({ pause: { pausedUntil } }: { readonly pause: PauseView }): JSX.Element | null {
+  return pausedUntil === undefined ? null : (
+    <>
+      , ends <Until time={pausedUntil} />
+    </>
+  );
+}
+
 export function QueueStats({ queue }: { readonly queue: QueueView }): JSX.Element {
-  const { jobs, oldestSince, perMinute, processes, workers } = queue;
+  const { jobs, oldestSince, perMinute, processes, limits = {} } = queue;
   return (
     <dl class="stats">
-      <Stat title="Pending jobs">{numberText(pendingJobs(queue))}</Stat>
+      <Stat title="Waiting jobs">{numberText(waitingJobs(queue))}</Stat>
       <Stat title="Oldest ready job">{oldestSince ? <Age since={oldestSince} /> : '–'}</Stat>
       <Stat title="Running jobs">{numberText(jobs.running)}</Stat>
-      <Stat title="Workers">
-        {processes === 0 ? 'none' : `${numberText(processes)} (${numberText(workers)} idle)`}
-      </Stat>
+      <Stat title="Workers">{processes === 0 ? 'none' : numberText(processes)}</Stat>
+      {limits.concurrency && (
+        <Stat title="Concurrency">
+          <Limit limit={limits.concurrency} />
+        </Stat>
+      )}
+      {limits.rate && (
+        <Stat title="Rate">
+          <Limit limit={limits.rate} />
+        </Stat>
+      )}
       <Stat title="Jobs per minute">
         {perMinute
           ? `${figureText(perMinute.enqueued)} enqueued, ${figureText(perMinute.ended)} finished`

@@ -8,7 +8,7 @@ import { listedStates, stateDescriptions, stateLabels } from './states.js';
 interface StateTabsProps {
   readonly route: QueueRoute;
   readonly selected: JobTab;
-  readonly counts: Readonly<Record<JobTab, number>>;
+  readonly counts: Readonly<Partial<Record<JobTab, number>>>;
 }
 
 export function StateTabs({ route, selected, counts }: StateTabsProps): JSX.Element {
@@ -18,12 +18,17 @@ export function StateTabs({ route, selected, counts }: StateTabsProps): JSX.Elem
       {listedStates.map((state) => (
         <a
           key={state}
-          href={hrefOf({ view: 'queue', thing: route.thing, state })}
+          href={hrefOf({
+            view: 'queue',
+            thing: route.thing,
+            state,
+            ...(route.group !== undefined && { group: route.group }),
+          })}
           title={stateDescriptions[state]}
           aria-current={state === selected ? 'true' : undefined}
           class={counts[state] === 0 ? 'state-empty' : `state-${state}`}
         >
-          {stateLabels[state]} <b>{numberText(counts[state])}</b>
+          {stateLabels[state]} {counts[state] !== undefined && <b>{numberText(counts[state])}</b>}
         </a>
       ))}
     </nav>

@@ -25,11 +25,11 @@ export const stateLabels: Readonly<Record<JobView['state'], string>> = {
 export const stateDescriptions: Readonly<Record<JobView['state'], string>> = {
   delayed: 'Waiting for a due time or a retry',
   held: 'Waiting for other jobs to finish',
-  grouped: 'Waiting for a free slot in the job group',
+  grouped: 'Waiting for the concurrency, rate or pause of its group',
   ready: 'Waiting for a worker',
   running: 'Claimed by a worker',
   completed: 'Finished successfully',
-  cancelled: 'Canceled while running',
+  cancelled: 'Canceled before it completed',
   dead: 'In the dead-letter queue',
 };
 

@@ -1,11 +1,12 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { durationText, exactDurationText, numberText } from '../../../../base/format.js';
+import { durationText, numberText } from '../../../../base/format.js';
 import type { QueueView, WorkerView } from '../../../overview/views.js';
 import { Age } from '../age.js';
 import { HolderName } from '../names.js';
 import { processRowKey } from '../route.js';
 import { type Column, Table } from '../table.js';
+import { rateText } from './limits.js';
 
 /** More rows than this would push the jobs off the first screen. */
 const collapsedRows = 3;
@@ -69,8 +70,8 @@ const columns: readonly Column<WorkerView & { readonly key: string }>[] = [
     cell: ({ usualMs }) => (usualMs === undefined ? '–' : preciseDurationText(usualMs)),
   },
   {
-    title: 'Rate limit',
-    cell: ({ rate }) => (rate ? `${numberText(rate.max)} per ${exactDurationText(rate.perMs)}` : '–'),
+    title: 'Default rate',
+    cell: ({ rate }) => (rate ? rateText(rate) : '–'),
   },
   {
     title: 'maxRunning',

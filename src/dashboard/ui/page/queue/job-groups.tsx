@@ -1,0 +1,135 @@
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import { counted, numberText } from '../../../../base/format.js';
+import type {
+  GroupLimitName,
+  JobGroupDetails,
+  JobGroupView,
+  QueueView,
+  ResourceId,
+} from '../../../overview/views.js';
+import { Age } from '../age.js';
+import { Name } from '../names.js';
+import { waitingJobs } from '../queues.js';
+import { hrefOf } from '../route.js';
+import { type Column, Table } from '../table.js';
+import { ClearGroupButton, PauseGroupButton } from './actions.js';
+import { Limit } from './limits.js';
+import { PauseEnd, PauseNotice, Stat } from './queue-stats.js';
+
+const collapsedRows = 5;
+
+const limitLabels: Readonly<Record<GroupLimitName, string>> = {
+  concurrency: 'Concurrency',
+  rate: 'Rate',
+  pause: 'Pause',
+  queue: 'Queue or workers',
+};
+
+/** Links to the page of a queue, filtered by a group. */
+export function JobGroupLink({
+  queue,
+  group,
+}: {
+  readonly queue: ResourceId;
+  readonly group: string;
+}): JSX.Element {
+  return (
+    <a href={hrefOf({ view: 'queue', thing: queue, group })}>
+      <Name>{group}</Name>
+    </a>
+  );
+}
+
+interface JobGroupTableProps {
+  readonly queue: QueueView;
+  readonly groups: readonly JobGroupView[];
+}
+
+export function JobGroupTable({ queue, groups }: JobGroupTableProps): JSX.Element | null {
+  const [isExpanded, setIsExpanded] = useState(false);
+  if (groups.length === 0) return null;
+  const columns: readonly Column<JobGroupView>[] = [
+    { title: 'Group', cell: ({ name }) => <JobGroupLink queue={queue} group={name} /> },
+    { title: 'Grouped jobs', cell: ({ grouped }) => numberText(grouped) },
+    { title: 'Longest wait', cell: ({ oldestSince }) => oldestSince && <Age since={oldestSince} /> },
+    {
+      title: 'Limited by',
+      cell: (group) => (
+        <>
+          {group.limitedBy && limitLabels[group.limitedBy]}
+          <PauseEnd pause={group} />
+        </>
+      ),
+    },
+    { title: 'Concurrency', cell: ({ limits }) => <Limit limit={limits.concurrency} /> },
+    { title: 'Rate', cell: ({ limits }) => <Limit limit={limits.rate} /> },
+    { title: '', cell: (group) => <PauseGroupButton queue={queue} group={group} /> },
+  ];
+  return (
+    <section class="job-groups" aria-labelledby="job-groups">
+      <h2 id="job-groups">
+        Job groups <small>longest waits first</small>
+      </h2>
+      <Table
+        label="Job groups"
+        columns={columns}
+        rows={isExpanded ? groups : groups.slice(0, collapsedRows)}
+        keyOf={({ name }) => name}
+      />
+      {groups.length > collapsedRows && (
+        <button
+          type="button"
+          class="expander"
+          aria-expanded={isExpanded}
+          onClick={() => setIsExpanded(!isExpanded)}
+        >
+          {isExpanded ? 'Show fewer groups' : `Show ${counted(groups.length - collapsedRows, 'more group')}`}
+        </button>
+      )}
+    </section>
+  );
+}
+
+interface SelectedGroupProps {
+  readonly queue: QueueView;
+  readonly name: string;
+  /** Undefined if the group could not be read, or the queue does not exist. */
+  readonly group: JobGroupDetails | undefined;
+}
+
+/** Shows the group by which the page is filtered. */
+export function SelectedGroup({ queue, name, group }: SelectedGroupProps): JSX.Element {
+  return (
+    <section class="selected-group" aria-labelledby="selected-group">
+      <div class="list-toolbar">
+        <h2 id="selected-group">
+          Group <Name>{name}</Name>
+        </h2>
+        <p>
+          <a href={hrefOf({ view: 'queue', thing: queue })}>Show the whole queue</a>
+        </p>
+        {group && <PauseGroupButton queue={queue} group={group} />}
+        {group && waitingJobs(group) > 0 && <ClearGroupButton queue={queue} group={group} />}
+      </div>
+      {group?.isPaused && <PauseNotice pause={group} />}
+      {group && (
+        <dl class="stats">
+          <Stat title="Waiting jobs">{numberText(waitingJobs(group))}</Stat>
+          {group.oldestSince && (
+            <Stat title="Longest wait">
+              <Age since={group.oldestSince} />
+            </Stat>
+          )}
+          {group.limitedBy && <Stat title="Limited by">{limitLabels[group.limitedBy]}</Stat>}
+          <Stat title="Concurrency">
+            <Limit limit={group.limits.concurrency} />
+          </Stat>
+          <Stat title="Rate">
+            <Limit limit={group.limits.rate} />
+          </Stat>
+        </dl>
+      )}
+    </section>
+  );
+}
