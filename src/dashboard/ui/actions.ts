@@ -2,7 +2,6 @@ import { counted } from '../../base/format.js';
 import { checkNamespace, encodeName } from '../../base/keys.js';
 import { checkOptions } from '../../base/wait.js';
 import type { Conclave, LineKind } from '../../index.js';
-import { checkName } from '../../queue/model/options.js';
 import type { Action, TargetKind } from './action.js';
 import { HttpError } from './responses.js';
 
@@ -49,7 +48,7 @@ export function checkAction(body: object): Action {
   checkNamespace(action.thing.namespace);
   encodeName(action.thing.name);
   if (!kinds.includes(action.thing.kind)) throw new RangeError(`thing.kind must be ${kinds.join(' or ')}`);
-  for (const name of fields)
+  for (const name of 'group' in action ? [...fields, 'group'] : fields)
     if (typeof action[name] !== 'string' || action[name] === '')
       throw new TypeError(`${name} must be a non-empty string`);
   if (action.scope !== undefined && !scopes.some((scope) => scope === action.scope))
@@ -57,7 +56,7 @@ export function checkAction(body: object): Action {
       `The scope of ${action.do} must be "${scopes.join('" or "')}", or be omitted to act on one job`,
     );
   if (action.scope === 'all' && action.id !== '*') throw new RangeError('id must be "*" if scope is "all"');
-  if (action.group !== undefined) checkName(action.group as string, 'group');
+  if (action.group !== undefined) encodeName(action.group as string);
   else if (action.do === 'cancel' && action.scope === 'all')
     throw new TypeError(
       'cancel with the scope "all" requires a group. To clear a whole queue, use conclave queue clear',

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { toText } from '../../../src/base/bytes.js';
 import { Metrics } from '../../../src/dashboard/ui/metrics.js';
 import { QueueLayout } from '../../../src/queue/model/keys.js';
 import { libraryOf } from '../../evidence/simulation/released.js';
@@ -48,16 +49,20 @@ describe('a grouped job that has waited five minutes', () => {
     expect(problems).toMatchObject([{ ...acme, text: expect.stringContaining(limit) as string }]);
   });
 
-  it('is attributed to a pause that took its slot, and raises no age metric', async () => {
-    await fixture.enqueue('mails', 3, acme);
-    await queue().pause(acme);
-    await fixture.work(fixture.worker.queue('mails'), () => {});
-    expect(await causesAfter(301)).toEqual(['group-paused mails']);
-    expect(await fixture.problems()).toEqual([problem('warning', 'group acme', '3 grouped', 'by api')]);
-    expect((await fixture.queues())[0]).not.toHaveProperty('oldestGroupedSince');
-    await queue().resume(acme);
-    expect(await causesAfter(3)).toEqual([]);
-  });
+  it.each(['before', 'after'])(
+    'is attributed to a pause from %s its enqueue, and has no age metric',
+    async (when) => {
+      if (when === 'before') await queue().pause(acme);
+      await fixture.enqueue('mails', 3, acme);
+      await queue().pause(acme);
+      await fixture.work(fixture.worker.queue('mails'), () => {});
+      expect(await causesAfter(301)).toEqual(['group-paused mails']);
+      expect(await fixture.problems()).toEqual([problem('warning', 'group acme', '3 grouped', 'by api')]);
+      expect((await fixture.queues())[0]).not.toHaveProperty('oldestGroupedSince');
+      await queue().resume(acme);
+      expect(await causesAfter(3)).toEqual([]);
+    },
+  );
 
   it('has an age metric without a group label, and reports the loss of its workers', async () => {
     await fixture.enqueue('mails', 5, acme);
@@ -129,12 +134,12 @@ describe('postponing for half an hour', () => {
 });
 
 it.each([
-  ['some-failing', 'one job', 1, () => undefined],
-  ['some-failing', 'one group', 30, () => 'acme'],
-  ['failing', 'many groups', 30, (i: number) => `tenant-${i}`],
+  ['some-failing', 'one job', 1, () => ({})],
+  ['some-failing', 'one group', 30, () => acme],
+  ['failing', 'many groups', 30, (i: number) => ({ group: `tenant-${i}` })],
 ])('failures beside successes are %s if they affect %s', async (cause, _, count, groupOf) => {
   const retries = { attempts: 50, backoff: { minMs: 4_000, maxMs: 4_000 } };
-  await queue().enqueueAll(times(count, (i) => ({ value: -1, group: groupOf(i), ...retries })));
+  await queue().enqueueAll(times(count, (i) => ({ value: -1, ...groupOf(i), ...retries })));
   await fixture.work(
     fixture.worker.queue('mails'),
     ({ value }) => value > 0 || Promise.reject(new Error('503')),
@@ -144,8 +149,7 @@ it.each([
     await queue().enqueue(1, { group: 'healthy' });
     expect(await causesAfter(4)).toEqual([`${cause} mails`]);
   }
-  if (groupOf(0) === 'acme')
-    expect(await fixture.problems()).toEqual([problem('warning', 'group acme', 503)]);
+  if (groupOf(0) === acme) expect(await fixture.problems()).toEqual([problem('warning', 'group acme', 503)]);
 });
 
 it.each(releasesSince())('a worker of %s is reported while its queue has limits', async (commit) => {
@@ -176,34 +180,34 @@ it('the keys of limits count as no worker, pause, namespace or rate limiter', as
   expect(first.queues.rows).toMatchObject([{ isPaused: false, workers: 1, processes: 1 }]);
 });
 
-describe('the number of requests', () => {
-  /** Returns the lower of two counts, because one can include the periodic resync of the watches. */
+describe('the requests for groups', () => {
   async function requestsInTenSeconds(): Promise<number> {
     await causesAfter(4);
-    const counts: number[] = [];
-    while (counts.length < 2) {
-      const { length } = fixture.world.calls(fixture.viewer);
-      await fixture.world.advance(10_000);
-      counts.push(fixture.world.calls(fixture.viewer).length - length);
-    }
-    return Math.min(...counts);
+    const { length } = fixture.world.calls(fixture.viewer);
+    await fixture.world.advance(10_000);
+    const asText = (_: string, value: unknown): unknown =>
+      value instanceof Uint8Array ? toText(value) : typeof value === 'bigint' ? 0 : value;
+    const calls = fixture.world
+      .calls(fixture.viewer)
+      .slice(length)
+      .map((call) => JSON.stringify(call, asText));
+    return calls.filter((call) => /mails\/(floor|limits|group\/tenant)/.test(call)).length;
   }
 
-  it('is unaffected by limits, and bounded with many groups, whose longest wait is found', async () => {
+  it('are none without groups, and four per round with many groups, whose longest wait is found', async () => {
     await fixture.enqueue('mails', 1);
-    await fixture.causes();
-    const plain = await requestsInTenSeconds();
     await queue().setLimits({ concurrency: 3 });
-    expect(await requestsInTenSeconds()).toBe(plain);
+    expect(await requestsInTenSeconds()).toBe(0);
 
     const layout = new QueueLayout('conclave', 'mails');
-    const lanes = times(3_000, (i) => layout.group(`tenant-${1_000 + i}`).lane(0));
+    const lanes = times(3_400, (i) => layout.group(`tenant-${1_000 + i}`).lane(0));
     await fixture.putKeys(
-      lanes.flatMap((lane, i) => [lane.floorKey, lane.keyOf(BigInt(3_000 - i), 0, `${i}`)]),
+      lanes.flatMap((lane, i) => [lane.floorKey, lane.keyOf(BigInt(3_400 - i), 0, `${i}`)]),
     );
-    expect(await requestsInTenSeconds()).toBeLessThanOrEqual(plain + 5 * 5);
+    expect(await requestsInTenSeconds()).toBe(5 * 4);
+    await fixture.world.advance(4_000);
     const { jobGroups = [] } = await fixture.read({ view: 'queue', thing: mails });
-    expect(jobGroups.map(({ name }) => name)).toEqual(times(20, (i) => `tenant-${3_999 - i}`));
+    expect(jobGroups.map(({ name }) => name)).toEqual(times(20, (i) => `tenant-${4_399 - i}`));
   });
 });
 

@@ -2,10 +2,10 @@ import type { Mutant } from './mutant.js';
 
 export const dashboardMutants: readonly Mutant[] = [
   {
-    name: 'dashboard: an empty group reaches beforeChange',
+    name: 'dashboard: the error for an empty group does not name the field',
     file: 'src/dashboard/ui/actions.ts',
-    find: "checkName(action.group as string, 'group')",
-    replace: 'void 0',
+    find: "[...fields, 'group']",
+    replace: 'fields',
     test: 'ui-group-checked',
   },
   {

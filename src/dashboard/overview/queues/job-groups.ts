@@ -85,7 +85,8 @@ export class JobGroupIndex {
     { grouped, checksLimits }: { readonly grouped: number; readonly checksLimits: boolean },
     signal: AbortSignal,
   ): Promise<void> {
-    if (grouped > 0 && this.#store.runtime.now() < this.#dueAt) return;
+    if (grouped === 0) this.#oldest.clear();
+    else if (this.#store.runtime.now() < this.#dueAt) return;
     const limits = prefix(this.#layout.groupLimits);
     this.current = {
       hasLimits: checksLimits && (await this.#store.get(limits, { countOnly: true, signal })).count > 0,
@@ -123,7 +124,7 @@ export class JobGroupIndex {
   }
 }
 
-/** Returns when a job was enqueued, unless it has spent some of the time since then in another state than `ready`. */
+/** Returns when a job was enqueued, unless it may have been delayed, held or running since. */
 function waitingSince(
   layout: QueueLayout,
   body: KeyValue | undefined,
@@ -135,5 +136,7 @@ function waitingSince(
   // A job that yields its slot is inserted at the front of its lane. See `Lane.keyAtFrontOf`.
   const hasYielded = /-0000-[^/]+\/[^/]+$/.test(key) && recordIn(record).because === undefined;
   const wasDue = place.startsWith(layout.ready.prefix) || place.startsWith(layout.grouped);
-  return place === key || (wasDue && hasYielded) ? enqueuedAt : undefined;
+  // `place` can name the ready lane although the enqueue found no free slot.
+  const isAtFirstPosition = place.endsWith(key.split('/').slice(-2).join('/'));
+  return wasDue && (isAtFirstPosition || hasYielded) ? enqueuedAt : undefined;
 }

@@ -11,14 +11,14 @@ export function limitsOfQueue({ overrides, defaults }: PolledQueue): LimitsView 
   );
 }
 
-/** Returns the limits that apply to a group or, without one, to the groups that have no overrides. */
-export function limitsOfGroup({ defaults }: PolledQueue, group?: JobGroup): LimitsView {
-  const { overrides, workerRate } = group?.stored ?? {};
+/** Returns the limits that apply to a group. */
+export function limitsOfGroup({ defaults }: PolledQueue, group: JobGroup): LimitsView {
+  const { overrides, workerRate } = group.stored;
   return limitsView(
     defaults.strictGroupOrder
       ? { value: 1, source: 'strictGroupOrder' }
-      : limitOf(overrides?.concurrency, defaults.groupConcurrency),
-    limitOf(overrides?.rate, defaults.groupConcurrency === undefined ? workerRate : defaults.groupRate),
+      : limitOf(overrides.concurrency, defaults.groupConcurrency),
+    limitOf(overrides.rate, defaults.groupConcurrency === undefined ? workerRate : defaults.groupRate),
   );
 }
 

@@ -1,5 +1,5 @@
 import type { JSX } from 'preact';
-import type { Symptom } from '../../overview/views.js';
+import type { ResourceId, Symptom } from '../../overview/views.js';
 import { kindLabels, Name, ProcessLink, ResourceLink } from './names.js';
 import { hrefOf, processRowKey, resourceKey, routeOf } from './route.js';
 
@@ -44,8 +44,9 @@ export function SymptomText({ symptom }: { readonly symptom: Symptom }): JSX.Ele
   );
 }
 
-function mentionsOf({ resources, processes }: Symptom): Mention[] {
+function mentionsOf({ about, group, resources, processes }: Symptom): Mention[] {
   return [
+    ...(about && group !== undefined ? [groupMention(about, group)] : []),
     ...resources.map((resource) => ({
       name: resource.name,
       label: `${kindLabels[resource.kind]} `,
@@ -66,6 +67,20 @@ function mentionsOf({ resources, processes }: Symptom): Mention[] {
       return { name, label: 'by ', href, isAmbiguous, fallback };
     }),
   ];
+}
+
+function groupMention(queue: ResourceId, group: string): Mention {
+  const href = hrefOf({ view: 'queue', thing: queue, group });
+  return {
+    name: group,
+    label: 'group ',
+    href,
+    fallback: (
+      <a key={href} href={href}>
+        <Name>{group}</Name>
+      </a>
+    ),
+  };
 }
 
 /** Returns one occurrence of each name in the text, in order and without overlaps. */
