@@ -35,6 +35,8 @@ export class MaintenanceCatchUp {
   #isRunning = false;
   /** A process that polls again after an empty result is not a script that exits on one. */
   #hasReportedEmpty = false;
+  /** Each function makes a waiting poll search again. */
+  readonly #sleepers = new Set<() => void>();
   readonly #runs = new Batcher<undefined, undefined>(async (polls) => {
     await this.#run();
     for (const { resolve } of polls) resolve(undefined);
@@ -56,7 +58,7 @@ export class MaintenanceCatchUp {
 
   /** Calls `receive`, and calls it again if it found no job while maintenance was behind. */
   async poll<T>(wait: Wait, receive: () => Promise<T>): Promise<T> {
-    const { client, groups } = this.#context;
+    const { groups } = this.#context;
     // Decided before the search, which can miss the result of work that finishes while it is in flight.
     const steps = [
       ...(groups.isFilling ? [() => groups.untilFilled()] : []),
@@ -80,13 +82,20 @@ export class MaintenanceCatchUp {
           .then(() => (step = undefined));
       }
       wait.waitReason = "; no job is ready, and the queue's maintenance has not caught up";
-      if (step) await settledWithin(client.runtime, wait.race(step), searchEveryMs);
+      if (step) await this.#untilNextSearch(wait.race(step));
       wait.ended.throwIfAborted();
       wait.waitReason = '';
     }
     this.#hasReportedEmpty = true;
     wait.waitReason = failure;
     throw wait.timeout();
+  }
+
+  async #untilNextSearch(step: Promise<unknown>): Promise<void> {
+    let wake = (): void => {};
+    const woken = new Promise<void>((resolve) => this.#sleepers.add((wake = resolve)));
+    await settledWithin(this.#context.client.runtime, Promise.race([step, woken]), searchEveryMs);
+    this.#sleepers.delete(wake);
   }
 
   get #isBehind(): boolean {
@@ -104,6 +113,9 @@ export class MaintenanceCatchUp {
     try {
       if (isFirst && this.limitLoops) await this.#untilKeeperIsElected();
       for (const loop of this.limitLoops?.values() ?? []) await loop.untilCaughtUp();
+      // The jobs that a new keeper has unblocked need not wait for the rest.
+      if (isFirst && this.limitLoops?.size)
+        void groups.untilFilled().then(() => this.#sleepers.forEach((wake) => wake()));
       const loops = [...this.loops.values()];
       await Promise.all(loops.map((loop) => loop.untilCaughtUp()));
       const isMaintained = loops.length > 0 && loops.every((loop) => loop.isHealthy);

@@ -2,10 +2,12 @@ import { toText } from '../../base/bytes.js';
 import { chunks } from '../../base/chunks.js';
 import { compare, get, prefix, remove, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
+import { scan } from '../../store/read/scan.js';
 import { maxBatchOps } from '../../store/request/txn-limit.js';
 import { type GroupLimitState, groupLimitStateIn, hasRateKeys, isExhausted } from '../limits/group-state.js';
 import { groupLimitsOf } from '../limits/limits.js';
 import { pauseEndIn } from '../limits/pause.js';
+import { slotsIn } from '../limits/plan-group.js';
 import { QueueLimits } from '../limits/queue-limits.js';
 import { RevisionClock } from '../limits/revision-clock.js';
 import { ifReadable } from '../model/if-readable.js';
@@ -142,13 +144,21 @@ class LimitKeeper {
     if (!key || toText(key.value) !== encode({})) return;
     if (this.#keysByGroup.size > 0 || this.#endOf(pause) < Infinity) return;
     this.#loop.resyncWithin(resyncIntervals.everyMs);
-    if (!isResync) return;
+    if (!isResync || (await this.#hasExtraSlots())) return;
     const isUnused = [
       compare.modRevision(layout.limits, '=', key.modRevision),
       compare.modRevision(layout.paused, '=', pause?.modRevision ?? 0n),
       compare.createRevision(prefix(layout.groupLimits), '=', 0n),
     ];
     await client.store.commitAlone({ if: isUnused, then: [remove(layout.limits)] }, { signal });
+  }
+
+  /** Jobs from a removed override may still fill their group, and a retry checks that only while limits are enabled. */
+  async #hasExtraSlots(): Promise<boolean> {
+    const { client, layout, groups, signal } = this.#loop.context;
+    for await (const page of scan(client.store, prefix(layout.slots), { pageSize: 1_000, signal }))
+      if (Math.max(...slotsIn(page).keys()) >= groups.defaults.groupConcurrency) return true;
+    return false;
   }
 
   #endOf(pause: KeyValue | undefined): number {
