@@ -29,6 +29,10 @@ export const rules: Readonly<Record<string, string>> = {
   ack: 'an ack resolves only if it was applied, and its next jobs exist exactly if it was',
   start: 'no handler starts after a pause, cancel, clear or expiry, or above the rate',
   dependency: 'a dependent is released only after its prerequisites, and fails only if one of them did',
+  concurrency: 'no claim exceeds the concurrency of its queue or group at its revision',
+  pause:
+    'a pause stops all claims, is stored with its postponement, and is neither shortened nor ended early',
+  yield: 'a job that yields its slot keeps its position in its group',
   progress: 'if a job may start and a worker has a free slot, a job starts within the documented bound',
   poll: 'a receive with timeoutMs 0 does not miss a job that has been able to start for longer than that bound',
   FIFO: 'queue calls show none of the four patterns that a FIFO queue cannot produce',

@@ -19,6 +19,7 @@ import { queueMutants } from './queue.js';
 import { rateMutants } from './rate.js';
 import { sessionMutants } from './session.js';
 import { shutdownMutants } from './shutdown.js';
+import { simulatedLimitMutants } from './simulated-limits.js';
 import { storeMutants } from './store.js';
 import { threadMutants } from './thread.js';
 
@@ -46,4 +47,5 @@ export const mutants: readonly Mutant[] = [
   ...nodeCronMutants,
   ...outboxMutants,
   ...shutdownMutants,
+  ...simulatedLimitMutants,
 ];

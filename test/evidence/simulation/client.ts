@@ -16,6 +16,7 @@ export interface ClientParts {
   readonly library: Library;
   readonly name: string;
   readonly random: Random;
+  readonly seed: number;
   readonly ttlMs: number;
   readonly clockRate: number;
   readonly scheduling: Plan['scheduling'];
@@ -235,7 +236,7 @@ export class SimulatedClient {
   }
 
   #context(signal: AbortSignal): WorkloadContext {
-    const { name, random, now, write } = this.#parts;
+    const { name, random, seed, now, write } = this.#parts;
     const writer = (this.#writer ??= new HistoryWriter(name, {
       now,
       write: (entry) => {
@@ -246,6 +247,7 @@ export class SimulatedClient {
       name,
       conclave: this.#conclave,
       random,
+      seed,
       signal,
       pause: (ms) => this.#pause(ms, signal),
       compute: (ms) => this.#compute(ms),

@@ -3,11 +3,18 @@ import { sleep } from '../../../src/base/runtime.js';
 import { Conclave } from '../../../src/index.js';
 import type { Peer, World } from '../../../src/testing/index.js';
 import { Random } from '../../../src/testing/random.js';
+import { JobHistory } from '../history/jobs/job-history.js';
+import { checkClaims } from '../history/limits/check-claims.js';
+import { checkGroupOrder } from '../history/limits/check-order.js';
+import { checkPauses } from '../history/limits/check-pauses.js';
+import { Clocks } from '../history/limits/clocks.js';
+import { StoredLimits } from '../history/limits/stored-limits.js';
 import type { Disturbance } from '../history/progress/bounds.js';
 import {
   checkProgress,
   type ProcessEvent,
   type ProgressEvent,
+  type ProgressHistory,
   type WorkerEvent,
 } from '../history/progress/check-progress.js';
 import { textOf } from '../history/facts.js';
@@ -25,6 +32,7 @@ import { type FaultContext, injectFault } from './inject-fault.js';
 export interface FleetOptions {
   /** Whether services shut down gracefully and are replaced. */
   readonly hasDeploys: boolean;
+  readonly hasLimits: boolean;
   readonly hasPoisonJobs: boolean;
   readonly hasResyncs: boolean;
   readonly maxJobMs: number;
@@ -63,7 +71,7 @@ export class FleetRun {
     this.#plan = plan;
     this.#options = options;
     this.#random = new Random(plan.seed).split(3);
-    this.#queues = drawQueues(this.#random);
+    this.#queues = drawQueues(this.#random, options);
     this.#roundTripMs = Math.ceil(this.#random.between(1, 8));
     this.#now = strictClock(world);
     this.#supervisor = world.peer({ name: 'etcd' });
@@ -97,13 +105,33 @@ export class FleetRun {
       endedAt: world.now(),
     };
     return {
-      violations: [...this.#errors, ...this.#queues.flatMap((queue) => checkProgress(history, queue))],
+      violations: [
+        ...this.#errors,
+        ...this.#queues.flatMap((queue) => [
+          ...checkProgress(history, queue),
+          ...this.#checkLimits(history, queue),
+        ]),
+      ],
       traceHash: world.traceHash(),
       timeline: world.timeline(),
       entries: this.#entries,
       changes,
       ms: world.now(),
     };
+  }
+
+  /** A fleet has what the rounds of `limited-queue` lack: suspects, deploys and short-lived scripts. */
+  #checkLimits({ changes, wallStart }: ProgressHistory, queue: QueueSpec): Violation[] {
+    if (!queue.hasLimits) return [];
+    const entries = this.#entries.filter((entry) => entry.kind === 'return' || entry.on === queue.name);
+    const history = new JobHistory(entries, changes, `${namespace}/queue/${queue.name}/`);
+    const limits = new StoredLimits(changes, history.prefix, queue);
+    const clocks = new Clocks(history, [], { wallStart, maxRate: 1 });
+    return [
+      ...checkClaims(history, limits, clocks),
+      ...checkPauses(history, limits, clocks),
+      ...checkGroupOrder(history),
+    ];
   }
 
   /** Starts the next process of a slot. It exists before it acts, so that a fault can await its requests. */

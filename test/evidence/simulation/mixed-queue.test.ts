@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { limitedQueue } from '../workload/limited-queue.js';
 import { expectedRows, mixedQueue } from '../workload/mixed-queue.js';
 import { Batch } from './batch.js';
 import { mixedQueueOf } from './released.js';
@@ -11,6 +12,12 @@ describe('the mixed queue workload', () => {
     for (let seed = 1; seed <= 100 && missing().length > 0; seed++) await batch.runSeed(seed, 'micro');
     expect(batch.failure?.summary).toBeUndefined();
     expect(missing()).toEqual([]);
+  });
+
+  // guarantees.md: limits-at-claim
+  // guarantees.md: pause-not-shortened
+  it('obeys limits that keep changing', async () => {
+    expect(await survey(limitedQueue, 1, 3)).toEqual([]);
   });
 
   it('finds known bugs of eed2243', async () => {

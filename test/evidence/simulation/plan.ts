@@ -132,7 +132,17 @@ export function drawFor(workload: SimulatedWorkload, size: Size['name'], seed: n
   if (deniable) plan = withRejections(plan, deniable);
   if (outlastsElections) plan = withElections(plan);
   if (hasOutages) plan = withOutage(plan);
+  if (workload.hasClockSkew) plan = withClockSkew(plan);
   return plan;
+}
+
+function withClockSkew(plan: Plan): Plan {
+  const random = new Random(plan.seed ^ hashOf('skew'));
+  if (random.next() < 0.7) return plan;
+  const jumps = plan.clockRates.map((_, by): Fault => {
+    return { at: 0, by, do: 'jumpWall', ms: Math.floor(random.between(-3_000, 3_000)) };
+  });
+  return { ...plan, faults: [...jumps, ...plan.faults] };
 }
 
 /** Cuts all clients off from etcd in half of the plans, for long enough that several calls time out. */

@@ -19,6 +19,7 @@ interface Conditions {
   /** The share of the runs that have deploys. */
   readonly deploys: number;
   readonly hasPoisonJobs?: true;
+  readonly hasLimits?: true;
   readonly drawFaults?: (random: Random, scope: Scope) => Fault[];
 }
 
@@ -33,10 +34,32 @@ export const progressWorkloads: readonly FleetWorkload[] = [
   under('progress-losses', { ...shortRuns, quietMs: 8_000, deploys: 0.3, drawFaults: drawLosses }),
   under('progress-crashes', { ...longRuns, hasPoisonJobs: true, drawFaults: drawCrashes }),
   under('progress-outages', { ...longRuns, drawFaults: drawOutages }),
+  under('progress-limits', { ...shortRuns, deploys: 0.5, hasLimits: true }),
+  under('progress-limits-losses', {
+    ...shortRuns,
+    quietMs: 8_000,
+    deploys: 0.3,
+    hasLimits: true,
+    drawFaults: drawLosses,
+  }),
+  under('progress-limits-crashes', {
+    ...longRuns,
+    hasLimits: true,
+    hasPoisonJobs: true,
+    drawFaults: (random, scope) => (random.next() < 0.7 ? drawCrashes : drawOutages)(random, scope),
+  }),
 ];
 
 function under(name: string, conditions: Conditions): FleetWorkload {
-  const { ttlMs, quietMs, maxJobMs, deploys, hasPoisonJobs = false, drawFaults } = conditions;
+  const {
+    ttlMs,
+    quietMs,
+    maxJobMs,
+    deploys,
+    hasPoisonJobs = false,
+    hasLimits = false,
+    drawFaults,
+  } = conditions;
   return {
     name,
     weight: 4,
@@ -67,7 +90,7 @@ function under(name: string, conditions: Conditions): FleetWorkload {
       return new FleetRun(
         world,
         { ...plan, seed },
-        { hasDeploys, hasResyncs, hasPoisonJobs, maxJobMs },
+        { hasDeploys, hasResyncs, hasPoisonJobs, hasLimits, maxJobMs },
       ).run();
     },
   };

@@ -89,6 +89,7 @@ class Run {
   readonly #isAwake: boolean;
   readonly #moment: () => number;
   #mayCompute = true;
+  #wallStart = 0;
   #closedAt = Infinity;
   #nextElection: Timer | undefined;
   /** The scheduled actions, unsorted. */
@@ -135,11 +136,20 @@ class Run {
       await this.#end();
       const entries = this.#entries;
       const { changes } = this.#dump;
-      const { ttlMs } = this.#plan;
+      const { ttlMs, seed, clockRates } = this.#plan;
+      const clocks = { wallStart: this.#wallStart, maxRate: Math.max(1, ...clockRates) };
       this.#violations.push(
         ...checkReplay(changes, { isComplete: false }), // the compaction fault's key is omitted
         ...checkHarmless(this.#plan, entries),
-        ...this.#workload.check({ entries, changes, namespace, ttlMs, closedAt: this.#closedAt }),
+        ...this.#workload.check({
+          entries,
+          changes,
+          namespace,
+          ttlMs,
+          seed,
+          clocks,
+          closedAt: this.#closedAt,
+        }),
       );
     } catch (error) {
       this.#report('error', describe(error));
@@ -160,6 +170,7 @@ class Run {
   async #injectFaults(): Promise<void> {
     const { faults, clockRates, lengthMs } = this.#plan;
     clockRates.forEach((_, slot) => this.#startClient(slot));
+    this.#wallStart = this.#slot(0).peer.runtime.wallNow();
     for (const fault of faults) {
       // Faults at time 0 are injected before any client runs. Otherwise the first steps would never be hit.
       if (fault.at > 0) await this.#advanceUntil(fault.at);
@@ -285,6 +296,7 @@ class Run {
       library: libraries[(slot + generation) % libraries.length] ?? currentLibrary,
       name: `c${slot}.${generation}`,
       random: this.#random.split(100 * slot + generation),
+      seed: this.#plan.seed,
       ttlMs,
       clockRate: clockRates[slot] ?? 1,
       scheduling: this.#plan.scheduling,

@@ -11,6 +11,7 @@ import { flowQueue } from '../workload/flow-queue.js';
 import { gate } from '../workload/gate.js';
 import { group } from '../workload/group.js';
 import { latch } from '../workload/latch.js';
+import { limitedQueue } from '../workload/limited-queue.js';
 import { managedQueue } from '../workload/managed-queue.js';
 import { mixedQueue } from '../workload/mixed-queue.js';
 import { multiLock } from '../workload/multi-lock.js';
@@ -58,6 +59,7 @@ export const workloads: readonly Workload[] = [
   runCallbacks,
   recipeQueues,
   mixedQueue,
+  limitedQueue,
   deniedMutex,
   deniedRwLock,
   tryLock,

@@ -1,4 +1,4 @@
-import { type Hold, put } from '../../../src/index.js';
+import { type Hold, type PauseOptions, put } from '../../../src/index.js';
 import type { WorkloadContext } from './workload.js';
 
 type MethodOf<T, Name extends keyof T> = Extract<T[Name], (...args: never[]) => unknown>;
@@ -209,6 +209,11 @@ export const methodUses: readonly Use[] = [
     await call(queue, 'scheduleAll', 'set', []);
     await call(queue, 'schedules');
     await call(queue, 'unschedule', 'a');
+    await call(queue, 'setLimits', { group: 'g', concurrency: 2 });
+    const timed: { pause(options: PauseOptions): Promise<void> } = queue; // the last overload has no options
+    await call(timed, 'pause', { group: 'g', forMs: 100 });
+    await call(queue, oneOf(context, 'limits', 'groupLimits'));
+    await call(queue, 'setLimits', { group: 'g', concurrency: null });
   },
 
   async (call, context) => {

@@ -21,10 +21,13 @@ import { type WorkloadContext, type Evidence, nemesis, type Workload } from './w
 
 /**
  * The rows of the transition table that the workload must reach. No client damages keys, as `discard` needs, and
- * the runs are too short for a busy process to meet a suspect. Only about one seed in 40 reaches `replaceNextRun`.
+ * the runs are too short for a busy process to meet a suspect. Only about one seed in 40 reaches `replaceNextRun`,
+ * and `readmit` needs the limits of `limited-queue`.
  */
 export const expectedRows: readonly string[] = Object.keys(transitions)
-  .filter((cause) => !['discard', 'deferSuspect', 'claimSuspect', 'replaceNextRun'].includes(cause))
+  .filter(
+    (cause) => !['discard', 'deferSuspect', 'claimSuspect', 'replaceNextRun', 'readmit'].includes(cause),
+  )
   .map((cause) => `row ${cause}`);
 
 /** All features of a job queue in random combinations, checked against the transition table. */
@@ -56,16 +59,24 @@ export function mixedQueueOn(libraries: readonly Library[]): Workload {
   };
 }
 
-function historyOf({ entries, changes, namespace }: Evidence): JobHistory {
+export function historyOf({ entries, changes, namespace }: Evidence): JobHistory {
   return new JobHistory(entries, changes, `${namespace}/queue/${queueName}/`);
 }
 
 /** These faults delay no message and stop no process that keeps running. */
 const instantaneous = ['healed', 'crash', 'compact'];
 
+function firstDisturbance(history: JobHistory): number {
+  return history.notesBy(nemesis).find(({ what }) => !instantaneous.includes(what))?.at ?? Infinity;
+}
+
 function check(history: JobHistory): Violation[] {
-  const undisturbedUntil =
-    history.notesBy(nemesis).find(({ what }) => !instantaneous.includes(what))?.at ?? Infinity;
+  return [...checkJobs(history), ...checkRate(history, rate, firstDisturbance(history))];
+}
+
+/** Checks everything that does not depend on limits. */
+export function checkJobs(history: JobHistory): Violation[] {
+  const undisturbedUntil = firstDisturbance(history);
   return [
     ...history.timeline.violations,
     ...checkTable(history),
@@ -76,7 +87,6 @@ function check(history: JobHistory): Violation[] {
     ...checkSteps(history),
     ...checkAcks(history),
     ...checkStarts(history, undisturbedUntil),
-    ...checkRate(history, rate, undisturbedUntil),
     ...checkDependencies(history),
     ...checkEffects(history),
     ...checkListings(history),

@@ -1,5 +1,6 @@
 import type { Conclave, Hold } from '../../../src/index.js';
 import type { Random } from '../../../src/testing/random.js';
+import type { ClockSettings } from '../history/limits/clocks.js';
 import type { Change, Entry, Facts, Violation } from '../history/record.js';
 import type { Library } from './library.js';
 
@@ -12,6 +13,8 @@ export interface WorkloadContext {
   readonly name: string;
   readonly conclave: Conclave;
   readonly random: Random;
+  /** The seed of a simulated run, for choices on which all clients must agree. */
+  readonly seed?: number;
   /** Aborts when the client must stop. It should then acquire nothing more and release its holds. */
   readonly signal: AbortSignal;
   /**
@@ -82,6 +85,9 @@ export interface Evidence {
    * @default unknown
    */
   readonly closedAt?: number;
+  /** The seed and the clocks of a simulated run. */
+  readonly seed?: number;
+  readonly clocks?: ClockSettings;
 }
 
 /** The operations that clients repeat, and the invariants that must hold for them. */
@@ -132,6 +138,12 @@ export interface Workload {
    * @default false
    */
   readonly hasOutages?: boolean;
+  /**
+   * Whether the wall clocks of some simulated runs differ by seconds from the start.
+   *
+   * @default false
+   */
+  readonly hasClockSkew?: boolean;
   /**
    * The number of keys after which a simulated session continues on another lease.
    *

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import { type TransitionCause, transitions as table } from '../../../../src/queue/model/table.js';
 import type { Violation } from '../record.js';
 import { hasEdge, violatedColumns } from './columns.js';
@@ -68,11 +69,8 @@ function candidates(history: JobHistory, transition: Transition): TransitionCaus
  * Returns whether the cause was present. Without this, a permissive row such as `change` or `clear` would
  * explain almost anything.
  */
-function isPossible(
-  cause: TransitionCause,
-  history: JobHistory,
-  { id, at, before, after }: Transition,
-): boolean {
+function isPossible(cause: TransitionCause, history: JobHistory, transition: Transition): boolean {
+  const { id, at, before, after } = transition;
   const isCalled = (name: string): boolean =>
     history.calls(name).some((call) => (call.input['id'] ?? id) === id && isInProgress(call, at));
   const isNewValue = after.content?.payload.tag !== before.content?.payload.tag;
@@ -126,6 +124,10 @@ function isPossible(
     case 'retryDead':
     case 'dropDead':
       return isCalled(cause);
+    case 'readmit':
+      return isReadmission(transition);
+    case 'yieldSlot':
+      return history.notes('limited').length > 0 || isOvertaken(history, transition);
     case 'discard':
       return false; // only for keys that another application damaged
     case 'unblock':
@@ -133,8 +135,26 @@ function isPossible(
     case 'becomeDue':
     case 'correctDueTime':
     case 'takeSlot':
-    case 'readmit':
-    case 'yieldSlot':
       return true;
   }
+}
+
+function isReadmission({ before, after }: Transition): boolean {
+  const { slot, admission } = after.record;
+  const isInPlace = before.key === after.key && before.record.slot === slot;
+  return isInPlace && admission !== undefined && !isDeepStrictEqual(admission, before.record.admission);
+}
+
+/** Returns whether a job of a higher priority has waited in the group since this job became ready. */
+function isOvertaken(history: JobHistory, { id, revision, before }: Transition): boolean {
+  const { group, priority = 0 } = before.content?.options ?? {};
+  const since =
+    history.transitionsOf(id).findLast((each) => each.revision < revision && each.before.key !== before.key)
+      ?.revision ?? 0;
+  return history.timeline.transitions.some((other) => {
+    const { state, content } = other.after;
+    if (other.revision >= revision || state !== 'grouped' || content?.options.group !== group) return false;
+    const next = history.transitionsOf(other.id).find((each) => each.revision > other.revision);
+    return (content?.options.priority ?? 0) > priority && (next?.revision ?? Infinity) > since;
+  });
 }

@@ -90,6 +90,24 @@ describe('the checkers of job histories', () => {
       [enqueue, claim, requeue({ ...record, crashes: 1, because: 'crashed' })],
       [],
     ],
+    [
+      'a ready job that moves for no reason',
+      'table',
+      [enqueue, { 'ready/0/1-0/j': null, 'ready/0/2-0/j': record }],
+      [],
+    ],
+    [
+      'a job that yields its slot for no reason',
+      'table',
+      [enqueue, { 'ready/0/1-0/j': null, 'group/g/0/1-0/j': record }],
+      [],
+    ],
+    [
+      'an admission to another group',
+      'slot',
+      [enqueue, { 'ready/0/1-0/j': { ...record, admission: { group: 'g' } } }],
+      [],
+    ],
     ['an ack without effect', 'ack', [enqueue, claim], call('ack', { id: 'j', token: 2 })],
   ])('report %s', (_, rule, transactions, entries) => {
     expect(violatedRules(historyOf(transactions, entries))).toContain(rule);

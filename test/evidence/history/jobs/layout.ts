@@ -8,6 +8,8 @@ export function checkLayout(keys: readonly StoredKey[], job: Snapshot): Violatio
   const isRunning = job.state === 'running';
   const pointer = all('place')[0]?.value ?? body?.json.place;
   const slots = all('slot').map(({ key }) => key);
+  const { admission } = job.record;
+  const isAdmissible = job.state === 'ready' && admission?.group === job.content?.options.group;
   const invariants: readonly (readonly [rule: string, holds: boolean, what: string])[] = [
     ['layout', stateKeys(keys).length <= 1, 'is in several states'],
     ['layout', (body !== undefined) === isUnfinished(job), 'must have a body exactly while it is unfinished'],
@@ -16,6 +18,7 @@ export function checkLayout(keys: readonly StoredKey[], job: Snapshot): Violatio
     ['layout', isRunning || !job.isCancelRequested, 'has a cancellation request but is not running'],
     ['exclusive', all('claim').length <= (isRunning ? 1 : 0), 'has a claim too many'],
     ['slot', slots.join() === slotOf(job), `must occupy the slots [${slotOf(job)}]`],
+    ['slot', !admission || isAdmissible, 'has an admission, but is not a ready job of that group'],
   ];
   return invariants
     .filter(([, holds]) => !holds)

@@ -29,6 +29,7 @@ interface StoredRecord {
   readonly because: string;
   readonly after: readonly { readonly id: string; readonly ifFailed?: string }[];
   readonly slot: number;
+  readonly admission: { readonly group: string };
   readonly runAt: number;
   readonly since: number;
   readonly holder: { readonly name: string };

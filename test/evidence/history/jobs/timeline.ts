@@ -56,7 +56,7 @@ function differs(before: Snapshot, after: Snapshot): boolean {
   const comparable = (job: Snapshot): unknown => ({
     ...job,
     token: undefined,
-    record: [job.record.failures, job.record.crashes],
+    record: [job.record.failures, job.record.crashes, job.record.admission],
   });
   return before.key !== after.key || !isDeepStrictEqual(comparable(before), comparable(after));
 }

@@ -1,5 +1,5 @@
 /** The bounds and exceptions of "Progress" in docs/reference/guarantees.md. */
-import type { Limits } from './may-start.js';
+import type { Rate } from '../limits/stored-limits.js';
 
 export type Disturbance = 'failed request' | 'unanswered request' | 'crash' | 'stall' | 'outage';
 
@@ -47,14 +47,15 @@ export const suspectMs = 600_000;
 export const isolationMs = 60_000;
 
 /** How late the tokens of a rate limit may return: those of a running process, and those of one that exited. */
-export function lateTokensMs({ rate }: Limits, owner: 'running' | 'exited'): number {
+export function lateTokensMs(rate: Rate | undefined, owner: 'running' | 'exited'): number {
   if (!rate) return 0;
   return owner === 'running' ? rate.perMs / 5 : 1.5 * rate.perMs + 500;
 }
 
 /** Counts a rate as reached while less than a fifth of it is free, because a worker may wait for a whole block. */
-export function withWholeBlocks(limits: Limits): Limits {
-  if (!limits.rate) return limits;
-  const { max, perMs } = limits.rate;
-  return { ...limits, rate: { max: max - Math.ceil(max / 5) + 1, perMs } };
+export function withWholeBlocks({ max, perMs }: Rate): Rate {
+  return { max: max - Math.ceil(max / 5) + 1, perMs };
 }
+
+/** How late its lease ends a timed pause that the limit keeper has not seen in time. */
+export const pauseLeaseMs = 2_500;

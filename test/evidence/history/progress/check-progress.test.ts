@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Change } from '../record.js';
 import { checkProgress, type ProgressEvent } from './check-progress.js';
-import { type Job, mayStart, type QueueView } from './may-start.js';
+import { type Job, mayStart, type QueueView, type ScopeView } from './may-start.js';
 
 describe('mayStart', () => {
   const waiting: Job = {
@@ -13,30 +13,38 @@ describe('mayStart', () => {
     after: [],
   };
   const running: Job = { ...waiting, state: 'running', group: 'busy', hasGroupSlot: true };
-  const queue: QueueView = {
-    limits: { groupConcurrency: 1 },
-    isPaused: false,
-    unfinished: new Map([['running', running]]),
+  const ready: Job = { ...running, state: 'ready', group: 'admitted' };
+  type Changes = Partial<Record<'queue' | 'group', Partial<ScopeView>>>;
+  const viewWith = ({ queue, group }: Changes): QueueView => ({
+    unfinished: new Map(Object.entries({ running, ready })),
     completed: new Set(['completed']),
-    starts: [40, 90],
-  };
+    reservedTokens: 0,
+    limitsOf: (scope) => ({
+      starts: [40, 90],
+      ...(scope ? { concurrency: 1, ...group } : { concurrency: 2, ...queue }),
+    }),
+  });
 
-  it.each<[string, boolean, Partial<Job>, Partial<QueueView>]>([
+  it.each<[string, boolean, Partial<Job>, Changes]>([
     ['a due job', true, { dueAt: 100 }, {}],
     ['a job that is not due', false, { dueAt: 101 }, {}],
     ['an expired job', false, { expiresAt: 99 }, {}],
-    ['a paused queue', false, {}, { isPaused: true }],
+    ['a paused queue', false, {}, { queue: { pausedUntil: Infinity } }],
+    ['a paused group', false, {}, { group: { pausedUntil: 101 } }],
+    ['a pause whose time has passed', true, {}, { group: { pausedUntil: 100 } }],
     ['a completed dependency', true, { after: [{ id: 'completed' }] }, {}],
     ['a running dependency', false, { after: [{ id: 'running', ifFailed: 'run' }] }, {}],
     ['a failed dependency', false, { after: [{ id: 'dead' }] }, {}],
     ['a dependency that may fail', true, { after: [{ id: 'dead', ifFailed: 'run' }] }, {}],
     ['a full group', false, { group: 'busy' }, {}],
-    ['a group with room', true, { group: 'busy' }, { limits: { groupConcurrency: 2, maxRunning: 2 } }],
-    ['a queue at maxRunning', false, {}, { limits: { groupConcurrency: 1, maxRunning: 1 } }],
-    ['an exhausted rate', false, {}, { limits: { groupConcurrency: 1, rate: { max: 2, perMs: 61 } } }],
-    ['a rate with a token', true, {}, { limits: { groupConcurrency: 1, rate: { max: 2, perMs: 60 } } }],
+    ['a group with room', true, { group: 'busy' }, { group: { concurrency: 2 } }],
+    ['one of too many ready jobs', true, ready, {}],
+    ['a queue at maxRunning', false, {}, { queue: { concurrency: 1 } }],
+    ['an exhausted rate', false, {}, { queue: { rate: { max: 2, perMs: 61 } } }],
+    ['a rate with a token', true, {}, { queue: { rate: { max: 2, perMs: 60 } } }],
+    ['an exhausted group rate', false, {}, { group: { rate: { max: 2, perMs: 61 } } }],
   ])('for %s is %s', (_, expected, job, changes) => {
-    expect(mayStart({ ...waiting, ...job }, { ...queue, ...changes }, 100)).toBe(expected);
+    expect(mayStart({ ...waiting, ...job }, viewWith(changes), 100)).toBe(expected);
   });
 });
 

@@ -1,3 +1,4 @@
+import { type Defaults, StoredLimits } from '../limits/stored-limits.js';
 import type { Change, Violation } from '../record.js';
 import {
   boundMs,
@@ -8,9 +9,9 @@ import {
   recoveryMs,
   suspectMs,
   type Timing,
-  withWholeBlocks,
 } from './bounds.js';
-import { type Limits, mayStart } from './may-start.js';
+import { CurrentLimits } from './current-limits.js';
+import { mayStart, type QueueView } from './may-start.js';
 import { type StoredJob, StoredQueue } from './stored-queue.js';
 import { isOrphan, Suspects } from './suspects.js';
 
@@ -38,7 +39,7 @@ export interface ProgressHistory extends Timing {
   readonly forcedIds: ReadonlySet<string>;
 }
 
-export interface CheckedQueue extends Limits {
+export interface CheckedQueue extends Defaults {
   readonly name: string;
   readonly maxCrashes: number;
 }
@@ -67,7 +68,7 @@ export function claimOf(id: string, token: number | bigint | undefined): string 
 
 /** Checks that no job of a queue waits while a worker is free. @returns the first violation of each rule */
 export function checkProgress(history: ProgressHistory, queue: CheckedQueue): Violation[] {
-  const prefix = `${history.namespace}/queue/${queue.name}/`;
+  const prefix = prefixOf(history, queue);
   const steps = [
     ...history.events.filter((event) => !('queue' in event) || event.queue === queue.name),
     ...history.changes.filter(({ key }) => key.startsWith(prefix)),
@@ -83,6 +84,10 @@ export function checkProgress(history: ProgressHistory, queue: CheckedQueue): Vi
   return [...checker.violations].map(([rule, what]) => ({ rule, what }));
 }
 
+function prefixOf({ namespace }: ProgressHistory, { name }: CheckedQueue): string {
+  return `${namespace}/queue/${name}/`;
+}
+
 class ProgressChecker {
   readonly violations = new Map<string, string>();
   readonly #history: ProgressHistory;
@@ -94,7 +99,10 @@ class ProgressChecker {
   readonly #members = new Set<string>();
   /** The claims whose handlers are running. */
   readonly #handling = new Set<string>();
-  readonly #starts: number[] = [];
+  readonly #started = new Set<string>();
+  readonly #limits: CurrentLimits;
+  /** The jobs that were claimed since the latest check. */
+  readonly #claimed: string[] = [];
   #lastStartAt = 0;
   #tokenOwner: 'running' | 'exited' = 'running';
   #waits = new Map<string, Wait>();
@@ -106,12 +114,17 @@ class ProgressChecker {
     this.#history = history;
     this.#queue = queue;
     this.#stored = new StoredQueue(history.changedIds);
+    const stored = new StoredLimits(history.changes, prefixOf(history, queue), queue);
+    this.#limits = new CurrentLimits(stored, history);
     this.#suspects = new Suspects(queue.maxCrashes, history.forcedIds);
   }
 
   /** @param change has a key without the queue's prefix */
   applyChange(change: Change): void {
     this.#stored.apply(change);
+    this.#limits.advanceTo(change.revision);
+    const claimed = change.version === 1 && /^active\/([^/]+)$/.exec(change.key)?.[1];
+    if (claimed) this.#claimed.push(decodeURIComponent(claimed));
     if (!change.key.startsWith('keepers/') || change.type !== 'put') return;
     const { holder } = JSON.parse(change.value) as { readonly holder: { readonly name: string } };
     if (this.#members.has(holder.name)) return;
@@ -128,6 +141,7 @@ class ProgressChecker {
     if (what !== 'exit' || this.#members.has(client)) this.#tokenOwner = 'exited';
     if (what === 'exit') return this.#suspects.markDown(client, this.#reconnectedAt);
     const recoveredAt = at + event.forMs + recoveryMs(what, this.#history);
+    this.#limits.recordDisturbance(at, recoveredAt);
     if (what === 'outage') this.#reconnectedAt = at + event.forMs + reconnectMs;
     if (what === 'crash' || what === 'stall') this.#suspects.markDown(client, recoveredAt);
     if (recoveredAt > this.#recovery.at)
@@ -135,6 +149,10 @@ class ProgressChecker {
   }
 
   check(now: number): void {
+    for (const id of this.#claimed.splice(0)) {
+      const group = this.#stored.unfinished.get(id)?.group;
+      if (group !== undefined) this.#limits.recordStart(group, now);
+    }
     this.#trackSuspects(now);
     this.#trackWaits(now);
     const [free] = this.#freeWorkers();
@@ -163,9 +181,15 @@ class ProgressChecker {
 
   /** A job that is stored as running also waits: for its handler, its settlement or its recovery. */
   #trackWaits(now: number): void {
-    const { isPaused, unfinished, completed } = this.#stored;
-    const limits = withWholeBlocks(this.#queue);
-    const view = { limits, isPaused, unfinished, completed, starts: this.#starts };
+    const { unfinished, completed } = this.#stored;
+    const view: QueueView = {
+      unfinished,
+      completed,
+      limitsOf: (scope) => this.#limits.of(scope),
+      reservedTokens: [...unfinished].filter(
+        ([id, { token }]) => token && !this.#started.has(claimOf(id, token)),
+      ).length,
+    };
     const waits = new Map<string, Wait>();
     for (const [id, job] of unfinished) {
       if (this.#handling.has(claimOf(id, job.token))) continue;
@@ -181,7 +205,7 @@ class ProgressChecker {
     return (
       (this.#suspects.has(id, job) ? suspectMs : 0) +
       Math.max(0, ...this.#workersOf(job).map(({ keepsJobsMs }) => keepsJobsMs)) +
-      lateTokensMs(this.#queue, this.#tokenOwner)
+      lateTokensMs(this.#limits.of(undefined).rate, this.#tokenOwner)
     );
   }
 
@@ -209,8 +233,11 @@ class ProgressChecker {
         });
         break;
       case 'handling':
-        for (const claim of event.claims) this.#handling.add(claim);
-        this.#starts.push(...event.claims.map(() => this.#history.wallStart + at));
+        for (const claim of event.claims) {
+          this.#handling.add(claim);
+          this.#started.add(claim);
+          this.#limits.recordStart(undefined, at);
+        }
         this.#lastStartAt = at;
         if (worker) worker.freeSlots--;
         break;

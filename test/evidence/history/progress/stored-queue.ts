@@ -22,7 +22,6 @@ interface StoredSchedule {
 
 /** Replays etcd's history of one queue, without the library's decoders. */
 export class StoredQueue {
-  isPaused = false;
   readonly unfinished: Map<string, StoredJob> = new Map();
   readonly completed: Set<string> = new Set();
   readonly #keys = new JobKeys();
@@ -35,8 +34,7 @@ export class StoredQueue {
   /** @param change has a key without the queue's prefix */
   apply(change: Change): void {
     const { key, type, value } = change;
-    if (key === 'workers/paused') this.isPaused = type === 'put';
-    else if (key.startsWith('schedule/')) this.#set(key, type === 'put' ? nextOccurrence(value) : undefined);
+    if (key.startsWith('schedule/')) this.#set(key, type === 'put' ? nextOccurrence(value) : undefined);
     else if (jobKey.test(key))
       for (const id of this.#keys.apply(change))
         this.#set(id, jobOf(this.#keys.of(id), { wasChanged: this.#changedIds.has(id) }));

@@ -1,5 +1,6 @@
 import { type Conclave, isConclaveError, type Queue } from '../../../../src/index.js';
 import type { Payload, PayloadOptions } from '../../history/jobs/payload.js';
+import type { Defaults } from '../../history/limits/stored-limits.js';
 import type { Facts } from '../../history/record.js';
 import { contextOf } from '../client-context.js';
 import type { Library } from '../library.js';
@@ -10,6 +11,7 @@ export const queueName = 'mixed';
 export const sharedIds: readonly string[] = ['r0', 'r1'];
 /** The ids of the flow that all clients enqueue repeatedly. */
 export const sharedFlow: readonly string[] = ['f0', 'f1', 'f2'];
+export const retryOptions = { maxCrashes: 2, backoff: { minMs: 40, maxMs: 200 } } as const;
 
 export interface ActorOptions {
   readonly library: Library;
@@ -17,6 +19,10 @@ export interface ActorOptions {
   readonly misusesApi: boolean;
   /** @default the queue of the mixed workload */
   readonly queue?: Queue;
+  /** The name of that queue in the history. */
+  readonly name?: string;
+  /** The workers' defaults, in a workload that changes limits. Most jobs then have a group. */
+  readonly limits?: Defaults | undefined;
 }
 
 const queues = new WeakMap<Conclave, Queue>();
@@ -27,11 +33,15 @@ export class Actor {
   readonly library: Library;
   readonly misusesApi: boolean;
   readonly queue: Queue;
+  readonly limits: Defaults | undefined;
+  readonly #name: string;
 
-  constructor(context: WorkloadContext, { library, misusesApi, queue }: ActorOptions) {
+  constructor(context: WorkloadContext, { library, misusesApi, queue, name, limits }: ActorOptions) {
     this.context = context;
     this.library = library;
     this.misusesApi = misusesApi;
+    this.#name = name ?? queueName;
+    this.limits = limits;
     this.queue = queue ?? queues.get(context.conclave) ?? this.#openQueue();
   }
 
@@ -61,7 +71,7 @@ export class Actor {
     const options: PayloadOptions = {
       priority: this.pick([0, 0, 5]),
       attempts: this.integer(1, 3),
-      ...(this.withProbability(0.35) && { group: this.pick(['a', 'a', 'b']) }),
+      ...(this.withProbability(this.limits ? 0.8 : 0.35) && { group: this.pick(['a', 'a', 'b']) }),
       ...(this.withProbability(0.15) && { expiresAt: Math.floor(this.wallNow()) + this.integer(0, 600) }),
       ...(this.withProbability(0.15) && { timeoutMs: this.integer(20, 200) }),
     };
@@ -81,7 +91,7 @@ export class Actor {
     output?: (result: T) => Facts,
   ): Promise<T | undefined> {
     try {
-      return await this.context.call(name, queueName, input, work, output);
+      return await this.context.call(name, this.#name, input, work, output);
     } catch (error) {
       if (isConclaveError(error)) return undefined;
       throw error;
@@ -89,13 +99,12 @@ export class Actor {
   }
 
   note(what: string, facts: Facts): void {
-    this.context.note(what, queueName, facts);
+    this.context.note(what, this.#name, facts);
   }
 
   #openQueue(): Queue {
     const queue = this.context.conclave.queue(queueName, {
-      maxCrashes: 2,
-      backoff: { minMs: 40, maxMs: 200 },
+      ...retryOptions,
       ...(this.library.isCurrent && { strictGroupOrder: this.withProbability(0.5) }),
     });
     queues.set(this.context.conclave, queue);

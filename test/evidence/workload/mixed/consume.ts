@@ -2,6 +2,7 @@ import type { BatchWorkOptions, Delivery, Rate } from '../../../../src/index.js'
 import { fingerprint, type Payload } from '../../history/jobs/payload.js';
 import type { Facts } from '../../history/record.js';
 import { type Actor, sharedIds } from './actor.js';
+import { postponeAndPause } from './limit.js';
 import { enqueueAll, replace } from './produce.js';
 
 export const rate: Rate = { max: 2, perMs: 300 };
@@ -45,6 +46,15 @@ function workBatches(
   return actor.call('work', {}, () => actor.queue.workBatches(handleAll, { ...options, ...batching }));
 }
 
+/** Receives and completes a job, if one arrives soon. */
+export async function receiveOne(actor: Actor): Promise<void> {
+  const timeoutMs = actor.pick([0, 300]);
+  await actor.call('receive', {}, async () => {
+    await using delivery = await actor.queue.receive({ timeoutMs });
+    await ack(actor, delivery, start(actor, delivery, {}));
+  });
+}
+
 /** Runs a worker that completes every job until `signal` aborts. */
 export function completeAll(actor: Actor, signal: AbortSignal): Promise<void> {
   const prefetch = prefetchOf(actor);
@@ -55,6 +65,7 @@ export function completeAll(actor: Actor, signal: AbortSignal): Promise<void> {
 
 /** Returns the option for some of the workers. Released versions do not have it. */
 function prefetchOf(actor: Actor): { readonly prefetch: number } | undefined {
+  if (actor.limits?.groupRate || actor.limits?.maxRunning) return undefined;
   return actor.library.isCurrent && actor.withProbability(0.3)
     ? { prefetch: actor.integer(1, 6) }
     : undefined;
@@ -102,6 +113,7 @@ async function step(actor: Actor, delivery: Delivery, tag: string): Promise<void
 
 /** Ends an erratic handler in one of the possible ways. */
 export async function settle(actor: Actor, delivery: Delivery, tag: string): Promise<unknown> {
+  if (actor.limits && actor.withProbability(0.08)) return postponeAndPause(actor, delivery);
   if (actor.withProbability(0.35)) return complete(actor, delivery, tag);
   if (actor.withProbability(0.35)) {
     const acking = ack(actor, delivery, tag);

@@ -39,13 +39,16 @@ export async function runRound(actor: Actor): Promise<void> {
     work(actor, stop.signal),
     ...(actor.withProbability(0.15) ? [relay(actor, stop.signal)] : []),
   ];
-  const act = async (): Promise<void> => {
-    // Few distinct delays, so that actions often start at the same instant.
-    await actor.context.pause(actor.pick([0, 150, 300]));
-    await actor.pick(actions)(actor);
-  };
-  const acting = Promise.all([act(), act(), act(), actor.context.pause(500)]).finally(() => stop.abort());
+  const acting = Promise.all([act(actor), act(actor), act(actor), actor.context.pause(500)]).finally(() =>
+    stop.abort(),
+  );
   await Promise.all([acting, ...services]);
+}
+
+/** Runs one random action. There are few distinct delays, so that actions often start at the same instant. */
+export async function act(actor: Actor): Promise<void> {
+  await actor.context.pause(actor.pick([0, 150, 300]));
+  await actor.pick(actions)(actor);
 }
 
 /** Completes all jobs and drops the dead letters. Gives up after 150 s, which outlasts any clock jump. */

@@ -1,5 +1,6 @@
 /** The programs that the processes of a fleet run. They act rarely, because each call could hide a stall. */
 import type { Actor } from '../mixed/actor.js';
+import { pauseScope, resumeScope, setLimits } from '../mixed/limit.js';
 import {
   cancel,
   change,
@@ -11,7 +12,7 @@ import {
 } from '../mixed/operate.js';
 import { insertRow, relay } from '../mixed/outbox.js';
 import { enqueue, enqueueAll, enqueueFlow, replace } from '../mixed/produce.js';
-import { type FleetProcess, openQueue, openQueueAsCli } from './process.js';
+import { type FleetProcess, openQueue, openQueueAsCli, openQueueAsProducer } from './process.js';
 import { poll, type TimedPayload, work } from './workers.js';
 
 type Action = (actor: Actor, process: FleetProcess) => Promise<void>;
@@ -33,6 +34,12 @@ const weights: readonly (readonly [Action, number])[] = [
   [handleDeadLetter, 2],
 ];
 const actions = weights.flatMap(([action, weight]) => Array.from({ length: weight }, () => action));
+const limitActions: readonly Action[] = [
+  resumeScope,
+  ...[setLimits, setLimits, setLimits],
+  ...[pauseScope, pauseScope],
+  ...[enqueueBurst, enqueueBurst, enqueueBurst],
+];
 
 /** Runs workers on most queues, and sometimes makes a call. Shuts down gracefully once `deploy` resolves. */
 export async function runService(process: FleetProcess, deploy: Promise<void>): Promise<void> {
@@ -50,7 +57,7 @@ export async function runService(process: FleetProcess, deploy: Promise<void>): 
     for (;;) {
       await process.pause(actor.integer(0, 8_000));
       if (process.signal.aborted || conclave.stopping.aborted) return;
-      await actor.pick(actions)(actor, process);
+      await act(actor, process);
     }
   };
   const shutDown = async (): Promise<void> => {
@@ -74,16 +81,23 @@ export async function runScript(process: FleetProcess): Promise<void> {
   if (!spec.rate && random.next() < (spec.isOnlyPolled ? 0.5 : 0.1))
     await poll(process, spec, openQueue(process, spec));
   else {
-    const actor = random.next() < 0.5 ? openQueue(process, spec) : openQueueAsCli(process, spec);
-    await actor.pick(actions)(actor, process);
+    const open = spec.hasLimits ? openQueueAsProducer : openQueue;
+    const actor = random.next() < 0.5 ? open(process, spec) : openQueueAsCli(process, spec);
+    await act(actor, process);
   }
   await conclave.close();
+}
+
+function act(actor: Actor, process: FleetProcess): Promise<void> {
+  return actor.pick(actor.limits && actor.withProbability(0.6) ? limitActions : actions)(actor, process);
 }
 
 /** Enqueues jobs with the same options, which succeed unless one of them is a poison job. */
 async function enqueueBurst(actor: Actor, { maxJobMs }: FleetProcess): Promise<void> {
   const options = {
-    ...(actor.withProbability(0.5) && { group: actor.pick(['a', 'b', 'c']) }),
+    ...(actor.withProbability(actor.limits ? 0.8 : 0.5) && {
+      group: actor.pick(['a', 'b', actor.limits ? 'a' : 'c']),
+    }),
     ...(actor.withProbability(0.2) && { runAt: Math.floor(actor.wallNow()) + actor.integer(0, 1_500) }),
   };
   const durations = actor.pick([[0, 5], [5, 5, 5, 600], [100, 300], [maxJobMs]]);

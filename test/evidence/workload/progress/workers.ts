@@ -26,7 +26,7 @@ export function work(
   const { rate, maxRunning } = spec;
   const kinds: Kind[] = ['plain', 'plain', 'batch'];
   if (!rate) kinds.push(actor.pick(['receiving', 'cli']));
-  if (!rate && !maxRunning) kinds.push('prefetching');
+  if (!rate && !maxRunning && !spec.groupRate) kinds.push('prefetching');
   const kind = actor.pick(kinds);
   const worker = new ReportingWorker(process, spec, actor, kind);
   const concurrency = actor.pick([1, 1, 2, 4]);

@@ -1,0 +1,120 @@
+import { numberOf, parseFacts } from '../facts.js';
+import { describe, type JobHistory } from '../jobs/job-history.js';
+import type { Transition } from '../jobs/timeline.js';
+import type { Violation } from '../record.js';
+import type { Clocks } from './clocks.js';
+import { describeScope, type Limits, type Rate, type Scope, type StoredLimits } from './stored-limits.js';
+
+interface Claim extends Transition {
+  readonly group: Scope;
+  /** The revision at which the job was settled or the claim was lost. */
+  readonly endRevision: number;
+  /** The worker's wall-clock time when it prepared the claim. */
+  readonly writtenAt: number;
+  /** The job had expired, so it did not start. */
+  readonly isVoid: boolean;
+}
+
+/** Checks each claim against the pause and concurrency of its queue and group, and the rate of its group. */
+export function checkClaims(history: JobHistory, limits: StoredLimits, clocks: Clocks): Violation[] {
+  const claims = claimsIn(history);
+  const hasLeftWindow = (start: Claim, rate: Rate | undefined, now: number): boolean =>
+    !rate ||
+    clocks.elapsed(start.at, now) >= rate.perMs ||
+    (clocks.mayBeInherited(start.at, now) && clocks.latestWall(now) >= start.writtenAt + rate.perMs);
+  /** A start that has left the window of one rate does not return to the longer window of the next. */
+  const isForgotten = (start: Claim, now: Claim): boolean =>
+    limits
+      .overrideChanges(start.group)
+      .filter(({ revision }) => start.revision <= revision && revision <= now.revision)
+      .some(({ revision, at }) => hasLeftWindow(start, limits.at(start.group, revision - 1).rate, at));
+
+  const check = (claim: Claim, scope: Scope, { pause, concurrency, rate }: Limits): Violation[] => {
+    const violation = (rule: string, what: string): Violation[] => [
+      { rule, what: `${describe(claim)} was claimed although ${describeScope(scope)} ${what}` },
+    ];
+    if (pause) return violation('pause', 'was paused');
+    const past = claims.filter(
+      ({ revision, group }) => revision <= claim.revision && (scope ?? group) === group,
+    );
+    const running = past.filter(({ endRevision }) => endRevision > claim.revision);
+    if (running.length > concurrency)
+      return violation('concurrency', `allowed ${concurrency} of the claims at ${revisionsOf(running)}`);
+    if (scope === undefined || !rate) return [];
+    const starts = past.filter(
+      (start) => !start.isVoid && !hasLeftWindow(start, rate, claim.at) && !isForgotten(start, claim),
+    );
+    return starts.length > rate.max
+      ? violation('rate', `allowed ${rate.max} of the starts at ${revisionsOf(starts)}`)
+      : [];
+  };
+
+  // A process sends concurrent requests in one transaction, so a change at the same revision may come first or last.
+  return claims.flatMap((claim) =>
+    [...new Set([undefined, claim.group])].flatMap((scope) =>
+      check(claim, scope, limits.at(scope, claim.revision - 1)).length === 0
+        ? []
+        : check(claim, scope, limits.at(scope, claim.revision)),
+    ),
+  );
+}
+
+/**
+ * Checks the queue's rate, which counts handlers. A handler whose limits changed after its claim may start under
+ * either rate, so it is omitted.
+ *
+ * @param ofWorkers the `rate` of the workers that have one
+ */
+export function checkQueueRate(
+  history: JobHistory,
+  { limits, clocks }: { readonly limits: StoredLimits; readonly clocks: Clocks },
+  ofWorkers: Rate,
+): Violation[] {
+  const changes = limits.overrideChanges(undefined);
+  const starts = history.notes('started').flatMap(({ at, facts }) => {
+    const revision = numberOf(facts, 'token');
+    const rate = limits.at(undefined, revision).rate ?? (facts['hasRate'] ? ofWorkers : undefined);
+    const isChanged = changes.some((change) => change.revision >= revision && change.at < at);
+    return rate && !isChanged && !clocks.mayHaveLostLeases(at) ? [{ at, revision, ...rate }] : [];
+  });
+  return starts.flatMap(({ at, max, perMs }, i) => {
+    const recent = starts
+      .slice(0, i + 1)
+      .filter((start) => clocks.elapsed(start.at, at) < Math.min(perMs, start.perMs));
+    const what = `the queue allowed ${max} of the handlers with the claims at ${revisionsOf(recent)}`;
+    return recent.length > max ? [{ rule: 'rate', what }] : [];
+  });
+}
+
+function claimsIn(history: JobHistory): Claim[] {
+  const { changes, prefix, timeline } = history;
+  const under = (start: string): typeof changes =>
+    changes.filter(({ key }) => key.startsWith(prefix + start));
+  const [active, dead, limits] = [under('active/'), under('dead/'), under('limits/')];
+  return timeline.transitions
+    .filter(({ before, after }) => before.state !== 'running' && after.state === 'running')
+    .map((claim) => {
+      const { id, revision, after } = claim;
+      const group = after.content?.options.group;
+      const end = active.find(
+        (each) => each.revision > revision && each.type === 'delete' && each.key.includes(`/${after.key}/`),
+      );
+      const token = limits.find(
+        (each) => each.revision === revision && each.key.endsWith(`/${group}/token-${after.record.slot}`),
+      );
+      const letter = dead.find(
+        (each) => each.revision === end?.revision && each.key.endsWith(`/${encodeURIComponent(id)}`),
+      );
+      return {
+        ...claim,
+        group,
+        endRevision: end?.revision ?? Infinity,
+        writtenAt: token ? numberOf(parseFacts(token.value), 'at') : Infinity,
+        isVoid: letter !== undefined && parseFacts(letter.value)['reason'] === 'expired',
+      };
+    });
+}
+
+function revisionsOf(events: readonly { readonly revision: number }[]): string {
+  return events.map(({ revision }) => revision).join();
+}

@@ -1,0 +1,72 @@
+import { numberOf } from '../facts.js';
+import type { JobHistory } from '../jobs/job-history.js';
+import type { Note } from '../record.js';
+
+/** The clocks of a simulated run, before any fault. */
+export interface ClockSettings {
+  /** The wall-clock time of all processes at time 0. */
+  readonly wallStart: number;
+  /** The rate of the fastest clock, and at least 1. */
+  readonly maxRate: number;
+}
+
+/** The latency that does not count as a fault, and how long a new limit keeper may then take for its first read. */
+export const ordinaryLatencyMs = 10;
+const firstReadMs = 200;
+/** Stored times are rounded. */
+const roundingMs = 2;
+
+/** Bounds what the clocks of a run can show, and tells when a limit may depend on their agreement. */
+export class Clocks {
+  readonly #settings: ClockSettings;
+  readonly #faults: readonly Note[];
+  /** Each change of the limit keeper. */
+  readonly #keepers: { readonly at: number; readonly name: string | undefined }[] = [];
+
+  constructor({ changes, prefix }: JobHistory, faults: readonly Note[], settings: ClockSettings) {
+    this.#settings = settings;
+    this.#faults = faults;
+    const tickets = new Map<string, string>();
+    for (const { key, type, value, at } of changes) {
+      if (!key.startsWith(`${prefix}limit-keepers/`)) continue;
+      const [before] = tickets.keys();
+      if (type === 'delete') tickets.delete(key);
+      else tickets.set(key, (JSON.parse(value) as { holder: { name: string } }).holder.name);
+      const [first] = tickets;
+      if (first?.[0] !== before) this.#keepers.push({ at, name: first?.[1] });
+    }
+  }
+
+  /** Returns the longest time that any process can measure between two events. */
+  elapsed(from: number, to: number): number {
+    return (to - from) * this.#settings.maxRate + roundingMs;
+  }
+
+  /** Returns a time that no wall clock has passed. */
+  latestWall(at: number): number {
+    const jumps = this.#faults.filter((fault) => fault.what === 'jumpWall' && fault.at <= at);
+    const aheadMs = jumps.reduce((sum, { facts }) => sum + Math.max(0, numberOf(facts, 'ms')), 0);
+    return this.#settings.wallStart + this.elapsed(0, at) + aheadMs;
+  }
+
+  /** Checks whether a limit keeper may, by `now`, have found a write in its first read instead of watching it. */
+  mayBeInherited(writtenAt: number, now: number): boolean {
+    const keeper = this.#keepers.findLast(({ at }) => at <= now);
+    if (keeper?.name === undefined || writtenAt < keeper.at + firstReadMs) return true;
+    const isHit = ({ facts }: Note): boolean =>
+      !('by' in facts) || keeper.name?.startsWith(`c${numberOf(facts, 'by')}.`) === true;
+    return this.#faults.some((fault) => fault.at < writtenAt && delays(fault) && isHit(fault));
+  }
+
+  /** Checks whether a fault may have revoked a lease before its time. */
+  mayHaveLostLeases(now: number): boolean {
+    return this.#faults.some(
+      ({ at, what, facts }) => at <= now && [what, facts['effect']].includes('expire'),
+    );
+  }
+}
+
+function delays({ what, facts }: Note): boolean {
+  if (what === 'slow') return numberOf(facts, 'upToMs') > ordinaryLatencyMs;
+  return !['healed', 'crash', 'compact', 'jumpWall'].includes(what);
+}

@@ -1,0 +1,113 @@
+import { type Conclave, prefix } from '../../../src/index.js';
+import { Random } from '../../../src/testing/random.js';
+import { rowsReached } from '../history/jobs/check-table.js';
+import type { JobHistory } from '../history/jobs/job-history.js';
+import { checkClaims, checkQueueRate } from '../history/limits/check-claims.js';
+import { checkGroupOrder } from '../history/limits/check-order.js';
+import { checkPauses } from '../history/limits/check-pauses.js';
+import { Clocks, ordinaryLatencyMs } from '../history/limits/clocks.js';
+import { StoredLimits } from '../history/limits/stored-limits.js';
+import type { Violation } from '../history/record.js';
+import { contextOf } from './client-context.js';
+import { currentLibrary } from './library.js';
+import { checkJobs, historyOf } from './mixed-queue.js';
+import { Actor, queueName, retryOptions } from './mixed/actor.js';
+import { completeAll, rate, receiveOne } from './mixed/consume.js';
+import { drawDefaults, pauseScope, removeLimits, resumeScope, setLimits } from './mixed/limit.js';
+import { enqueueAll } from './mixed/produce.js';
+import { act, drain, runRound } from './mixed/rounds.js';
+import { type Evidence, nemesis, type Workload, type WorkloadContext } from './workload.js';
+
+/** The mixed workload under limits that keep changing. */
+export const limitedQueue: Workload = {
+  name: 'limited-queue',
+  weight: 10,
+  latencyMs: ordinaryLatencyMs,
+  hasClockSkew: true,
+  sometimes: ['row readmit', 'row yieldSlot'],
+
+  async runRound(context) {
+    const { worker, producer } = actorsOf(context);
+    const isProducer = context.name.startsWith('c2.');
+    const soon = async (action: (actor: Actor) => Promise<void>): Promise<void> => {
+      await context.pause(worker.integer(0, 500));
+      await action(isProducer ? producer : worker.pick([worker, producer]));
+    };
+    await Promise.all([
+      isProducer ? act(producer) : runRound(worker),
+      !isProducer && worker.withProbability(0.3) && receiveOne(worker),
+      soon(enqueueAll),
+      soon(worker.pick([setLimits, setLimits, setLimits, pauseScope, pauseScope, resumeScope])),
+    ]);
+  },
+
+  async finish(context) {
+    const { worker } = actorsOf(context);
+    await removeLimits(worker);
+    await drain(worker);
+    await awaitCleanup(worker);
+  },
+
+  check,
+  reached: (evidence) => rowsReached(historyOf(evidence)).map((cause) => `row ${cause}`),
+};
+
+const opened = new WeakMap<Conclave, Record<'worker' | 'producer', Actor['queue']>>();
+
+/** All workers have the same defaults, and each producer has its own. */
+function actorsOf(context: WorkloadContext): Record<'worker' | 'producer', Actor> {
+  const { conclave, random, seed = 0 } = context;
+  const limits = drawDefaults(new Random(seed));
+  const queues = opened.get(conclave) ?? {
+    worker: conclave.queue(queueName, { ...retryOptions, ...limits }),
+    producer: conclave.queue(queueName, { ...retryOptions, ...drawDefaults(random) }),
+  };
+  if (!opened.has(conclave)) context.note('limited', queueName, { defaults: JSON.stringify(limits) });
+  opened.set(conclave, queues);
+  const options = { library: currentLibrary, misusesApi: false, limits };
+  return {
+    worker: new Actor(context, { ...options, queue: queues.worker }),
+    producer: new Actor(context, { ...options, queue: queues.producer }),
+  };
+}
+
+/** Keeps a worker running until the limit keeper has deleted the keys of limits, which takes up to two resyncs. */
+async function awaitCleanup(actor: Actor): Promise<void> {
+  const { conclave } = actor.context;
+  const start = `${contextOf(conclave).namespace}/queue/${queueName}/`;
+  const exists = async (name: string): Promise<boolean> =>
+    (await conclave.store.get(prefix(start + name), { countOnly: true })).count > 0;
+  const stop = new AbortController();
+  const working = completeAll(actor, stop.signal);
+  for (
+    let ms = 0;
+    ms < 150_000 && ((await exists('limits/')) || (await exists('workers/limits')));
+    ms += 5_000
+  )
+    await actor.context.pause(5_000);
+  stop.abort();
+  await working;
+}
+
+function check(evidence: Evidence): Violation[] {
+  const { seed = 0, clocks: settings } = evidence;
+  if (!settings) throw new Error('the workload limited-queue runs only in the simulation');
+  const history = historyOf(evidence);
+  const limits = new StoredLimits(history.changes, history.prefix, drawDefaults(new Random(seed)));
+  const clocks = new Clocks(history, history.notesBy(nemesis), settings);
+  return [
+    ...checkJobs(history),
+    ...checkClaims(history, limits, clocks),
+    ...checkQueueRate(history, { limits, clocks }, rate),
+    ...checkPauses(history, limits, clocks),
+    ...checkGroupOrder(history),
+    ...checkCleanup(history),
+  ];
+}
+
+function checkCleanup(history: JobHistory): Violation[] {
+  const latest = new Map(history.changes.map(({ key, type }) => [key.slice(history.prefix.length), type]));
+  return [...latest]
+    .filter(([key, type]) => type === 'put' && /^(limits\/|workers\/(limits|paused)$)/.test(key))
+    .map(([key]) => ({ rule: 'leftover', what: `${key} remains after all limits were removed` }));
+}
