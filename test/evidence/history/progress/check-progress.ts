@@ -123,6 +123,7 @@ class ProgressChecker {
   applyChange(change: Change): void {
     this.#stored.apply(change);
     this.#limits.advanceTo(change.revision);
+    if (change.key === 'workers/limits' && change.type === 'put') this.#restartBufferedWaits();
     const claimed = change.version === 1 && /^active\/([^/]+)$/.exec(change.key)?.[1];
     if (claimed) this.#claimed.push(decodeURIComponent(claimed));
     if (!change.key.startsWith('keepers/') || change.type !== 'put') return;
@@ -173,6 +174,12 @@ class ProgressChecker {
       if (!isClaimed && calledAt > this.#deadline(since) + excusedMs)
         this.#report('poll', id, `${name} found nothing at ${Math.round(calledAt)} ms`);
     }
+  }
+
+  /** Workers return the jobs that they have claimed in advance when the queue's limits change. */
+  #restartBufferedWaits(): void {
+    for (const [id, job] of this.#stored.unfinished)
+      if (this.#workersOf(job).some(({ keepsJobsMs }) => keepsJobsMs > 0)) this.#waits.delete(id);
   }
 
   #deadline(from: number): number {
