@@ -78,6 +78,15 @@ export function isExhausted({ starts, tokens }: GroupLimitState, { max }: Rate):
   return countOf(starts) + [...tokens.values()].filter((id) => id !== undefined).length >= max;
 }
 
+/** Checks whether the starts were recorded with a default that is lower than that of any current worker. */
+export function hasObsoleteRate(
+  { overrides, starts, workerRate }: GroupLimitState,
+  groupRate: Rate | undefined,
+): boolean {
+  if (overrides.rate || starts.length === 0) return false;
+  return !groupRate || (workerRate !== undefined && workerRate.max < groupRate.max);
+}
+
 export function hasRateKeys({ logRevision, tokens }: GroupLimitState): boolean {
   return logRevision > 0n || tokens.size > 0;
 }
@@ -99,6 +108,8 @@ export interface RateUpdate {
   readonly starts: readonly Starts[];
   /** The ids of the jobs that have a reservation, by slot. */
   readonly reserved: ReadonlyMap<number, string>;
+  /** The default for processes that have none. */
+  readonly groupRate: Rate | undefined;
 }
 
 /**
@@ -106,7 +117,7 @@ export interface RateUpdate {
  * is no conflict, because that token is counted either way.
  */
 export function updateRateKeys(layout: QueueLayout, update: RateUpdate): Move {
-  const { group, state, revision, starts, reserved } = update;
+  const { group, state, revision, starts, reserved, groupRate } = update;
   const log = layout.startsOf(group);
   const entries = merged(starts).map((each) => [each.count, Number(each.revision), each.at]);
   const added = [...reserved].filter(([slot, id]) => state.tokens.get(slot) !== id);
@@ -117,9 +128,7 @@ export function updateRateKeys(layout: QueueLayout, update: RateUpdate): Move {
       compare.createRevision(prefix(layout.limitsOf(group)), '<', revision + 1n),
     ],
     then: [
-      entries.length + reserved.size === 0
-        ? remove(log)
-        : put(log, encode({ starts: entries, groupRate: state.workerRate })),
+      entries.length + reserved.size === 0 ? remove(log) : put(log, encode({ starts: entries, groupRate })),
       ...added.map(([slot, id]) => put(layout.tokenOf(group, slot), reservedToken(id))),
       ...dropped.map((slot) => remove(layout.tokenOf(group, slot))),
     ],

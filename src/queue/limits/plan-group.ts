@@ -2,8 +2,16 @@ import { toText } from '../../base/bytes.js';
 import type { KeyValue } from '../../store/model/results.js';
 import type { SlotAdmission } from '../model/records.js';
 import type { WaitingJob } from '../model/search.js';
-import { countOf, type GroupLimitState, hasRateKeys, isExhausted, type Starts } from './group-state.js';
+import {
+  countOf,
+  type GroupLimitState,
+  hasObsoleteRate,
+  hasRateKeys,
+  isExhausted,
+  type Starts,
+} from './group-state.js';
 import { type GroupLimits, isSameRate } from './limits.js';
+import type { KeeperView } from './queue-limits.js';
 
 /** A group at one revision. */
 export interface GroupSnapshot {
@@ -13,6 +21,8 @@ export interface GroupSnapshot {
   readonly limits: GroupLimits;
   /** The starts in `state` that are not known to have left the rate's window. */
   readonly starts: readonly Starts[];
+  /** Set if this process is the limit keeper. */
+  readonly keeper: KeeperView | undefined;
   /** The occupied slots, by index. */
   readonly slots: ReadonlyMap<number, { readonly id: string; readonly modRevision: bigint }>;
   /** The first jobs that are waiting for a slot, in order. */
@@ -97,8 +107,11 @@ export function reservationsOf({ state, slots }: GroupSnapshot): readonly (reado
   return [...slots].flatMap(([slot, { id }]) => (state.tokens.get(slot) === id ? [[slot, id] as const] : []));
 }
 
-/** Checks whether starts have left the window of a rate that other processes see as exhausted. */
-export function returnsTokens({ state, starts, limits: { rate } }: GroupSnapshot): boolean {
+/** Checks whether the keeper has tokens for a group that other processes may see as exhausted. */
+export function returnsTokens({ state, starts, keeper }: GroupSnapshot): boolean {
+  if (!keeper) return false;
+  const rate = state.overrides.rate ?? keeper.groupRate;
+  if (hasObsoleteRate(state, keeper.groupRate)) return true;
   return rate !== undefined && starts.length < state.starts.length && isExhausted(state, rate);
 }
 

@@ -17,6 +17,13 @@ import { watchKeys } from './watch-keys.js';
 /** Rejects a call that has no job yet, and must start over under the current limits. */
 export const limitsChanged: Error = new Error('the limits of the queue have changed');
 
+/** What only the limit keeper knows. */
+export interface KeeperView {
+  readonly clock: RevisionClock;
+  /** The lowest `max` and the longest window among the `groupRate` options of all workers. */
+  readonly groupRate: Rate | undefined;
+}
+
 /** The limits of each client, by the prefix of the queue. */
 const limitsOf = weakMemo<ClientContext, Map<string, QueueLimits>>(() => new Map());
 
@@ -25,7 +32,7 @@ const limitsOf = weakMemo<ClientContext, Map<string, QueueLimits>>(() => new Map
  * them, so stale knowledge costs a retry and never starts a job.
  */
 export class QueueLimits {
-  /** The queue's `limits` key, which exists while the queue or a group has an override or a group or timed pause. */
+  /** The queue's `limits` key, which exists while the queue has an override, a timed pause, or any group limit key. */
   key: KeyValue | undefined;
   pause: KeyValue | undefined;
   overrides: LimitOverrides = {};
@@ -36,7 +43,7 @@ export class QueueLimits {
   /** When this process saw that `key` had been created, by the monotonic clock. */
   enabled: { readonly revision: bigint; readonly at: number } | undefined;
   /** Set while this process is the limit keeper. */
-  clock: RevisionClock | undefined;
+  keeper: KeeperView | undefined;
 
   readonly #context: QueueContext;
   readonly #signal: AbortSignal;

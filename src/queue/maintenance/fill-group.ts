@@ -1,5 +1,4 @@
 import { toText } from '../../base/bytes.js';
-import type { Rate } from '../../core/rate-tokens/rate.js';
 import { compare, get, prefix, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { readInBatches, readTogether } from '../../store/read/read-together.js';
@@ -22,7 +21,7 @@ import {
   returnsTokens,
   slotsIn,
 } from '../limits/plan-group.js';
-import { QueueLimits } from '../limits/queue-limits.js';
+import { type KeeperView, QueueLimits } from '../limits/queue-limits.js';
 import { combineMoves, type Move, noMove, packed } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { readFloors } from '../model/floors.js';
@@ -99,19 +98,21 @@ export class GroupFill {
     const { revision, jobs: waiting, others } = await search.first(count, signal, reads);
     const slots = slotsIn(others[0]?.kvs ?? []);
     const state = groupLimitStateIn(layout, others[1]?.kvs ?? []);
-    const limits = this.#limitsOf(state);
-    const starts = this.#startsInWindow(state, limits.rate);
-    const snapshot = { name: group, revision, waiting, ready: [], slots, state, limits, starts };
+    const { keeper } = QueueLimits.of(this.#context);
+    const limits = this.#limitsOf(state, keeper);
+    const starts = keeper ? this.#startsInWindow(state, keeper) : state.starts;
+    const snapshot = { name: group, revision, waiting, ready: [], slots, state, limits, starts, keeper };
     if (!recheck && !needsReadyJobs(snapshot, search.lowestPriority)) return snapshot;
 
     if (!isWorker)
       for (const index of slots.keys()) this.#groupConcurrency = Math.max(this.#groupConcurrency, index + 1);
-    return { ...snapshot, limits: this.#limitsOf(state), ready: await this.#readReady(snapshot) };
+    return { ...snapshot, limits: this.#limitsOf(state, keeper), ready: await this.#readReady(snapshot) };
   }
 
-  #limitsOf({ overrides, workerRate }: GroupLimitState): GroupLimits {
+  #limitsOf({ overrides, workerRate }: GroupLimitState, keeper: KeeperView | undefined): GroupLimits {
     const { defaults, isWorker } = this.#request;
-    const groupRate = isWorker ? defaults.groupRate : (workerRate ?? defaults.groupRate);
+    const ofWorkers = keeper ? keeper.groupRate : workerRate;
+    const groupRate = isWorker ? (defaults.groupRate ?? ofWorkers) : (ofWorkers ?? defaults.groupRate);
     const strictGroupOrder = defaults.strictGroupOrder && (isWorker || this.#groupConcurrency === 1);
     return groupLimitsOf(
       { groupConcurrency: this.#groupConcurrency, groupRate, strictGroupOrder },
@@ -120,9 +121,12 @@ export class GroupFill {
   }
 
   /** Only the limit keeper can tell that a start has left the window without trusting another clock. */
-  #startsInWindow({ starts }: GroupLimitState, rate: Rate | undefined): readonly Starts[] {
-    const clock = rate && this.#request.isWorker ? QueueLimits.of(this.#context).clock : undefined;
-    if (!rate || !clock) return starts;
+  #startsInWindow(
+    { starts, overrides }: GroupLimitState,
+    { clock, groupRate }: KeeperView,
+  ): readonly Starts[] {
+    const rate = overrides.rate ?? groupRate;
+    if (!rate) return [];
     const now = this.#context.client.runtime.now();
     return starts.filter(({ revision, at }) => clock.timeOf(revision, at) + rate.perMs > now);
   }
@@ -185,19 +189,14 @@ export class GroupFill {
   /** Reserves the jobs' tokens. Without jobs, it writes only to unblock the group or to delete unused keys. */
   #updateRate(group: GroupSnapshot, jobs: readonly AdmittedJob[]): Move {
     const { layout } = this.#context;
-    const { name, revision, state, starts, limits } = group;
-    const read = { group: name, revision, state };
-    if (!limits.rate) {
-      const isObsolete = this.#request.isWorker && hasRateKeys(state);
-      return isObsolete ? updateRateKeys(layout, { ...read, starts: [], reserved: new Map() }) : noMove;
-    }
-    const reserved = new Map([
-      ...reservationsOf(group),
-      ...jobs.map(({ slot, job }) => [slot, job.id] as const),
-    ]);
+    const { name, revision, state, starts, limits, keeper } = group;
+    const added = limits.rate ? jobs.map(({ slot, job }) => [slot, job.id] as const) : [];
+    if (added.length === 0 && !hasRateKeys(state)) return noMove;
+    const reserved = new Map([...reservationsOf(group), ...added]);
     const isUnused = starts.length === 0 && (state.starts.length > 0 || reserved.size === 0);
-    const isNeeded = jobs.length > 0 || returnsTokens(group) || (isUnused && hasRateKeys(state));
-    return isNeeded ? updateRateKeys(layout, { ...read, starts, reserved }) : noMove;
+    if (added.length === 0 && !isUnused && !returnsTokens(group)) return noMove;
+    const groupRate = keeper ? keeper.groupRate : state.workerRate;
+    return updateRateKeys(layout, { group: name, revision, state, starts, reserved, groupRate });
   }
 
   /** @returns whether the group is full only by this process's default, and its workers have a higher one */

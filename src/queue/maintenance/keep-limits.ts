@@ -1,15 +1,24 @@
 import { toText } from '../../base/bytes.js';
 import { chunks } from '../../base/chunks.js';
+import type { Rate } from '../../core/rate-tokens/rate.js';
+import { contentOf } from '../../core/wait-queue/ticket-value.js';
 import { compare, get, prefix, remove, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { scan } from '../../store/read/scan.js';
 import { maxBatchOps } from '../../store/request/txn-limit.js';
-import { type GroupLimitState, groupLimitStateIn, hasRateKeys, isExhausted } from '../limits/group-state.js';
-import { groupLimitsOf } from '../limits/limits.js';
+import {
+  type GroupLimitState,
+  groupLimitStateIn,
+  hasObsoleteRate,
+  hasRateKeys,
+  isExhausted,
+} from '../limits/group-state.js';
+import { enableLimits, isSameRate } from '../limits/limits.js';
 import { pauseEndIn } from '../limits/pause.js';
 import { slotsIn } from '../limits/plan-group.js';
 import { QueueLimits } from '../limits/queue-limits.js';
 import { RevisionClock } from '../limits/revision-clock.js';
+import { watchKeys } from '../limits/watch-keys.js';
 import { ifReadable } from '../model/if-readable.js';
 import { encode } from '../model/records.js';
 import { DueTimes } from './due-times.js';
@@ -39,14 +48,39 @@ export async function keepLimits(
   context: MaintenanceContext,
   loops: Map<MaintenanceTask, TaskLoop>,
 ): Promise<void> {
+  const { client, layout, signal } = context;
   const limits = QueueLimits.of(context);
-  const clock = (limits.clock = new RevisionClock(context.client.runtime));
-  const task: MaintenanceTask = (loop) => new LimitKeeper(loop, limits, clock).start();
-  const stopListening = limits.onChange(() => loops.get(task)?.wakeAt(0));
+  const clock = new RevisionClock(client.runtime);
+  // No start expires before the workers' rates are known.
+  const ratesKnown = new Promise<void>((resolve) => {
+    void watchKeys(client, { range: prefix(layout.limitKeepers), signal }, ({ kvs }) => {
+      if (signal.aborted) return true;
+      limits.keeper = { clock, groupRate: strictestRate(kvs) };
+      wake();
+      resolve();
+      return false;
+    }).then(resolve);
+  });
+  const task: MaintenanceTask = async (loop) => {
+    const [pass] = await Promise.all([new LimitKeeper(loop, limits, clock).start(), ratesKnown]);
+    return pass;
+  };
+  const wake = (): void => loops.get(task)?.wakeAt(0);
+  const stopListening = limits.onChange(wake);
   limits.watch();
   await reconcile(context, task, loops);
   stopListening();
-  limits.clock = undefined;
+  if (limits.keeper?.clock === clock) limits.keeper = undefined;
+}
+
+/** While workers disagree, each keeps to its own `max` only if starts count for the longest of their windows. */
+function strictestRate(tickets: readonly KeyValue[]): Rate | undefined {
+  const rates = tickets.flatMap((ticket) => contentOf(ticket)?.rate ?? []);
+  if (rates.length === 0) return undefined;
+  return {
+    max: Math.min(...rates.map(({ max }) => max)),
+    perMs: Math.max(...rates.map(({ perMs }) => perMs)),
+  };
 }
 
 /** All times in this class are by the monotonic clock. */
@@ -56,6 +90,8 @@ class LimitKeeper {
   readonly #clock: RevisionClock;
   readonly #keysByGroup = new Map<string, Map<string, KeyValue>>();
   readonly #due = new DueTimes<string>();
+  /** The workers' rate on which the due times are based. */
+  #groupRate: Rate | undefined;
   #hasListed = false;
   #hasFilledAll = false;
 
@@ -88,10 +124,7 @@ class LimitKeeper {
       changed.add(group);
       if (this.#hasListed && (name === 'overrides' || name === 'paused')) groups.promote(group, 'recheck');
     }
-    for (const group of changed) {
-      const state = this.#stateOf(group);
-      this.#due.set(group, Math.min(this.#endOf(state.pause), this.#refillAt(state)));
-    }
+    for (const group of changed) this.#due.set(group, this.#dueAt(group));
     this.#wakeAt(this.#due.next);
   }
 
@@ -101,8 +134,7 @@ class LimitKeeper {
     const { pause } = this.#limits;
     if (pause) this.#clock.record(pause.modRevision);
 
-    const due = this.#due.takeUntil(now);
-    for (const group of due) this.#due.set(group, now + refillMs);
+    const due = this.#takeDue(now);
     const pauses = [pause, ...due.map((group) => this.#stateOf(group).pause)];
     await this.#endPauses(pauses.flatMap((kv) => (kv && this.#endOf(kv) <= now + 1 ? [kv] : [])));
     for (const group of due) context.groups.promote(group);
@@ -113,7 +145,31 @@ class LimitKeeper {
     if (!this.#hasFilledAll) await promoteAllWaiting(context);
     this.#hasFilledAll = true;
     if (isResync) await this.#dropLostReservations();
-    await this.#disableIfUnused(isResync);
+    await (this.#groupRate || this.#keysByGroup.size > 0 ? this.#enable() : this.#disableIfUnused(isResync));
+  }
+
+  #takeDue(now: number): readonly string[] {
+    const groupRate = this.#limits.keeper?.groupRate;
+    const groups = isSameRate(groupRate, this.#groupRate)
+      ? this.#due.takeUntil(now)
+      : [...this.#keysByGroup.keys()];
+    this.#groupRate = groupRate;
+    return groups.filter((group) => {
+      const at = this.#dueAt(group); // later than before if the clock has been thinned
+      this.#due.set(group, at > now ? at : now + refillMs);
+      return at <= now;
+    });
+  }
+
+  #dueAt(group: string): number {
+    const state = this.#stateOf(group);
+    return Math.min(this.#endOf(state.pause), this.#refillAt(state));
+  }
+
+  /** Lets workers without a `groupRate` take over after a deploy, and delete the starts that others left. */
+  async #enable(): Promise<void> {
+    const { client, layout, signal } = this.#loop.context;
+    if (!this.#limits.key) await client.store.commitAlone({ then: [enableLimits(layout)] }, { signal });
   }
 
   async #endPauses(pauses: readonly KeyValue[]): Promise<void> {
@@ -142,7 +198,7 @@ class LimitKeeper {
     const { client, layout, signal } = this.#loop.context;
     const { key, pause } = this.#limits;
     if (!key || toText(key.value) !== encode({})) return;
-    if (this.#keysByGroup.size > 0 || this.#endOf(pause) < Infinity) return;
+    if (this.#endOf(pause) < Infinity) return;
     this.#loop.resyncWithin(resyncIntervals.everyMs);
     if (!isResync || (await this.#hasExtraSlots())) return;
     const isUnused = [
@@ -177,9 +233,9 @@ class LimitKeeper {
 
   /** Returns when an exhausted rate has a token again. For any other, it returns when all starts have expired. */
   #refillAt(state: GroupLimitState): number {
-    const { rate } = groupLimitsOf(this.#loop.context.groups.defaults, state.overrides);
+    const rate = state.overrides.rate ?? this.#groupRate;
     if (state.starts.length === 0) return Infinity;
-    if (!rate) return -Infinity;
+    if (!rate || hasObsoleteRate(state, this.#groupRate)) return -Infinity;
     const expiries = state.starts.map(({ revision, at }) => this.#clock.timeOf(revision, at) + rate.perMs);
     return isExhausted(state, rate) ? Math.min(...expiries) : Math.max(...expiries);
   }

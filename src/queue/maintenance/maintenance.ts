@@ -4,11 +4,14 @@ import { weakMemo } from '../../base/weak-memo.js';
 import { Acquirer } from '../../core/hold/acquirer.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { Hold } from '../../core/hold/hold.js';
+import type { Rate } from '../../core/rate-tokens/rate.js';
+import { noOlderTicket } from '../../core/wait-queue/rules.js';
 import { WaitQueue } from '../../core/wait-queue/wait-queue.js';
-import { exclusive } from '../../core/wait-queue/ticket-spec.js';
+import { exclusive, ticketSpec, type TicketSpec } from '../../core/wait-queue/ticket-spec.js';
 import { get, prefix } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { backoffMs, restartBackoff } from '../../store/request/retry.js';
+import { isSameRate } from '../limits/limits.js';
 import { QueueLimits } from '../limits/queue-limits.js';
 import type { QueueContext } from '../model/context.js';
 import { MaintenanceCatchUp } from './catch-up.js';
@@ -40,6 +43,8 @@ interface Candidacy {
   usedAt: number;
   readonly stop: AbortController;
   readonly catchUp: MaintenanceCatchUp;
+  /** The `groupRate` in each of its tickets for limit keeper. */
+  readonly groupRates: (Rate | undefined)[];
 }
 
 /** The candidacies of each client, by the prefix of the queue. */
@@ -76,6 +81,7 @@ export class QueueMaintenance {
       uses: 0,
       usedAt: -Infinity,
       stop: new AbortController(),
+      groupRates: [],
       catchUp: new MaintenanceCatchUp({ ...this.#context, signal: client.closing }),
     };
     if (!candidacies.has(layout.prefix)) {
@@ -84,7 +90,7 @@ export class QueueMaintenance {
       const { loops } = candidacy.catchUp;
       void this.#campaign(
         candidacy,
-        { prefix: layout.maintenance, title: `maintenance of ${layout.title}` },
+        { prefix: layout.maintenance, title: `maintenance of ${layout.title}`, spec: exclusive },
         (context) => Promise.all(tasks.map((task) => reconcile(context, task, loops))),
       );
       void this.#stopWhenUnused(candidacy, () => candidacies.delete(layout.prefix));
@@ -103,9 +109,12 @@ export class QueueMaintenance {
   keepLimits(): void {
     const { client, layout } = this.#context;
     const candidacy = candidaciesOf(client).get(layout.prefix);
-    if (!candidacy || candidacy.catchUp.limitLoops) return;
-    const loops = (candidacy.catchUp.limitLoops = new Map<MaintenanceTask, TaskLoop>());
-    const role = { prefix: layout.limitKeepers, title: `limits of ${layout.title}` };
+    const rate = this.#context.groups.defaults.groupRate;
+    if (!candidacy || candidacy.groupRates.some((each) => isSameRate(each, rate))) return;
+    candidacy.groupRates.push(rate);
+    const loops = (candidacy.catchUp.limitLoops ??= new Map<MaintenanceTask, TaskLoop>());
+    const spec = { ...exclusive, ...ticketSpec(noOlderTicket, rate && { rate }) };
+    const role = { prefix: layout.limitKeepers, title: `limits of ${layout.title}`, spec };
     void this.#campaign(candidacy, role, (context) => keepLimits(context, loops));
   }
 
@@ -137,7 +146,7 @@ export class QueueMaintenance {
   /** Never rejects. */
   async #campaign(
     candidacy: Candidacy,
-    role: { readonly prefix: string; readonly title: string },
+    { spec, ...role }: { readonly prefix: string; readonly title: string; readonly spec: TicketSpec },
     run: (context: MaintenanceContext) => Promise<unknown>,
   ): Promise<void> {
     const stop = candidacy.stop.signal;
@@ -151,7 +160,7 @@ export class QueueMaintenance {
     let failures = 0;
     while (!closing.aborted && !stop.aborted) {
       try {
-        const hold = await acquirer.acquire(exclusive, { signal: stop }, (grant) => new Hold(grant));
+        const hold = await acquirer.acquire(spec, { signal: stop }, (grant) => new Hold(grant));
         failures = 0;
         const context = { ...this.#context, signal: AbortSignal.any([hold.signal, stop]) };
         await client.track(hold.runAndRelease(() => run(context)));

@@ -98,14 +98,11 @@ export class GroupPromotion {
     const { client, layout } = this.#context;
     for (const chunk of chunks(groups, maxBatchOps)) {
       const reads = chunk.map((group) => get(prefix(layout.slotsOf(group)), { limit: 1 }));
-      const hasLimits = [
-        get(layout.limits, { countOnly: true }),
-        get(prefix(layout.limitKeepers), { countOnly: true }),
-      ];
-      const { results } = await readTogether(client.store, [...reads, ...hasLimits], { signal });
+      const hasLimits = get(layout.limits, { countOnly: true });
+      const { results } = await readTogether(client.store, [...reads, hasLimits], { signal });
       const holders = results.flatMap(({ kvs }) => kvs.map(({ value }) => toText(value)));
       const ofWorkers = this.isWorker ? 0 : await slotsOfWorkers(this.#context, holders, signal);
-      const limited = results.slice(chunk.length).some(({ count }) => count > 0) ? chunk : [];
+      const limited = results.at(-1)?.count ? chunk : [];
       const stored = await readInBatches(
         client.store,
         limited.map((group) => get(prefix(layout.limitsOf(group)))),
@@ -120,12 +117,10 @@ export class GroupPromotion {
 
   /** Returns 0 for a group that the limit keeper will refill. */
   #slotsFor({ overrides, pause, starts, workerRate }: GroupLimitState, ofWorkers: number): number {
-    const { concurrency, rate = this.isWorker ? undefined : workerRate } = groupLimitsOf(
-      this.defaults,
-      overrides,
-    );
+    const { concurrency, rate = workerRate } = groupLimitsOf(this.defaults, overrides);
     if (pause || (rate && countOf(starts) >= rate.max)) return 0;
-    return overrides.concurrency === undefined ? Math.max(concurrency, ofWorkers) : concurrency;
+    // The workers would return the jobs in any further slots, which would trigger the next check.
+    return overrides.concurrency === undefined && ofWorkers > 0 ? ofWorkers : concurrency;
   }
 
   /**

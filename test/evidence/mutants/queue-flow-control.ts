@@ -204,4 +204,26 @@ export const flowControlMutants: readonly Mutant[] = [
     replace: 'void 0;',
     test: 'pause-covers-batch',
   },
+
+  {
+    name: 'queue: the starts of a removed groupRate block their group',
+    file: 'src/queue/maintenance/keep-limits.ts',
+    find: 'if (!this.#limits.key) await',
+    replace: 'if (false) await',
+    test: 'rate-obsolete',
+  },
+  {
+    name: 'queue: producers keep applying a groupRate that was raised',
+    file: 'src/queue/limits/group-state.ts',
+    find: 'workerRate.max < groupRate.max',
+    replace: 'false',
+    test: 'rate-obsolete',
+  },
+  {
+    name: 'queue: the keeper expires starts by its own groupRate',
+    file: 'src/queue/maintenance/keep-limits.ts',
+    find: 'strictestRate(kvs)',
+    replace: 'context.groups.defaults.groupRate',
+    test: 'keeper-of-other-rate',
+  },
 ];

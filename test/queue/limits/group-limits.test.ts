@@ -113,7 +113,7 @@ describe("a group's rate", () => {
     await t.worker(options);
     expect(t.values).toEqual(upTo(5));
     await t.world.advance(180_000);
-    expect(await t.storedKeys()).toEqual(['floor/ready/0']);
+    expect(await t.storedKeys()).toEqual(['floor/ready/0', ...(options.groupRate ? ['workers/limits'] : [])]);
   });
 
   it('applies to a job that keeps its slot for another attempt #rate-of-returned', async () => {
@@ -167,7 +167,7 @@ describe("a group's rate", () => {
     await t.world.advance(240_000);
 
     expect(t.starts).toHaveLength(600);
-    expect(await t.storedKeys()).toEqual(['floor/ready/0']);
+    expect(await t.storedKeys()).toEqual(['floor/ready/0', 'workers/limits']);
     expect(t.world.watches(worker)).toHaveLength(watches);
   });
 });

@@ -1,0 +1,70 @@
+import { expect, it } from 'vitest';
+import { perHour, perSecond, Tenants } from './tenants.js';
+
+const yearly = { everyMs: 365 * 86_400_000 };
+
+it.each([{}, { groupRate: perHour(10) }])(
+  'a deploy to %j frees groups, even if a producer runs maintenance #rate-obsolete',
+  async (options) => {
+    await using t = await Tenants.open();
+    await t.queue.schedule('s', yearly);
+    await t.enqueue(4, 'busy');
+    await t.enqueue(2, 'idle');
+    await t.world.run((await t.worker({ groupRate: perHour(2) })).close());
+    await t.worker(options);
+    expect(t.starts).toHaveLength(6);
+
+    await t.enqueue(1, 'idle');
+    await t.world.advance(50);
+    expect(t.starts).toHaveLength(7);
+  },
+);
+
+it.each([{}, { groupRate: perSecond(10) }])(
+  'a worker keeps to its rate if the keeper has %j #keeper-of-other-rate',
+  async (options) => {
+    await using t = await Tenants.open();
+    await t.queue.pause({ group: 'other' });
+    await expect(t.world.run(t.operator.queue('q', options).receive({ timeoutMs: 100 }))).rejects.toThrow();
+    await t.worker({ groupRate: perHour(2) });
+    await t.enqueue(20, 'a');
+    await t.world.advance(20_000);
+    expect(t.starts).toHaveLength(2);
+  },
+);
+
+it('a second rate in one client is kept', async () => {
+  await using t = await Tenants.open();
+  await expect(
+    t.world.run(t.operator.queue('q', { groupRate: perSecond(10) }).receive({ timeoutMs: 100 })),
+  ).rejects.toThrow();
+  let started = 0;
+  void t.operator.queue('q', { groupRate: perHour(2) }).work(() => void started++);
+  await t.enqueue(20, 'a');
+  await t.world.advance(20_000);
+  expect(started).toBe(2);
+});
+
+it('a shorter window applies as soon as the last worker with the longer one exits', async () => {
+  await using t = await Tenants.open();
+  await t.worker({ groupRate: perSecond(2) });
+  const old = await t.worker({ groupRate: perHour(2) });
+  await t.enqueue(20, 'a');
+  await t.world.advance(10_000);
+  expect(t.starts).toHaveLength(2);
+
+  await t.world.run(old.close());
+  await t.world.advance(100);
+  expect(t.starts).toHaveLength(4);
+});
+
+it('a producer that runs maintenance does not keep filling slots that the workers return', async () => {
+  await using t = await Tenants.open();
+  await t.operator.queue('q', { groupConcurrency: 4 }).schedule('s', yearly);
+  await t.worker({}, { jobMs: 600_000 });
+  await t.enqueue(6, 'a');
+  await t.world.advance(40_000);
+  const { revision } = t.world;
+  await t.world.advance(120_000);
+  expect(t.world.revision).toBe(revision);
+});
