@@ -108,6 +108,11 @@ export const queuedMethods: readonly Method[] = [
     jobs,
   ),
   nonBlocking('queue: pause, resume', (c, id) => (id % 2 ? c.queue('x').resume() : c.queue('x').pause())),
+  nonBlocking('queue: setLimits, timed pause', (c, id) =>
+    id % 2
+      ? c.queue('x').setLimits({ group: 'a', concurrency: id })
+      : c.queue('x').pause({ group: 'a', forMs: 1_000 }),
+  ),
   nonBlocking('queue: change', (c, value) => c.queue('x').change('a', { value })),
   nonBlocking('queue: schedule, unschedule', (c, id) =>
     id % 2 ? c.queue('x').unschedule('s') : c.queue('x').schedule('s', hourly, id),

@@ -78,7 +78,8 @@ export class LimitControl {
     await writeInOrder(client, { key: layout.pauseOf(group), what, signal }, async (wait) => {
       const commit = async (): Promise<unknown> => {
         const then = await wait.race(pauseOps(this.#context, { group, ...end }));
-        return then.length > 0 && commitExactlyOnceAcrossSessions(client, { if: [], then }, wait.signal);
+        // Also if the pause has ended by now, so that an outage is not reported as success.
+        return commitExactlyOnceAcrossSessions(client, { if: [], then }, wait.signal);
       };
       // The lease of a short pause can expire during an outage.
       await retry(client.runtime, commit, {
