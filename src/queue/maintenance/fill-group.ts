@@ -205,7 +205,7 @@ export class GroupFill {
     if (isWorker || waiting.length === 0 || slots.size < limits.concurrency) return false;
     if (state.pause || state.overrides.concurrency !== undefined) return false;
     const holders = [...slots.values()].map(({ id }) => id);
-    const ofWorkers = await slotsOfWorkers(this.#context, holders, signal);
+    const ofWorkers = (await optionsOfWorkers(this.#context, holders, signal))?.groupConcurrency ?? 0;
     if (ofWorkers <= this.#groupConcurrency) return false;
     this.#groupConcurrency = this.#wanted = ofWorkers;
     return true;
@@ -225,18 +225,18 @@ export class GroupFill {
   }
 }
 
-/** Returns the largest `groupConcurrency` that the workers of these jobs recorded, or 0 for none. */
-export async function slotsOfWorkers(
+/** Returns the most permissive options that the workers of these jobs recorded, or undefined if none is running. */
+export async function optionsOfWorkers(
   { client, layout }: QueueContext,
   ids: readonly string[],
   signal: AbortSignal,
-): Promise<number> {
+): Promise<Omit<GroupDefaults, 'groupRate'> | undefined> {
   const reads = ids.slice(0, maxBatchOps).flatMap((id) => ifReadable(() => get(layout.activeOf(id))) ?? []);
   const { results } = await readTogether(client.store, reads, { signal });
-  return Math.max(
-    0,
-    ...results.flatMap(({ kvs }) =>
-      kvs.map((kv) => ifReadable(() => runningAt(kv, undefined))?.record.groupConcurrency ?? 0),
-    ),
+  const runs = results.flatMap(({ kvs }) =>
+    kvs.map((kv) => ifReadable(() => runningAt(kv, undefined))?.record),
   );
+  const groupConcurrency = Math.max(0, ...runs.map((run) => run?.groupConcurrency ?? 0));
+  if (groupConcurrency === 0) return undefined;
+  return { groupConcurrency, strictGroupOrder: runs.every((run) => run?.strictGroupOrder) };
 }

@@ -12,7 +12,7 @@ import { countOf, type GroupLimitState, groupLimitStateIn } from '../limits/grou
 import { type GroupDefaults, groupLimitsOf } from '../limits/limits.js';
 import { Search } from '../model/search.js';
 import type { QueueContext } from '../model/context.js';
-import { type FillRequest, GroupFill, slotsOfWorkers } from './fill-group.js';
+import { type FillRequest, GroupFill, optionsOfWorkers } from './fill-group.js';
 
 /** The groups of one queue that a client is filling. `Queue` objects that count the same slots share a key. */
 interface PendingFills {
@@ -101,7 +101,8 @@ export class GroupPromotion {
       const hasLimits = get(layout.limits, { countOnly: true });
       const { results } = await readTogether(client.store, [...reads, hasLimits], { signal });
       const holders = results.flatMap(({ kvs }) => kvs.map(({ value }) => toText(value)));
-      const ofWorkers = this.isWorker ? 0 : await slotsOfWorkers(this.#context, holders, signal);
+      // The workers would return the jobs in any further slots, which would trigger the next check.
+      const ofWorkers = this.isWorker ? undefined : await optionsOfWorkers(this.#context, holders, signal);
       const limited = results.at(-1)?.count ? chunk : [];
       const stored = await readInBatches(
         client.store,
@@ -110,17 +111,10 @@ export class GroupPromotion {
       );
       for (const [i, group] of chunk.entries()) {
         const state = groupLimitStateIn(layout, stored[i]?.kvs ?? []);
-        if ((results[i]?.count ?? 0) < this.#slotsFor(state, ofWorkers)) this.promote(group);
+        if ((results[i]?.count ?? 0) < slotsFor(state, { ...this.defaults, ...ofWorkers }))
+          this.promote(group);
       }
     }
-  }
-
-  /** Returns 0 for a group that the limit keeper will refill. */
-  #slotsFor({ overrides, pause, starts, workerRate }: GroupLimitState, ofWorkers: number): number {
-    const { concurrency, rate = workerRate } = groupLimitsOf(this.defaults, overrides);
-    if (pause || (rate && countOf(starts) >= rate.max)) return 0;
-    // The workers would return the jobs in any further slots, which would trigger the next check.
-    return overrides.concurrency === undefined && ofWorkers > 0 ? ofWorkers : concurrency;
   }
 
   /**
@@ -154,6 +148,15 @@ export class GroupPromotion {
       isWorker: this.isWorker,
     }).run();
   }
+}
+
+/** Returns 0 for a group that the limit keeper will refill. */
+function slotsFor(
+  { overrides, pause, starts, workerRate }: GroupLimitState,
+  defaults: GroupDefaults,
+): number {
+  const { concurrency, rate = workerRate } = groupLimitsOf(defaults, overrides);
+  return pause || (rate && countOf(starts) >= rate.max) ? 0 : concurrency;
 }
 
 function isWorthRetrying({ closing, closed }: ClientContext, error: unknown): boolean {

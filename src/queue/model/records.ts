@@ -147,6 +147,7 @@ export interface JobRun {
   readonly since: number;
   readonly maxCrashes: number;
   readonly groupConcurrency: number;
+  readonly strictGroupOrder?: true;
 }
 
 /** The record of a job that is waiting for dependencies. */

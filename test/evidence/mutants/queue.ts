@@ -1044,8 +1044,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: "queue: maintenance ignores the workers' number of slots",
     file: 'src/queue/maintenance/promote-grouped.ts',
-    find: 'ofWorkers > 0',
-    replace: 'false',
+    find: '...ofWorkers',
+    replace: '',
     test: 'fill-for-producer',
   },
   {

@@ -93,7 +93,8 @@ function check(evidence: Evidence): Violation[] {
   const { seed = 0, clocks: settings } = evidence;
   if (!settings) throw new Error('the workload limited-queue runs only in the simulation');
   const history = historyOf(evidence);
-  const limits = new StoredLimits(history.changes, history.prefix, drawDefaults(new Random(seed)));
+  const defaults = drawDefaults(new Random(seed));
+  const limits = new StoredLimits(history.changes, history.prefix, defaults);
   const clocks = new Clocks(history, history.notesBy(nemesis), settings);
   return [
     ...checkJobs(history),
@@ -101,12 +102,13 @@ function check(evidence: Evidence): Violation[] {
     ...checkQueueRate(history, { limits, clocks }, rate),
     ...checkPauses(history, limits, clocks),
     ...checkGroupOrder(history),
-    ...checkCleanup(history),
+    ...checkCleanup(history, defaults),
   ];
 }
 
-function checkCleanup(history: JobHistory): Violation[] {
+function checkCleanup(history: JobHistory, { groupRate }: ReturnType<typeof drawDefaults>): Violation[] {
   const latest = new Map(history.changes.map(({ key, type }) => [key.slice(history.prefix.length), type]));
+  if (groupRate) latest.delete('workers/limits'); // the workers still have a limit
   return [...latest]
     .filter(([key, type]) => type === 'put' && /^(limits\/|workers\/(limits|paused)$)/.test(key))
     .map(([key]) => ({ rule: 'leftover', what: `${key} remains after all limits were removed` }));

@@ -67,6 +67,18 @@ describe("a group's rate", () => {
     expect([t.peak(1_000), t.starts.length]).toEqual([2, 20]);
   });
 
+  it('returns a token on time while other groups make the keeper thin its clock', async () => {
+    await using t = await Tenants.open();
+    await t.worker({ groupRate: { max: 1, perMs: 20_000 } });
+    await t.enqueue(2, 'a');
+    for (const i of upTo(10_000)) {
+      if (i < 1_000) await t.world.advance(10);
+      await t.world.store.put('conclave/queue/q/limits/busy/other', '');
+    }
+    await t.world.advance(10_300);
+    expect(t.values).toEqual([0, 1]);
+  });
+
   it('counts a slow claim from when it was applied', async () => {
     await using t = await Tenants.open();
     const worker = await t.worker({ groupRate: perSecond(1) });

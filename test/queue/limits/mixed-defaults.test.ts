@@ -58,13 +58,17 @@ it('a shorter window applies as soon as the last worker with the longer one exit
   expect(t.starts).toHaveLength(4);
 });
 
-it('a producer that runs maintenance does not keep filling slots that the workers return', async () => {
-  await using t = await Tenants.open();
-  await t.operator.queue('q', { groupConcurrency: 4 }).schedule('s', yearly);
-  await t.worker({}, { jobMs: 600_000 });
-  await t.enqueue(6, 'a');
-  await t.world.advance(40_000);
-  const { revision } = t.world;
-  await t.world.advance(120_000);
-  expect(t.world.revision).toBe(revision);
-});
+it.each([null, 4])(
+  'a producer that runs maintenance does not keep refilling a strict group (override: %s)',
+  async (concurrency) => {
+    await using t = await Tenants.open();
+    await t.operator.queue('q', { groupConcurrency: 4 }).schedule('s', yearly);
+    await t.queue.setLimits({ group: 'a', concurrency });
+    await t.worker({ strictGroupOrder: true }, { jobMs: 600_000 });
+    await t.enqueue(6, 'a');
+    await t.world.advance(40_000);
+    const { revision } = t.world;
+    await t.world.advance(120_000);
+    expect(t.world.revision).toBe(revision);
+  },
+);

@@ -159,6 +159,15 @@ describe('a handler in a child process', () => {
     expect(there.errors.map(String).sort()).toEqual(here.errors.map(String).sort());
   });
 
+  it('knows its group, and can pause it', async () => {
+    const { queue } = await start();
+    await queue.enqueue(
+      'if (delivery.group === "a") await delivery.postpone({ delayMs: 600_000, pause: "group" })',
+      { group: 'a' },
+    );
+    await expect.poll(() => queue.groupLimits(), pollOptions).toMatchObject([{ group: 'a', paused: {} }]);
+  });
+
   it('causes one warning in the parent for each call whose value JSON does not preserve', async () => {
     const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
     onTestFinished(() => warn.mockRestore());
