@@ -36,6 +36,9 @@ export const isPromotion = (request: Txn): boolean => removes(request, '/delayed
 export const isCorrection = (request: Txn): boolean => isPromotion(request) && puts(request, '/delayed/');
 /** Matches the request that assigns a group slot to a job. */
 export const isFill = (request: Txn): boolean => puts(request, '/slot/') && !isEnqueue(request);
+/** Matches the request that returns ready jobs to their group. */
+export const isYield = (request: Txn): boolean =>
+  removes(request, '/ready/') && removes(request, '/slot/') && puts(request, '/group/');
 export const isCancel = (request: Txn): boolean => puts(request, '/cancel/');
 /** Matches the request that cancels a waiting job. */
 export const isCancelled = (request: Txn): boolean =>

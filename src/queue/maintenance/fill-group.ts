@@ -159,8 +159,13 @@ export class GroupFill {
         to: { kind: 'group front', position: floors.at(index) },
       }),
     );
-    // A later job that has become ready since the read would overtake these.
-    return combineMoves([floors, ...moves, this.#noNewSlot(snapshot)]);
+    // A job that has become ready since the read would overtake these, and so would one that has moved to their lane.
+    const priority = Math.min(...lanes.map((lane) => lane.priority));
+    const haveNotMoved = snapshot.ready
+      .filter((job) => job.lane.priority > priority && !jobs.includes(job))
+      .slice(0, client.store.txnLimit.scale(maxMoved))
+      .map(({ id }) => compare.modRevision(layout.placeOf(id), '<', snapshot.revision + 1n));
+    return combineMoves([floors, ...moves, this.#noNewSlot(snapshot), { if: haveNotMoved, then: [] }]);
   }
 
   #admit(snapshot: GroupSnapshot, jobs: readonly AdmittedJob[]): Move {

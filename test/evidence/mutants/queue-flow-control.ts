@@ -81,9 +81,16 @@ export const flowControlMutants: readonly Mutant[] = [
   {
     name: 'queue: a job becomes ready while earlier jobs yield their slots',
     file: 'src/queue/maintenance/fill-group.ts',
-    find: '[floors, ...moves, this.#noNewSlot(snapshot)]',
-    replace: '[floors, ...moves]',
+    find: 'this.#noNewSlot(snapshot), {',
+    replace: '{',
     test: 'workers-concurrency',
+  },
+  {
+    name: 'queue: a job yields its slot in place of one whose priority was just lowered',
+    file: 'src/queue/maintenance/fill-group.ts',
+    find: 'if: haveNotMoved',
+    replace: 'if: []',
+    test: 'yield-after-change',
   },
   {
     name: 'queue: a claim ignores the pause of its group',

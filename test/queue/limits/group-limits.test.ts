@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { isClaim, isFill, isRead } from '../requests.js';
+import { isClaim, isFill, isRead, isYield } from '../requests.js';
 import { perHour, perSecond, Tenants, upTo } from './tenants.js';
 
 // guarantees.md: limits-at-claim
@@ -295,6 +295,22 @@ describe('a job of higher priority', () => {
     await t.queue.change(0, { priority: 0 });
     await t.worker();
     expect(t.values).toEqual([1, 0]);
+  });
+
+  it('takes the slot of the last job, even if priorities change concurrently #yield-after-change', async () => {
+    await using t = await Tenants.open();
+    const queue = t.operator.queue('q', { groupConcurrency: 2 });
+    await queue.enqueue('first', { group: 'a' });
+    await queue.enqueue('lowered', { id: 'x', group: 'a', priority: 5 });
+    const producer = await t.world.client();
+    t.world.delayRequest(producer, { method: 'txn', where: isYield, ms: 100, isSilent: true });
+    t.world.delayRequest(t.operator, { method: 'txn', where: isYield, ms: 200, isSilent: true });
+    await producer.queue('q').enqueue('urgent', { group: 'a', priority: 5 });
+    await t.world.advance(10);
+    await queue.change('x', { priority: 0 });
+    await t.world.advance(300);
+    await t.worker({ groupConcurrency: 2 }, { concurrency: 1 });
+    expect(t.values).toEqual(['urgent', 'first', 'lowered']);
   });
 
   it('does not overtake a job that has started #started-keeps-slot', async () => {
