@@ -39,7 +39,7 @@ it('a second rate in one client is kept', async () => {
     t.world.run(t.operator.queue('q', { groupRate: perSecond(10) }).receive({ timeoutMs: 100 })),
   ).rejects.toThrow();
   let started = 0;
-  void t.operator.queue('q', { groupRate: perHour(2) }).work(() => void started++);
+  void t.operator.queue('q', { groupRate: perHour(2) }).work(() => void (started += 1));
   await t.enqueue(20, 'a');
   await t.world.advance(20_000);
   expect(started).toBe(2);
