@@ -7,12 +7,16 @@ import type { Violation } from '../record.js';
 export function checkGroupOrder({ timeline: { transitions } }: JobHistory): Violation[] {
   const waiting = new Map<string, Transition>();
   const yielded = new Set<string>();
+  /** The revision at which each job entered its lane with a slot, by a retry or a change of priority. */
+  const enteredReady = new Map<string, number>();
   const violations: Violation[] = [];
   let moved: Transition[] = [];
   for (const [i, transition] of transitions.entries()) {
     const { id, revision, before, after } = transition;
     if (laneOf(after) === undefined) waiting.delete(id);
     else waiting.set(id, transition);
+    if (after.state !== 'ready') enteredReady.delete(id);
+    else if (!staysInLane(transition)) enteredReady.set(id, revision);
     if (!staysInLane(transition)) yielded.delete(id);
     else if (before.state !== after.state) moved.push(transition);
     if (staysInLane(transition) && before.state === 'ready' && after.state === 'grouped') yielded.add(id);
@@ -20,13 +24,22 @@ export function checkGroupOrder({ timeline: { transitions } }: JobHistory): Viol
 
     for (const job of moved) {
       const other = [...waiting.values()].find(
-        (each) => (yielded.has(job.id) || yielded.has(each.id)) && hasSwapped(job, each),
+        (each) =>
+          (yielded.has(job.id) || yielded.has(each.id)) &&
+          (enteredReady.get(each.id) ?? 0) <= promotionReadAt(job) &&
+          hasSwapped(job, each),
       );
       if (other) violations.push({ rule: 'yield', what: `${describe(job)} changed places with ${other.id}` });
     }
     moved = [];
   }
   return violations;
+}
+
+/** A job that goes to the back of the ready lane after this revision is concurrent with the promotion. */
+function promotionReadAt({ after }: Transition): number {
+  const position = /ready\/\d\/([0-9a-f]{16})/.exec(after.key ?? '')?.[1];
+  return position === undefined ? Infinity : Number.parseInt(position, 16);
 }
 
 /** @param other the latest transition of another job */
