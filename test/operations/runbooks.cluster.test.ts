@@ -1,12 +1,11 @@
-import { rmSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
-import { type Conclave, connect, isConclaveError } from '../../src/index.js';
-import { programFolder, run } from '../project/program.js';
+import { type Conclave, connect, put } from '../../src/index.js';
+import { root, run } from '../project/program.js';
 import { conclave as program } from '../cli/conclave-program.js';
 import { outcome } from '../lock/observe.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { pollOptions } from '../support/rig/timeouts.js';
-import { documentedSnippet } from './document.js';
+import { documentedSnippet, documentedTable } from './document.js';
 
 /** The flags that docs/operations/etcd-setup.md recommends. */
 const flags = documentedSnippet('flags')
@@ -74,40 +73,53 @@ it('a request that is too large for etcd fails with INVALID_REQUEST and has no e
 });
 
 // runbooks.md: runbooks
-it('the commands in docs/operations/runbooks.md recover an etcd that is over quota, and an existing hold survives', async () => {
-  await using full = await Cluster.start({ flags: ['--quota-backend-bytes=4000000'] });
-  const client = await connect({ endpoints: full.endpoints, sessionTtlMs: 60_000 });
-  const folder = programFolder();
-  try {
-    const hold = await client.mutex('held').acquire();
-    await fill(client);
-    expect(await outcome(client.mutex('other').tryAcquire())).toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
+it('over quota, calls fail as the runbook states, and its commands free the space on every member', async () => {
+  const quotaBytes = 2_000_000;
+  // Small batches make the compaction outlast a command, as on a large database. The second member finishes last.
+  const enter = [100, 20, 100].map((keys) => ['env', `ETCD_EXPERIMENTAL_COMPACTION_BATCH_LIMIT=${keys}`]);
+  await using full = await Cluster.start({
+    members: 3,
+    enter,
+    flags: [`--quota-backend-bytes=${quotaBytes}`],
+  });
+  const { endpoints } = full;
+  await using client = await connect({ endpoints, sessionTtlMs: 60_000 });
+  await using withoutSession = await connect({ endpoints });
+  const hold = await client.mutex('held').acquire();
+  await fillWithHistory(client);
 
-    const env = {
-      PATH: `${folder}:${process.env['PATH'] ?? ''}`,
-      CONCLAVE_ENDPOINTS: full.endpoints.join(','),
-      ETCDCTL_ENDPOINTS: full.endpoints.join(','),
-      ETCDCTL_API: '3',
-    };
-    const { code } = documentedSnippet('commands: over quota');
-    const printed = await run('bash', ['-euo', 'pipefail', '-c', code], { cwd: folder, env });
+  const [ofLock, ofWrite, ofSession] = documentedTable('quota-error-table').map(([, error = '']) => ({
+    name: /\w+Error/.exec(error)?.[0],
+  }));
+  const calls = [
+    client.mutex('other').tryAcquire(),
+    client.queue('q').enqueue('x'),
+    hold.commit([put('key', 'x')]),
+    withoutSession.mutex('other').tryAcquire(),
+  ];
+  expect(await Promise.all(calls.map((call) => outcome(call)))).toMatchObject([
+    ofLock,
+    ofWrite,
+    ofWrite,
+    ofSession,
+  ]);
 
-    expect(printed).toContain('alarm:NOSPACE');
-    expect(await full.etcdctl('alarm', 'list')).toBe('');
-    expect(hold.isHeld()).toBe(true);
-    await client.mutex('other').run(() => {});
-    await hold.release();
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
-    await client.close();
-  }
+  const env = { ETCDCTL_ENDPOINTS: endpoints.join(',') };
+  const { code } = documentedSnippet('commands: over quota');
+  const printed = await run('bash', ['-euo', 'pipefail', '-c', code], { cwd: root, env });
+
+  expect(printed).toContain('alarm:NOSPACE');
+  const sizes = [...printed.matchAll(/"dbSize\w*":(\d+)/g)].map(([, bytes]) => Number(bytes));
+  expect(sizes).toHaveLength(6);
+  expect(Math.max(...sizes)).toBeLessThan(quotaBytes / 10);
+  expect(await full.etcdctl('alarm', 'list')).toBe('');
+  expect(hold.isHeld()).toBe(true);
+  await client.mutex('other').run(() => {});
+  await hold.release();
 });
 
-/** Writes one key repeatedly until etcd rejects the write. */
-async function fill(client: Conclave): Promise<void> {
-  for (let i = 0; i < 100; i++) {
-    const error = await outcome(client.store.put('ballast', 'x'.repeat(500_000)));
-    if (isConclaveError(error)) return;
-  }
-  throw new Error('the store never filled up');
+/** Overwrites a few small keys until etcd raises its alarm. */
+async function fillWithHistory({ store }: Conclave): Promise<void> {
+  const then = Array.from({ length: 20 }, (_, i) => put(`history/${i}`, 'x'.repeat(500)));
+  while ((await store.maintenance.alarms()).alarms.length === 0) await outcome(store.txn({ then }));
 }
