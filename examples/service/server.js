@@ -1,5 +1,6 @@
 // A complete service that ships orders. Every replica runs this file. See README.md for how to try it.
 import { createHash, timingSafeEqual } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, put, toText, UnavailableError, WaitTimeoutError } from 'conclave';
@@ -7,12 +8,31 @@ import { createUi } from 'conclave/ui';
 
 const {
   CONCLAVE_ENDPOINTS = 'http://127.0.0.1:2379',
+  CONCLAVE_USERNAME,
+  CONCLAVE_PASSWORD_FILE,
+  CONCLAVE_CA_FILE,
+  CONCLAVE_CERT_FILE,
+  CONCLAVE_KEY_FILE,
   CARRIER_URL = 'http://127.0.0.1:9000',
   PORT = '8080',
   ADMIN_PASSWORD,
 } = process.env;
 
-const conclave = await connect({ endpoints: CONCLAVE_ENDPOINTS, namespace: 'shipping' });
+// Conclave calls these functions at every login and connection, so rotating the files needs no restart.
+const readSecret = async (file) => (file ? (await readFile(file, 'utf8')).trim() : undefined);
+const password = () => readSecret(CONCLAVE_PASSWORD_FILE);
+const tls = async () => ({
+  ca: await readSecret(CONCLAVE_CA_FILE),
+  cert: await readSecret(CONCLAVE_CERT_FILE),
+  key: await readSecret(CONCLAVE_KEY_FILE),
+});
+
+const conclave = await connect({
+  endpoints: CONCLAVE_ENDPOINTS,
+  namespace: 'shipping',
+  ...(CONCLAVE_USERNAME && { username: CONCLAVE_USERNAME, password }),
+  ...((CONCLAVE_CA_FILE || CONCLAVE_CERT_FILE) && { tls }),
+});
 const notifications = conclave.queue('notifications', { attempts: 5 });
 const pickups = conclave.queue('pickups');
 const dashboard = createUi(conclave);

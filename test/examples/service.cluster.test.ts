@@ -4,10 +4,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect, prefix, toText } from '../../src/index.js';
 import { ConclaveProgram, until } from '../cli/conclave-program.js';
-import { type Call, OutsideService } from '../recipes/outside-service.js';
+import type { Call } from '../recipes/outside-service.js';
 import { delayEndedByStdin, edited, untilRefused } from '../recipes/recipe-programs.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { programFolder, root } from '../project/program.js';
+import { idOf, startCarrier } from './service/carrier.js';
 import { LoadBalancer } from './service/load-balancer.js';
 
 const admin = { authorization: `Basic ${btoa('admin:secret')}` };
@@ -173,22 +174,6 @@ function ship(url: string, order: string): Promise<string> {
     async (response) => `${response.status} ${await response.text()}`,
     String,
   );
-}
-
-/** Starts a carrier that delivers every parcel immediately. */
-function startCarrier(): Promise<OutsideService> {
-  const delivered: string[] = [];
-  return OutsideService.start((call) => {
-    const id = idOf(call);
-    if (call.path === 'deliveries')
-      return { orders: delivered.slice(Number(id)), next: `${delivered.length}` };
-    if (call.path === 'parcels') delivered.push(id);
-    return { parcel: `parcel-${id}` };
-  });
-}
-
-function idOf({ body }: Call): string {
-  return (JSON.parse(body) as { readonly id: string }).id;
 }
 
 /** Returns the path of a copy of the service with the test's `timing`. */
