@@ -1,6 +1,7 @@
 # Prometheus alert rules. See ../README.md for how to load them, and adjust the thresholds to your workload.
 #
-# In the first group, conclave_* metrics come from `GET /metrics` of `conclave ui`, and etcd_* metrics come from etcd.
+# In the first group, conclave_* metrics come from `GET /metrics` of `conclave ui`, etcd_* and grpc_* metrics from etcd,
+# and kube_* metrics from kube-state-metrics.
 # The second group uses the metrics that your applications export through conclave/otel. Some exporters append `_seconds`
 # to the names of those metrics and others do not, so the rules accept both.
 groups:
@@ -11,11 +12,12 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: etcd is unreachable
+          summary: etcd is unreachable, or rejects the credentials of `conclave ui`
           description: >-
-            No locks can be acquired and no jobs can be claimed. Processes lose everything they hold when their session
-            TTL elapses. Check the etcd members: run `etcdctl endpoint status`, and inspect their logs and disks.
-            Applications resume automatically when etcd recovers.
+            Run `conclave doctor` with the same credentials to check for an expired certificate or a changed password.
+            Otherwise, run `etcdctl endpoint status`, and inspect the logs and disks of the members. During an outage, no
+            locks can be acquired and no jobs can be claimed, and processes lose everything they hold when their session
+            TTL elapses. Applications resume automatically when etcd recovers.
 
       - alert: ConclaveNotWatched
         expr: absent(conclave_up)
@@ -26,6 +28,70 @@ groups:
           description: >-
             The other alerts for locks and queues cannot fire. Check that `conclave ui` is running and that Prometheus
             has its token.
+
+      - alert: ConclaveDataUnreadable
+        expr: sum by (namespace) (conclave_problem_causes{cause="unreadable"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: '`conclave ui` cannot read some data in {{ or $labels.namespace "etcd" }}'
+          description: >-
+            The other alerts do not cover that data. The dashboard shows the reason. Check the permissions of the user
+            of `conclave ui`, and that its version is not older than that of your applications.
+
+      - alert: ConclaveEtcdMemberDown
+        expr: conclave_etcd_member_up == 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: 'etcd member {{ $labels.member }} is unavailable'
+          description: >-
+            A cluster of three members stops if a second one fails. Run `conclave doctor` to see the error, and check
+            the member's log, disk and certificate. Do not restart or drain other members until it has recovered.
+
+      # cert-manager renews a 90-day certificate when 30 days are left, so the threshold must be lower than that.
+      - alert: ConclaveCertificateExpiring
+        expr: conclave_certificate_expiry_timestamp_seconds < time() + 21 * 86400
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The {{ $labels.role }} certificate{{ with $labels.endpoint }} of {{ . }}{{ end }} is valid only until {{ $value | humanizeTimestamp }}'
+          description: >-
+            After that time, new connections fail. Renew the certificate as described in deploy/README.md.
+
+      - alert: ConclaveClusterReplaced
+        expr: increase(conclave_cluster_replacements_total[1h]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: etcd was wiped, replaced or restored from a snapshot
+          description: >-
+            Jobs and schedules may be missing, and ids and fencing tokens may repeat. Unless this was a planned restore,
+            stop the applications and restore a snapshot from before the event. This alert clears after one hour, even
+            if nothing was repaired.
+
+      - alert: ConclaveSnapshotOld
+        expr: >-
+          sum by (job) (increase(grpc_server_handled_total{
+          grpc_service="etcdserverpb.Maintenance", grpc_method="Snapshot", grpc_code="OK"}[1h])) == 0
+        for: 2h
+        labels: { severity: warning }
+        annotations:
+          summary: 'No member of {{ $labels.job }} has sent a snapshot for more than two hours'
+          description: >-
+            A restore would lose everything since the last snapshot. Check that the backup job runs, and read its log.
+            With authentication enabled, its user needs the `root` role.
+
+      # etcd cannot know whether a snapshot that it sent was stored. A CronJob that never succeeded has no success time.
+      - alert: ConclaveSnapshotJobFailing
+        expr: >-
+          time() - (kube_cronjob_status_last_successful_time{cronjob="etcd-snapshot"}
+          or kube_cronjob_created{cronjob="etcd-snapshot"}) > 3 * 3600
+        labels: { severity: warning }
+        annotations:
+          summary: 'The CronJob etcd-snapshot ({{ $labels.namespace }}) has stored no snapshot for {{ $value | humanizeDuration }}'
+          description: >-
+            Run `kubectl logs -l app=etcd-snapshot -c save --tail=-1` to see the error. If the volume is full, enlarge
+            it.
 
       - alert: ConclaveEtcdFull
         expr: conclave_etcd_alarms > 0
@@ -59,6 +125,29 @@ groups:
           summary: 'Queue {{ $labels.queue }} ({{ $labels.namespace }}) has {{ $value }} waiting jobs and no workers'
           description: >-
             No process is claiming jobs from this queue. Start its workers, or find out why they cannot reach etcd.
+
+      - alert: ConclaveQueueUnattended
+        expr: >-
+          conclave_queue_problem{cause="no-worker"}
+          unless ignoring (cause, state) conclave_jobs{state="ready"} > 0
+          unless ignoring (cause) conclave_queue_overdue_job_seconds > 60
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: 'Queue {{ $labels.queue }} ({{ $labels.namespace }}) has schedules or unfinished jobs, and no workers'
+          description: >-
+            Its schedules do not fire, and its interrupted or grouped jobs do not start. Start its workers, or remove
+            the schedules if the queue is no longer used.
+
+      - alert: ConclaveJobOverdue
+        expr: conclave_queue_overdue_job_seconds > 60
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: 'A delayed job in queue {{ $labels.queue }} ({{ $labels.namespace }}) is overdue by {{ $value | humanizeDuration }}'
+          description: >-
+            Workers make delayed jobs and retries ready when they are due. Start a worker. If workers are running,
+            check their errors and their clocks.
 
       - alert: ConclaveQueueStuck
         expr: conclave_queue_oldest_job_age_seconds > 1800

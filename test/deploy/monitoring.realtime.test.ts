@@ -7,9 +7,9 @@ import { parse } from 'yaml';
 import { Metrics } from '../../src/dashboard/ui/metrics.js';
 import { documentedTable } from '../operations/document.js';
 import { root, run } from '../project/program.js';
-import { snippetsOf } from '../project/snippets.js';
 import { FakeOverview } from '../dashboard/ui/fake-overview.js';
 import { parseMetrics } from '../dashboard/ui/metrics-text.js';
+import { documentedBlock } from './copy.js';
 import { etcdSeries } from './etcd-series.js';
 import { programSeries } from './program-series.js';
 import { parseQuery, type Series } from './promql.js';
@@ -52,8 +52,29 @@ async function uiSeries(): Promise<readonly Series[]> {
   );
 }
 
+/** Series of kube-state-metrics. */
+const cronJobSeries = ['kube_cronjob_created', 'kube_cronjob_status_last_successful_time'].map((name) => ({
+  __name__: name,
+  namespace: 'shop',
+  cronjob: 'etcd-snapshot',
+}));
+
+/** Series that `FakeOverview` does not produce. */
+const otherUiSeries: readonly Series[] = [
+  { __name__: 'conclave_problem_causes', namespace: 'shop', cause: 'unreadable' },
+  { __name__: 'conclave_certificate_expiry_timestamp_seconds', role: 'server', endpoint: 'etcd-0:2379' },
+  { __name__: 'conclave_cluster_replacements_total' },
+  { __name__: 'conclave_queue_overdue_job_seconds', namespace: 'shop', queue: 'mails' },
+];
+
 /** All series that Prometheus would scrape, including the target labels that it adds. */
-const known = [...(await uiSeries()), ...(await programSeries()), ...etcdSeries].map((series) => ({
+const known = [
+  ...(await uiSeries()),
+  ...(await programSeries()),
+  ...otherUiSeries,
+  ...etcdSeries,
+  ...cronJobSeries,
+].map((series) => ({
   ...series,
   job: 'shop',
   instance: 'shop-0:8379',
@@ -90,9 +111,7 @@ describe('alerts.yml', () => {
   });
 
   it('becomes a PrometheusRule with the command in the README', async () => {
-    const file = 'deploy/README.md';
-    const snippets = snippetsOf(file, readFileSync(join(root, file), 'utf8'));
-    const { code } = snippets.find(({ comments }) => comments.includes('rules for the operator'))!;
+    const code = documentedBlock('rules for the operator');
     const applied = await run('bash', ['-euc', `kubectl() { cat; }\n${code}`], { cwd: join(root, 'deploy') });
     expect(parse(applied)).toMatchObject({ kind: 'PrometheusRule', spec: { groups } });
   });
