@@ -9,13 +9,14 @@ x-member: &member
     interval: 10s
     timeout: 10s
 
-x-settings: &settings # Compact history after one hour. Conclave does not need old revisions.
+x-settings: &settings # Compact history after ten minutes. Conclave does not need old revisions.
   ETCD_AUTO_COMPACTION_MODE: periodic
-  ETCD_AUTO_COMPACTION_RETENTION: 1h
+  ETCD_AUTO_COMPACTION_RETENTION: 10m
   # 4 GiB. etcd rejects writes when it is over quota.
   ETCD_QUOTA_BACKEND_BYTES: '4294967296'
   ETCD_DATA_DIR: /var/lib/etcd/data
   ETCD_INITIAL_CLUSTER: etcd-0=https://etcd-0:2380,etcd-1=https://etcd-1:2380,etcd-2=https://etcd-2:2380
+  ETCD_INITIAL_CLUSTER_STATE: ${CLUSTER_STATE:-new} # Matters only to a member that has no data.
   ETCD_LISTEN_PEER_URLS: https://0.0.0.0:2380
   ETCD_LISTEN_CLIENT_URLS: https://0.0.0.0:2379
   # Serve only gRPC on port 2379. On a TLS port that also serves HTTP, heavy reads can starve watches.
@@ -29,11 +30,11 @@ x-settings: &settings # Compact history after one hour. Conclave does not need o
   ETCD_PEER_TRUSTED_CA_FILE: /certificates/ca.crt
   ETCD_PEER_CERT_FILE: /certificates/member.crt
   ETCD_PEER_KEY_FILE: /certificates/member.key
-  # Defaults for `etcdctl` inside the containers.
+  # Defaults for `etcdctl` inside the containers, which saves the snapshots.
   ETCDCTL_ENDPOINTS: https://localhost:2379
   ETCDCTL_CACERT: /certificates/ca.crt
-  ETCDCTL_CERT: /certificates/client.crt
-  ETCDCTL_KEY: /certificates/client.key
+  ETCDCTL_CERT: /certificates/backup.crt
+  ETCDCTL_KEY: /certificates/backup.key
 
 services:
   etcd-0:

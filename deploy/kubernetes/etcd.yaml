@@ -70,9 +70,9 @@ spec:
             # Serve only gRPC on port 2379. On a TLS port that also serves HTTP, heavy reads can starve watches.
             - --listen-client-http-urls=https://127.0.0.1:2382
             - --listen-metrics-urls=http://0.0.0.0:2381
-            # Compact history after one hour. Conclave does not need old revisions.
+            # Compact history after ten minutes. Conclave does not need old revisions.
             - --auto-compaction-mode=periodic
-            - --auto-compaction-retention=1h
+            - --auto-compaction-retention=10m
             # 4 GiB. etcd rejects writes when it is over quota. The disk must hold twice this size, plus the WAL.
             - --quota-backend-bytes=4294967296
             # Reject clients and peers that have no certificate signed by the CA.
@@ -84,6 +84,8 @@ spec:
             - --peer-trusted-ca-file=/certificates/ca.crt
             - --peer-cert-file=/certificates/member.crt
             - --peer-key-file=/certificates/member.key
+          envFrom: # Exists only while a member is replaced. Editing this template instead would restart the others.
+            - configMapRef: { name: etcd-join, optional: true }
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }

@@ -1,4 +1,4 @@
-# Saves a snapshot every hour, and keeps each snapshot for two days.
+# Saves a snapshot every hour, and keeps each snapshot for two days, or until its space is needed.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -20,6 +20,7 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 5
+      activeDeadlineSeconds: 3000 # A job that hangs would block all later jobs.
       template:
         metadata:
           labels: { app: etcd-snapshot }
@@ -32,6 +33,35 @@ spec:
             fsGroup: 1000
             seccompProfile: { type: RuntimeDefault }
           initContainers:
+            # Deletes the oldest snapshots until the next one fits, but only those older than the newest intact one.
+            - name: make-room
+              image: busybox:1.37
+              command:
+                - sh
+                - -euc
+                - |
+                  cd /snapshots
+                  rm -f ./*.db.part
+                  missing=$((ROOM_MIB * 1024 - $(df -Pk . | awk 'END { print $4 }')))
+                  [ $missing -gt 0 ] || exit 0
+                  is_intact() { # A snapshot ends with the SHA-256 of its contents.
+                    [ "$(head -c -32 "$1" | sha256sum | cut -c -64)" = "$(tail -c 32 "$1" | od -An -v -tx1 | tr -d ' \n')" ]
+                  }
+                  ls -t ./*.db | {
+                    while read -r file && ! is_intact "$file"; do echo "$file is damaged" >&2; done
+                    tac
+                  } | while [ $missing -gt 0 ] && read -r file; do
+                    missing=$((missing - $(du -k "$file" | cut -f 1)))
+                    rm -fv "$file"
+                  done
+              env:
+                - { name: ROOM_MIB, value: '5120' } # More than the quota in etcd.yaml, which limits a snapshot's size.
+              securityContext:
+                allowPrivilegeEscalation: false
+                readOnlyRootFilesystem: true
+                capabilities: { drop: [ALL] }
+              volumeMounts:
+                - { name: snapshots, mountPath: /snapshots }
             - name: save
               image: quay.io/coreos/etcd:v3.6.16
               command: [etcdctl, snapshot, save, /snapshots/$(JOB_NAME).db]
@@ -40,8 +70,8 @@ spec:
                   valueFrom: { fieldRef: { fieldPath: "metadata.labels['batch.kubernetes.io/job-name']" } }
                 - { name: ETCDCTL_ENDPOINTS, value: 'https://etcd:2379' }
                 - { name: ETCDCTL_CACERT, value: /certificates/ca.crt }
-                - { name: ETCDCTL_CERT, value: /certificates/client.crt }
-                - { name: ETCDCTL_KEY, value: /certificates/client.key }
+                - { name: ETCDCTL_CERT, value: /certificates/backup.crt }
+                - { name: ETCDCTL_KEY, value: /certificates/backup.key }
               securityContext:
                 allowPrivilegeEscalation: false
                 readOnlyRootFilesystem: true
@@ -50,7 +80,7 @@ spec:
                 - { name: snapshots, mountPath: /snapshots }
                 - { name: certificates, mountPath: /certificates, readOnly: true }
           containers:
-            - name: tidy
+            - name: tidy # Runs only after a successful save, so snapshots do not expire while backups fail.
               image: busybox:1.37
               command: [sh, -c, 'find /snapshots -name "*.db" -mmin +2880 -delete; ls -l /snapshots']
               securityContext:
@@ -63,4 +93,4 @@ spec:
             - name: snapshots
               persistentVolumeClaim: { claimName: etcd-snapshots }
             - name: certificates
-              secret: { secretName: etcd-client, defaultMode: 0440 }
+              secret: { secretName: etcd-backup, defaultMode: 0440 }

@@ -2,7 +2,7 @@
 rule_files: [alerts.yml]
 scrape_configs:
   - job_name: conclave-ui
-    authorization: { credentials_file: token } # The same token as in CONCLAVE_UI_TOKEN_FILE.
+    authorization: { credentials_file: token } # Beside this file. See ../README.md for how to create it.
     static_configs:
       - targets: ['conclave-ui:8379']
   - job_name: etcd

@@ -64,7 +64,7 @@ async function healthy(name: string, host: number): Promise<void> {
 }
 
 async function runBlock(block: string, env?: Readonly<Record<string, string>>): Promise<void> {
-  for (const command of await documentedCommands(block, env)) await compose(command);
+  for (const command of await documentedCommands(block, folder, env)) await compose(command);
 }
 
 it('the doctor finds no problems in the cluster that compose.yaml starts', async () => {

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { parse } from 'yaml';
 
 import { root, run } from '../project/program.js';
-import { snippetsOf } from '../project/snippets.js';
+import { documentedBlock } from './copy.js';
 import type { Container } from './hosts.js';
 
 interface Service {
@@ -16,9 +16,11 @@ interface Service {
   readonly healthcheck: { readonly test: readonly string[] };
 }
 
-/** The services in deploy/compose.yaml. */
+const text = readFileSync(join(root, 'deploy/compose.yaml'), 'utf8');
+
+/** The services in deploy/compose.yaml, with the default of each variable. */
 export const services: Readonly<Record<string, Service>> = (
-  parse(readFileSync(join(root, 'deploy/compose.yaml'), 'utf8'), { merge: true }) as {
+  parse(text.replace(/\$\{\w+:-(\w+)\}/g, '$1'), { merge: true }) as {
     readonly services: Readonly<Record<string, Service>>;
   }
 ).services;
@@ -49,16 +51,12 @@ export function containerOf(name: string, folder: string, command: readonly stri
 /** Returns the arguments of each `docker compose` command in a code block of deploy/README.md. */
 export async function documentedCommands(
   block: string,
+  cwd: string,
   env: Readonly<Record<string, string>> = {},
 ): Promise<readonly (readonly string[])[]> {
-  const file = 'deploy/README.md';
-  const snippet = snippetsOf(file, readFileSync(join(root, file), 'utf8')).find(({ comments }) =>
-    comments.includes(`compose: ${block}`),
-  );
-  if (!snippet) throw new Error(`${file} has no block "compose: ${block}"`);
-  const lines = snippet.code.replace('./certificates.sh\n', '');
+  const lines = documentedBlock(`compose: ${block}`).replace('./certificates.sh\n', '');
   const script = `docker() { printf '%s\\n' "$*"; }\n${lines}`;
-  const printed = await run('bash', ['-euc', script], { cwd: root, env });
+  const printed = await run('bash', ['-euc', script], { cwd, env });
   return printed
     .trim()
     .split('\n')

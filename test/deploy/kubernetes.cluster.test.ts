@@ -94,7 +94,7 @@ it('restoring a snapshot from the CronJob recovers the data, and fencing tokens 
     folder,
     fields: { "metadata.labels['batch.kubernetes.io/job-name']": 'etcd-snapshot-1' },
   });
-  await hosts.start(outside, initContainers[0]!).done();
+  for (const each of initContainers) await hosts.start(outside, each).done();
   expect(await hosts.start(outside, containers[0]!).done()).toContain('etcd-snapshot-1.db');
   const before = await conclave.token();
 
