@@ -7,6 +7,7 @@ import { promptForPassword } from '../io/password.js';
 import { warn } from '../io/printing.js';
 import { readText } from '../io/text-reader.js';
 import { defined } from './option.js';
+import { isRereadable, rereading } from './rereading.js';
 
 type Setting = 'username' | 'password-file' | 'ca' | 'cert' | 'key';
 type Values = Readonly<Record<Setting, string | undefined>>;
@@ -16,11 +17,15 @@ type SourceOf = (name: Setting) => string;
 
 export interface LoginArguments {
   readonly options: Pick<ConnectOptions, 'username' | 'password' | 'tls'>;
-  /** Explains why the password is empty, if it is. That is no error by itself, because etcd may accept it. */
+  /** The explanation to give if etcd rejects the password because it is empty. */
   readonly whyEmpty?: string;
 }
 
-/** Reads the credentials and certificates. @throws Failure or TypeError that names the file at fault */
+/**
+ * Reads the credentials and certificates. Those in regular files become functions, which read them again.
+ *
+ * @throws Failure or TypeError that names the file at fault
+ */
 export async function loginOf(values: Values, sourceOf: SourceOf): Promise<LoginArguments> {
   const { username, 'password-file': file } = values;
   if (file !== undefined && username === undefined)
@@ -31,14 +36,15 @@ export async function loginOf(values: Values, sourceOf: SourceOf): Promise<Login
     if (variable) warn('CONCLAVE_PASSWORD is ignored without --username or CONCLAVE_USERNAME');
     return { options: tls };
   }
-  const withPassword = (password: string, whyEmpty: string): LoginArguments => ({
+  const withPassword = (password: string | (() => string), whyEmpty: string): LoginArguments => ({
     options: { ...tls, username, password },
-    ...(password === '' && { whyEmpty }),
+    whyEmpty,
   });
   if (file !== undefined) {
     const source = sourceOf('password-file');
-    const [firstLine = ''] = readOptionFile(file, source).split(/\r?\n/, 1);
-    return withPassword(firstLine, `the first line of ${source} ${file} is empty`);
+    const read = (): string => readOptionFile(file, source).split(/\r?\n/, 1)[0] ?? '';
+    const password = isRereadable(file) ? rereading(read) : read();
+    return withPassword(password, `the first line of ${source} ${file} is empty`);
   }
   if (variable !== undefined) return withPassword(variable, 'CONCLAVE_PASSWORD is set, but empty');
   return withPassword(
@@ -58,8 +64,15 @@ function tlsOf(values: Values, sourceOf: SourceOf): Pick<ConnectOptions, 'tls'> 
     if (problem !== undefined) throw new Failure(exitStatus.badData, `${nameOf(name)} ${problem}`);
     return readText(bytes, nameOf(name));
   };
-  const tls = defined({ ca: read('ca'), cert: read('cert'), key: read('key') });
-  return Object.keys(tls).length === 0 ? {} : { tls: checkedTls(tls, nameOf) };
+  const given = (['ca', 'cert', 'key'] as const).filter((name) => values[name] !== undefined);
+  if (given.length === 0) return {};
+  const readOnce = given.filter((name) => !isRereadable(values[name] ?? ''));
+  const fixed = new Map(readOnce.map((name) => [name, read(name)]));
+  const current: typeof read = (name) => fixed.get(name) ?? read(name);
+  const tls = rereading(() =>
+    checkedTls(defined({ ca: current('ca'), cert: current('cert'), key: current('key') }), nameOf),
+  );
+  return { tls: fixed.size < given.length ? tls : tls() };
 }
 
 /**
