@@ -35,6 +35,7 @@ const layers = {
     'base/did-you-mean.ts',
     'base/format.ts',
     'base/quota.ts',
+    'transport/etcd/certificates.ts',
     'transport/etcd/pem.ts',
     'transport/etcd/tls.ts',
     'store/request/rejections.ts',

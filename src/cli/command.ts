@@ -1,6 +1,6 @@
-import type { Conclave } from '../index.js';
+import type { Conclave, ConnectOptions } from '../index.js';
 import { type Arguments, parseArguments, type Parsed, type Syntax } from './args/arguments.js';
-import { type CommonValues, type Outage, withConclave, withEnvironment } from './args/connection.js';
+import { type CommonValues, type Outage, withConclave } from './args/connection.js';
 import { exitStatus, type StatusByCode } from './failure.js';
 import type { Description } from './args/help.js';
 import type { Options } from './args/option.js';
@@ -21,6 +21,7 @@ export interface Context {
   readonly signals: Signals;
   /** The etcd user name. */
   readonly username: string | undefined;
+  readonly tls: ConnectOptions['tls'];
   /** Set if etcd was unreachable at startup, which only a command with `startsWithoutEtcd` tolerates. */
   readonly outage: Outage | undefined;
 }
@@ -87,11 +88,11 @@ export function command<
       const isJson = common.json;
       const print = (json: unknown, ...lines: readonly string[]): void =>
         isJson ? printJson(json) : lines.forEach(printLine);
-      const { username } = withEnvironment(common);
-      const status = await withConclave<unknown>(common, settings, (conclave, signals) => {
+      const status = await withConclave<unknown>(common, settings, (conclave, signals, login) => {
+        const { username, tls } = login.options;
         const reportEmpty = async (nothing: string): Promise<void> =>
           warn(`${nothing} ${await namespaceHint(conclave)}`);
-        return run(conclave, request, { isJson, print, reportEmpty, signals, username, outage });
+        return run(conclave, request, { isJson, print, reportEmpty, signals, username, tls, outage });
       });
       return typeof status === 'number' ? status : exitStatus.ok;
     },

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { evaluateCertificate } from '../../src/cli/commands/doctor/certificates.js';
 
 import { evaluateEndpoints, evaluateMembers, evaluateSpace } from '../../src/cli/commands/doctor/cluster.js';
 import type { CheckResult, ReachableMember } from '../../src/cli/commands/doctor/finding.js';
@@ -258,4 +259,16 @@ describe('history', () => {
 
   it('is ok if it was compacted recently', () =>
     expect(verdicts(evaluateHistory(2_000_000n, 1_990_000n))).toEqual(['ok']));
+});
+
+it.each([
+  [31, 365, 'ok'],
+  [29, 365, 'warning'],
+  [1, 3, 'ok'],
+  [0.5, 3, 'warning'],
+  [0, 365, 'problem'],
+])('rates a certificate with %d of %d days left as %s', (left, lifetime, verdict) => {
+  const dayMs = 86_400_000;
+  const certificate = { role: 'client', subject: '', issuedAt: 0, expiresAt: lifetime * dayMs } as const;
+  expect(evaluateCertificate(certificate, (lifetime - left) * dayMs)).toMatchObject({ verdict });
 });

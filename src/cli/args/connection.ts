@@ -2,7 +2,7 @@ import { type Conclave, connect, type ConnectOptions, isConclaveError } from '..
 import { hasConflictingClusters } from '../../store/request/rejections.js';
 import { Failure, failureOf, type StatusByCode, usageError, withAdvice } from '../failure.js';
 import { defined, type OptionValues } from './option.js';
-import { loginOf } from './login.js';
+import { type LoginArguments, loginOf } from './login.js';
 import { Signals } from '../signals.js';
 
 /** The global options, which every command accepts. */
@@ -80,13 +80,16 @@ const optionalConnectTimeoutMs = 2_000;
 export async function withConclave<T>(
   given: CommonValues,
   { failures, ...settings }: ConnectionSettings,
-  use: (conclave: Conclave, signals: Signals) => Promise<T>,
+  use: (conclave: Conclave, signals: Signals, login: LoginArguments) => Promise<T>,
 ): Promise<T> {
   const signals = new Signals();
   let conclave: Conclave | undefined;
   try {
-    conclave = await open(given, settings);
-    return await use(conclave, signals);
+    const login = await loginOf(withEnvironment(given), (name) =>
+      given[name] === undefined ? variables[name] : `--${name}`,
+    );
+    conclave = await open(given, login, settings);
+    return await use(conclave, signals, login);
   } catch (error) {
     throw failureOf(error, failures);
   } finally {
@@ -97,10 +100,10 @@ export async function withConclave<T>(
 
 async function open(
   given: CommonValues,
+  login: LoginArguments,
   { onUnreachable, allowsConflictingClusters, ...settings }: ConnectionSettings,
 ): Promise<Conclave> {
   const values = withEnvironment(given);
-  const login = await loginOf(values, (name) => (given[name] === undefined ? variables[name] : `--${name}`));
   const { namespace, holder } = values;
   try {
     const endpoints = endpointsOf(values);

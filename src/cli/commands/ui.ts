@@ -4,6 +4,8 @@ import { isIPv6 } from 'node:net';
 import { hostname } from 'node:os';
 import { type Command, command } from '../command.js';
 import { readOptionFile } from '../args/login.js';
+import { isRereadable, rereading } from '../args/rereading.js';
+import { certificateReader } from '../../transport/etcd/certificates.js';
 import { exitStatus, Failure, oneLine, usageError, withAdvice } from '../failure.js';
 import { defined, onlyNamespaces } from '../args/option.js';
 import { parsePort, unexpected } from '../args/option-values.js';
@@ -49,11 +51,11 @@ it.`,
     77: 'etcd rejected the credentials when it first responded',
   },
   startsWithoutEtcd: true,
-  prepare: ({ options }) => ({ ...options, token: readToken(options['token-file']) }),
+  prepare: ({ options }) => ({ ...options, token: tokenOf(options['token-file']) }),
   async run(
     conclave,
     { listen: host, port, token, only, 'allow-changes': allowChanges },
-    { print, signals, outage },
+    { print, signals, tls, outage },
   ) {
     const { isLoopback, serveUi } = await import('../../dashboard/ui/ui-server.js');
     const generatedToken =
@@ -62,6 +64,7 @@ it.`,
       host,
       port,
       allowChanges,
+      certificates: certificateReader(conclave.store.endpoints, tls),
       ...defined({ token: token ?? generatedToken, namespaces: only }),
       beforeChange(action) {
         const at = new Date().toISOString();
@@ -99,11 +102,15 @@ function parseHost(text: string, option: string): string {
   throw unexpected(option, 'an address without a port, such as 0.0.0.0', text);
 }
 
-function readToken(option: string | undefined): string | undefined {
+function tokenOf(option: string | undefined): string | (() => string) | undefined {
   const variable = 'CONCLAVE_UI_TOKEN_FILE';
   const path = option ?? process.env[variable] ?? '';
   if (option === undefined && path === '') return undefined;
   const source = option === undefined ? variable : '--token-file';
+  return isRereadable(path) ? rereading(() => readToken(path, source)) : readToken(path, source);
+}
+
+function readToken(path: string, source: string): string {
   const token = readOptionFile(path, source).trim();
   if (/^[\w.~+/=-]{16,}$/.test(token)) return token;
   throw usageError(

@@ -1,11 +1,13 @@
 import { isConclaveError } from '../../base/errors.js';
 import { weakMemo } from '../../base/weak-memo.js';
+import { isSpaceExceeded } from '../../store/request/outcome.js';
+import { memberProbe } from '../../store/request/proof.js';
 import { isDenied } from '../../store/request/rejections.js';
 import { statusDeniedMs } from '../../store/storage-monitor.js';
 import type { Store } from '../../store/store.js';
 import type { EtcdMemberView, StoreView } from './views.js';
 
-/** The status of the etcd members. There are none in memory, or if the user may not request it. */
+/** The status of the etcd members. There are none in memory. */
 export type EtcdState = Pick<StoreView, 'members' | 'memberCount' | 'alarms'>;
 
 /** The status at one endpoint. It has no id if the endpoint is unreachable or in another cluster. */
@@ -26,7 +28,7 @@ export const unknownEtcd: EtcdState = { members: [], alarms: [] };
  */
 export async function readEtcdState(store: Store, before: EtcdState): Promise<EtcdState> {
   let statuses = await readAll(store);
-  if (statuses.length === 0 && !isStatusDenied(store)) return unknownEtcd;
+  if (statuses.length === 0) return unknownEtcd;
   const [list, raised] = await Promise.all([
     store.cluster.list({ linearizable: false, timeoutMs }).catch(() => undefined),
     store.maintenance.alarms({ timeoutMs }).catch(() => undefined),
@@ -53,18 +55,14 @@ export async function readEtcdState(store: Store, before: EtcdState): Promise<Et
   };
 }
 
-function isStatusDenied(store: Store): boolean {
-  return store.runtime.now() < denialOf(store).until;
-}
-
 async function readAll(store: Store): Promise<readonly MemberStatus[]> {
-  if (isStatusDenied(store)) return [];
   const statuses = await Promise.all(store.endpoints.map((endpoint) => readStatus(store, endpoint)));
   return statuses.filter((status) => status !== undefined);
 }
 
-/** @returns undefined if the backend has no status, or the user may not request it */
+/** @returns undefined if the backend has no status */
 async function readStatus(store: Store, address: string): Promise<MemberStatus | undefined> {
+  if (store.runtime.now() < denialOf(store).until) return probe(store, address);
   try {
     // `errors` is omitted, because it repeats the alarms of the whole cluster.
     const { header, leader, version, dbSizeBytes, dbSizeQuotaBytes } = await store.maintenance.status({
@@ -85,8 +83,33 @@ async function readStatus(store: Store, address: string): Promise<MemberStatus |
       ...(leader === 0n && { error: 'no leader' }),
     };
   } catch (error) {
-    if (isDenied(error)) denialOf(store).until = store.runtime.now() + statusDeniedMs;
-    if (!isConclaveError(error, 'UNAVAILABLE')) return undefined;
-    return { address, isLeader: false, error: 'unreachable' };
+    if (!isDenied(error))
+      return isConclaveError(error, 'UNAVAILABLE', 'AUTH') ? down(address, error) : undefined;
+    denialOf(store).until = store.runtime.now() + statusDeniedMs;
+    return probe(store, address);
   }
+}
+
+/** Checks that a member is up and has a leader, which needs no permission. */
+async function probe({ context, runtime }: Store, address: string): Promise<MemberStatus> {
+  const timeout = new AbortController();
+  const timer = runtime.setTimer(timeoutMs, () => timeout.abort(), { isLimit: true });
+  try {
+    const options = { signal: timeout.signal, requireLeader: true };
+    const { header } = await context.transport.unary(address, 'txn', memberProbe, options);
+    return { id: header.memberId, address, isLeader: false };
+  } catch (error) {
+    return isSpaceExceeded(error) ? { address, isLeader: false } : down(address, error);
+  } finally {
+    timer.cancel();
+  }
+}
+
+function down(address: string, error: unknown): MemberStatus {
+  const text = error instanceof Error ? error.message : '';
+  return {
+    address,
+    isLeader: false,
+    error: /certificate|password|no leader|belongs to/.test(text) ? text : 'unreachable',
+  };
 }

@@ -6,7 +6,7 @@ import { weakMemo } from '../../base/weak-memo.js';
 import type { Conclave } from '../../client/conclave.js';
 import { Cache } from './cache/cache.js';
 import { checkViewRequest } from './check-request.js';
-import type { OpenOverview, Overview, OverviewOptions } from './overview.js';
+import type { ConnectionState, OpenOverview, Overview, OverviewOptions } from './overview.js';
 import { viewOf } from './pages/pages.js';
 import { QueuePages } from './pages/queue-pages.js';
 import { Histories } from './queues/history.js';
@@ -22,6 +22,7 @@ export const openOverview: OpenOverview = (conclave, options = {}) => new StoreO
 class StoreOverview implements Overview {
   readonly #conclave: Conclave;
   readonly #namespaces: readonly string[] | undefined;
+  readonly #certificates: OverviewOptions['certificates'];
   /** The views of each snapshot, by the request as JSON. Each is built once for all its viewers. */
   readonly #views = new WeakMap<Snapshot, Map<string, Promise<View>>>();
   readonly #histories = new Histories();
@@ -32,8 +33,9 @@ class StoreOverview implements Overview {
   #watchers = 0;
 
   constructor(conclave: Conclave, options: OverviewOptions) {
-    checkOptions(options, ['namespaces'], 'openOverview');
+    checkOptions(options, ['namespaces', 'certificates'], 'openOverview');
     this.#conclave = conclave;
+    this.#certificates = options.certificates;
     this.#namespaces = options.namespaces === undefined ? undefined : checkNamespaces(options.namespaces);
     this.#queuePages = new QueuePages(conclave, this.#closing.signal);
   }
@@ -65,6 +67,11 @@ class StoreOverview implements Overview {
       this.#watchers--;
       if (!this.#closing.signal.aborted) this.#useCache();
     }
+  }
+
+  async connection(): Promise<ConnectionState> {
+    const certificates = (await this.#certificates?.()) ?? [];
+    return { certificates, replacements: this.#conclave.store.generation };
   }
 
   [Symbol.asyncDispose](): Promise<void> {

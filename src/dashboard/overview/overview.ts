@@ -4,6 +4,19 @@ import type { View, ViewRequest } from './views.js';
 export interface OverviewOptions {
   /** The only namespaces that are read. Views of other namespaces are empty. @default all readable ones */
   readonly namespaces?: readonly string[];
+  /** Lists the certificates in use. Must not reject. @default none are known */
+  readonly certificates?: (() => Promise<ConnectionState['certificates']>) | undefined;
+}
+
+/** What the client knows even while it cannot read etcd. */
+export interface ConnectionState {
+  /** How often the client has seen etcd wiped or restored. */
+  readonly replacements: number;
+  readonly certificates: readonly {
+    readonly role: string;
+    readonly endpoint?: string;
+    readonly expiresAt: number;
+  }[];
 }
 
 /**
@@ -24,6 +37,8 @@ export interface Overview extends AsyncDisposable {
    * @throws the same errors as `read`
    */
   watch(request: ViewRequest, signal: AbortSignal): AsyncIterable<View>;
+  /** Never rejects. */
+  connection(): Promise<ConnectionState>;
 }
 
 export type OpenOverview = (conclave: Conclave, options?: OverviewOptions) => Overview;

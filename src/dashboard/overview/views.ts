@@ -177,6 +177,8 @@ export interface QueueView extends ResourceId, PauseView {
   readonly oldestSince?: string;
   /** The same for the oldest `grouped` job, except in groups that are paused until they are resumed. */
   readonly oldestGroupedSince?: string;
+  /** When the first delayed job should have become ready. Absent if no job is overdue. */
+  readonly overdueSince?: string;
   /** The number of jobs in the last minute. Absent until the queue has been observed for 10 s. */
   readonly perMinute?: { readonly enqueued: number; readonly ended: number };
   /** The most urgent of its problems. */
@@ -401,10 +403,12 @@ export interface EtcdMemberView {
 }
 
 export interface StoreView {
-  /** Whether etcd responded to the latest health check. If it did not, all other data is from `asOf`. */
+  /** Whether the latest health check could read etcd. If it could not, all other data is from `asOf`. */
   readonly isAnswering: boolean;
   readonly asOf: string;
   readonly error?: string;
+  /** Set if `error` concerns a password, a certificate or a permission. */
+  readonly isRejected?: true;
   readonly endpoints: readonly string[];
   /** Empty if the backend has no members, as in memory. */
   readonly members: readonly EtcdMemberView[];

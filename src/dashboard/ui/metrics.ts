@@ -1,19 +1,21 @@
 import { fromIsoTime } from '../../base/runtime.js';
-import type { Overview } from '../overview/overview.js';
+import type { ConnectionState, Overview } from '../overview/overview.js';
 import type { LockCounts, NamespaceView, QueueView, StoreView, Summary, View } from '../overview/views.js';
 
 /** The content type of the text that `Metrics` returns. */
 export const metricsType = 'text/plain; version=0.0.4; charset=utf-8';
 
 /**
- * Bounds the number of series. A queue has 10, or 11 with groups, and a namespace has 15, plus one per cause of their problems.
+ * Bounds the number of series. A queue has 10 to 12, and a namespace has 15, plus one per cause of their problems.
  * With one problem each, that makes about 6,000 in total. `conclave_omitted` counts the rest.
  */
 const limits = { queues: 400, namespaces: 100 };
 
-interface Gauge {
+interface Metric {
   readonly name: string;
   readonly help: string;
+  /** @default 'gauge' */
+  readonly type?: 'counter';
   readonly samples: readonly Sample[];
 }
 
@@ -32,9 +34,8 @@ export class Metrics {
   }
 
   /**
-   * Returns all metrics, or only `conclave_up 0` while etcd is unreachable. Concurrent calls share one read.
-   *
-   * @throws the same errors as `Overview.read`
+   * Returns the metrics. Concurrent calls share one read. Never rejects, because a failed scrape has no
+   * `conclave_up 0` to alert on.
    */
   text(): Promise<string> {
     this.#reading ??= this.#read().finally(() => (this.#reading = undefined));
@@ -42,13 +43,21 @@ export class Metrics {
   }
 
   async #read(): Promise<string> {
+    const [stored, connection] = await Promise.all([
+      this.#readEtcd().catch(() => [up(false)]),
+      this.#overview.connection(),
+    ]);
+    return textOf([...stored, ...connectionMetrics(connection)]);
+  }
+
+  async #readEtcd(): Promise<readonly Metric[]> {
     const home = await this.#overview.read({ view: 'home' });
     if (home.view !== 'home') throw wrongView('home', home);
     const { summary, circles: cycles } = home;
-    if (!summary.store.isAnswering) return textOf([up(false)]);
+    if (!summary.store.isAnswering) return [up(false)];
     const { queues, count } = await this.#queues();
     const namespaces = summary.namespaces.slice(0, limits.namespaces);
-    return textOf([
+    return [
       up(true),
       ...queueGauges(queues, summary),
       ...namespaceGauges(namespaces, summary),
@@ -63,7 +72,7 @@ export class Metrics {
           [{ what: 'namespaces' }, summary.namespaces.length - namespaces.length],
         ],
       },
-    ]);
+    ];
   }
 
   async #queues(): Promise<{ readonly queues: readonly QueueView[]; readonly count: number }> {
@@ -84,17 +93,40 @@ function wrongView(expected: View['view'], { view }: View): TypeError {
   return new TypeError(`expected the ${expected} view, got ${view}`);
 }
 
-function up(isReachable: boolean): Gauge {
+function up(isReadable: boolean): Metric {
   return {
     name: 'conclave_up',
-    help: 'Whether etcd is reachable (1) or not (0). No other metrics are reported while it is unreachable.',
-    samples: [[{}, Number(isReachable)]],
+    help: 'Whether etcd can be read (1) or not (0). Its contents and members are not reported while it cannot.',
+    samples: [[{}, Number(isReadable)]],
   };
 }
 
-function queueGauges(queues: readonly QueueView[], { at }: Summary): readonly Gauge[] {
+function connectionMetrics({ certificates, replacements }: ConnectionState): readonly Metric[] {
+  return [
+    {
+      name: 'conclave_certificate_expiry_timestamp_seconds',
+      help: 'Time at which a certificate expires, by role: client, server or authority (the first of their CAs to expire).',
+      samples: certificates.map(({ role, endpoint, expiresAt }) => [
+        { role, ...(endpoint !== undefined && { endpoint }) },
+        expiresAt / 1_000,
+      ]),
+    },
+    {
+      name: 'conclave_cluster_replacements_total',
+      help: 'Number of times that etcd was wiped or restored from a snapshot while this process was running.',
+      type: 'counter',
+      samples: [[{}, replacements]],
+    },
+  ];
+}
+
+function queueGauges(queues: readonly QueueView[], { at }: Summary): readonly Metric[] {
   const each = (valueOf: (queue: QueueView) => number): readonly Sample[] =>
     queues.map((queue) => [{ namespace: queue.namespace, queue: queue.name }, valueOf(queue)]);
+  const ages = (field: 'oldestGroupedSince' | 'overdueSince'): readonly Sample[] =>
+    queues.flatMap(({ namespace, name, [field]: since }): readonly Sample[] =>
+      since === undefined ? [] : [[{ namespace, queue: name }, secondsBetween(since, at)]],
+    );
   return [
     {
       name: 'conclave_jobs',
@@ -111,9 +143,12 @@ function queueGauges(queues: readonly QueueView[], { at }: Summary): readonly Ga
     {
       name: 'conclave_queue_oldest_grouped_job_age_seconds',
       help: 'Time that the oldest grouped job has been waiting, except in groups that are paused until resumed. No series if there is none.',
-      samples: queues.flatMap(({ namespace, name, oldestGroupedSince: since }): readonly Sample[] =>
-        since === undefined ? [] : [[{ namespace, queue: name }, secondsBetween(since, at)]],
-      ),
+      samples: ages('oldestGroupedSince'),
+    },
+    {
+      name: 'conclave_queue_overdue_job_seconds',
+      help: 'Time since the first delayed job should have become ready. No series if no job is overdue.',
+      samples: ages('overdueSince'),
     },
     {
       name: 'conclave_queue_waiting_workers',
@@ -142,7 +177,7 @@ function queueGauges(queues: readonly QueueView[], { at }: Summary): readonly Ga
 
 const lockKinds = ['mutex', 'rwLock', 'semaphore'] as const;
 
-function namespaceGauges(namespaces: readonly NamespaceView[], { at }: Summary): readonly Gauge[] {
+function namespaceGauges(namespaces: readonly NamespaceView[], { at }: Summary): readonly Metric[] {
   const each = (valueOf: (namespace: NamespaceView) => number): readonly Sample[] =>
     namespaces.map((namespace) => [{ namespace: namespace.name }, valueOf(namespace)]);
   const perLockKind = (valueOf: (counts: LockCounts) => number): readonly Sample[] =>
@@ -207,7 +242,7 @@ function countsOf({ lines = [] }: NamespaceView, lockKind: LockCounts['kind']): 
   return lines.find(({ kind }) => kind === lockKind) ?? { kind: lockKind, holders: 0, waiters: 0 };
 }
 
-function problemGauges({ problemCount, criticalCount }: Summary, cycleCount: number): readonly Gauge[] {
+function problemGauges({ problemCount, criticalCount }: Summary, cycleCount: number): readonly Metric[] {
   return [
     {
       name: 'conclave_problems',
@@ -225,7 +260,7 @@ function problemGauges({ problemCount, criticalCount }: Summary, cycleCount: num
   ];
 }
 
-function causeGauge({ causes, namespaces }: Summary): Gauge {
+function causeGauge({ causes, namespaces }: Summary): Metric {
   const omitted = new Set(namespaces.slice(limits.namespaces).map(({ name }) => name));
   return {
     name: 'conclave_problem_causes',
@@ -236,7 +271,7 @@ function causeGauge({ causes, namespaces }: Summary): Gauge {
   };
 }
 
-function etcdGauges({ members, alarms }: StoreView): readonly Gauge[] {
+function etcdGauges({ members, alarms }: StoreView): readonly Metric[] {
   return [
     {
       name: 'conclave_etcd_member_up',
@@ -264,11 +299,11 @@ function secondsBetween(since: string | undefined, at: string): number {
   return Math.max(0, fromIsoTime(at) - fromIsoTime(since)) / 1_000;
 }
 
-function textOf(gauges: readonly Gauge[]): string {
-  return gauges
-    .map(({ name, help, samples }) => {
+function textOf(metrics: readonly Metric[]): string {
+  return metrics
+    .map(({ name, help, type = 'gauge', samples }) => {
       const lines = samples.map(([labels, value]) => `${name}${labelsText(labels)} ${value}\n`);
-      return `# HELP ${name} ${help}\n# TYPE ${name} gauge\n${lines.join('')}`;
+      return `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${lines.join('')}`;
     })
     .join('');
 }

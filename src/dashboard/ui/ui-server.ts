@@ -3,16 +3,17 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { type AddressInfo, isIPv6 } from 'node:net';
 import type { Conclave } from '../../index.js';
+import type { OverviewOptions } from '../overview/overview.js';
 import { nodeListener } from './node-listener.js';
 import { preloadModules } from './preload.js';
 import { HttpError } from './responses.js';
-import { createUi, isDataRequest, type UiOptions } from './ui.js';
+import { isDataRequest, Routes, type UiOptions } from './ui.js';
 
-export interface UiServerOptions extends UiOptions {
+export interface UiServerOptions extends UiOptions, Pick<OverviewOptions, 'certificates'> {
   readonly host: string;
   readonly port: number;
   /** The access token. Without it, only requests whose Host header is a loopback address are served. */
-  readonly token?: string;
+  readonly token?: string | (() => string);
 }
 
 export interface UiServer {
@@ -25,11 +26,11 @@ export async function serveUi(
   conclave: Conclave,
   { host, port, token, ...options }: UiServerOptions,
 ): Promise<UiServer> {
-  const ui = createUi(conclave, options);
+  const ui = new Routes(conclave, options);
   const server = createServer(
     nodeListener(async (request) => {
       if (token === undefined) checkHost(request);
-      else if (isDataRequest(request)) checkToken(request, token);
+      else if (isDataRequest(request)) checkToken(request, typeof token === 'string' ? token : token());
       return ui.fetch(request);
     }),
   );

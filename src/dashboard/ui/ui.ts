@@ -3,7 +3,7 @@ import { checkOptions } from '../../base/wait.js';
 import type { Conclave } from '../../index.js';
 import { checkViewRequest } from '../overview/check-request.js';
 import { openOverview } from '../overview/open-overview.js';
-import type { Overview } from '../overview/overview.js';
+import type { Overview, OverviewOptions } from '../overview/overview.js';
 import type { View, ViewRequest } from '../overview/views.js';
 import type { Action } from './action.js';
 import { checkAction, perform } from './actions.js';
@@ -103,7 +103,8 @@ function shuttingDown(): HttpError {
   return new HttpError(503, 'The server is shutting down.');
 }
 
-class Routes implements Ui {
+/** @internal */
+export class Routes implements Ui {
   readonly fetch: Ui['fetch'] = (request) => this.#respond(request).catch(errorResponse);
   readonly listener: Ui['listener'] = nodeListener(this.fetch);
   readonly #conclave: Conclave;
@@ -114,11 +115,11 @@ class Routes implements Ui {
   /** One client per namespace. They stay open, because a release request expires with the session that sent it. */
   readonly #writers = new Map<string, Conclave>();
 
-  constructor(conclave: Conclave, options: UiOptions) {
-    const { namespaces } = options;
+  constructor(conclave: Conclave, options: UiOptions & OverviewOptions) {
+    const { namespaces, certificates } = options;
     this.#conclave = conclave;
     this.#options = options;
-    this.#overview = openOverview(conclave, { ...(namespaces && { namespaces }) });
+    this.#overview = openOverview(conclave, { ...(namespaces && { namespaces }), certificates });
     this.#metrics = new Metrics(this.#overview);
   }
 

@@ -21,15 +21,22 @@ it('does not report a member as down because its own first request was slow', as
   });
 });
 
-it('reports the alarms, and does not repeat the request, if etcd reports its status only to root', async () => {
+it('reports the alarms and the members that are down, and does not repeat the request, if etcd reports its status only to root', async () => {
   const status = vi.fn().mockRejectedValue(new TransportError('permission-denied', 'permission denied'));
+  const unary = vi
+    .fn()
+    .mockResolvedValueOnce({ header: { memberId: 1n } })
+    .mockRejectedValue(new TransportError('unavailable', 'refused'));
   const store = {
     endpoints: ['one:2379'],
-    runtime: { now: () => 0 },
-    cluster: { list: async () => ({ members: [] }) },
+    runtime: { now: () => 0, setTimer: () => ({ cancel: () => {} }) },
+    context: { transport: { unary } },
+    cluster: { list: async () => ({ members: [{ id: 1n, name: 'one', clientUrls: [] }] }) },
     maintenance: { status, alarms: async () => ({ alarms: [{ type: 'nospace' }] }) },
   } as unknown as Store;
-  const state = await readEtcdState(store, await readEtcdState(store, unknownEtcd));
-  expect(state).toMatchObject({ members: [], alarms: ['nospace'] });
+  const before = await readEtcdState(store, unknownEtcd);
+  expect(before.members).toEqual([{ name: 'one', address: 'one:2379', isLeader: false }]);
+  const state = await readEtcdState(store, before);
+  expect(state).toMatchObject({ members: [{ name: 'one', error: 'unreachable' }], alarms: ['nospace'] });
   expect(status).toHaveBeenCalledOnce();
 });

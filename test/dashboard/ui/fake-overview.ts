@@ -1,4 +1,4 @@
-import type { Overview } from '../../../src/dashboard/overview/overview.js';
+import type { ConnectionState, Overview } from '../../../src/dashboard/overview/overview.js';
 import type {
   WaitCycle,
   NamespaceView,
@@ -54,11 +54,11 @@ export class FakeOverview implements Overview {
     const member = { name: 'etcd-0', address: 'https://etcd-0:2379', isLeader: true, databaseBytes: 1 };
     fake.queues = (
       ['no-worker', 'failing', 'hung-handlers', 'blocked-by-lock', 'postponing', 'outdated-worker'] as const
-    ).map((cause) => fakeQueue('shop', cause, { causes: [cause], oldestGroupedSince: at }));
+    ).map((cause) => fakeQueue('shop', cause, { causes: [cause], oldestGroupedSince: at, overdueSince: at }));
     fake.summary = {
       ...fake.summary,
       namespaces: [fakeNamespace('shop')],
-      causes: (['no-worker', 'failing', 'missing-parties'] as const).map((cause) => ({
+      causes: (['no-worker', 'failing', 'missing-parties', 'unreadable'] as const).map((cause) => ({
         namespace: 'shop',
         cause,
         severity: 'critical',
@@ -90,6 +90,15 @@ export class FakeOverview implements Overview {
     const next = end < this.queues.length ? { next: String(end) } : {};
     const page = { rows: this.queues.slice(start, end), count: this.queues.length, ...next };
     return { view: 'queues', summary, page };
+  }
+
+  async connection(): Promise<ConnectionState> {
+    const certificates = [
+      { role: 'server', endpoint: 'https://etcd-0:2379', expiresAt: 1_000 },
+      { role: 'client', expiresAt: 2_000 },
+      { role: 'authority', expiresAt: 3_000 },
+    ];
+    return { certificates, replacements: 0 };
   }
 
   async *watch(): AsyncGenerator<View, void, undefined> {

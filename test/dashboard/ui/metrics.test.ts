@@ -147,10 +147,10 @@ it('gives each metric a help text and a name that follows Prometheus conventions
   const metrics = parseMetrics(await new Metrics(new FakeOverview()).text());
   for (const [name, { help, type }] of metrics) {
     expect(name).toMatch(/^conclave(_[a-z]+)+$/);
-    expect(name).not.toMatch(/_(total|count|sum|bucket|info)$/); // suffixes reserved for other metric types
+    expect(name).not.toMatch(/_(count|sum|bucket|info)$/); // suffixes reserved for other metric types
     expect(help).toMatch(/^[A-Z].*\.$/);
     expect(help).not.toMatch(/\\/);
-    expect(type).toBe('gauge');
+    expect(type).toBe(name.endsWith('_total') ? 'counter' : 'gauge');
   }
 });
 
@@ -173,7 +173,11 @@ it('reports no stale values while etcd is unavailable', async () => {
   overview.queues = [fakeQueue('shop', 'mails')];
   overview.summary = { ...overview.summary, store: { ...overview.summary.store, isAnswering: false } };
   const metrics = parseMetrics(await new Metrics(overview).text());
-  expect([...metrics.keys()]).toEqual(['conclave_up']);
+  expect([...metrics.keys()]).toEqual([
+    'conclave_up',
+    'conclave_certificate_expiry_timestamp_seconds',
+    'conclave_cluster_replacements_total',
+  ]);
   expect(await valuesOf(overview, 'conclave_up')).toEqual({ '': 0 });
 });
 
@@ -204,13 +208,12 @@ it('reads only counts, not jobs or locks, and shares one read among concurrent s
   expect(overview.requests).toHaveLength(6);
 });
 
-it('rejects all concurrent scrapes if the read fails, and reads again for the next scrape', async () => {
+it('reports etcd as down if the read fails, and reads again for the next scrape #metrics-never-fail', async () => {
   const overview = new FakeOverview();
   const metrics = new Metrics(overview);
   const read = overview.read.bind(overview);
   overview.read = () => Promise.reject(new Error('may not read'));
-  const [first, second] = await Promise.allSettled([metrics.text(), metrics.text()]);
-  expect([first.status, second.status]).toEqual(['rejected', 'rejected']);
+  expect(await metrics.text()).toContain('conclave_up 0');
   overview.read = read;
   expect(await metrics.text()).toContain('conclave_up 1');
 });

@@ -29,4 +29,25 @@ export const dashboardMutants: readonly Mutant[] = [
     replace: '{}',
     test: 'ui-group-only',
   },
+  {
+    name: 'dashboard: a failed read fails the scrape',
+    file: 'src/dashboard/ui/metrics.ts',
+    find: '.catch(() => [up(false)])',
+    replace: '',
+    test: 'metrics-never-fail',
+  },
+  {
+    name: 'dashboard: a rejected login counts as a healthy etcd',
+    file: 'src/dashboard/overview/cache/cache.ts',
+    find: '!isDenied(error)',
+    replace: "!isConclaveError(error, 'AUTH')",
+    test: 'metrics-down',
+  },
+  {
+    name: 'dashboard: a revoked role counts as a healthy etcd',
+    file: 'src/dashboard/overview/cache/cache.ts',
+    find: 'this.#namespaces.isPollingDenied',
+    replace: 'false',
+    test: 'metrics-down',
+  },
 ];

@@ -28,7 +28,9 @@ export function evaluateEndpoints(results: readonly EndpointResult[]): readonly 
     problem(
       'endpoints',
       `${endpoint} is unreachable: ${oneLine(error)}`,
-      'start the member, or remove it from the endpoints',
+      oneLine(error).includes('certificate')
+        ? 'check the certificate of that member, and the CAs that it trusts'
+        : 'start the member, or remove it from the endpoints',
     ),
   );
   if (clusters.size > 1) {

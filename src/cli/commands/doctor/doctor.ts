@@ -2,6 +2,8 @@ import { type Conclave, isConclaveError, UnavailableError } from '../../../index
 import { type Command, command } from '../../command.js';
 import { exitStatus, oneLine, withAdvice } from '../../failure.js';
 import { parseDuration } from '../../args/option-values.js';
+import { certificateReader } from '../../../transport/etcd/certificates.js';
+import { evaluateCertificate } from './certificates.js';
 import { checkMembers, type EndpointResult, evaluateEndpoints, evaluateSpace } from './cluster.js';
 import { type CheckContext, type CheckResult, note, problem, type CheckStatus } from './finding.js';
 import { aboutClocks, checkDelays, checkHistory, checkPermissions, checkSessionTtl } from './store.js';
@@ -37,9 +39,9 @@ export const doctor: Command = command({
   name: 'doctor',
   description: `Check that an etcd cluster is ready for Conclave.
 
-Checks versions, members, database size, the user's permissions, latency from this machine, the session TTL, history
-compaction, the size limit of transactions and lock names. Prints one line per finding, with its severity (ok, note,
-warning or problem), an explanation and a recommended action.
+Checks certificate expiry, versions, members, database size, the user's permissions, latency from this machine, the
+session TTL, history compaction, the size limit of transactions and lock names. Prints one line per finding, with its
+severity (ok, note, warning or problem), an explanation and a recommended action.
 
 The checks write a temporary key, NAMESPACE/doctor/probe-PID, and then delete it.`,
   examples: ['conclave doctor --ttl 10s'],
@@ -54,7 +56,7 @@ The checks write a temporary key, NAMESPACE/doctor/probe-PID, and then delete it
   },
   statuses: { 1: 'a problem was found (warnings and notes exit with 0)' },
   allowsConflictingClusters: true,
-  async run(conclave, { options: { ttl: sessionTtlMs } }, { print, username }) {
+  async run(conclave, { options: { ttl: sessionTtlMs } }, { print, username, tls }) {
     const verdicts = new Set<CheckStatus>();
     const report = (findings: readonly CheckResult[]): void => {
       for (const finding of findings) {
@@ -76,6 +78,8 @@ The checks write a temporary key, NAMESPACE/doctor/probe-PID, and then delete it
     const isDev = await isDevServer(conclave);
     if (isDev) report([aboutDevServer()]);
     if (!isDev || reachable.length < responded.length) report(evaluateEndpoints(results));
+    const certificates = await certificateReader(conclave.store.endpoints, tls)();
+    report(certificates.map((each) => evaluateCertificate(each, Date.now())));
     const context = { conclave, reachable, hasLogin: username !== undefined, sessionTtlMs };
     for (const [name, check] of Object.entries(checks))
       if (!isDev || !clusterOnlyChecks.includes(name)) report(await runCheck(name, check, context));

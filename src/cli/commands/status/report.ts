@@ -65,8 +65,9 @@ function* shrinking(problems: number, longest: number): Generator<Extent, void, 
 
 function headline({ store, namespaces }: Summary, now: number): string {
   const etcd = `etcd at ${store.endpoints.join(', ')}`;
-  if (!store.isAnswering && namespaces.length === 0) return `${etcd} is unreachable`;
-  if (!store.isAnswering) return `${etcd} is unreachable; showing data from ${ageOf(store.asOf, now)} ago`;
+  const failure = `${etcd} is ${store.isRejected ? 'inaccessible' : 'unreachable'}`;
+  if (!store.isAnswering && namespaces.length === 0) return failure;
+  if (!store.isAnswering) return `${failure}; showing data from ${ageOf(store.asOf, now)} ago`;
   const names = namespaces.map(({ name }) => name);
   if (names.length === 0 || names.length > 3) return `${etcd} is reachable; ${names.length} namespaces`;
   return `${etcd} is reachable; ${plural(names.length, 'namespace')} ${names.join(', ')}`;

@@ -2,6 +2,7 @@ import { ClosedError, isConclaveError } from '../../../base/errors.js';
 import { sessionKey } from '../../../base/keys.js';
 import { isoTime, type Runtime, sleep, type Timer } from '../../../base/runtime.js';
 import { raceSignal, settledWithin } from '../../../base/wait.js';
+import { isDenied } from '../../../store/request/rejections.js';
 import type { Store } from '../../../store/store.js';
 import { FirstSeen } from '../first-seen.js';
 import { readEtcdState, unknownEtcd } from '../etcd-members.js';
@@ -40,7 +41,7 @@ export class Cache {
   #revision = 0n;
   #respondedAt: number;
   /** The reason why the latest health check failed. */
-  #error: string | undefined;
+  #error: Error | undefined;
   #snapshot: Snapshot | undefined;
   #notifiedAt = -Infinity;
   #notification: Timer | undefined;
@@ -169,9 +170,10 @@ export class Cache {
         this.close(error);
         return;
       }
-      // An authorization error also shows that etcd is reachable.
-      if (!isConclaveError(error, 'AUTH')) {
-        this.#error = error instanceof Error ? error.message : String(error);
+      // A narrow role may never have covered this key. Open watches outlive a revoked role, so only the
+      // polled data shows whether anything else is still readable.
+      if (!isDenied(error) || (this.#revision > 0n && this.#namespaces.isPollingDenied)) {
+        this.#error = error instanceof Error ? error : new Error(String(error));
         return;
       }
     }
@@ -209,7 +211,8 @@ export class Cache {
       store: {
         isAnswering: this.#error === undefined,
         asOf: isoTime(this.#respondedAt),
-        ...(this.#error !== undefined && { error: this.#error }),
+        ...(this.#error !== undefined && { error: this.#error.message }),
+        ...(isConclaveError(this.#error, 'AUTH') && { isRejected: true }),
         endpoints: this.#store.endpoints,
         ...this.#etcd,
       },

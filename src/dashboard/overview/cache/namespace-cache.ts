@@ -1,11 +1,11 @@
 import { toText } from '../../../base/bytes.js';
-import { isConclaveError } from '../../../base/errors.js';
 import { sleep } from '../../../base/runtime.js';
 import { keyText, type KeyText } from '../../../store/model/key-text.js';
 import { prefix } from '../../../store/model/operations.js';
 import type { KeyValue, StoreEvent } from '../../../store/model/results.js';
 import { mirrorChanges, type RangeState } from '../../../store/read/mirror.js';
 import { type ScanPage, scanPage, type ScanPosition } from '../../../store/read/scan.js';
+import { isDenied } from '../../../store/request/rejections.js';
 import type { Store } from '../../../store/store.js';
 
 /** The key prefixes of a namespace that are read in full and watched. Queues are counted instead. */
@@ -94,11 +94,11 @@ export class NamespaceCache {
           const error = await this.#mirror(folder, { onChange: notify, signal }).catch(
             (cause: unknown) => cause,
           );
-          const isDenied = isConclaveError(error, 'AUTH');
-          if (isDenied) this.#folders[folder].clear(); // data that may no longer be read is not shown
+          if (isDenied(error)) this.#folders[folder].clear(); // data that may no longer be read is not shown
           this.failures.set(folder, error);
-          if (isDenied) notify();
-          await sleep(this.#store.runtime, isDenied ? retryDeniedMs : retryMs, { background: true, signal });
+          if (isDenied(error)) notify();
+          const delayMs = isDenied(error) ? retryDeniedMs : retryMs;
+          await sleep(this.#store.runtime, delayMs, { background: true, signal });
         }
       };
       run().then(resolve, () => resolve());

@@ -1,6 +1,6 @@
 import type { Bytes } from '../../../base/bytes.js';
-import { isConclaveError } from '../../../base/errors.js';
 import { whenAborted } from '../../../base/when-aborted.js';
+import { isDenied } from '../../../store/request/rejections.js';
 import type { Store } from '../../../store/store.js';
 import type { Unread } from '../diagnosis/etcd.js';
 import { discoverNamespaces } from '../discover.js';
@@ -47,7 +47,7 @@ export class Namespaces {
   /** The readable namespaces, ordered by name. */
   get shown(): readonly NamespaceState[] {
     return [...this.#watched.values()]
-      .filter((each) => each.cache.isReady && !isDenied(each))
+      .filter((each) => each.cache.isReady && !isFullyDenied(each))
       .map(({ cache, queues }) => ({ cache, queues: queues.states }))
       .sort((a, b) => (a.cache.name < b.cache.name ? -1 : 1));
   }
@@ -62,10 +62,15 @@ export class Namespaces {
     return [{ namespace: undefined, includesQueues: true, error: undefined }, ...unread];
   }
 
+  /** Whether the user may read the queues of no namespace. */
+  get isPollingDenied(): boolean {
+    return [...this.#watched.values()].every(({ queues }) => isDenied(queues.failure));
+  }
+
   /** @throws AuthError if the user may read nothing at all */
   throwIfDenied(): void {
     const all = [...this.#watched.values()];
-    if (all[0] && all.every(isDenied)) throw all[0].queues.failure;
+    if (all[0] && all.every(isFullyDenied)) throw all[0].queues.failure;
   }
 
   /** Resolves when all known namespaces have been read once. */
@@ -78,7 +83,7 @@ export class Namespaces {
     for (const name of namespaces ?? [own]) this.#watch(name);
     if (!namespaces)
       await this.#search().catch((error: unknown) => {
-        if (isConclaveError(error, 'AUTH')) this.#hasSearched = true;
+        if (isDenied(error)) this.#hasSearched = true;
       });
     for (const { queues } of this.#watched.values()) await queues.discover();
   }
@@ -132,7 +137,7 @@ export class Namespaces {
   }
 }
 
-function isDenied({ cache, queues }: Watched): boolean {
+function isFullyDenied({ cache, queues }: Watched): boolean {
   const errors = [queues.failure, ...folders.map((folder) => cache.failures.get(folder))];
-  return errors.every((error) => isConclaveError(error, 'AUTH'));
+  return errors.every(isDenied);
 }

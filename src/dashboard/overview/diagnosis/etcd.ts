@@ -1,6 +1,6 @@
-import { isConclaveError } from '../../../base/errors.js';
 import { fullest, isNearQuota, quotaAdvice, usageText } from '../../../base/quota.js';
 import { fromIsoTime } from '../../../base/runtime.js';
+import { isDenied } from '../../../store/request/rejections.js';
 import type { StoreView } from '../views.js';
 import { ageText, type Finding, handoverMs } from './finding.js';
 
@@ -22,7 +22,7 @@ export function unreadFinding({ namespace, error }: Unread): Finding {
   return {
     ...{ cause: 'unreadable', title: 'Incomplete data', severity: 'warning', ageMs: Infinity },
     text: `${what} is only partially shown: ${error instanceof Error ? error.message : 'still loading'}`,
-    advice: isConclaveError(error, 'AUTH')
+    advice: isDenied(error)
       ? 'Grant this user read access to the whole namespace (see docs/operations/security.md).'
       : 'Conclave keeps retrying. If this persists, run conclave doctor to check whether etcd is overloaded.',
   };
@@ -33,7 +33,14 @@ export function checkEtcd(store: StoreView, now: number): readonly Finding[] {
   const { isAnswering, asOf, endpoints, members, alarms } = store;
   const unhealthy = { cause: 'etcd-health', severity: 'critical', ageMs: Infinity } as const;
   const findings: Finding[] = [];
-  if (!isAnswering) {
+  if (store.isRejected) {
+    findings.push({
+      ...{ ...unhealthy, title: 'etcd is inaccessible' },
+      text: `etcd at ${endpoints.join(', ')} is inaccessible: ${store.error ?? ''}`,
+      advice:
+        'Check the password, role and certificate of this process, and the certificates of etcd. The data shown is the last known state.',
+    });
+  } else if (!isAnswering) {
     const outageMs = now - fromIsoTime(asOf);
     findings.push({
       ...{ ...unhealthy, title: 'etcd is unreachable' },

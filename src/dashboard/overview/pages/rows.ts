@@ -24,7 +24,7 @@ export function withProblem<Row extends ResourceId>(
 }
 
 export function queueView(queue: PolledQueue): QueueView {
-  const { jobs, idleWorkers, activity, paused, oldestSince, perMinute } = queue;
+  const { jobs, idleWorkers, activity, paused, oldestSince, perMinute, due = Infinity } = queue;
   const group = queue.groups.longest.find(({ stored: { pause } }) => !pause || isTimed(pause));
   const limits = limitsOfQueue(queue);
   return {
@@ -34,6 +34,7 @@ export function queueView(queue: PolledQueue): QueueView {
     ...(Object.keys(limits).length > 0 && { limits }),
     ...(group && { oldestGroupedSince: isoTime(group.since) }),
     ...(oldestSince !== undefined && { oldestSince: isoTime(oldestSince) }),
+    ...(due < queue.countedAt && { overdueSince: isoTime(due) }),
     ...(perMinute && { perMinute }),
   };
 }

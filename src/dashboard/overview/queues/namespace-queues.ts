@@ -1,9 +1,9 @@
 import { toBytes, toText } from '../../../base/bytes.js';
-import { isConclaveError } from '../../../base/errors.js';
 import { decodeName } from '../../../base/keys.js';
 import { whenAborted } from '../../../base/when-aborted.js';
 import { get, type KeyRange, prefix, prefixEnd, range } from '../../../store/model/operations.js';
 import { readInBatches, readTogether } from '../../../store/read/read-together.js';
+import { isDenied } from '../../../store/request/rejections.js';
 import type { Store } from '../../../store/store.js';
 import type { Watch } from '../../../store/watch/watch.js';
 import { isValidName } from '../resources/decode-entries.js';
@@ -82,7 +82,7 @@ export class NamespaceQueues {
       this.#failures.delete(task);
     } catch (error) {
       this.#failures.set(task, error);
-      if (isConclaveError(error, 'AUTH')) this.#forget(this.#queues.values());
+      if (isDenied(error)) this.#forget(this.#queues.values());
     }
   }
 

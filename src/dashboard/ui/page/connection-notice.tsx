@@ -29,7 +29,8 @@ export function ConnectionNotice({ state }: { readonly state: ViewState }): JSX.
   return (
     <div class="stale">
       <b>
-        etcd has been unreachable for <Downtime since={summary.store.asOf} />.
+        etcd has been {summary.store.isRejected ? 'inaccessible' : 'unreachable'} for{' '}
+        <Downtime since={summary.store.asOf} />.
       </b>{' '}
       <AsOf summary={summary} /> Applications that also cannot reach etcd cannot acquire locks, and lose the
       locks they hold when their leases expire. Reconnecting automatically.{' '}

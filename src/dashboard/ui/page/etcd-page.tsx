@@ -48,7 +48,9 @@ export function EtcdPage({ summary }: { readonly summary: Summary }): JSX.Elemen
 }
 
 /** Returns a summary such as "3 of 3 etcd members healthy". */
-export function healthText({ store: { isAnswering, members, memberCount = 0, alarms } }: Summary): string {
+export function healthText({ store }: Summary): string {
+  const { isAnswering, isRejected, members, memberCount = 0, alarms } = store;
+  if (isRejected) return 'etcd is inaccessible';
   if (!isAnswering) return 'etcd is unreachable';
   const healthy = members.filter(({ error }) => error === undefined).length;
   const alarm = alarms.length > 0 ? ', alarm active' : '';
