@@ -22,6 +22,7 @@ const verify = {
   interop: clusterTests('**/go', 'dev-server/{clients,languages}'),
   dashboard: clusterTests('dashboard/ui/page/*'),
   deploy: clusterTests('deploy/*'),
+  drill: clusterTests('drill/*', 'cli/long-running'),
   bench: clusterTests('bench/*'),
   'chaos-rig': clusterTests('evidence/chaos/**/*'),
 };
@@ -31,6 +32,7 @@ const verifyOnly = Object.values(verify).flat();
 const multiVersion = clusterTests(
   'transport/memory/alarm-and-expiry',
   'transport/memory/differential',
+  'dashboard/overview/workers',
   'operations/restore',
   'store/failover',
   'store/group-commit-user',
@@ -117,6 +119,7 @@ const config: ViteUserConfig = {
       clusterProject('interop', 5, { include: verify.interop }),
       clusterProject('dashboard', 5, { include: verify.dashboard }),
       clusterProject('deploy', 5, { include: verify.deploy }),
+      clusterProject('drill', 5, { include: verify.drill, testTimeout: 300 * seconds }),
       clusterProject('bench', 5, { include: verify.bench }),
       project('outages', 5, {
         include: ['test/contract/bounded-calls.test.ts'],

@@ -8,6 +8,7 @@ import { add, lastLine, failureReason, printSkips, readReport, tally } from './r
 const etcd = 'node scripts/ensure-etcd.js';
 const newerEtcd = 'node scripts/build-etcd.js';
 const chaosTools = 'node scripts/ensure-chaos-tools.js';
+const promtool = 'node scripts/ensure-promtool.js';
 const chromium = 'node scripts/ensure-chromium.js';
 
 /**
@@ -27,7 +28,8 @@ const parts = new Map([
   ['etcd-versions', { setup: [etcd, newerEtcd] }],
   ['interop', { setup: [etcd, newerEtcd] }],
   ['runtimes', { setup: [etcd] }],
-  ['deploy', { setup: [etcd, newerEtcd, chaosTools] }],
+  ['deploy', { setup: [etcd, newerEtcd, chaosTools, promtool] }],
+  ['drill', { setup: [etcd, newerEtcd, promtool] }],
   ['bench', { setup: [etcd, newerEtcd, 'node scripts/ensure-postgres.js'] }],
   ['chaos-rig', { setup: [etcd, chaosTools] }],
   ['outages', { setup: [] }],

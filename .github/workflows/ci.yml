@@ -34,6 +34,7 @@ jobs:
           - interop
           - runtimes
           - deploy
+          - drill
           - bench
           - chaos-rig
           - outages

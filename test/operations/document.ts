@@ -1,4 +1,4 @@
-import { manual } from '../project/documents.js';
+import { type Document, manual } from '../project/documents.js';
 import { type Snippet, snippetsOf } from '../project/snippets.js';
 import { tableIn } from '../project/tables.js';
 
@@ -10,9 +10,9 @@ export function documentedTable(id: string): readonly (readonly string[])[] {
   return tableIn(only(found, `table with the id ${id}`).file, id);
 }
 
-/** Returns the snippet marked `<!-- COMMENT -->`, on any page of the manual. */
-export function documentedSnippet(comment: string): Snippet {
-  const snippets = pages.flatMap(({ file, text }) => snippetsOf(file, text));
+/** Returns the snippet marked `<!-- COMMENT -->`, by default on any page of the manual. */
+export function documentedSnippet(comment: string, documents: readonly Document[] = pages): Snippet {
+  const snippets = documents.flatMap(({ file, text }) => snippetsOf(file, text));
   const found = snippets.filter(({ comments }) => comments.includes(comment));
   return only(found, `snippet marked "${comment}"`);
 }

@@ -1,0 +1,119 @@
+// Each test follows one runbook of docs/operations/runbooks.md. Nothing restarts a replica unless the test does.
+import { beforeEach, expect, it } from 'vitest';
+import { skipWithout } from '../support/rig/etcd-version.js';
+import { deploy } from './deployment.js';
+import { quotaBytes } from './etcd-hosts.js';
+import { fillWithJobHistory } from './job-history.js';
+import { poll } from './poll.js';
+
+beforeEach(skipWithout('3.6'));
+
+it('recovers from a quota that job history has filled', async () => {
+  const { operator, service, alerts } = await deploy();
+
+  await service.withBacklog(() => fillWithJobHistory(operator));
+  await alerts.untilFiring('ConclaveEtcdFull');
+  await poll(() => expect(service.failures).toBeGreaterThan(0));
+
+  const printed = await operator.runDocumented('over quota');
+
+  const sizes = [...printed.matchAll(/"dbSize":(\d+)/g)].map(([, bytes]) => Number(bytes));
+  expect(sizes).toHaveLength(3);
+  expect(Math.max(...sizes)).toBeLessThan(quotaBytes / 4);
+  await service.untilRecovered();
+  await alerts.untilClear();
+});
+
+it('keeps serving while a member that lost its disk is replaced', async () => {
+  const { operator, hosts, service, alerts } = await deploy();
+  const [lost, ...others] = hosts;
+  const { member, variables } = lost!;
+
+  await service.withBacklog(() => member.kill());
+  await operator.run('rm -r "$DATA_DIR"', variables);
+  await alerts.untilFiring('ConclaveEtcdMemberDown');
+  await service.untilServing();
+
+  const ETCDCTL_ENDPOINTS = others.map(({ endpoint }) => endpoint).join(',');
+  await operator.runDocumented('replace member', { ...variables, ETCDCTL_ENDPOINTS });
+  member.start(['--initial-cluster-state=existing']);
+  await poll(() => operator.run('etcdctl endpoint health'));
+  await alerts.untilClear();
+
+  await others[0]!.member.kill(); // The quorum now depends on the new member.
+  await service.untilRecovered();
+});
+
+it('recovers from a password that arrives after the sessions have expired', async () => {
+  const { operator, service, alerts } = await deploy();
+  const passwords = [await operator.run('cat billing.password'), operator.createPassword('new')];
+
+  await service.withBacklog(() => operator.runDocumented('change password'));
+  await alerts.untilFiring('ConclaveQueueWithoutWorkers');
+
+  await operator.run('mv new.password billing.password');
+
+  await service.untilRecovered();
+  await alerts.untilClear();
+  for (const password of passwords) expect(service.logs.join()).not.toContain(password);
+});
+
+it('warns of certificates that expire, and recovers when they are renewed too late', async () => {
+  const { operator, hosts, service, alerts, resetConnections } = await deploy();
+  const members = hosts.map(({ name }) => name);
+  const certificates = [...members.map((name) => `${name}/member.crt`), 'app/client.crt'];
+
+  await operator.expireIn(3, certificates);
+  resetConnections();
+  await alerts.untilFiring('ConclaveCertificateExpiring');
+
+  await operator.expireIn(0, certificates.slice(0, 1));
+  resetConnections();
+  await service.untilRecovered(); // The other two members are enough.
+
+  await operator.expireIn(0, certificates);
+  await service.withBacklog(resetConnections);
+  await alerts.untilFiring('ConclaveEtcdAway');
+  await expect(operator.run('conclave doctor')).rejects.toThrow(/expired/);
+
+  await operator.runDocumented('renew certificates');
+  await operator.installCertificates([...members, 'app']);
+
+  await service.untilRecovered();
+  await alerts.untilClear();
+});
+
+it('runs every job of a backup after a restore, with larger fencing tokens', async () => {
+  const { operator, hosts, service, alerts } = await deploy();
+  const nextToken = async (): Promise<bigint> =>
+    BigInt(await operator.run('conclave lock probe -- printenv CONCLAVE_FENCING_TOKEN'));
+  operator.export({ SNAPSHOT: 'backup.db' });
+  await alerts.untilFiring('ConclaveSnapshotOld');
+
+  await operator.run('conclave queue pause notifications'); // Later jobs can run only if the backup has them.
+  await service.untilServing();
+  const backedUp = service.confirmed.length;
+  await operator.runDocumented('save snapshot');
+  await alerts.untilClear({ except: '' });
+  await service.untilServing();
+  const token = await nextToken();
+
+  await service.stop();
+  const rolledBack = service.confirmed.slice(backedUp);
+  for (const { member, variables } of hosts) {
+    await member.kill();
+    await operator.run('rm -r "$DATA_DIR"', variables);
+  }
+  await alerts.untilFiring('ConclaveEtcdAway');
+
+  const BUMP = await operator.runDocumented('revision bump');
+  for (const { variables } of hosts) await operator.runDocumented('restore member', { ...variables, BUMP });
+  for (const { member } of hosts) member.start();
+  await poll(() => operator.run('etcdctl endpoint health'));
+  expect(await nextToken()).toBeGreaterThan(token);
+  await service.start();
+  await operator.run('conclave queue resume notifications');
+
+  await service.untilRecovered(rolledBack);
+  await alerts.untilClear();
+});
