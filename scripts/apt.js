@@ -7,7 +7,8 @@ const installLimitMs = 10 * 60_000;
 
 /** @param {string} program */
 export function isOnPath(program) {
-  return (process.env['PATH'] ?? '').split(delimiter).some((folder) => isExecutable(join(folder, program)));
+  const file = process.platform === 'win32' ? `${program}.exe` : program;
+  return (process.env['PATH'] ?? '').split(delimiter).some((folder) => isExecutable(join(folder, file)));
 }
 
 /** @param {string} path */

@@ -1,6 +1,8 @@
-import { type ChildProcess, spawn, type SpawnOptions } from 'node:child_process';
+import { type ChildProcess, spawn, type SpawnOptions, spawnSync } from 'node:child_process';
 import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs';
+import { win32 } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { batchArguments, findBatchFile } from './batch-file.js';
 import { warn } from '../io/printing.js';
 
 /**
@@ -29,14 +31,23 @@ export class CommandProcesses implements Disposable {
   readonly child: ChildProcess;
   readonly #group: number | undefined;
   readonly #guard: ChildProcess | undefined;
+  readonly #batchFile: string | undefined;
   #isTerminating = false;
 
   constructor(program: string, args: readonly string[], options: SpawnOptions) {
-    const detached = process.platform !== 'win32' && !hasTerminal();
+    const isWindows = process.platform === 'win32';
+    this.#batchFile = isWindows ? findBatchFile(program, process.env['PATH'] ?? '') : undefined;
+    const detached = !isWindows && !hasTerminal();
     // Start the guard first. That takes a few milliseconds, during which the command would run unguarded.
     this.#guard = detached ? startGuard() : undefined;
     try {
-      this.child = spawn(program, args, { ...options, detached });
+      this.child =
+        this.#batchFile === undefined
+          ? spawn(program, args, { ...options, detached })
+          : spawn(windowsTool('cmd.exe'), batchArguments(this.#batchFile, args), {
+              ...options,
+              windowsVerbatimArguments: true,
+            });
     } catch (error) {
       this.#guard?.kill('SIGKILL');
       throw error;
@@ -75,7 +86,9 @@ export class CommandProcesses implements Disposable {
 
   #sendToCommand(name: NodeJS.Signals): void {
     const { pid, exitCode, signalCode } = this.child;
-    if (pid !== undefined && (exitCode ?? signalCode) === null) send(pid, name);
+    if (pid === undefined || (exitCode ?? signalCode) !== null) return;
+    if (this.#batchFile !== undefined && terminationSignals.includes(name)) killWindowsTree(pid);
+    else send(pid, name);
   }
 
   /**
@@ -119,6 +132,18 @@ function startGuard(): ChildProcess {
   shell.stdin.on('error', () => {});
   shell.unref();
   return shell;
+}
+
+/** Returns an absolute path, because Windows would otherwise search the working directory first. */
+function windowsTool(name: string): string {
+  return win32.join(process.env['SystemRoot'] ?? 'C:\\Windows', 'System32', name);
+}
+
+/** Killing only cmd.exe would leave the program that its batch file started running without the hold. */
+function killWindowsTree(pid: number): void {
+  const { status, error } = spawnSync(windowsTool('taskkill.exe'), ['/pid', String(pid), '/t', '/f']);
+  if (status !== 0)
+    warn(`failed to stop the command with taskkill: ${error?.message ?? `exit status ${status}`}`);
 }
 
 /** @param target a process ID, or a negated process group ID */
