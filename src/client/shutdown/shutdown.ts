@@ -1,7 +1,9 @@
 import { Cancellation } from '../../base/cancellation.js';
+import { systemRuntime } from '../../base/runtime.js';
 import { checkOptions, checkTimeout, raceSignal } from '../../base/wait.js';
 import { emitWarning } from '../../base/warnings.js';
 import { type ClientContext, defaultDrainTimeoutMs } from '../../core/context/client-context.js';
+import { warnOfExitBefore } from './exit.js';
 import { untilServersClose } from './servers.js';
 
 export interface ShutdownOptions {
@@ -9,7 +11,7 @@ export interface ShutdownOptions {
   readonly drainTimeoutMs?: number;
   /**
    * Called when the drain starts, to stop the other sources of work. The client stays usable until the
-   * returned promise settles. If the result is a Node server, as with `() => server.close()`, the drain closes
+   * returned promise settles. If the result is a Node server, as with `() => server`, the drain closes
    * it and waits for its last connection. An array may contain several servers and promises.
    */
   readonly onDrain?: () => unknown;
@@ -41,6 +43,8 @@ export class ClientDrain {
 
   /** Starts the drain unless it has started, and makes it wait for `onDrain`. */
   start(onDrain: ShutdownOptions['onDrain']): void {
+    // A simulated client may never close.
+    if (this.#client.runtime === systemRuntime) warnOfExitBefore(this.#client.closed);
     this.#client.startDrain();
     if (!onDrain) return;
     // It is too late to keep the client open, but the caller still relies on `onDrain` being awaited.

@@ -1,12 +1,14 @@
 import { constants } from 'node:os';
 import { inspect } from 'node:util';
 import type { Signal } from '../../base/cancellation.js';
+import { flushTelemetry } from '../../base/flush.js';
 import { outsideCallbacks } from '../../base/outside-callbacks.js';
 import { sleep, systemRuntime } from '../../base/runtime.js';
 import { checkOptions, Wait } from '../../base/wait.js';
 import { emitWarning } from '../../base/warnings.js';
 import { whenAborted } from '../../base/when-aborted.js';
 import { defaultDrainTimeoutMs } from '../../core/context/client-context.js';
+import { surviveClosedErrors } from './exit.js';
 import { abortTimeoutMs, checkShutdownOptions, type ShutdownOptions, shutdownOptions } from './shutdown.js';
 
 export interface SignalShutdownOptions extends ShutdownOptions {
@@ -100,6 +102,7 @@ function onSignal(signal: NodeJS.Signals): void {
     return;
   }
   signaledAt = now;
+  surviveClosedErrors();
   void shutDownAndExit({ isShared: process.listenerCount(signal) > 1 });
 }
 
@@ -110,6 +113,7 @@ async function shutDownAndExit({ isShared }: { readonly isShared: boolean }): Pr
   // This timer does not keep the process alive, so the process exits as soon as the other code is done.
   const others = isShared ? sleep(systemRuntime, timeoutMs, { background: true }) : undefined;
   await Promise.all(clients.map(({ shutDown }) => shutDown()));
+  await flushTelemetry(systemRuntime);
   await others;
   await sleep(systemRuntime, 0); // warnings are printed asynchronously
   process.exit();

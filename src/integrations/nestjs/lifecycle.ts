@@ -6,8 +6,12 @@ import type {
   OnModuleInit,
 } from '@nestjs/common';
 import type { AbstractHttpAdapter, ModulesContainer } from '@nestjs/core';
+import { isConclaveError } from '../../base/errors.js';
+import { flushTelemetry } from '../../base/flush.js';
+import { systemRuntime } from '../../base/runtime.js';
 import { settledWithin } from '../../base/wait.js';
-import { endKeepAlive } from '../../client/shutdown/servers.js';
+import { surviveClosedErrors } from '../../client/shutdown/exit.js';
+import { drainConnections } from '../../client/shutdown/servers.js';
 import { bindIfDecorated } from './binding.js';
 import { providedBy } from './discovery.js';
 import type { CheckedOptions } from './options.js';
@@ -32,7 +36,10 @@ export function connectionHooks(
     onModuleInit: () => {
       for (const { instance } of providedBy(modules)) bindIfDecorated(instance, supervisor);
     },
-    onApplicationShutdown: () => supervisor.close(),
+    onApplicationShutdown: (signal) => {
+      if (signal !== undefined) surviveClosedErrors();
+      return close(supervisor);
+    },
   };
 }
 
@@ -50,7 +57,8 @@ export function handlerHooks(
     onApplicationBootstrap: () =>
       supervisor.start(providedBy(modules)).catch(async (error: unknown) => {
         await supervisor.close(); // the caller may have no application object to close
-        throw error;
+        // A shutdown that interrupts the startup is not the fault of a handler.
+        throw error instanceof Error && isConclaveError(error.cause, 'CLOSED') ? error.cause : error;
       }),
     onModuleDestroy: () => drain(supervisor, http),
   };
@@ -68,7 +76,7 @@ export function signalHooks(
   const shutDown = async (): Promise<void> => {
     const closeServer = async (): Promise<unknown> => await http.httpAdapter?.close();
     await Promise.all([drain(supervisor, http), settledWithin(runtime, closeServer(), drainTimeoutMs)]);
-    await supervisor.close();
+    await close(supervisor);
   };
   return {
     onModuleInit: () => {
@@ -77,11 +85,16 @@ export function signalHooks(
   };
 }
 
-/** Also ends keep-alive, because Nest's HTTP adapter waits for busy connections when it closes the server. */
+/** Also drains the connections, because Nest's HTTP adapter waits for them when it closes the server. */
 function drain(supervisor: HandlerSupervisor, { httpAdapter }: HttpHost): Promise<void> {
   const server = httpAdapter?.getHttpServer();
-  if (server) endKeepAlive(server);
+  if (server) drainConnections(server);
   return supervisor.drain();
+}
+
+async function close(supervisor: HandlerSupervisor): Promise<void> {
+  await supervisor.close();
+  await flushTelemetry(systemRuntime);
 }
 
 /**

@@ -1,13 +1,14 @@
 import { constants } from 'node:os';
 import { systemRuntime } from '../../base/runtime.js';
 import { whenAborted } from '../../base/when-aborted.js';
+import { surviveClosedErrors, warnOfExitBefore } from '../../client/shutdown/exit.js';
 import { duplicateMs, defaultSignals as signals } from '../../client/shutdown/signals.js';
 
 /**
  * The shutdown functions of all applications in this process. They share one signal listener. With one
  * listener each, every application would see the others' listeners and leave the signal to them.
  */
-const shutdowns = new Set<() => Promise<void>>();
+const shutdowns = new Map<AbortSignal, () => Promise<void>>();
 
 /**
  * Runs `shutDown` before the process exits on a signal that has no other listener. Another signal, at least a
@@ -16,19 +17,20 @@ const shutdowns = new Set<() => Promise<void>>();
  * `shutdownOnSignals` does not fit here. It would close the client while the listener of
  * `enableShutdownHooks` still runs hooks that need it, and it does not exit by the signal, as Nest does.
  *
- * @param unregisterSignal unregisters `shutDown` when it aborts
+ * @param closed unregisters `shutDown` when it aborts
  */
-export function beforeFatalSignal(shutDown: () => Promise<void>, unregisterSignal: AbortSignal): void {
+export function beforeFatalSignal(shutDown: () => Promise<void>, closed: AbortSignal): void {
   // Prepend the listener, so that it can count `once` listeners before they are removed.
   if (shutdowns.size === 0) for (const signal of signals) process.prependListener(signal, onSignal);
-  shutdowns.add(shutDown);
-  whenAborted(unregisterSignal, () => {
-    shutdowns.delete(shutDown);
+  shutdowns.set(closed, shutDown);
+  whenAborted(closed, () => {
+    shutdowns.delete(closed);
     if (shutdowns.size === 0) stopListening();
   });
 }
 
 function onSignal(signal: NodeJS.Signals): void {
+  for (const closed of shutdowns.keys()) warnOfExitBefore(closed);
   if (process.listenerCount(signal) > 1) {
     process.off(signal, onSignal); // other libraries also exit only if they are the last listener
     return;
@@ -36,7 +38,8 @@ function onSignal(signal: NodeJS.Signals): void {
   // In this order, because a duplicate would terminate the process while the signal has no listener.
   const stopIgnoring = ignoreDuplicates(signal);
   stopListening();
-  void Promise.allSettled([...shutdowns].map((shutDown) => shutDown())).then(() => {
+  surviveClosedErrors();
+  void Promise.allSettled([...shutdowns.values()].map((shutDown) => shutDown())).then(() => {
     stopIgnoring();
     // PID 1 in a container is not terminated by a signal's default action.
     if (process.pid === 1) process.exit(128 + constants.signals[signal]);

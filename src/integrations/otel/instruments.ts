@@ -2,7 +2,7 @@ import type { Counter, Histogram, Meter } from '@opentelemetry/api';
 
 export type Instruments = Readonly<
   Record<'waits' | 'holds' | 'operations' | 'processing' | 'renewals' | 'lags', Histogram> &
-    Record<'sent' | 'consumed' | 'losses' | 'retries', Counter>
+    Record<'sent' | 'consumed' | 'losses' | 'retries' | 'replacements', Counter>
 >;
 
 /** Bucket boundaries in seconds, as recommended by the messaging semantic conventions. */
@@ -58,10 +58,16 @@ export function createInstruments(meter: Meter): Instruments {
     ),
     losses: count('conclave.session.losses', '{session}', 'Number of sessions lost.'),
     retries: count('conclave.retries', '{retry}', 'Number of retries of requests and streams.'),
+    replacements: count(
+      'conclave.cluster.replacements',
+      '{replacement}',
+      'Number of times that a client found etcd re-created or restored from a snapshot.',
+    ),
   };
   // Start the counters at 0, because Prometheus sees no increase in a series whose first sample is 1.
   for (const reason of ['expired', 'revoked', 'stalled'])
     instruments.losses.add(0, { 'conclave.session.reason': reason });
   instruments.retries.add(0);
+  instruments.replacements.add(0);
   return instruments;
 }

@@ -9,6 +9,7 @@ export function observeSessions(telemetry: Telemetry): void {
     telemetry.instruments.lags.record(lagMs / 1_000),
   );
   telemetry.onEvent('conclave:retry', () => telemetry.instruments.retries.add(1));
+  telemetry.onEvent('conclave:other-store', () => telemetry.instruments.replacements.add(1));
   telemetry.onEvent('conclave:session-lost', ({ reason }) =>
     telemetry.instruments.losses.add(1, { 'conclave.session.reason': reason }),
   );

@@ -11,6 +11,7 @@ import {
 } from '@opentelemetry/api';
 import type { Activities, ActivityEnd } from '../../base/activity.js';
 import type { DiagnosticEvents } from '../../base/diagnostics.js';
+import { flushChannel, type Flushes } from '../../base/flush.js';
 import { boundedLabel, other } from './bounded-label.js';
 import { createInstruments, type Instruments } from './instruments.js';
 
@@ -37,6 +38,9 @@ export class Telemetry {
     this.tracer = tracerProvider.getTracer(scope);
     this.#meterProvider = meterProvider;
     this.#subscribe('conclave:activity:end', (end) => this.#end(end as ActivityEnd));
+    this.#subscribe(flushChannel, (flushes) =>
+      (flushes as Flushes).push(flush(tracerProvider), flush(meterProvider())),
+    );
   }
 
   /**
@@ -98,6 +102,16 @@ export class Telemetry {
     );
     span.end();
   }
+}
+
+/** The API does not declare these methods. Its global tracer provider is a proxy for the SDK's provider. */
+interface SdkProvider {
+  getDelegate?(): SdkProvider;
+  forceFlush?(): Promise<void>;
+}
+
+async function flush(provider: (TracerProvider | MeterProvider) & SdkProvider): Promise<void> {
+  await (provider.getDelegate?.() ?? provider).forceFlush?.();
 }
 
 /** Marks the span as failed. @returns the type of the error */

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, it, vi } from 'vitest';
 import { connect } from '../../../src/index.js';
 import { programFolder } from '../../project/program.js';
+import { mentioning } from '../../support/mentioning.js';
 import { pollOptions } from '../../support/rig/timeouts.js';
 
 const cwd = programFolder();
@@ -17,7 +18,7 @@ const prelude = `
   import { setTimeout as sleep } from 'node:timers/promises';
   import { connect } from 'conclave';
 
-  const open = () => connect('memory:');
+  const open = () => connect('memory:shared');
   const conclave = await open();
   const interval = setInterval(() => {}, 1_000);
   const job = (client, name = 'job', ms = 50) => new Promise((started) => {
@@ -33,9 +34,18 @@ const prelude = `
 
 let programs = 0;
 
-async function start(code: string) {
-  const file = join(cwd, `${programs++}.mjs`);
-  writeFileSync(file, `${prelude}${code}; console.log('ready');`);
+const start = (code: string) => startFile(`${prelude}${code}; console.log('ready');`);
+
+/** Runs a program until it prints "ready", sends it SIGTERM, and returns how it ended. */
+async function runAndTerminate(source: string, extension?: string) {
+  using program = await startFile(source, extension);
+  program.child.kill('SIGTERM');
+  return await program.ended;
+}
+
+async function startFile(source: string, extension = 'mjs') {
+  const file = join(cwd, `${programs++}.${extension}`);
+  writeFileSync(file, source);
   const child = spawn(process.execPath, [file], { stdio: ['ignore', 'pipe', 'pipe'] });
   const output = { stdout: '', stderr: '' };
   for (const name of ['stdout', 'stderr'] as const)
@@ -44,7 +54,8 @@ async function start(code: string) {
     ...output,
     exit: code ?? signal,
   }));
-  const printed = (text: string) => vi.waitFor(() => expect(output.stdout).toContain(text), pollOptions);
+  const printed = (text: string) =>
+    vi.waitFor(() => expect(output.stdout, output.stderr).toContain(text), pollOptions);
   await printed('ready\n');
   return { child, output, ended, printed, [Symbol.dispose]: () => void child.kill('SIGKILL') };
 }
@@ -167,5 +178,145 @@ describe('shutdownOnSignals', { timeout: 60_000 }, () => {
   ])('rejects %o', async (options, message) => {
     await using client = await connect('memory:');
     expect(() => client.shutdownOnSignals(options as never)).toThrow(message);
+  });
+});
+
+/** Waits for a lock that is never released. */
+const migrate = `
+  await (await connect('memory:shared')).mutex('migrations').acquire();
+  console.log('ready');
+  await conclave.mutex('migrations').run(() => console.log('migrated'));
+`;
+
+describe('a signal during startup', { timeout: 60_000 }, () => {
+  const register = `conclave.shutdownOnSignals({ afterClose: () => sleep(50).then(() => console.log('closed')) });`;
+  const clean = { exit: 0, stdout: 'ready\nclosed\n', stderr: '' };
+
+  it('finishes afterClose if a top-level await is waiting #startup-closed', async () => {
+    expect(await runAndTerminate(prelude + register + migrate)).toEqual(clean);
+  });
+
+  it('finishes afterClose if the main function of a CommonJS module is waiting', async () => {
+    const source = `
+      const { setTimeout: sleep } = require('node:timers/promises');
+      const { connect } = require('conclave');
+      setInterval(() => {}, 1_000);
+      connect('memory:shared').then(async (conclave) => { ${register + migrate} });`;
+    expect(await runAndTerminate(source, 'cjs')).toEqual(clean);
+  });
+
+  it('finishes afterClose whichever call is waiting', async () => {
+    const calls = `
+      const other = await open();
+      for (const lockOf of [
+        (client) => client.mutex('a'),
+        (client) => client.rwLock('b').write,
+        (client) => client.semaphore('c', { limit: 1 }),
+      ]) {
+        await lockOf(other).acquire();
+        for (const client of [conclave, await conclave.withSession()]) void lockOf(client).acquire();
+      }
+      await other.election('e').campaign('');
+      await other.gate('g').close();
+      await other.queue('q').enqueue(1, { id: 'later', delayMs: 600_000 });
+      const limiter = conclave.rateLimiter('r', { max: 1, perMs: 600_000 });
+      await limiter.take();
+      void limiter.take();
+      void conclave.multiLock(['a', 'z']).acquire();
+      void conclave.election('e').campaign('');
+      void conclave.gate('g').wait();
+      void conclave.latch('l', { count: 2 }).wait();
+      void conclave.doubleBarrier('d', { parties: 2 }).run(() => {});
+      void conclave.cyclicBarrier('y', { parties: 2 }).wait();
+      void conclave.queue('q').receive();
+      void conclave.queue('q').waitFor('later');
+      void conclave.queue({ path: 'go' }).dequeue();
+      for (const events of [conclave.store.watch('k'), conclave.queue('q').events(), conclave.election('e').observe()])
+        void (async () => { for await (const _ of events); })();
+      void sleep(600_000, undefined, await conclave.mutex('held').acquire());
+      void sleep(600_000, undefined, { signal: conclave.stopping });
+      void sleep(600_000, undefined, await conclave.withSession());
+      await sleep(50);`;
+    expect(await runAndTerminate(prelude + register + calls + migrate)).toEqual(clean);
+  });
+
+  it('still crashes on another error, even after a ClosedError #startup-other-error', async () => {
+    for (const bug of ["throw new Error('a bug')", "sleep(1).then(() => { throw new Error('a bug'); })"]) {
+      const { exit, stderr } = await runAndTerminate(
+        `${prelude + register} try { ${migrate} } finally { ${bug} }`,
+      );
+      expect(exit).toBe(1);
+      expect(stderr).toContain('Error: a bug');
+    }
+  });
+});
+
+/** Prints what is exported. Neither batch would be exported within the test's timeout. */
+const telemetry = `
+  import { MeterProvider, PeriodicExportingMetricReader } from '@opentelemetry/sdk-metrics';
+  import { BatchSpanProcessor, NodeTracerProvider } from '@opentelemetry/sdk-trace-node';
+  import { instrument } from 'conclave/otel';
+
+  const exporter = (describe) => ({
+    export: (data, done) => setTimeout(() => (console.log(describe(data)), done({ code: 0 })), 50),
+    forceFlush: async () => {},
+  });
+  const spans = new BatchSpanProcessor(exporter((all) => all.map(({ name }) => name)), { scheduledDelayMillis: 600_000 });
+  const reader = new PeriodicExportingMetricReader({ exporter: exporter(() => 'metrics'), exportIntervalMillis: 600_000 });
+  instrument({ meterProvider: new MeterProvider({ readers: [reader] }) });
+  new NodeTracerProvider({ spanProcessors: [spans] }).register();
+`;
+const exitOnSignal = `process.on('SIGTERM', () => sleep(1).then(() => process.exit(0)));`;
+const exitWarning = /ConclaveWarning: .*code 0.*process\.exit/;
+
+describe('the exit after a signal', { timeout: 60_000 }, () => {
+  it('waits for the export of the last spans and metrics', async () => {
+    const code = `conclave.shutdownOnSignals(); await job(conclave); console.log('ready');`;
+    const { exit, stdout, stderr } = await runAndTerminate(prelude + telemetry + code);
+    expect([exit, stderr]).toEqual([0, '']);
+    expect(stdout).toMatch(mentioning('process job', 'metrics'));
+  });
+
+  it.each(['conclave.shutdownOnSignals()', "process.on('SIGTERM', () => conclave.shutdown())"])(
+    'causes a warning if it interrupts the drain of %s',
+    async (register) => {
+      const code = `${register}; await job(conclave, 'job', 600_000); console.log('ready');`;
+      expect((await runAndTerminate(prelude + exitOnSignal + code)).stderr).toMatch(exitWarning);
+    },
+  );
+});
+
+describe('a signal in a NestJS application', { timeout: 60_000 }, () => {
+  const application = (onModuleInit: string): string => `${prelude}
+    import { NestFactory } from '@nestjs/core';
+    import { Conclave } from 'conclave';
+    import { ConclaveModule } from 'conclave/nestjs';
+
+    const useFactory = (conclave) => ({ onModuleInit: async () => { ${onModuleInit} } });
+    const app = await NestFactory.createApplicationContext({
+      module: class {},
+      imports: [ConclaveModule.forRoot({ endpoints: 'memory:shared', drain: true })],
+      providers: [{ provide: 'startup', inject: [Conclave], useFactory }],
+    }, { logger: false });`;
+  const withHooks = `app.enableShutdownHooks(); console.log('ready');`;
+
+  it.each([
+    ['while a hook is waiting at startup', application(`await job(conclave); ${migrate}`)],
+    [
+      'with enableShutdownHooks',
+      application(`void conclave.queue('empty').receive(); await job(conclave)`) + withHooks,
+    ],
+  ])('finishes the shutdown and exports its spans %s', async (_, source) => {
+    const { exit, stdout, stderr } = await runAndTerminate(telemetry + source);
+    expect([exit, stderr]).toEqual(['SIGTERM', '']);
+    expect(stdout).toContain('process job');
+  });
+
+  it.each([
+    ['with', withHooks],
+    ['without', "console.log('ready')"],
+  ])('warns if another listener exits, %s enableShutdownHooks', async (_, code) => {
+    const source = application(`await job(conclave, 'job', 600_000)`) + exitOnSignal + code;
+    expect((await runAndTerminate(source)).stderr).toMatch(exitWarning);
   });
 });

@@ -1,3 +1,4 @@
+import { report } from '../../../src/base/diagnostics.js';
 import { Observed, type Point } from './observed.js';
 
 /** Exercises successes and failures of every kind, and returns the data points that were emitted. */
@@ -19,5 +20,6 @@ export async function everyMetric(): Promise<readonly Point[]> {
   await world.advance(10_000);
   await world.expireSession(client);
   await world.advance(1_000);
+  report('conclave:other-store', () => ({ revision: 1n, known: 9n })); // a World cannot replace its cluster
   return await seen.reader.points();
 }
