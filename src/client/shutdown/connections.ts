@@ -1,4 +1,4 @@
-import { type Channel, channel } from 'node:diagnostics_channel';
+import { type Channel, channel, subscribe } from 'node:diagnostics_channel';
 import type { EventEmitter } from 'node:events';
 import type { Http2Session } from 'node:http2';
 import type { Server, Socket } from 'node:net';
@@ -15,20 +15,19 @@ export interface Connections {
 type Registry = WeakMap<Server, Connections>;
 
 /** Test runners and hot reloading load this module many times. All copies share one subscription. */
-const shared = Symbol.for('conclave.connections.1');
-const listens: Channel & { [shared]?: Registry } = channel('tracing:net.server.listen:asyncStart');
+const listens: Channel & { conclaveConnections?: Registry } = channel('tracing:net.server.listen:asyncStart');
 
 /**
  * The connections of each server that started listening after this module was loaded. Node cannot list them
  * later, and a drain learns of a server only when `onDrain` returns it.
  */
-export const serverConnections: Registry = (listens[shared] ??= trackServers());
+export const serverConnections: Registry = (listens.conclaveConnections ??= trackServers());
 
 function trackServers(): Registry {
   const registry: Registry = new WeakMap();
   // Other runtimes emulate sockets, and a wrong `bytesRead` would make a running request look unused.
   if ('bun' in process.versions || 'deno' in process.versions) return registry;
-  listens.subscribe((message) => {
+  subscribe(listens.name, (message) => {
     const { server } = message as { server: Server };
     if (!registry.has(server)) registry.set(server, track(server));
   });

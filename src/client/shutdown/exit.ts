@@ -1,5 +1,7 @@
+import { inspect } from 'node:util';
 import type { Signal } from '../../base/cancellation.js';
 import { isConclaveError } from '../../base/errors.js';
+import { emitWarning } from '../../base/warnings.js';
 import { whenAborted } from '../../base/when-aborted.js';
 
 /**
@@ -13,7 +15,16 @@ export function surviveClosedErrors(): void {
 }
 
 function onUncaught(error: unknown): void {
-  if (isCausedByClose(error)) process.once('uncaughtException', () => {});
+  if (!isCausedByClose(error)) {
+    if (!isConclaveError(error, 'OUTCOME_UNKNOWN', 'HOLD_LOST')) return;
+    // Closing causes these too, but they mean that work was left half done.
+    emitWarning(
+      'shutdown: a call failed, and its error was not caught. To let it finish, return its promise from onDrain.',
+      inspect(error),
+    );
+    process.exitCode = 1;
+  }
+  process.once('uncaughtException', () => {});
 }
 
 function isCausedByClose(error: unknown): boolean {

@@ -240,6 +240,16 @@ describe('a signal during startup', { timeout: 60_000 }, () => {
     expect(await runAndTerminate(prelude + register + calls + migrate)).toEqual(clean);
   });
 
+  it('finishes afterClose, but reports a failure, if the close leaves work half done', async () => {
+    const code = `
+      const hold = await conclave.mutex('m').acquire();
+      console.log('ready');
+      while (true) await sleep(1).then(() => hold.assertHeld());`;
+    const { exit, stdout, stderr } = await runAndTerminate(prelude + register + code);
+    expect([exit, stdout]).toEqual([1, clean.stdout]);
+    expect(stderr).toContain('HoldLostError');
+  });
+
   it('still crashes on another error, even after a ClosedError #startup-other-error', async () => {
     for (const bug of ["throw new Error('a bug')", "sleep(1).then(() => { throw new Error('a bug'); })"]) {
       const { exit, stderr } = await runAndTerminate(

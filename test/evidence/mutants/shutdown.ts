@@ -263,8 +263,8 @@ export const shutdownMutants: readonly Mutant[] = [
   {
     name: 'shutdown: every uncaught error is ignored',
     file: 'src/client/shutdown/exit.ts',
-    find: 'if (isCausedByClose(error))',
-    replace: '',
+    find: '!isCausedByClose(error)',
+    replace: 'false',
     test: 'startup-other-error',
   },
   {
