@@ -28,7 +28,7 @@ export function checkShutdownOptions(options: ShutdownOptions, what: string): vo
   const { drainTimeoutMs = defaultDrainTimeoutMs, onDrain } = options;
   checkTimeout(drainTimeoutMs, `${what}: drainTimeoutMs`);
   if (onDrain !== undefined && typeof onDrain !== 'function')
-    throw new TypeError(`${what}: onDrain must be a function, such as () => server.close()`);
+    throw new TypeError(`${what}: onDrain must be a function, such as () => server`);
 }
 
 /** The first stage of a shutdown, in which the client takes no new work but still serves all other calls. */
