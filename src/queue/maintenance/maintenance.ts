@@ -16,6 +16,7 @@ import { QueueLimits } from '../limits/queue-limits.js';
 import type { QueueContext } from '../model/context.js';
 import { MaintenanceCatchUp } from './catch-up.js';
 import { checkGroups } from './check-groups.js';
+import { expireOutcomes } from './expiry/expire-outcomes.js';
 import { fireSchedules } from './fire-schedules.js';
 import { keepLimits } from './keep-limits.js';
 import { promoteDelayed } from './promote-delayed.js';
@@ -91,7 +92,8 @@ export class QueueMaintenance {
       void this.#campaign(
         candidacy,
         { prefix: layout.maintenance, title: `maintenance of ${layout.title}`, spec: exclusive },
-        (context) => Promise.all(tasks.map((task) => reconcile(context, task, loops))),
+        (context) =>
+          Promise.all([...tasks.map((task) => reconcile(context, task, loops)), expireOutcomes(context)]),
       );
       void this.#stopWhenUnused(candidacy, () => candidacies.delete(layout.prefix));
     }

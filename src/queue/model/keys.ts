@@ -50,6 +50,10 @@ export class QueueLayout {
   readonly results: string;
   /** See `cancelledOf`. */
   readonly cancelled: string;
+  /** The prefixes of all keys that have a lease from `Retention`. */
+  readonly retained: readonly string[];
+  /** A key that records how old the `retained` keys are. */
+  readonly ages: string;
   /** A key that every enqueue with a `maxSize` writes. */
   readonly puts: string;
   /** The floors of all groups. */
@@ -97,6 +101,8 @@ export class QueueLayout {
     this.dead = `${prefix}dead/`;
     this.results = `${prefix}result/`;
     this.cancelled = `${prefix}cancelled/`;
+    this.retained = [this.results, this.cancelled, this.interruptionOf('')];
+    this.ages = `${prefix}ages`;
     this.puts = `${prefix}puts`;
     this.groups = `${prefix}floor/group/`;
     this.slots = `${prefix}slot/`;

@@ -9,10 +9,12 @@ const retentionsOf = weakMemo<ClientContext, Map<number, Retention>>(() => new M
 
 /**
  * Provides the leases that retain the outcomes of jobs. Leases are expensive, so jobs that finish within a
- * tenth of `keepMs` share one until it is full, even across queues.
+ * tenth of `keepMs` share one until it is full, even across queues. If an etcd election restarts a lease,
+ * `expireOutcomes` revokes it on time.
  */
 export class Retention {
   readonly keepMs: number;
+  readonly ttlSeconds: number;
   readonly #client: ClientContext;
   #lease: Promise<bigint> | undefined;
   /** An upper bound on the number of keys attached to the lease. */
@@ -33,6 +35,7 @@ export class Retention {
   constructor(client: ClientContext, keepMs: number) {
     this.#client = client;
     this.keepMs = keepMs;
+    this.ttlSeconds = Math.ceil((this.keepMs * 1.1) / 1_000);
   }
 
   /** Returns a lease for one outcome, or undefined if outcomes are not retained. */
@@ -48,8 +51,7 @@ export class Retention {
     const wallNow = runtime.wallNow();
     const ageMs = Math.max(now - this.#grantedAt, Math.abs(wallNow - this.#grantedAtWall));
     if (this.#lease && ageMs < this.keepMs / 10 && ++this.#keys <= keysPerLease) return this.#lease;
-    const ttlSeconds = Math.ceil((this.keepMs * 1.1) / 1_000);
-    const lease = store.lease.grant({ ttlSeconds }).then(({ id }) => id);
+    const lease = store.lease.grant({ ttlSeconds: this.ttlSeconds }).then(({ id }) => id);
     lease.catch(() => this.forget(lease)); // the next call requests a new lease
     this.#grantedAt = now;
     this.#grantedAtWall = wallNow;
