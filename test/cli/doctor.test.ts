@@ -257,6 +257,15 @@ describe('history', () => {
     expect(verdicts(evaluateHistory(2_000_000n, 10n))).toEqual(['warning']);
   });
 
+  it.each([
+    [0.8, 'note'],
+    [2, 'warning'],
+  ])('with two hours of 50 jobs per second and %d of 4 GB in use is a %s', (gigabytes, verdict) => {
+    const inUse = { sizeBytes: gigabytes * 1e9, quotaBytes: 4e9 };
+
+    expect(verdicts(evaluateHistory(11_440_000n, 10_000_000n, inUse))).toEqual([verdict]);
+  });
+
   it('is ok if it was compacted recently', () =>
     expect(verdicts(evaluateHistory(2_000_000n, 1_990_000n))).toEqual(['ok']));
 });

@@ -1,4 +1,4 @@
-import { longHistory } from '../../../base/quota.js';
+import { type DatabaseUsage, fullest, longHistory, usageText, usedShare } from '../../../base/quota.js';
 import {
   type Conclave,
   fromKey,
@@ -14,6 +14,10 @@ const tinyTtlSeconds = 1;
 const probeTtlSeconds = 30;
 /** How long to wait for the expected notification from a watch. */
 const watchMs = 5_000;
+/** The history of a small job per revision, from `docs/operations/capacity.md`. */
+const bytesPerRevision = 600;
+/** The history doubles between two periodic compactions, and should then stay below 80% of the quota. */
+const maxHistoryShare = 0.4;
 
 /** Latency samples, in milliseconds. */
 export interface Delays {
@@ -148,11 +152,15 @@ export function evaluateTtl(
  * Checks how much history etcd retains. The auto-compaction setting cannot be queried, but a watch reveals
  * the compact revision.
  */
-export async function checkHistory({ conclave }: CheckContext): Promise<readonly CheckResult[]> {
+export async function checkHistory({ conclave, reachable }: CheckContext): Promise<readonly CheckResult[]> {
   const { store } = conclave;
   const key = probeKey(conclave);
   const { header } = await store.get(key);
-  return evaluateHistory(header.revision, await compactRevisionOf(conclave, key));
+  const inUse = reachable.map(({ status: { dbSizeInUseBytes, dbSizeQuotaBytes: quota } }) => ({
+    sizeBytes: Number(dbSizeInUseBytes),
+    quotaBytes: quota === undefined ? quota : Number(quota),
+  }));
+  return evaluateHistory(header.revision, await compactRevisionOf(conclave, key), fullest(inUse));
 }
 
 /**
@@ -175,26 +183,38 @@ async function compactRevisionOf(conclave: Conclave, key: string): Promise<bigin
   return 0n;
 }
 
-/** @param compactRevision the oldest retained revision, or 0n if the history was never compacted */
-export function evaluateHistory(revision: bigint, compactRevision: bigint): readonly CheckResult[] {
+/**
+ * A long history does not show that compaction is off, because a busy cluster writes millions of revisions within its
+ * retention. It is therefore evaluated by its size.
+ *
+ * @param compactRevision the oldest retained revision, or 0n if the history was never compacted
+ * @param inUse the part of the database that is in use, if this user may read it
+ */
+export function evaluateHistory(
+  revision: bigint,
+  compactRevision: bigint,
+  inUse?: DatabaseUsage,
+): readonly CheckResult[] {
   const kept = revision - compactRevision;
-  const advice = 'set --auto-compaction-retention (off by default), or compact periodically';
-  if (kept > longHistory)
+  const advice = 'set --auto-compaction-retention (off by default) to 10m or less';
+  if (compactRevision === 0n) {
+    const text = `all ${kept} revisions are retained, because the history has never been compacted`;
+    return [kept > longHistory ? warning('history', text, advice) : note('history', `${text}; ${advice}`)];
+  }
+  const text = `${kept} revisions are retained; revisions before ${compactRevision} are compacted`;
+  if (kept <= longHistory) return [ok('history', text)];
+
+  const usage = inUse ?? { sizeBytes: Number(kept) * bytesPerRevision, quotaBytes: undefined };
+  const withSize = `${text}. The ${inUse ? 'size in use' : 'estimated size'} is ${usageText(usage)}`;
+  if (usedShare(usage) > maxHistoryShare)
     return [
       warning(
         'history',
-        `${kept} revisions are retained, and the history will grow until etcd is over quota`,
-        advice,
+        `${withSize}, and the history can double between two compactions`,
+        `${advice}, or raise --quota-backend-bytes`,
       ),
     ];
-  if (compactRevision === 0n)
-    return [
-      note(
-        'history',
-        `all ${kept} revisions are retained, because the history has never been compacted; ${advice}`,
-      ),
-    ];
-  return [ok('history', `${kept} revisions are retained; revisions before ${compactRevision} are compacted`)];
+  return [note('history', `${withSize}. If the compacted revision does not advance, ${advice}`)];
 }
 
 /** Reports that clocks were not checked, because they cannot be measured through etcd. */
