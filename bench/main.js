@@ -7,6 +7,7 @@ const names = [
   'coordination',
   'queue',
   'fleet',
+  'history',
   'failover',
   'dashboard',
   'startup',
@@ -24,6 +25,8 @@ if (name === '' || name.startsWith('--')) {
   await compare(args.slice(1), (await import('./queue/queues.js')).queues);
 } else if (name === 'fleet') {
   await (await import('./fleet/main.js')).main(args.slice(1));
+} else if (name === 'history') {
+  await (await import('./fleet/history.js')).main(args.slice(1));
 } else if (name === 'failover') {
   await (await import('./failover/failover.js')).main(args.slice(1));
 } else if (name === 'dashboard') {

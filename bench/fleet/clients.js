@@ -14,6 +14,7 @@ await serve({
     fleet = new Fleet(environmentOf(connection), shape);
     return fleet.warmUp();
   },
+  runToEnd: ({ shape, ...connection }) => new Fleet(environmentOf(connection), shape).runToEnd(),
   async measure(shape) {
     const [cpu, loop] = [process.cpuUsage(), performance.eventLoopUtilization()];
     const history = await fleet.measure();

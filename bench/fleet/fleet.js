@@ -37,9 +37,15 @@ import { planOf, roundTripMsOf } from './shape.js';
 
 /** The workers start evenly over this time. */
 const rampUpMs = 200;
+/** The time allowed for an acknowledgment or a release. */
+const settleMs = 200;
 
 /** Each returns a function that uses the primitive once, and calls `work` when it may proceed. */
 const primitives = {
+  mutex(client, { limit }, worker) {
+    const mutex = client.mutex(`lock${worker % limit}`);
+    return (work) => mutex.run(work);
+  },
   semaphore(client, { limit }) {
     const semaphore = client.semaphore('shared', { limit });
     return (work) => semaphore.run(work);
@@ -65,6 +71,7 @@ export class Fleet {
   #jobs = [];
   #starts = [];
   #errors = [];
+  #isProducing = true;
   #onError = (error) => void this.#errors.push(error);
 
   /** @param {Environment} environment @param {import('./shape.js').Shape} shape */
@@ -96,6 +103,24 @@ export class Fleet {
     return { jobs: this.#jobs, starts: this.#starts, errors: this.#errors.length, from, to };
   }
 
+  /**
+   * Warms up, measures, and then finishes every job. The shape must not have paused groups.
+   *
+   * @returns {Promise<number>} the number of jobs, or of uses of the primitive
+   * @throws the first error
+   */
+  async runToEnd() {
+    await this.warmUp();
+    await this.measure();
+    this.#isProducing = false;
+    const isRunning = ({ at, ms }) => at + ms + settleMs > this.#environment.now();
+    while (this.#starts.length < this.#jobs.length || this.#starts.some(isRunning)) {
+      await this.#environment.advance(settleMs);
+      if (this.#errors.length > 0) throw this.#errors[0];
+    }
+    return this.#starts.length;
+  }
+
   #connect(count) {
     return Promise.all(
       times(count, (index) => this.#environment.connect(index, roundTripMsOf(this.#shape, index))),
@@ -110,7 +135,8 @@ export class Fleet {
     if (throttle || this.#shape.paused) await this.#environment.run(this.#fillLimitedGroups());
     const options = { concurrency, onError: this.#onError, ...(rate && { rate }) };
     await this.#startWorkers((client, worker) => {
-      const handler = ({ value, fencingToken }) => this.#handle(worker, this.#jobs[value], fencingToken);
+      const handler = ({ value, fencingToken }) =>
+        this.#handle(worker, this.#jobs[Number(value)], fencingToken);
       for (const queue of this.#queuesOf(client)) queue.work(handler, options).catch(this.#onError);
     });
     if (throttle) await this.#resumeThrottledGroups();
@@ -124,7 +150,7 @@ export class Fleet {
   async #warmUpPrimitive() {
     const { kind, concurrency, warmUpMs } = this.#shape;
     await this.#startWorkers((client, worker) => {
-      const use = primitives[kind](client, this.#plan);
+      const use = primitives[kind](client, this.#plan, worker);
       for (let slot = 0; slot < concurrency; slot++) void this.#keepUsing(use, worker);
     });
     await this.#environment.advance(warmUpMs);
@@ -138,7 +164,7 @@ export class Fleet {
   }
 
   async #keepUsing(use, worker) {
-    while (true) {
+    while (this.#isProducing) {
       const call = { dueAt: this.#environment.now() };
       try {
         await use(() => this.#handle(worker, call));
@@ -152,7 +178,9 @@ export class Fleet {
   #handle(worker, job, token) {
     const ms = exponential(this.#random.durations, this.#shape.handlerMs);
     this.#starts.push({ worker, job, token, at: this.#environment.now(), ms });
-    return this.#environment.sleep(this.#workers[worker], ms);
+    const { resultBytes } = this.#shape;
+    const working = this.#environment.sleep(this.#workers[worker], ms);
+    return resultBytes ? working.then(() => 'x'.repeat(resultBytes)) : working;
   }
 
   /** Enqueues more jobs than an ideal fleet could start. */
@@ -172,7 +200,7 @@ export class Fleet {
         await queue.pause({ group });
         if (limit === 'throttled') await queue.setLimits({ group, rate: this.#plan.throttle });
         const jobs = times(this.#shape.heldJobs, () => this.#record({ queue: 0, options: { group }, limit }));
-        await queue.enqueueAll(jobs.map(({ value }) => ({ value, group })));
+        await queue.enqueueAll(jobs.map(({ value }) => ({ value: this.#padded(value), group })));
       }
     }
   }
@@ -189,7 +217,7 @@ export class Fleet {
   #enqueueAll(queue, count) {
     const jobs = times(count, () => this.#newJob(queue));
     for (const job of jobs) job.precedes = job.value + 1;
-    const entries = jobs.map(({ value, options }) => ({ value, ...options }));
+    const entries = jobs.map(({ value, options }) => ({ value: this.#padded(value), ...options }));
     return this.#queueOf(this.#producers[0], queue).enqueueAll(entries);
   }
 
@@ -198,13 +226,13 @@ export class Fleet {
     const queues = this.#queuesOf(client);
     const meanGapMs = (1_000 * this.#shape.producers) / this.#plan.perSecond;
     let at = this.#environment.now();
-    while (true) {
+    while (this.#isProducing) {
       at += exponential(this.#random.arrivals, meanGapMs);
       const waitMs = at - this.#environment.now();
       if (waitMs > 0) await this.#environment.sleep(client, waitMs);
       const job = this.#newJob(this.#pick(queues.length));
       const onEnqueued = () => (job.precedes = this.#jobs.length);
-      queues[job.queue].enqueue(job.value, job.options).then(onEnqueued, this.#onError);
+      queues[job.queue].enqueue(this.#padded(job.value), job.options).then(onEnqueued, this.#onError);
     }
   }
 
@@ -217,6 +245,11 @@ export class Fleet {
       ...(delayMs && { delayMs: 1 + this.#pick(delayMs) }),
     };
     return this.#record({ queue, options });
+  }
+
+  #padded(value) {
+    const { valueBytes } = this.#shape;
+    return valueBytes ? String(value).padStart(valueBytes - '""'.length) : value;
   }
 
   #record(fields) {
@@ -233,7 +266,7 @@ export class Fleet {
   #queueOf(client, index) {
     const { limit } = this.#plan;
     const { groupConcurrency, groupRate } = this.#shape;
-    return client.queue(`q${index}`, {
+    return client.queue(`q${index}`.padEnd(this.#shape.nameBytes, '-'), {
       ...(limit && { maxRunning: limit }),
       ...(groupConcurrency > 1 && { groupConcurrency }),
       ...(groupRate && { groupRate: { max: groupRate, perMs: 1_000 } }),

@@ -22,7 +22,17 @@ const command = [
  * @param {{ isProduction: boolean }} options
  * @throws MissingDependencyError if the peer or its server is not available
  */
-export async function measureReal(shape, peer, options) {
+export function measureReal(shape, peer, options) {
+  return withClients({ shape, peer, ...options }, async (clients, setup) => {
+    await clients.request(0, { warmUp: setup });
+    const before = await costsOf(clients.server);
+    const figures = await clients.request(0, { measure: shape });
+    return { ...figures, ...costsPerJob(before, await costsOf(clients.server), figures.started) };
+  });
+}
+
+/** Starts a server and its proxies, and calls `use` with the driver of clients.js and the setup to send to it. */
+export async function withClients({ shape, peer, ...options }, use) {
   const server = await startServer(peer, options);
   const proxies = new DelayingProxies();
   const clients = new Driver(command, server);
@@ -32,10 +42,7 @@ export async function measureReal(shape, peer, options) {
         proxies.open(server.address, Math.round(roundTripMsOf(shape, index))),
       ),
     );
-    await clients.request(0, { warmUp: { shape, peer, addresses, login: server.login ?? {} } });
-    const before = await costsOf(server);
-    const figures = await clients.request(0, { measure: shape });
-    return { ...figures, ...costsPerJob(before, await costsOf(server), figures.started) };
+    return await use(clients, { shape, peer, addresses, login: server.login ?? {} });
   } finally {
     await clients.close();
     proxies.close();

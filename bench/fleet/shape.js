@@ -2,7 +2,7 @@
 
 /** @typedef {typeof defaults} Shape */
 export const defaults = {
-  kind: 'queue', // Or semaphore, limiter or counter.
+  kind: 'queue', // Or mutex, semaphore, limiter or counter.
   workers: 50, // The number of processes.
   concurrency: 1, // Per process and queue.
   handlerMs: 200, // The mean of an exponential distribution.
@@ -13,6 +13,10 @@ export const defaults = {
   burst: 0, // Replaces the backlog with this many jobs, which arrive together at idle workers.
   producers: 10,
   queues: 1,
+  locks: 1, // The processes are spread over this many mutexes.
+  valueBytes: 0, // Pads the JSON of each job to this size,
+  nameBytes: 0, // and the name of each queue.
+  resultBytes: 0, // Each handler returns a string of this length. With 0, no result is retained.
   groups: 0, // Per slot.
   tenants: 0, // Replaces `groups` with this many groups in total.
   throttled: 0, // Further groups, each with a stored rate and a backlog,
@@ -33,17 +37,29 @@ export const defaults = {
   seed: 1,
 };
 
-const kinds = ['queue', 'semaphore', 'limiter', 'counter'];
+const kinds = ['queue', 'mutex', 'semaphore', 'limiter', 'counter'];
 const counts = [
   'workers',
   'concurrency',
   'producers',
   'queues',
+  'locks',
   'priorities',
   'groupConcurrency',
   'heldJobs',
 ];
-const integers = [...counts, 'burst', 'seed', 'tenants', 'throttled', 'paused', 'groupRate'];
+const integers = [
+  ...counts,
+  'burst',
+  'seed',
+  'tenants',
+  'throttled',
+  'paused',
+  'groupRate',
+  'valueBytes',
+  'nameBytes',
+  'resultBytes',
+];
 const positive = [...counts, 'handlerMs', 'minMs', 'throttledLoad'];
 
 /**
@@ -72,7 +88,8 @@ export function shapeOf(parameters) {
 /** Derives the limits, the ideal rate and the duration of the measurement. @param {Shape} shape */
 export function planOf(shape) {
   const slots = shape.workers * shape.concurrency * shape.queues;
-  const limit = shape.maxRunning ? Math.round(slots * shape.maxRunning) : undefined;
+  const permits = shape.maxRunning ? Math.round(slots * shape.maxRunning) : undefined;
+  const limit = shape.kind === 'mutex' ? Math.min(shape.locks, shape.workers) : permits;
   const capacity = ((limit ?? slots) * 1_000) / shape.handlerMs;
   const rate = shape.rate ? { max: Math.round(capacity * shape.rate), perMs: 1_000 } : undefined;
   const throttle = shape.throttled ? rateOf((capacity * shape.throttledLoad) / shape.throttled) : undefined;

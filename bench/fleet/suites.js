@@ -45,3 +45,29 @@ export const realSuites = {
   // A larger fleet at a fifth of the speed.
   slow: [{ workers: 100, load: 0.7, handlerMs: 1_000, nearMs: 5, farMs: 50, minMs: 10_000, warmUpMs: 4_000 }],
 };
+
+const job = { valueBytes: 100, jobs: 400 };
+const few = { ...job, workers: 10, handlerMs: 50, load: 0.5 };
+const many = { ...job, load: 0.5 };
+
+/** The shapes of history.js, by the id of their row in capacity.md. */
+export const historyShapes = {
+  backlog: { ...few, load: 0, concurrency: 5, handlerMs: 200 },
+  'backlog-50': { ...many, load: 0 },
+  'steady-1': { ...few, workers: 1, handlerMs: 2, farMs: 1, load: 0.05, jobs: 200 },
+  steady: few,
+  'steady-50': many,
+  'idle-50': { ...many, load: 0.1, jobs: 300 },
+  delays: { ...few, delayMs: 500 },
+  groups: { ...few, tenants: 900 },
+  maxRunning: { ...few, concurrency: 2, maxRunning: 0.5 },
+  rate: { ...few, rate: 1 },
+  groupRate: { ...few, tenants: 900, groupRate: 5 },
+  result: { ...few, resultBytes: 100 },
+  'long-name': { ...few, nameBytes: 32 },
+  '1kB': { ...few, valueBytes: 1_000 },
+  '10kB': { ...few, valueBytes: 10_000 },
+  lock: { kind: 'mutex', workers: 10, locks: 10, handlerMs: 10, jobs: 1_000 },
+  contended: { kind: 'mutex', handlerMs: 2, jobs: 2_000 },
+  semaphore: { kind: 'semaphore', maxRunning: 0.1, handlerMs: 20 },
+};

@@ -13,15 +13,26 @@ const bytesPerRequest = 7_000;
  * @param {string} peer `conclave`, the commit of a release, or several of them joined by `+`
  */
 export async function measureVirtual(shape, peer) {
-  // Draining the microtasks without a turn of the event loop is faster.
-  const drain = () => new Promise((resolve) => queueMicrotask(() => process.nextTick(resolve)));
-  const world = await World.open({ seed: shape.seed, members: 1, trace: false, drain });
+  const world = await openWorld(shape);
   const readCosts = countCosts(world.engine);
   const fleet = new Fleet(environmentOf(world, shape, peer.split('+').map(loadConclave)), shape);
   await fleet.warmUp();
   const before = readCosts();
   const figures = figuresOf(shape, await fleet.measure());
   return { ...figures, ...costsPerJob(before, readCosts(), figures.started) };
+}
+
+/** Returns the revisions per job of a whole run, as history.js measures them on etcd. */
+export async function countRevisions(shape) {
+  const world = await openWorld(shape);
+  const count = await new Fleet(environmentOf(world, shape, [loadConclave('conclave')]), shape).runToEnd();
+  return Number(world.engine.execute('status', {}).header.revision) / count;
+}
+
+function openWorld({ seed }) {
+  // Draining the microtasks without a turn of the event loop is faster.
+  const drain = () => new Promise((resolve) => queueMicrotask(() => process.nextTick(resolve)));
+  return World.open({ seed, members: 1, trace: false, drain });
 }
 
 /** @returns {import('./fleet.js').Environment} */

@@ -2,7 +2,7 @@ import { createRequire } from 'node:module';
 
 /** A fleet and its load. bench/fleet/shape.js has the meaning and the default of each parameter. */
 export interface FleetParameters {
-  readonly kind?: 'queue' | 'semaphore' | 'limiter' | 'counter';
+  readonly kind?: 'queue' | 'mutex' | 'semaphore' | 'limiter' | 'counter';
   readonly workers?: number;
   readonly concurrency?: number;
   readonly handlerMs?: number;
@@ -13,6 +13,10 @@ export interface FleetParameters {
   readonly burst?: number;
   readonly producers?: number;
   readonly queues?: number;
+  readonly locks?: number;
+  readonly valueBytes?: number;
+  readonly nameBytes?: number;
+  readonly resultBytes?: number;
   readonly groups?: number;
   readonly tenants?: number;
   readonly throttled?: number;
@@ -55,9 +59,11 @@ export interface FleetFigures {
 // Node's loader resolves the benchmark's imports to `dist`, which is where a mutant is applied.
 const load = createRequire(new URL('../../bench/fleet/', import.meta.url));
 const { shapeOf } = load('./shape.js') as { shapeOf: (parameters: FleetParameters) => object };
-const { measureVirtual } = load('./virtual.js') as {
+const { measureVirtual, countRevisions } = load('./virtual.js') as {
   measureVirtual: (shape: object, peer: string) => Promise<FleetFigures>;
+  countRevisions: (shape: object) => Promise<number>;
 };
+const { historyShapes } = load('./suites.js') as { historyShapes: Record<string, FleetParameters> };
 
 /**
  * Runs a shape of `npm run bench -- fleet` in virtual time. The same arguments always return the same figures.
@@ -66,4 +72,9 @@ const { measureVirtual } = load('./virtual.js') as {
  */
 export function runFleet(parameters: FleetParameters, peer = 'conclave'): Promise<FleetFigures> {
   return measureVirtual(shapeOf(parameters), peer);
+}
+
+/** Runs a shorter version of a shape of `npm run bench -- history` in virtual time. */
+export function revisionsPerJob(name: string): Promise<number> {
+  return countRevisions(shapeOf({ ...historyShapes[name], jobs: 100 }));
 }
