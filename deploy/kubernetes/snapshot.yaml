@@ -42,14 +42,14 @@ spec:
                 - |
                   cd /snapshots
                   rm -f ./*.db.part
-                  missing=$((ROOM_MIB * 1024 - $(df -Pk . | awk 'END { print $4 }')))
+                  missing=$((ROOM_MIB * 1024 - $(stat -f -c %a .) * $(stat -f -c %S .) / 1024)) # in KiB
                   [ $missing -gt 0 ] || exit 0
                   is_intact() { # A snapshot ends with the SHA-256 of its contents.
                     [ "$(head -c -32 "$1" | sha256sum | cut -c -64)" = "$(tail -c 32 "$1" | od -An -v -tx1 | tr -d ' \n')" ]
                   }
                   ls -t ./*.db | {
                     while read -r file && ! is_intact "$file"; do echo "$file is damaged" >&2; done
-                    tac
+                    sed '1!G; h; $!d' # Print the remaining names in reverse, oldest first.
                   } | while [ $missing -gt 0 ] && read -r file; do
                     missing=$((missing - $(du -k "$file" | cut -f 1)))
                     rm -fv "$file"
@@ -82,7 +82,7 @@ spec:
           containers:
             - name: tidy # Runs only after a successful save, so snapshots do not expire while backups fail.
               image: busybox:1.37
-              command: [sh, -c, 'find /snapshots -name "*.db" -mmin +2880 -delete; ls -l /snapshots']
+              command: [sh, -c, 'find /snapshots -name "*.db" -mmin +2880 -exec rm -f {} +; ls -l /snapshots']
               securityContext:
                 allowPrivilegeEscalation: false
                 readOnlyRootFilesystem: true

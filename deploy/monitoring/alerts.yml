@@ -59,8 +59,9 @@ groups:
           description: >-
             After that time, new connections fail. Renew the certificate as described in deploy/README.md.
 
+      # Applications that use conclave/otel export this counter too.
       - alert: ConclaveClusterReplaced
-        expr: increase(conclave_cluster_replacements_total[1h]) > 0
+        expr: sum by (job) (increase(conclave_cluster_replacements_total[1h])) > 0
         labels: { severity: critical }
         annotations:
           summary: etcd was wiped, replaced or restored from a snapshot

@@ -1,7 +1,8 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { expect, it } from 'vitest';
 
-import { Copy, documentedBlock } from './copy.js';
+import { Copy } from './copy.js';
+import { documentedBlock } from './readme.js';
 
 const generate = './certificates.sh shop';
 const renew = documentedBlock('commands: renew certificates');

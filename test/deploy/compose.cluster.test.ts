@@ -1,4 +1,4 @@
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it, vi } from 'vitest';
@@ -9,6 +9,7 @@ import { lacks } from '../support/rig/etcd-version.js';
 import { CommandLine } from './command-line.js';
 import { containerOf, documentedCommands, services } from './compose.js';
 import { Hosts, type Running } from './hosts.js';
+import { enableAuthentication } from './readme.js';
 import { revisionBump } from './revision-bump.js';
 
 const skipReason = lacksTool('netns') ?? lacks('3.6');
@@ -88,4 +89,20 @@ it('the restore procedure in the README recovers the data, and fencing tokens ke
     expect(token).toBeGreaterThan(latest);
     latest = await conclave.token();
   }
+});
+
+it('with authentication, the members stay healthy, and saving a snapshot keeps the newest 48', async () => {
+  for (const command of enableAuthentication) await compose(['exec', '-T', 'etcd-0', ...command]);
+  const snapshots = join(folder, 'snapshots');
+  for (const file of readdirSync(snapshots)) rmSync(join(snapshots, file));
+  const old = Array.from({ length: 50 }, (_, minute) => `2000-01-01-${1000 + minute}.db`);
+  for (const [time, file] of ['failed.db.part', ...old].entries()) {
+    writeFileSync(join(snapshots, file), '');
+    utimesSync(join(snapshots, file), time, time);
+  }
+
+  await runBlock('save');
+
+  expect(readdirSync(snapshots).sort()).toEqual([...old.slice(3), expect.stringMatching(/\.db$/)]);
+  await Promise.all(names.map(healthy));
 });

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { parse } from 'yaml';
 
 import { root, run } from '../project/program.js';
-import { documentedBlock } from './copy.js';
+import { documentedBlock } from './readme.js';
 import type { Container } from './hosts.js';
 
 interface Service {

@@ -3,16 +3,6 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 
 import { root, run } from '../project/program.js';
-import { snippetsOf } from '../project/snippets.js';
-
-/** Returns the code block of deploy/README.md that follows the comment. */
-export function documentedBlock(comment: string): string {
-  const file = 'deploy/README.md';
-  const snippets = snippetsOf(file, readFileSync(join(root, file), 'utf8'));
-  const snippet = snippets.find(({ comments }) => comments.includes(comment));
-  if (!snippet) throw new Error(`${file} has no block "${comment}"`);
-  return snippet.code;
-}
 
 /** An operator's copy of deploy/, as npm installs it: without `.gitignore` and the files that it lists. */
 export class Copy implements Disposable {

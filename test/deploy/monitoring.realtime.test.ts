@@ -9,8 +9,9 @@ import { documentedTable } from '../operations/document.js';
 import { root, run } from '../project/program.js';
 import { FakeOverview } from '../dashboard/ui/fake-overview.js';
 import { parseMetrics } from '../dashboard/ui/metrics-text.js';
-import { documentedBlock } from './copy.js';
+import { documentedBlock } from './readme.js';
 import { etcdSeries } from './etcd-series.js';
+import { incidents } from './incidents.js';
 import { programSeries } from './program-series.js';
 import { parseQuery, type Series } from './promql.js';
 
@@ -59,26 +60,14 @@ const cronJobSeries = ['kube_cronjob_created', 'kube_cronjob_status_last_success
   cronjob: 'etcd-snapshot',
 }));
 
-/** Series that `FakeOverview` does not produce. */
-const otherUiSeries: readonly Series[] = [
-  { __name__: 'conclave_problem_causes', namespace: 'shop', cause: 'unreadable' },
-  { __name__: 'conclave_certificate_expiry_timestamp_seconds', role: 'server', endpoint: 'etcd-0:2379' },
-  { __name__: 'conclave_cluster_replacements_total' },
-  { __name__: 'conclave_queue_overdue_job_seconds', namespace: 'shop', queue: 'mails' },
-];
-
 /** All series that Prometheus would scrape, including the target labels that it adds. */
-const known = [
-  ...(await uiSeries()),
-  ...(await programSeries()),
-  ...otherUiSeries,
-  ...etcdSeries,
-  ...cronJobSeries,
-].map((series) => ({
-  ...series,
-  job: 'shop',
-  instance: 'shop-0:8379',
-}));
+const known = [...(await uiSeries()), ...(await programSeries()), ...etcdSeries, ...cronJobSeries].map(
+  (series) => ({
+    ...series,
+    job: 'shop',
+    instance: 'shop-0:8379',
+  }),
+);
 
 /**
  * Checks that an expression uses only existing series and labels.
@@ -108,6 +97,10 @@ describe('alerts.yml', () => {
       expect(annotations.summary).toMatch(/\S/);
       expect(annotations.description).toMatch(/\S/);
     }
+  });
+
+  it('has an incident for each alert, which promtool replays', () => {
+    expect(new Set(incidents.map(({ alert }) => alert))).toEqual(new Set(rules.map(({ alert }) => alert)));
   });
 
   it('becomes a PrometheusRule with the command in the README', async () => {
