@@ -33,6 +33,7 @@ export type { SignalShutdownOptions } from './client/shutdown/signals.js';
 export type { ForceReleaseOptions, RequestReleaseOptions } from './core/hold/request-release.js';
 export type { DatabaseUsage } from './base/quota.js';
 export type { Health, HealthOptions } from './client/health.js';
+export type { CallFailure } from './base/call-failures.js';
 export type { Hold } from './core/hold/hold.js';
 export { ignoreEnclosingHolds } from './core/hold/held-in-context.js';
 export type { TryOptions } from './core/hold/acquirer.js';

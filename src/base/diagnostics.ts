@@ -35,6 +35,8 @@ export interface DiagnosticEvents {
   'conclave:keep-alive': { leaseId: bigint; endpoint: string; latencyMs: number };
   /** A request, a stream or a whole protocol step is being retried. */
   'conclave:retry': { what: string; attempt: number; error: unknown };
+  /** A long-running call had an error. See `Health.failures`. */
+  'conclave:call-failed': { call: string; state: 'retrying' | 'ended'; error: unknown };
   /**
    * The etcd cluster was re-created or restored from a snapshot. Every hold is lost or re-established, and
    * watches restart. `known` is the last revision seen before the change.
@@ -60,6 +62,7 @@ const channels: Readonly<Record<keyof DiagnosticEvents, Channel>> = {
   'conclave:session-lost': channel('conclave:session-lost'),
   'conclave:keep-alive': channel('conclave:keep-alive'),
   'conclave:retry': channel('conclave:retry'),
+  'conclave:call-failed': channel('conclave:call-failed'),
   'conclave:other-store': channel('conclave:other-store'),
   'conclave:event-loop-lag': channel('conclave:event-loop-lag'),
 };

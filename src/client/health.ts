@@ -1,4 +1,5 @@
 import type { AbortOptions } from '../base/abort-options.js';
+import type { CallFailure } from '../base/call-failures.js';
 import { sessionKey } from '../base/keys.js';
 import type { DatabaseUsage } from '../base/quota.js';
 import type { Runtime, Timer } from '../base/runtime.js';
@@ -28,6 +29,11 @@ export interface Health {
    * user in time, and on the in-memory engine.
    */
   readonly database?: DatabaseUsage;
+  /**
+   * The long-running calls, such as `work` and `lead`, that are retrying or have ended with an error, including
+   * those of Conclaves derived from this one. Omitted if there are none.
+   */
+  readonly failures?: readonly CallFailure[];
 }
 
 export async function healthOf(client: ClientContext, options: HealthOptions): Promise<Health> {
@@ -49,12 +55,14 @@ export async function healthOf(client: ClientContext, options: HealthOptions): P
   const database = await usage;
   const lagMs = lag.end();
   signal?.throwIfAborted(); // an aborted read says nothing about etcd
+  const failures = [...client.listFailures(), ...store.failures.list()];
   return {
     connected,
     endpoint: connected ? store.endpoint : tried,
     sessionRemainingMs: client.openSession?.remainingMs,
     lagMs,
     ...(database && { database }),
+    ...(failures.length > 0 && { failures }),
   };
 }
 

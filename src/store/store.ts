@@ -1,4 +1,5 @@
 import type { Bytes } from '../base/bytes.js';
+import { CallFailures, type CallMonitor } from '../base/call-failures.js';
 import { checkInt64 } from '../base/numbers.js';
 import { checkOptions, checkTimeout } from '../base/wait.js';
 import { operationOptions } from './model/checked-operations.js';
@@ -116,6 +117,10 @@ export class Store {
   readonly txnLimit: TxnLimit;
   /** @internal */
   readonly storage: StorageMonitor;
+  /** @internal */
+  readonly failures: CallFailures;
+  /** Shared by all watches, because they share a stream. @internal */
+  readonly watchMonitor: CallMonitor;
   readonly #caller: Caller;
   readonly #groups: GroupCommit;
   readonly #hub: WatchHub;
@@ -139,7 +144,9 @@ export class Store {
     const permissions = new NestedPermissions(transport);
     this.txnLimit = new TxnLimit(transport, permissions);
     this.#groups = new GroupCommit(transport, runtime, { limit: this.txnLimit, permissions });
-    this.#hub = new WatchHub(context, watchHeartbeatMs);
+    this.failures = new CallFailures(runtime);
+    this.watchMonitor = this.failures.monitor('watches');
+    this.#hub = new WatchHub(context, watchHeartbeatMs, this.watchMonitor);
     this.lease = new Leases(this.#caller, new KeepAlive(context), runtime, timeoutMs);
     const admin = new AdminCaller(this.#caller, this.#endpoints, {
       admin: transport.admin,

@@ -240,6 +240,8 @@ export class TransportError extends Error {
   readonly detail: string;
   /** Whether the request definitely never left this process, for example because there was no connection. */
   readonly neverSent: boolean;
+  /** Set if the credentials come from a function that may yet return valid ones. */
+  declare readonly isTemporary?: true;
 
   /** Also matches errors from another copy of this package, because copies share in-memory engines. */
   static override [Symbol.hasInstance](value: unknown): value is TransportError {
@@ -249,11 +251,16 @@ export class TransportError extends Error {
   constructor(
     status: TransportStatus,
     detail: string,
-    { neverSent = false, cause }: { neverSent?: boolean; cause?: unknown } = {},
+    {
+      neverSent = false,
+      isTemporary,
+      cause,
+    }: { neverSent?: boolean; isTemporary?: boolean; cause?: unknown } = {},
   ) {
     super(`${status}: ${detail}`, { cause });
     this.status = status;
     this.detail = detail;
     this.neverSent = neverSent;
+    if (isTemporary) this.isTemporary = true;
   }
 }

@@ -131,5 +131,5 @@ function rangesOf(op: Op): readonly KeyRange[] {
 
 function loginFailure(): TransportError {
   const detail = 'etcdserver: authentication failed, invalid user ID or password';
-  return new TransportError('invalid-argument', detail, { neverSent: true });
+  return new TransportError('invalid-argument', detail, { neverSent: true, isTemporary: true });
 }

@@ -265,8 +265,9 @@ export abstract class Faults {
   }
 
   /**
-   * Changes the client's password in etcd. Its requests, new watches and new streams are rejected with
-   * `AuthError` until `updatePassword`. Open watches and renewals continue.
+   * Changes the client's password in etcd. Until `updatePassword`, the client behaves as if its `password`
+   * function still returned the old one: calls reject with `AuthError`, and long-running calls retry. Open
+   * watches and renewals continue.
    */
   rotatePassword(client: Party): void {
     this.disturb('rotate password', client).access.isPasswordStale = true;

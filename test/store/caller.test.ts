@@ -231,11 +231,13 @@ describe('an unreachable cluster', () => {
   });
 });
 
-it('a rejected certificate fails immediately with AuthError', async () => {
-  const response = caller.call('get', get('k'));
-  last().fail(neverSent('No connection established. Last error: self-signed certificate'));
-  await expect(response).rejects.toBeInstanceOf(AuthError);
-  expect(contacted()).toEqual(['a']);
+it('a certificate that every endpoint rejects fails with AuthError after one attempt on each #each-once', async () => {
+  for (let i = 0; i < 5; i++) endpoints.failed('c');
+  transport.onCall = (call) => call.fail(neverSent('self-signed certificate'));
+  const seen = watched(caller.call('get', get('k')));
+  await runtime.advance(100);
+  expect(seen.error).toBeInstanceOf(AuthError);
+  expect(contacted()).toEqual(['a', 'b', 'c']);
 });
 
 it('a permission error for a transaction names all its keys, because any of them may be the cause', async () => {

@@ -299,9 +299,13 @@ describe('a stream', () => {
     expect(seen.map(({ log }) => log)).toEqual([['created 10'], ['created 10', 6n]]);
   });
 
-  it('with an untrusted certificate fails every watch with AuthError', () => {
+  it('with a certificate that every endpoint rejects fails every watch with AuthError', async () => {
     const seen = [watch('one'), watch('two')];
-    stream().end(neverSent('No connection established. Last error: self-signed certificate'));
+    for (let i = 0; i < 3; i++) {
+      stream().end(neverSent('self-signed certificate'));
+      await runtime.advance(100);
+    }
+    expect(contacted()).toEqual(['a', 'b', 'c']);
     for (const { error } of seen) expect(error).toBeInstanceOf(AuthError);
     expect(runtime.pendingTimers).toBe(0);
   });
@@ -587,7 +591,7 @@ describe('from inside its callbacks, a watch', () => {
       const seen = watch(key);
       seen.onEnded = () => next.push(watch(`${key} again`));
     }
-    stream().end(neverSent('No connection established. Last error: self-signed certificate'));
+    stream().end(neverSent('etcdserver: invalid user ID or password'));
     expect(next).toHaveLength(3);
     expect(next.every(({ log }) => log.length === 0)).toBe(true);
     expect(contacted()).toEqual(['a', 'b']);

@@ -1,5 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import * as asyncMutex from 'async-mutex';
+import { type CallFailure, CallFailures } from '../../base/call-failures.js';
 import { untilAborted } from '../../base/when-aborted.js';
 import { CallOrder } from '../../base/call-order.js';
 import { Cancellation } from '../../base/cancellation.js';
@@ -47,6 +48,7 @@ export class ClientContext {
   /** Orders the writes to each etcd key, across all objects that write it. */
   readonly callOrder: CallOrder = new CallOrder();
   readonly lockDelayClock: LockDelayClock;
+  readonly failures: CallFailures;
   readonly tasks: Tasks = new Tasks(() => [...this.#children].map(({ tasks }) => tasks));
   /** If true, a lost session is not replaced. */
   readonly isForOneSession: boolean;
@@ -83,6 +85,7 @@ export class ClientContext {
     setMaxListeners(0, this.stopping); // every part of an application may listen to it
     this.options = { ...options, stopping: this.stopping, tasks: this.tasks };
     this.runtime = options.runtime;
+    this.failures = new CallFailures(options.runtime);
     this.views = new WaitQueueViews(store, options.runtime);
     this.idleViews = new WaitQueueViews(store, options.runtime, { batchDelayMs: idleBatchDelayMs });
     this.closing = this.#closer.signal;
@@ -99,6 +102,11 @@ export class ClientContext {
   /** The current session, if one is open and alive. Checks the session's deadline. */
   get openSession(): Session | undefined {
     return this.#session?.isAlive() ? this.#session : undefined;
+  }
+
+  /** Lists the failing calls of this context and its children. */
+  listFailures(): CallFailure[] {
+    return [...this.failures.list(), ...[...this.#children].flatMap((child) => child.listFailures())];
   }
 
   /**

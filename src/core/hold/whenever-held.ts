@@ -1,13 +1,15 @@
+import type { CallMonitor } from '../../base/call-failures.js';
 import { isConclaveError } from '../../base/errors.js';
 import { inOwnContext } from '../../base/in-own-context.js';
 import { sleep } from '../../base/runtime.js';
 import { checkTimeout, raceSignal, Wait } from '../../base/wait.js';
 import { emitWarning } from '../../base/warnings.js';
+import { isAwaitingCredentials } from '../../store/request/rejections.js';
 import type { ClientContext } from '../context/client-context.js';
 import { checkDrainOptions, CallbackDrain, isCausedByDrain } from '../context/drain.js';
+import { mayPass } from '../context/long-running.js';
 import type { Hold } from './hold.js';
-import { isTransient } from '../context/is-transient.js';
-import { backoffMs } from '../../store/request/retry.js';
+import { restartDelayMs } from '../../store/request/retry.js';
 
 /** Options for methods that run a callback whenever a resource is held. */
 export interface WheneverHeldOptions {
@@ -33,6 +35,8 @@ export interface WheneverHeldOptions {
    * Called when the callback throws. The callback is then retried with exponential backoff, which doubles
    * with each consecutive error up to one minute. Without `onError`, the method that runs the callback (such
    * as `lead`) rejects with the error.
+   *
+   * Also called, at most once per minute, while the call waits for a rotated password or certificate.
    */
   readonly onError?: (error: unknown) => void;
 }
@@ -40,6 +44,7 @@ export interface WheneverHeldOptions {
 export interface WheneverHeldParts<H extends Hold> {
   /** Describes the call in messages. */
   readonly title: string;
+  readonly monitor: CallMonitor;
   readonly acquire: (signal: AbortSignal) => Promise<H>;
   readonly work: (hold: H) => unknown;
   /**
@@ -58,8 +63,12 @@ const maxBackoffMs = 60_000;
 /** The initial backoff after a failed attempt. */
 const minBackoffMs = 100;
 
+interface Failure {
+  readonly error: unknown;
+}
+
 /** How one period of holding ended. */
-type HoldOutcome = 'done' | 'lost' | { readonly error: unknown };
+type HoldOutcome = 'done' | 'lost' | Failure;
 
 /** @throws TypeError, RangeError */
 export function checkWheneverHeld(work: unknown, options: WheneverHeldOptions, what: string): void {
@@ -87,7 +96,7 @@ export async function wheneverHeld<H extends Hold>(
   parts: WheneverHeldParts<H>,
   options: WheneverHeldOptions,
 ): Promise<void> {
-  const { title, acquire, isFinal = () => false } = parts;
+  const { title, monitor, acquire, isFinal = () => false } = parts;
   const { signal, pauseMs = 1_000, onError } = options;
   const clientStop = parts.outlastsDrain ? client.closing : client.stopping;
   client.closing.throwIfAborted();
@@ -98,9 +107,10 @@ export async function wheneverHeld<H extends Hold>(
   const drain = new CallbackDrain(client, lifetime.signal, { ...options, callbacks: 'endless' });
   /** The number of consecutive errors. */
   let failures = 0;
-  const backOff = (shortestMs: number): Promise<void> => {
-    const maxMs = Math.max(maxBackoffMs, shortestMs);
-    const delayMs = backoffMs(runtime, failures++, { minMs: shortestMs, maxMs, jitter: 'quarter' });
+  const backOff = (minMs: number, failure?: Failure): Promise<void> => {
+    const maxMs = Math.max(maxBackoffMs, minMs);
+    const delayMs = restartDelayMs(runtime, failures++, failure?.error, { minMs, maxMs, jitter: 'quarter' });
+    if (failure) monitor.retrying(failure.error, delayMs);
     return sleep(runtime, delayMs, { signal: lifetime.signal });
   };
   try {
@@ -108,20 +118,24 @@ export async function wheneverHeld<H extends Hold>(
       const hold = await acquire(lifetime.signal).catch((error: unknown) => {
         lifetime.signal.throwIfAborted();
         // CONFLICT means that another client removed the ticket. The next attempt creates a new one.
-        if (isFinal(error) || !isTransient(client, error, 'CONFLICT')) throw error;
+        if (isFinal(error) || !mayPass(client, error, 'CONFLICT')) throw error;
+        return backOff(minBackoffMs, { error });
       });
-      const outcome = hold && (await runWhileHeld(client, hold, parts, drain));
-      if (outcome === 'done') {
+      if (!hold) continue;
+      const outcome = await runWhileHeld(client, hold, parts, drain);
+      if (typeof outcome === 'string') {
         failures = 0;
-        await sleep(runtime, pauseMs, { signal: lifetime.signal });
-      } else if (typeof outcome === 'object') {
+        await (outcome === 'done'
+          ? sleep(runtime, pauseMs, { signal: lifetime.signal })
+          : backOff(minBackoffMs));
+        continue;
+      }
+      // Rejected credentials are not the callback's fault, and the monitor reports them.
+      if (!isAwaitingCredentials(outcome.error)) {
         if (!onError) throw outcome.error;
         inOwnContext(() => onError(outcome.error));
-        await backOff(Math.max(pauseMs, minBackoffMs));
-      } else {
-        if (outcome === 'lost') failures = 0;
-        await backOff(minBackoffMs);
       }
+      await backOff(Math.max(pauseMs, minBackoffMs), outcome);
     }
   } catch (error) {
     if (!client.isShutdown(error) && (!signal?.aborted || error !== signal.reason)) throw error;

@@ -53,7 +53,7 @@ export interface OutboxOptions<T = unknown, Id extends OutboxId = OutboxId> {
   /**
    * Called when `read`, `remove` or an etcd request fails. It is also called, with the row, when a row cannot
    * be enqueued. The relay keeps running. Without `onError`, `relayOutbox` rejects with the first error other
-   * than an etcd outage.
+   * than an etcd outage or a late rotation of credentials.
    */
   readonly onError?: (error: unknown, row?: OutboxRow<unknown, Id>) => void;
 }

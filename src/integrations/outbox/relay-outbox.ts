@@ -1,14 +1,19 @@
+import type { CallMonitor } from '../../base/call-failures.js';
 import { ConflictError, isConclaveError } from '../../base/errors.js';
 import { weakMemo } from '../../base/weak-memo.js';
+import { mayPass, runMonitored } from '../../core/context/long-running.js';
+import { wheneverHeld } from '../../core/hold/whenever-held.js';
 import { Election } from '../../election/election.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { handledOnClose } from '../../core/context/handled-on-close.js';
 import type { Hold } from '../../core/hold/hold.js';
-import { isTransient } from '../../core/context/is-transient.js';
 import { Queue } from '../../queue/queue.js';
 import { checkOutboxOptions, type OutboxId, type OutboxOptions } from './options.js';
 import { RowMismatchError } from './ownership.js';
 import { Relay } from './relay.js';
+
+/** How long a relay stays out of the election after an error. */
+const pauseMs = 1_000;
 
 /** The names of the running relays. */
 const relayNamesOf = weakMemo<ClientContext, Set<string>>(() => new Set());
@@ -45,14 +50,15 @@ async function runRelay<T, Id extends OutboxId>(options: OutboxOptions<T, Id>): 
   const { queue, name, signal, onError } = checked;
   const { client } = Queue.contextOf(queue);
   const relay = new Relay(checked);
-  // Do not use the `onError` of `lead`, which resets its backoff when the callback returns. `relay.run` never
+  // Do not use the `onError` of the loop, which resets its backoff when the callback returns. `relay.run` never
   // returns, so the backoff would keep growing even if errors were months apart.
-  const serve = (leadership: Hold): Promise<void> =>
+  const serve = (leadership: Hold, monitor: CallMonitor): Promise<void> =>
     relay.run(leadership).catch((error: unknown) => {
       leadership.signal.throwIfAborted();
       if (error instanceof RowMismatchError) throw error;
       if (onError && !isConclaveError(error, 'AUTH')) onError(error);
-      else if (!isTransient(client, error)) throw error;
+      else if (!mayPass(client, error)) throw error;
+      monitor.retrying(error, pauseMs);
     });
   const names = relayNamesOf(client);
   if (names.has(name))
@@ -67,7 +73,17 @@ async function runRelay<T, Id extends OutboxId>(options: OutboxOptions<T, Id>): 
     );
   names.add(name);
   try {
-    await new Election(client, `outbox/${name}`).lead(serve, { signal });
+    const { title } = checked;
+    const election = new Election(client, `outbox/${name}`);
+    const acquire = (stop: AbortSignal): Promise<Hold> =>
+      election.campaign(client.options.holder.name, { signal: stop });
+    await runMonitored(client, checked, (monitor) =>
+      wheneverHeld(
+        client,
+        { title, monitor, acquire, work: (hold) => serve(hold, monitor) },
+        { signal, pauseMs },
+      ),
+    );
   } finally {
     names.delete(name);
   }

@@ -10,7 +10,7 @@ import { WaitQueue } from '../../core/wait-queue/wait-queue.js';
 import { exclusive, ticketSpec, type TicketSpec } from '../../core/wait-queue/ticket-spec.js';
 import { get, prefix } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
-import { backoffMs, restartBackoff } from '../../store/request/retry.js';
+import { restartDelayMs } from '../../store/request/retry.js';
 import { isSameRate } from '../limits/limits.js';
 import { QueueLimits } from '../limits/queue-limits.js';
 import type { QueueContext } from '../model/context.js';
@@ -169,7 +169,7 @@ export class QueueMaintenance {
       } catch (error) {
         if (isConclaveError(error, 'SESSION_LOST') && client.isForOneSession) return;
         const options = { signal: AbortSignal.any([closing, stop]), background: true };
-        await sleep(runtime, backoffMs(runtime, failures++, restartBackoff), options).catch(() => {});
+        await sleep(runtime, restartDelayMs(runtime, failures++, error), options).catch(() => {});
       }
     }
   }

@@ -5,7 +5,7 @@ import { whenAborted } from '../../base/when-aborted.js';
 import { prefix } from '../../store/model/operations.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
 import { scan } from '../../store/read/scan.js';
-import { backoffMs, type BackoffPolicy, restartBackoff } from '../../store/request/retry.js';
+import { backoffMs, type BackoffPolicy, restartBackoff, restartDelayMs } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
 import type { GroupPromotion } from './promote-grouped.js';
 
@@ -75,12 +75,13 @@ export async function reconcile(
     const startedAt = runtime.now();
     const loop = new TaskLoop(context);
     loops.set(task, loop);
-    await loop.run(task).catch((error: unknown) => {
+    const failure = await loop.run(task).catch((error: unknown) => {
       if (!signal.aborted) reportRetry(context, 'the queue', error, failures + 1);
+      return error;
     });
     if (runtime.now() - startedAt > retryBackoff.maxMs) failures = 0;
     const options = { signal, background: true };
-    await sleep(runtime, backoffMs(runtime, failures++, retryBackoff), options).catch(() => {});
+    await sleep(runtime, restartDelayMs(runtime, failures++, failure, retryBackoff), options).catch(() => {});
   }
   loops.delete(task);
 }

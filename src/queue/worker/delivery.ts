@@ -13,7 +13,7 @@ import { Hold } from '../../core/hold/hold.js';
 import { TicketWriter } from '../../core/wait-queue/ticket-writer.js';
 import { encodeTicket } from '../../core/wait-queue/ticket-value.js';
 import { detachCallback } from '../../core/session/tasks.js';
-import { isUnavailable, retry } from '../../store/request/retry.js';
+import { isUnreachable, retry } from '../../store/request/retry.js';
 import { enqueueWith, NextJob, prepareNext, nextJobsMove } from '../enqueue/next-job.js';
 import { QueueLimits } from '../limits/queue-limits.js';
 import { storedFailure } from '../model/attempts.js';
@@ -472,7 +472,7 @@ export class Delivery<T = unknown> extends Hold {
         session.options.runtime,
         () =>
           inUploadWindow(session, valueBytesOf(move.then), () => commitExactlyOnce(session, move, signal)),
-        { signal, shouldRetry: isUnavailable },
+        { signal, shouldRetry: isUnreachable },
       );
       if (!isDone) this.keyGone(this.key);
     } catch (error) {

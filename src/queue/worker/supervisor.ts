@@ -1,3 +1,4 @@
+import type { CallMonitor } from '../../base/call-failures.js';
 import { report } from '../../base/diagnostics.js';
 import { isConclaveError } from '../../base/errors.js';
 import { inOwnContext } from '../../base/in-own-context.js';
@@ -7,18 +8,16 @@ import { abortWith, raceSignal, Wait } from '../../base/wait.js';
 import { emitWarning } from '../../base/warnings.js';
 import { defaultDrainTimeoutMs } from '../../core/context/client-context.js';
 import { checkDrainOptions, CallbackDrain, type DrainOptions } from '../../core/context/drain.js';
-import { isTransient } from '../../core/context/is-transient.js';
+import { mayPass, repeatedErrorMs, runMonitored } from '../../core/context/long-running.js';
 import { checkRate, type Rate } from '../../core/rate-tokens/rate.js';
 import type { TokenSupply } from '../../core/rate-tokens/token-supply.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
+import { isAwaitingCredentials } from '../../store/request/rejections.js';
 import { queueTokens } from '../limits/queue-limits.js';
 import type { QueueContext } from '../model/context.js';
 import type { Delivery } from './delivery.js';
 import { inspectThrown, ErrorWarnings } from './error-warnings.js';
 import { WorkerStats } from './worker-stats.js';
-
-/** The minimum interval between reports that etcd is over quota, unless a job was claimed in between. */
-const quotaReportMs = 60_000;
 
 /** See `WorkOptions`. */
 interface SupervisorOptions extends DrainOptions {
@@ -41,6 +40,7 @@ export class WorkerSupervisor {
   readonly #options: SupervisorOptions;
   readonly #warnings: ErrorWarnings;
   readonly #rate: Rate | undefined;
+  #monitor: CallMonitor | undefined;
   #quotaReportedAt = -Infinity;
 
   /** @throws TypeError, RangeError for an invalid option */
@@ -65,7 +65,15 @@ export class WorkerSupervisor {
    *
    * @param concurrency the number of jobs that the loops can run concurrently
    */
-  async run(concurrency: number, start: () => readonly Promise<void>[]): Promise<void> {
+  run(concurrency: number, start: () => readonly Promise<void>[]): Promise<void> {
+    const call = { title: this.title, onError: (error: unknown) => this.report(error) };
+    return runMonitored(this.#context.client, call, (monitor) => {
+      this.#monitor = monitor;
+      return this.#run(concurrency, start);
+    });
+  }
+
+  async #run(concurrency: number, start: () => readonly Promise<void>[]): Promise<void> {
     const { client } = this.#context;
     const { signal } = this.#options;
     client.closing.throwIfAborted();
@@ -94,6 +102,7 @@ export class WorkerSupervisor {
   /** Records that a job was claimed, so etcd is not over quota. */
   claimed(): void {
     this.#quotaReportedAt = -Infinity;
+    this.#monitor?.recovered();
   }
 
   /** Handles an error of claiming or settling: stops the worker if it is fatal, and reports it otherwise. */
@@ -103,14 +112,18 @@ export class WorkerSupervisor {
       // A job that could not be settled during a drain will run again, so that must not go unnoticed.
       if (delivery && !this.drain.ending.aborted && error !== signal.reason) this.report(error, delivery);
     } else if (this.#isFatal(error, delivery)) this.stop.abort(error);
-    else this.report(error, delivery);
+    else if (delivery) this.report(error, delivery);
+    else this.reportWhileWaiting(error);
   }
 
   /** Reports an error after which the worker keeps waiting for a job. */
   reportWhileWaiting(error: unknown): void {
+    outsideCallbacks(() => this.#monitor?.retrying(error));
+    if (isAwaitingCredentials(error)) return; // the monitor reports it
+
     if (isSpaceExceeded(error)) {
       const now = this.#context.client.runtime.now();
-      if (now - this.#quotaReportedAt < quotaReportMs) return;
+      if (now - this.#quotaReportedAt < repeatedErrorMs) return;
       this.#quotaReportedAt = now;
     }
     outsideCallbacks(() => this.report(error));
@@ -138,6 +151,6 @@ export class WorkerSupervisor {
   /** Checks whether an error stops the worker. An error that concerns only one delivery never does. */
   #isFatal(error: unknown, delivery: Delivery | undefined): boolean {
     if (delivery && !isConclaveError(error, 'AUTH', 'CLOSED', 'SESSION_LOST')) return false;
-    return !isTransient(this.#context.client, error, 'HOLD_LOST', 'CONFLICT');
+    return !mayPass(this.#context.client, error, 'HOLD_LOST', 'CONFLICT');
   }
 }

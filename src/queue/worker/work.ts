@@ -6,7 +6,8 @@ import { outsideCallbacks } from '../../base/outside-callbacks.js';
 import { sleep } from '../../base/runtime.js';
 import { checkOptions } from '../../base/wait.js';
 import type { Rate } from '../../core/rate-tokens/rate.js';
-import { backoffMs, restartBackoff } from '../../store/request/retry.js';
+import { isAwaitingCredentials } from '../../store/request/rejections.js';
+import { restartDelayMs } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
 import { StartToken } from './start-token.js';
 import type { Delivery } from './delivery.js';
@@ -47,8 +48,8 @@ export interface WorkOptions {
   readonly drainTimeoutMs?: number;
   /**
    * Called with the errors that handlers throw, and with other errors that do not stop the worker. These
-   * include a job that cannot be settled, a result that cannot be stored, and etcd being over quota. If
-   * `onError` throws, `work` stops and rejects with that error.
+   * include a job that cannot be settled, a result that cannot be stored, etcd being over quota, and a
+   * password or certificate that is rotated late. If `onError` throws, `work` stops and rejects with that error.
    *
    * @default emits a process warning, at most once per minute
    */
@@ -153,7 +154,8 @@ class Worker<T> {
     const onHandled = (): void => {
       if (isStopped()) return;
       outsideCallbacks(() => void (next = receive()));
-      next?.catch(() => {}); // handled in the next iteration
+      // The next iteration handles errors, but rejected credentials also keep the settlement from ending.
+      next?.catch((error: unknown) => isAwaitingCredentials(error) && supervisor.stopOrReport(error));
     };
     const takeNext = (): Promise<Delivery<T>> => {
       const requested = next;
@@ -185,7 +187,7 @@ class Worker<T> {
         // Do not back off after a lost delivery, or if the next job may already be claimed.
         if (next || isConclaveError(error, 'HOLD_LOST')) continue;
         token.refund();
-        const delayMs = backoffMs(client.runtime, failures++, restartBackoff);
+        const delayMs = restartDelayMs(client.runtime, failures++, error);
         await sleep(client.runtime, delayMs, { signal }).catch(() => {});
       }
     }

@@ -10,6 +10,7 @@ import { withWait } from '../../core/context/with-wait.js';
 import { type KeyText, keyText } from '../../store/model/key-text.js';
 import { mirrorChanges, type RangeChange } from '../../store/read/mirror.js';
 import type { RangeLike } from '../../store/model/operations.js';
+import { isAwaitingCredentials } from '../../store/request/rejections.js';
 import { Broadcast } from './broadcast.js';
 import { checkReadOptions, type ReadOptions } from './options.js';
 
@@ -147,6 +148,7 @@ export class ConfigWatcher {
   async #run(): Promise<void> {
     const { closing, runtime } = this.#client;
     const { key, broadcasts } = this.#spec;
+    const monitor = this.#client.failures.monitor(this.#spec.title);
     const forget = whenAborted(closing, () => this.#end(closing.reason));
     while (!this.#hasEnded()) {
       try {
@@ -154,17 +156,23 @@ export class ConfigWatcher {
       } catch (error) {
         if (this.#hasEnded()) break;
         report('conclave:config-failed', () => ({ key, error }));
+        monitor.retrying(error, retryDelayMs);
         for (const each of [...broadcasts, this.#states]) each.fail(error);
       }
       await sleep(runtime, retryDelayMs, { background: true, signal: this.signal }).catch(() => {});
     }
     forget();
+    monitor.recovered();
   }
 
   async #watch(): Promise<void> {
     const onConfirmed = (readAt: number): void => void (this.#confirmedAt = readAt);
     const { store } = this.#client;
-    const states = mirrorChanges(store, this.#spec.target, { signal: this.signal, onConfirmed });
+    const { key, target } = this.#spec;
+    const onReadError = (error: unknown): void => {
+      if (isAwaitingCredentials(error)) report('conclave:config-failed', () => ({ key, error }));
+    };
+    const states = mirrorChanges(store, target, { signal: this.signal, onConfirmed, onReadError });
     for await (const state of states) {
       // After the cluster is replaced, the first state always comes from a read. The new cluster may reuse
       // revision numbers, so forget the last state.

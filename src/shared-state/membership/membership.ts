@@ -1,10 +1,12 @@
 import { setMaxListeners } from 'node:events';
+import type { CallMonitor } from '../../base/call-failures.js';
 import { ClosedError, isConclaveError } from '../../base/errors.js';
 import { PublicAbortController } from '../../base/outside-callbacks.js';
 import type { InputOf, StandardSchema } from '../../base/schema.js';
 import { Wait, type WaitOptions } from '../../base/wait.js';
 import { untilAborted } from '../../base/when-aborted.js';
 import type { ClientContext } from '../../core/context/client-context.js';
+import { runMonitored } from '../../core/context/long-running.js';
 import { wheneverHeld } from '../../core/hold/whenever-held.js';
 import type { MemberValue } from './member-value.js';
 import type { Registration } from './registration.js';
@@ -49,7 +51,7 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
     this.signal = this.#controller.signal;
     setMaxListeners(0, this.signal, this.#leaving.signal); // every waiting call adds a listener, so many listeners are not a leak
     this.#registration = first;
-    this.#lifecycle = this.#keepRegistered(first);
+    this.#lifecycle = runMonitored(parts.client, parts, (monitor) => this.#keepRegistered(first, monitor));
     this.#lifecycle.catch((error: unknown) => this.#controller.abort(error));
   }
 
@@ -121,13 +123,14 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
     return AbortSignal.any([this.signal, this.#leaving.signal]);
   }
 
-  async #keepRegistered(first: Registration): Promise<void> {
+  async #keepRegistered(first: Registration, monitor: CallMonitor): Promise<void> {
     const { client, title } = this.#parts;
     let initialRegistration: Registration | undefined = first;
     await wheneverHeld(
       client,
       {
         title,
+        monitor,
         acquire: async (signal) => {
           const registration = initialRegistration ?? (await this.#register(signal));
           initialRegistration = undefined;

@@ -1,4 +1,5 @@
 import * as asyncMutex from 'async-mutex';
+import type { CallMonitor } from '../../base/call-failures.js';
 import { settledWithin } from '../../base/wait.js';
 import { Acquirer } from '../../core/hold/acquirer.js';
 import type { ClientContext } from '../../core/context/client-context.js';
@@ -13,6 +14,7 @@ export type ShardWork = (shard: number, hold: Hold) => unknown;
 
 export interface ShardWorkersOptions extends Omit<WheneverHeldOptions, 'signal'> {
   readonly work: ShardWork;
+  readonly monitor: CallMonitor;
   /** Called when the work on a shard has failed permanently. */
   readonly onFailed: (error: unknown) => void;
 }
@@ -73,7 +75,7 @@ export class ShardWorkers {
   }
 
   async #run(shard: number, signal: AbortSignal): Promise<void> {
-    const { work } = this.#options;
+    const { work, monitor } = this.#options;
     const waitQueue = this.#layout.waitQueueOf(shard);
     const title = `shard ${shard}: ${waitQueue.title}`;
     const acquirer = new Acquirer(this.#client, {
@@ -93,7 +95,7 @@ export class ShardWorkers {
     await wheneverHeld(
       this.#client,
       // The next run on this shard must not start while its work is still running.
-      { title, acquire, work: (hold) => work(shard, hold), awaitsCallback: true },
+      { title, monitor, acquire, work: (hold) => work(shard, hold), awaitsCallback: true },
       { ...this.#options, signal },
     );
   }

@@ -1,20 +1,22 @@
 import { abortableRead, type AbortOptions } from '../../base/abort-options.js';
 import { toText } from '../../base/bytes.js';
+import type { CallMonitor } from '../../base/call-failures.js';
+import { sleep } from '../../base/runtime.js';
 import { serializable } from '../../base/serializable.js';
 import { ClosedError, isConclaveError } from '../../base/errors.js';
 import { checkOptions, Wait } from '../../base/wait.js';
 import { untilAborted, whenAborted } from '../../base/when-aborted.js';
+import { mayPass, runMonitored } from '../../core/context/long-running.js';
 import { Acquirer } from '../../core/hold/acquirer.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { CallbackDrain } from '../../core/context/drain.js';
 import { handledOnClose } from '../../core/context/handled-on-close.js';
 import { Hold } from '../../core/hold/hold.js';
-import { isTransient } from '../../core/context/is-transient.js';
 import { readTicket, type TicketInfo } from '../../core/wait-queue/ticket-value.js';
 import { checkWheneverHeld, wheneverHeld, type WheneverHeldOptions } from '../../core/hold/whenever-held.js';
 import { get, prefix } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
-import { restartBackoff, retry } from '../../store/request/retry.js';
+import { restartDelayMs } from '../../store/request/retry.js';
 import { plannerSpec, ShardCountMismatchError, plan } from './planner.js';
 import { readPlan, shardsOf } from './plan.js';
 import { PlanWatch } from './plan-watch.js';
@@ -129,13 +131,15 @@ export class Shards<Membership extends ShardMember = ShardMember> {
     const { signal } = others;
     this.#client.closing.throwIfAborted();
     if (signal?.aborted || this.#client.stopping.aborted) return;
-    const joined = member ?? (await this.#joinUnless(signal));
-    if (!joined) return;
-    try {
-      await this.#runAs(joined, work, others);
-    } finally {
-      if (!member) await joined.leave();
-    }
+    await runMonitored(this.#client, { title: `${title}: run`, onError: others.onError }, async (monitor) => {
+      const joined = member ?? (await this.#joinUnless(signal, monitor));
+      if (!joined) return;
+      try {
+        await this.#runAs(joined, work, { ...others, monitor });
+      } finally {
+        if (!member) await joined.leave();
+      }
+    });
   }
 
   /**
@@ -177,16 +181,20 @@ export class Shards<Membership extends ShardMember = ShardMember> {
    *
    * @returns undefined if the signal aborted before this process joined
    */
-  async #joinUnless(signal: AbortSignal | undefined): Promise<Membership | undefined> {
+  async #joinUnless(signal: AbortSignal | undefined, monitor: CallMonitor): Promise<Membership | undefined> {
     const client = this.#client;
     const wait = Wait.start(client.runtime, { signal }, this.#layout.title);
     wait.abortOn(client.stopping);
     try {
-      return await retry(client.runtime, () => this.#join(signal), {
-        signal: wait.ended,
-        backoff: restartBackoff,
-        shouldRetry: (error) => isTransient(client, error, 'CONFLICT'),
-      });
+      for (let failures = 0; ; failures++) {
+        const joined = await this.#join(signal).catch((error: unknown) => {
+          if (!mayPass(client, error, 'CONFLICT')) throw error;
+          const delayMs = restartDelayMs(client.runtime, failures, error);
+          monitor.retrying(error, delayMs);
+          return sleep(client.runtime, delayMs, { signal: wait.ended });
+        });
+        if (joined) return joined;
+      }
     } catch (error) {
       // An attempt that is in flight during a shutdown fails only when the client closes, with another error.
       if (client.isShutdown(client.stopping.reason) && isConclaveError(error, 'CLOSED')) return undefined;
@@ -197,7 +205,11 @@ export class Shards<Membership extends ShardMember = ShardMember> {
     }
   }
 
-  async #runAs(member: ShardMember, work: ShardWork, options: WheneverHeldOptions): Promise<void> {
+  async #runAs(
+    member: ShardMember,
+    work: ShardWork,
+    options: WheneverHeldOptions & { readonly monitor: CallMonitor },
+  ): Promise<void> {
     const { signal, ...others } = options;
     const client = this.#client;
     const { stopping } = client;
@@ -221,7 +233,7 @@ export class Shards<Membership extends ShardMember = ShardMember> {
       onFailed: end,
     });
     const participating = Promise.all([
-      this.#campaign(member.id, controller.signal).catch(end),
+      this.#campaign(member.id, options.monitor, controller.signal).catch(end),
       this.#watchPlan(member.id, workers, controller.signal).catch(end),
     ]);
     await untilAborted(controller.signal);
@@ -243,7 +255,7 @@ export class Shards<Membership extends ShardMember = ShardMember> {
   }
 
   /** Campaigns while this member accepts shards, and writes plans while it is the leader. */
-  async #campaign(id: string, signal: AbortSignal): Promise<void> {
+  async #campaign(id: string, monitor: CallMonitor, signal: AbortSignal): Promise<void> {
     const { candidates, title } = this.#layout;
     const client = this.#client;
     const acquirer = new Acquirer(client, { waitQueues: [candidates], title });
@@ -252,6 +264,7 @@ export class Shards<Membership extends ShardMember = ShardMember> {
       client,
       {
         title,
+        monitor,
         acquire: (acquireSignal) =>
           acquirer.acquire(spec, { signal: acquireSignal }, (grant) => new Hold(grant)),
         work: (hold) => plan(client, this.#layout, hold),

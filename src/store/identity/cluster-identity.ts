@@ -192,12 +192,12 @@ export class ClusterIdentity {
     const before = this.id;
     this.id = header.clusterId;
     if (before === undefined || before === this.id) return;
-    emitWarning(
+    this.#context.highWater.clusterReplaced(
+      header,
       `etcd cluster ${before.toString(16)} was replaced by cluster ${this.id.toString(16)} at ` +
-        `${this.#context.endpoints.all.join(', ')}, so all holds of this client are lost. Unless etcd was ` +
-        're-created or restored, check for a member that has started a cluster of its own.',
+        `${this.#context.endpoints.all.join(', ')}. Unless etcd was re-created or restored, check for a ` +
+        'member that has started a cluster of its own.',
     );
-    this.#context.highWater.clusterReplaced(header);
   }
 
   #warnIfStray(endpoint: string, header: Header): void {

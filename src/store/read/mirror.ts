@@ -4,7 +4,7 @@ import { whenAborted } from '../../base/when-aborted.js';
 import { type KeyText, keyText } from '../model/key-text.js';
 import type { RangeLike } from '../model/operations.js';
 import type { KeyValue, StoreEvent } from '../model/results.js';
-import { retry, whileUnavailable } from '../request/retry.js';
+import { defaultBackoff, isUnreachable, retry } from '../request/retry.js';
 import type { Store } from '../store.js';
 import { resyncIntervalMs } from '../watch/resync.js';
 
@@ -53,6 +53,8 @@ export interface MirrorOptions {
   readonly latestOnly?: boolean;
   /** Called when a resync confirms the last yielded state, with the time at which the read was sent. */
   readonly onConfirmed?: (readAt: number) => void;
+  /** Called when a read fails and will be repeated. */
+  readonly onReadError?: (error: unknown) => void;
 }
 
 /** Aborts a lagging watch. The watch is reopened at its last revision, so no changes are skipped. */
@@ -130,18 +132,24 @@ export async function* mirrorChanges(
   }
 }
 
-/** Reads the current state of a range, retrying while etcd is unavailable. */
-export async function readRange(
+/** Reads the current state of a range, retrying while etcd is unreachable. */
+async function readRange(
   store: Store,
   target: RangeLike,
-  { signal, keysOnly = false }: Pick<MirrorOptions, 'signal' | 'keysOnly'>,
+  { signal, keysOnly = false, onReadError }: MirrorOptions,
 ): Promise<RangeState> {
   const read = async (): Promise<RangeState> => {
     const readAt = store.runtime.now();
     const { header, kvs } = await store.get(target, { signal, keysOnly });
     return { revision: header.revision, kvs, readAt };
   };
-  return retry(store.runtime, read, whileUnavailable(signal));
+  const shouldRetry = (error: unknown): boolean => {
+    if (signal.aborted || !isUnreachable(error)) return false;
+    store.watchMonitor.retrying(error, defaultBackoff.maxMs);
+    onReadError?.(error);
+    return true;
+  };
+  return retry(store.runtime, read, { signal, shouldRetry });
 }
 
 /** The state delivered to the consumer so far, built from a read and the watch that follows it. */
@@ -200,7 +208,7 @@ async function resyncPeriodically(
   target: RangeLike,
   delivered: Delivered,
   controller: AbortController,
-  { latestOnly = false, onConfirmed }: MirrorOptions,
+  { latestOnly = false, onConfirmed, onReadError }: MirrorOptions,
 ): Promise<void> {
   const { runtime } = store;
   const { signal } = controller;
@@ -210,7 +218,9 @@ async function resyncPeriodically(
       await sleep(runtime, resyncIntervalMs, { background: true, signal });
       const readAt = runtime.now();
       // A failed read says nothing about the watch.
-      const response = await store.get(target, { signal, keysOnly: true }).catch(() => undefined);
+      const response = await store
+        .get(target, { signal, keysOnly: true })
+        .catch((error: unknown) => void onReadError?.(error));
       const now =
         response && delivered.isCaughtUp
           ? { revision: response.header.revision, kvs: response.kvs }

@@ -18,6 +18,7 @@ import type { Header } from '../model/results.js';
 import { defaultBackoff, fastBackoff, retry, type RetryLoopOptions } from './retry.js';
 import { timerWithoutStalls } from './stall-timer.js';
 import { type Calls, type Method, type Transport, TransportError, type UnaryOptions } from '../transport.js';
+import { TriedEndpoints } from './tried-endpoints.js';
 
 export interface CallOptions {
   /** Rejects the call with the signal's reason when it aborts. A write in flight may still be applied. */
@@ -94,6 +95,8 @@ interface Call<T> extends RetryLoopOptions {
    * attempts definitely fail.
    */
   unknownOutcomeError: TransportError | undefined;
+  /** Undefined until an attempt fails, and for a request that is pinned to one member. */
+  tried: TriedEndpoints | undefined;
 }
 
 /**
@@ -180,6 +183,7 @@ export class Caller {
       timeouts: 0,
       lastError: undefined,
       unknownOutcomeError: undefined,
+      tried: undefined,
     };
     const forget = signal && whenAborted(signal, () => call.signal.abort(signal.reason));
     const link = this.#inFlight.add(call);
@@ -187,7 +191,7 @@ export class Caller {
       return await retry(this.#runtime, () => this.#attempt(call), call);
     } catch (error) {
       signal?.throwIfAborted();
-      throw this.#explain(error, request, limitMs);
+      throw this.#explain(error, call, limitMs);
     } finally {
       forget?.();
       this.#inFlight.remove(link);
@@ -212,7 +216,7 @@ export class Caller {
     // The backoff used up the remaining time. The previous error is more informative than a timeout.
     if (lastError && remainingMs <= 0) throw lastError;
     if (!call.unknownOutcomeError) call.onSend?.();
-    const endpoint = request.endpoint ?? this.#endpoints.pick();
+    const endpoint = request.endpoint ?? (call.tried ?? this.#endpoints).pick();
     const timeoutMs = Math.min(remainingMs, this.#attemptTimeoutMs(call));
     let whyAbandoned: string | undefined;
     const abandon = (why?: string): void => {
@@ -246,6 +250,10 @@ export class Caller {
       if (isTimeout && whyAbandoned !== undefined)
         throw new TransportError('unavailable', whyAbandoned, { neverSent: error.neverSent, cause: error });
       if (blamesEndpoint(error)) this.#endpoints.failed(endpoint, isTimeout ? wroteAt : undefined);
+      if (request.endpoint === undefined) {
+        call.tried ??= new TriedEndpoints({ endpoints: this.#endpoints, highWater: this.#highWater });
+        call.tried.record(endpoint, error);
+      }
       if (!isTimeout) throw error;
       const timeoutText = `no response from ${endpoint} within ${Math.round(timeoutMs)} ms`;
       throw new TransportError('deadline-exceeded', timeoutText, {
@@ -292,7 +300,11 @@ export class Caller {
     const outcome = outcomeOf(error);
     const isTimeout = error.status === 'deadline-exceeded';
     if (outcome === 'unknown') call.unknownOutcomeError ??= error;
-    if (!isSafeToResend(error, isUnsafeToRepeat) || this.#runtime.now() >= call.until || isPermanent(error)) {
+    if (
+      !isSafeToResend(error, isUnsafeToRepeat) ||
+      this.#runtime.now() >= call.until ||
+      isPermanent(error, call)
+    ) {
       // If an earlier attempt of a write may have been applied, report that unknown outcome. For a read, the
       // latest error is more informative.
       if (call.unknownOutcomeError && outcome === 'not-done' && request.isMutation)
@@ -308,14 +320,17 @@ export class Caller {
     return true;
   }
 
-  #explain<T>(error: unknown, request: Request<T>, limitMs: number): unknown {
+  #explain(error: unknown, call: Call<unknown>, limitMs: number): unknown {
+    const { request } = call;
     const { isMutation: isUnsafeToRepeat, endpoint } = request;
     const what = request.what();
     const isSettled = error instanceof TransportError && !isSafeToResend(error, isUnsafeToRepeat);
     if (this.#closed && !isSettled)
       return new ClosedError(`${what}: the connection was closed`, { cause: error });
     if (!(error instanceof TransportError)) return error;
-    const ours = toConclaveError(error, what, isUnsafeToRepeat);
+    const ours = call.tried?.mayFailOver(error)
+      ? new UnavailableError(`${what}: ${error.detail}`)
+      : toConclaveError(error, what, isUnsafeToRepeat);
     // List more keys, because any of them may be the one that the user's roles do not cover.
     if (ours.code === 'AUTH') return toConclaveError(error, request.what(10), isUnsafeToRepeat);
     if (!(ours instanceof UnavailableError)) return ours;
@@ -347,11 +362,9 @@ function isSafeToResend(error: TransportError, isUnsafeToRepeat: boolean): boole
   return outcome === 'not-done' || (outcome === 'unknown' && !isUnsafeToRepeat);
 }
 
-/**
- * Returns whether retrying is pointless: authentication failed, a certificate is untrusted, or etcd is over
- * quota.
- */
-function isPermanent(error: TransportError): boolean {
+/** Returns whether retrying is pointless, because authentication failed or etcd is over quota. */
+function isPermanent(error: TransportError, call: Call<unknown>): boolean {
+  if (call.tried?.mayFailOver(error)) return false;
   return isSpaceExceeded(error) || toConclaveError(error, '', false).code === 'AUTH';
 }
 

@@ -1,4 +1,5 @@
 import { report } from '../../base/diagnostics.js';
+import { emitWarning } from '../../base/warnings.js';
 import type { Proof } from './proof.js';
 import type { Header } from '../model/results.js';
 
@@ -69,18 +70,31 @@ export class HighWater {
     // reported it.
     const isAlreadyReported =
       this.latest.revision < markAtSend.revision || this.latest.raftTerm < markAtSend.raftTerm;
-    if (proof === 'logged' && !isAhead && !isAlreadyReported) this.clusterReplaced(header, markAtSend);
+    if (proof === 'logged' && !isAhead && !isAlreadyReported)
+      this.clusterReplaced(
+        header,
+        `etcd was re-created or restored from a snapshot: it is at revision ${header.revision}, after ${markAtSend.revision}.`,
+        markAtSend,
+      );
     else this.observe(header);
     if (proof !== 'present' || header.revision >= markAtSend.revision) return true;
     this.onStaleResponse();
     return false;
   }
 
-  /** Starts a new generation at the mark of the new cluster, which ends all watches and sessions. */
-  clusterReplaced(header: Mark, known: Mark = this.latest): void {
+  /**
+   * Starts a new generation at the mark of the new cluster, which ends all watches and sessions.
+   *
+   * @param evidence the start of the warning
+   */
+  clusterReplaced(header: Mark, evidence: string, known: Mark = this.latest): void {
     this.latest = { revision: header.revision, raftTerm: header.raftTerm };
     this.generation++;
     this.onNewGeneration();
+    emitWarning(
+      `${evidence} All holds of this client are lost. Jobs and schedules may be missing, and ids and fencing ` +
+        'tokens may repeat. Restart applications that create schedules, and see docs/operations/upgrades.md.',
+    );
     report('conclave:other-store', () => ({ revision: header.revision, known: known.revision }));
     this.onClusterReplaced(header.revision);
     this.onNewTerm();

@@ -155,8 +155,8 @@ export function toConclaveError(error: TransportError, what: string, isMutation:
   }
 }
 
-/** Returns whether either side rejected the other's certificate, in which case no request can succeed. */
-function isUntrusted({ neverSent, detail }: TransportError): boolean {
+/** Returns whether either side rejected the other's certificate. */
+export function isUntrusted({ neverSent, detail }: Pick<TransportError, 'neverSent' | 'detail'>): boolean {
   return neverSent && /certificate|altname|self.signed|unable to verify|UNABLE_TO_/i.test(detail);
 }
 

@@ -1,8 +1,17 @@
+import { isConclaveError } from '../../base/errors.js';
 import { TransportError } from '../transport.js';
 
 /** Returns whether etcd rejected a request because the user's roles do not allow it. */
 export function isDenied(error: unknown): boolean {
   return detailOf(error).includes('permission denied');
+}
+
+/**
+ * Returns whether a login or certificate was rejected, but the `password` or `tls` function has worked before
+ * and may return a new one.
+ */
+export function isAwaitingCredentials(error: unknown): boolean {
+  return isConclaveError(error, 'AUTH') && transportErrorIn(error)?.isTemporary === true;
 }
 
 /** Returns whether etcd rejected a transaction for exceeding `--max-txn-ops`. Nothing was applied. */
@@ -27,7 +36,10 @@ export function hasConflictingClusters(error: unknown): boolean {
 
 /** Returns etcd's message from the error or from one of its causes. */
 function detailOf(error: unknown): string {
-  for (let each = error; each instanceof Error; each = each.cause)
-    if (each instanceof TransportError) return each.detail;
-  return '';
+  return transportErrorIn(error)?.detail ?? '';
+}
+
+function transportErrorIn(error: unknown): TransportError | undefined {
+  if (error instanceof TransportError) return error;
+  return error instanceof Error ? transportErrorIn(error.cause) : undefined;
 }

@@ -2,6 +2,7 @@ import pRetry from 'p-retry';
 import type { Signal } from '../../base/cancellation.js';
 import { isConclaveError } from '../../base/errors.js';
 import { type Runtime, sleep } from '../../base/runtime.js';
+import { isAwaitingCredentials } from './rejections.js';
 
 /** Exponential backoff. The delay starts at `minMs` and doubles with each failure, up to `maxMs`. */
 export interface BackoffPolicy {
@@ -18,6 +19,7 @@ export const fastBackoff: BackoffPolicy = { minMs: 20, maxMs: 500, jitter: 'full
 export const conflictBackoff: BackoffPolicy = { minMs: 5, maxMs: 500, jitter: 'full' };
 /** The backoff before a long-running loop, such as a worker, resumes after a failure. */
 export const restartBackoff: BackoffPolicy = { minMs: 100, maxMs: 30_000, jitter: 'half' };
+const credentialsPollMs = 2_000;
 
 export interface RetryLoopOptions {
   /**
@@ -62,6 +64,11 @@ export function isUnavailableOrUnknown(error: unknown): boolean {
   return isConclaveError(error, 'UNAVAILABLE', 'OUTCOME_UNKNOWN');
 }
 
+/** Like `isUnavailable`, but also true while new credentials are awaited. For watches and work in progress. */
+export function isUnreachable(error: unknown): boolean {
+  return isUnavailable(error) || isAwaitingCredentials(error);
+}
+
 /** Checks whether the store can still send requests after this error. */
 export function isStoreOpen(error: unknown): boolean {
   return !isConclaveError(error, 'CLOSED');
@@ -89,6 +96,20 @@ export function backoffMs(
     case 'none':
       return ceilingMs;
   }
+}
+
+/**
+ * Returns the delay before a long-running loop resumes after an error. It stays short while credentials are
+ * rejected, so that work resumes as soon as new ones arrive. The transport limits the logins.
+ */
+export function restartDelayMs(
+  runtime: Runtime,
+  failures: number,
+  error: unknown,
+  backoff: BackoffPolicy = restartBackoff,
+): number {
+  const maxMs = isAwaitingCredentials(error) ? Math.max(backoff.minMs, credentialsPollMs) : backoff.maxMs;
+  return backoffMs(runtime, failures, { ...backoff, maxMs });
 }
 
 /**

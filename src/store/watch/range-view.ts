@@ -1,7 +1,7 @@
 import type { Signal } from '../../base/cancellation.js';
 import { CompactedError, type ConclaveError, FutureRevisionError } from '../../base/errors.js';
 import { readAtLeast } from '../read/read-at-least.js';
-import { isUnavailable, retry } from '../request/retry.js';
+import { isUnreachable, retry } from '../request/retry.js';
 import type { Link } from '../../base/linked-list.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
 import { whenAborted } from '../../base/when-aborted.js';
@@ -199,7 +199,7 @@ export class RangeView<State extends { readonly revision: bigint }> implements R
     const isCurrent = (): boolean => this.#watch === watch;
     try {
       const state = await retry(this.#runtime, () => this.#readAt(revision), {
-        shouldRetry: (error) => isCurrent() && isUnavailable(error),
+        shouldRetry: (error) => isCurrent() && isUnreachable(error),
       });
       if (!isCurrent()) return;
       this.#runtime.probe('line.filled');

@@ -1,11 +1,14 @@
 import { toText } from '../../base/bytes.js';
+import type { CallMonitor } from '../../base/call-failures.js';
 import { report } from '../../base/diagnostics.js';
 import { AuthError, ClosedError, CompactedError, type ConclaveError } from '../../base/errors.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
 import type { StoreContext } from '../request/context.js';
 import type { Endpoints } from '../request/endpoints.js';
 import { outcomeOf, toConclaveError } from '../request/outcome.js';
+import { isAwaitingCredentials } from '../request/rejections.js';
 import { backoffMs, defaultBackoff } from '../request/retry.js';
+import { TriedEndpoints } from '../request/tried-endpoints.js';
 import { firstWatchId, hasServerAssignedId, TranslatedWatchStream } from './server-assigned-ids.js';
 import { WatchLink } from './watch-link.js';
 import { Watch, type WatchListener, type WatchSpec } from './watch.js';
@@ -36,9 +39,11 @@ export class WatchHub {
   readonly #endpoints: Endpoints;
   readonly #watches = new Map<bigint, Watch>();
   readonly #heartbeatMs: number;
+  readonly #monitor: CallMonitor | undefined;
   #link: WatchLink | undefined;
   #reconnect: Timer | undefined;
   #failures = 0;
+  #tried: TriedEndpoints | undefined;
   /**
    * How long a stream may take to respond to a probe. Doubles after each timeout, and halves with each sign
    * of activity.
@@ -53,8 +58,9 @@ export class WatchHub {
    * @param heartbeatMs how long a stream may be idle before it is probed; it then has twice this time to
    *   respond
    */
-  constructor(context: StoreContext, heartbeatMs: number) {
+  constructor(context: StoreContext, heartbeatMs: number, monitor?: CallMonitor) {
     this.#context = context;
+    this.#monitor = monitor;
     this.#heartbeatMs = heartbeatMs;
     this.#probeTimeoutMs = 2 * heartbeatMs;
     this.#transport = context.transport;
@@ -96,6 +102,7 @@ export class WatchHub {
 
   /** Closes the stream and cancels the timer when no watches remain. */
   #goIdle(): void {
+    this.#forgetFailures();
     this.#reconnect?.cancel();
     this.#reconnect = undefined;
     this.#unlink();
@@ -120,7 +127,7 @@ export class WatchHub {
   #connect(): void {
     this.#reconnect = undefined;
     this.#unlink();
-    const endpoint = this.#endpoints.pick();
+    const endpoint = (this.#tried ?? this.#endpoints).pick();
     const link = new WatchLink(this.#context, {
       endpoint,
       heartbeatMs: this.#heartbeatMs,
@@ -186,8 +193,17 @@ export class WatchHub {
       error,
     }));
     const ours = toConclaveError(error, 'watch', false);
-    if (ours instanceof AuthError) this.#endAll(ours);
-    else this.#scheduleReconnect(this.#failures);
+    (this.#tried ??= new TriedEndpoints(this.#context)).record(link.endpoint, error);
+    if (ours instanceof AuthError && !isAwaitingCredentials(ours) && !this.#tried.mayFailOver(error))
+      return this.#endAll(ours);
+    // Until then, this is an ordinary failover.
+    if (this.#failures > this.#endpoints.count) this.#monitor?.retrying(ours, this.#probeTimeoutMs);
+    this.#scheduleReconnect(this.#failures);
+  }
+
+  #forgetFailures(): void {
+    this.#tried = undefined;
+    this.#monitor?.recovered();
   }
 
   #scheduleReconnect(failures: number): void {
@@ -220,6 +236,7 @@ export class WatchHub {
     if (message.canceled) return this.#canceled(link, watch, message);
     if (message.created) {
       this.#failures = 0;
+      this.#forgetFailures();
       this.#endpoints.succeeded(link.endpoint);
       watch.created(revision);
     }

@@ -1,13 +1,16 @@
 import type { Socket } from 'node:net';
 
+import { isUntrusted } from '../../store/request/outcome.js';
 import { TransportError } from '../../store/transport.js';
 import { Authenticator, type Token, type Tokens } from './authenticator.js';
 import type { ActiveCall, ActiveCalls, RequestHeaders } from './calls.js';
+import type { CredentialGate } from './credential-gate.js';
 import type { Dialer } from './dialer.js';
 import type { Http2Connection } from './http2.js';
 import { GrpcCall, type GrpcCallListener } from './grpc-call.js';
 import { checkedPassword, secret } from './secret.js';
 import type { Login, TransportSettings } from './settings.js';
+import { type TlsOptions, toBuffer } from './tls.js';
 import { asTransportError, connectionErrorText } from './transport-error.js';
 import { loginRpc, type RpcDefinition, toFrame } from './wire/rpcs.js';
 
@@ -16,6 +19,8 @@ export interface ConnectionContext {
   readonly settings: TransportSettings;
   readonly calls: ActiveCalls;
   readonly dialer: Dialer;
+  readonly logins: CredentialGate;
+  readonly handshakes: CredentialGate;
 }
 
 /**
@@ -24,9 +29,7 @@ export interface ConnectionContext {
  */
 export class EtcdConnection implements Tokens {
   readonly endpoint: string;
-  readonly #settings: TransportSettings;
-  readonly #calls: ActiveCalls;
-  readonly #dialer: Dialer;
+  readonly #context: ConnectionContext;
   readonly #authenticator: Authenticator | undefined;
   readonly #onDown: () => void;
   #http2: Promise<Http2Connection> | undefined;
@@ -40,13 +43,11 @@ export class EtcdConnection implements Tokens {
    * @param onDown called when the connection stops accepting calls, because it failed or the server is
    *   closing it
    */
-  constructor(endpoint: string, { settings, calls, dialer }: ConnectionContext, onDown: () => void) {
+  constructor(endpoint: string, context: ConnectionContext, onDown: () => void) {
     this.endpoint = endpoint;
-    this.#settings = settings;
-    this.#calls = calls;
-    this.#dialer = dialer;
+    this.#context = context;
     this.#onDown = onDown;
-    const { login } = settings;
+    const { login } = context.settings;
     this.#authenticator = login && new Authenticator(() => this.#logIn(login));
   }
 
@@ -75,7 +76,7 @@ export class EtcdConnection implements Tokens {
     headers: RequestHeaders,
   ): Promise<Response> {
     const frame = toFrame(definition, request);
-    const { maxRequestBytes } = this.#settings.connection;
+    const { maxRequestBytes } = this.#context.settings.connection;
     if (frame.length > maxRequestBytes) {
       const text = `the request of ${frame.length} bytes exceeds the limit of ${maxRequestBytes} bytes`;
       throw new TransportError('invalid-argument', text, { neverSent: true });
@@ -153,7 +154,7 @@ export class EtcdConnection implements Tokens {
     { token, requireLeader }: RequestHeaders,
     listener: GrpcCallListener,
   ): GrpcCall {
-    const { userAgent, maxResponseBytes } = this.#settings.connection;
+    const { userAgent, maxResponseBytes } = this.#context.settings.connection;
     const options = { path, token, requireLeader, userAgent, maxResponseBytes };
     return call.start(() => new GrpcCall(http2, options, listener));
   }
@@ -168,57 +169,39 @@ export class EtcdConnection implements Tokens {
   }
 
   async #open(): Promise<Http2Connection> {
-    const certificates = await secret('tls', this.#settings.tls);
-    const { signal } = this.#dial;
-    signal.throwIfAborted();
+    const { settings, handshakes } = this.#context;
+    const tls = await secret('tls', settings.tls);
+    this.#dial.signal.throwIfAborted();
+    const identity = [tls.ca, tls.cert, tls.serverName].map((part) => toBuffer(part ?? '')).join();
+    return handshakes.attempt(this.endpoint, identity, () => this.#handshake(tls));
+  }
+
+  async #handshake(tls: TlsOptions): Promise<Http2Connection> {
     try {
-      const http2 = await this.#dialer.open(this.endpoint, {
-        tls: certificates,
-        signal,
+      const http2 = await this.#context.dialer.open(this.endpoint, {
+        tls,
+        signal: this.#dial.signal,
         onSocket: (socket) => this.#sockets.push(socket),
         onDown: this.#onDown,
       });
       this.#isOpen = true;
       return http2;
     } catch (cause) {
-      throw new TransportError('unavailable', `connection failed: ${connectionErrorText(cause)}`, {
-        neverSent: true,
-        cause,
-      });
+      const detail = connectionErrorText(cause);
+      const step = isUntrusted({ neverSent: true, detail })
+        ? `TLS handshake with ${this.endpoint}`
+        : 'connection';
+      throw new TransportError('unavailable', `${step} failed: ${detail}`, { neverSent: true, cause });
     }
   }
 
-  async #logIn({ username, password }: Login): Promise<Token> {
-    try {
-      return await this.#withDialTimeout('authentication', async (call) => {
-        const given = await secret('password', async () => checkedPassword(await password()));
-        const logIn = (text: string): Promise<Token> =>
-          this.unary(
-            call,
-            loginRpc,
-            { username, password: text },
-            { token: undefined, requireLeader: false },
-          );
-        // Passwords from files and environment variables often have a leading byte order mark or a trailing
-        // newline. Try the trimmed value first, then the original, because those characters may be part of
-        // the password.
-        const trimmed = given.replace(/^\ufeff|\r?\n$/g, '');
-        return logIn(trimmed)
-          .catch((error: unknown) => {
-            if (trimmed !== given && isWrongPassword(error)) return logIn(given);
-            throw error;
-          })
-          .catch((error: unknown) => {
-            // An empty password is not rejected in advance, because etcd may have authentication disabled.
-            if (trimmed !== '' || !isWrongPassword(error)) throw error;
-            throw new TransportError(error.status, `${error.detail} (empty password)`, { cause: error });
-          });
-      });
-    } catch (error) {
-      if (error instanceof TransportError && error.detail === 'etcdserver: authentication is not enabled')
-        return undefined; // allows credentials to be deployed before authentication is enabled
-      throw error;
-    }
+  #logIn({ username, password }: Login): Promise<Token> {
+    return this.#withDialTimeout('authentication', async (call) => {
+      const given = await secret('password', async () => checkedPassword(await password()));
+      const send = (text: string): Promise<Token> =>
+        this.unary(call, loginRpc, { username, password: text }, { token: undefined, requireLeader: false });
+      return this.#context.logins.attempt(this.endpoint, given, () => logIn(given, send));
+    });
   }
 
   /**
@@ -226,9 +209,9 @@ export class EtcdConnection implements Tokens {
    * `neverSent`, because the requests that wait for the step have not been sent.
    */
   async #withDialTimeout<T>(step: string, work: (call: ActiveCall) => Promise<T>): Promise<T> {
-    const { runtime, dialTimeoutMs } = this.#settings;
+    const { runtime, dialTimeoutMs } = this.#context.settings;
     try {
-      return await this.#calls.run(this.endpoint, (call) => {
+      return await this.#context.calls.run(this.endpoint, (call) => {
         const onTimeout = (): void =>
           call.abort('unavailable', `${step} timed out after ${dialTimeoutMs} ms`);
         const timer = runtime.setTimer(dialTimeoutMs, onTimeout, { isLimit: true });
@@ -240,6 +223,26 @@ export class EtcdConnection implements Tokens {
       if (error.neverSent) throw error;
       throw new TransportError(error.status, error.detail, { neverSent: true, cause });
     }
+  }
+}
+
+/**
+ * Passwords from files and environment variables often have a leading byte order mark or a trailing newline.
+ * Tries the trimmed value first, then the original, because those characters may be part of the password.
+ */
+async function logIn(given: string, send: (password: string) => Promise<Token>): Promise<Token> {
+  const trimmed = given.replace(/^\ufeff|\r?\n$/g, '');
+  try {
+    return await send(trimmed).catch((error: unknown) => {
+      if (trimmed !== given && isWrongPassword(error)) return send(given);
+      throw error;
+    });
+  } catch (error) {
+    if (error instanceof TransportError && error.detail === 'etcdserver: authentication is not enabled')
+      return undefined; // allows credentials to be deployed before authentication is enabled
+    // An empty password is not rejected in advance, because etcd may have authentication disabled.
+    if (trimmed !== '' || !isWrongPassword(error)) throw error;
+    throw new TransportError(error.status, `${error.detail} (empty password)`, { cause: error });
   }
 }
 

@@ -11,6 +11,7 @@ export async function secret<T>(option: string, read: () => T | Promise<T>): Pro
       `failed to read the ${option} option: ${connectionErrorText(cause)}`,
       {
         neverSent: true,
+        isTemporary: true,
         cause,
       },
     );

@@ -16,7 +16,8 @@ import {
 import { EtcdAdmin } from './admin/transport.js';
 import { authenticated } from './authenticator.js';
 import { ActiveCalls } from './calls.js';
-import { EtcdConnection } from './connection.js';
+import { type ConnectionContext, EtcdConnection } from './connection.js';
+import { type CredentialCheck, CredentialGate, handshakeCheck, loginCheck } from './credential-gate.js';
 import { Dialer } from './dialer.js';
 import type { EtcdTransportOptions } from './options.js';
 import { asTransportError, isConnectionFailure } from './transport-error.js';
@@ -44,7 +45,7 @@ export class EtcdTransport implements Transport {
   readonly #calls = new ActiveCalls();
   readonly #connections = new Map<string, EtcdConnection>();
   readonly #admin: EtcdAdmin;
-  readonly #dialer: Dialer;
+  readonly #shared: ConnectionContext;
   #isClosed = false;
 
   /**
@@ -54,7 +55,15 @@ export class EtcdTransport implements Transport {
    */
   constructor(options: EtcdTransportOptions) {
     this.#settings = toSettings(options);
-    this.#dialer = new Dialer(this.#settings);
+    const gateFor = (check: CredentialCheck, option: unknown): CredentialGate =>
+      new CredentialGate(options.runtime, check, typeof option === 'function' ? 'function' : 'fixed');
+    this.#shared = {
+      settings: this.#settings,
+      calls: this.#calls,
+      dialer: new Dialer(this.#settings),
+      logins: gateFor(loginCheck, options.password),
+      handshakes: gateFor(handshakeCheck, options.tls),
+    };
     this.endpoints = this.#settings.endpoints;
     this.#admitted = new Set(this.endpoints);
     this.#admin = new EtcdAdmin(
@@ -165,8 +174,9 @@ export class EtcdTransport implements Transport {
       });
     const existing = this.#connections.get(endpoint);
     if (existing) return existing;
-    const context = { settings: this.#settings, calls: this.#calls, dialer: this.#dialer };
-    const connection: EtcdConnection = new EtcdConnection(endpoint, context, () => this.#drop(connection));
+    const connection: EtcdConnection = new EtcdConnection(endpoint, this.#shared, () =>
+      this.#drop(connection),
+    );
     this.#connections.set(endpoint, connection);
     return connection;
   }

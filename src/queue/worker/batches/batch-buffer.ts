@@ -1,7 +1,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import { sleep } from '../../../base/runtime.js';
 import { whenAborted } from '../../../base/when-aborted.js';
-import { backoffMs, restartBackoff } from '../../../store/request/retry.js';
+import { restartDelayMs } from '../../../store/request/retry.js';
 import type { QueueContext } from '../../model/context.js';
 import { crashCount } from '../../model/crashes.js';
 import { Preemption } from '../prefetch/preemption.js';
@@ -162,7 +162,7 @@ export class BatchBuffer<T> {
       // One error can reject all pending receives, and counts only once.
       if (error !== this.#lastError) {
         this.#lastError = error;
-        this.#delayMs = backoffMs(client.runtime, this.#failures++, restartBackoff);
+        this.#delayMs = restartDelayMs(client.runtime, this.#failures++, error);
         supervisor.stopOrReport(error);
       }
       await sleep(client.runtime, this.#delayMs, { signal }).catch(() => {});
