@@ -115,7 +115,7 @@ server.listen(Number(PORT), () => console.log(`listening on port ${server.addres
 
 async function stopServing() {
   await sleep(5_000); // /ready already fails. Keep serving until the load balancer has noticed.
-  return server.close();
+  return server; // Conclave closes it once its requests have finished.
 }
 
 conclave.shutdownOnSignals({ drainTimeoutMs: 20_000, onDrain: stopServing });

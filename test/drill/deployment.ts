@@ -100,7 +100,7 @@ function owned<T extends Disposable | AsyncDisposable>(resource: T): T {
 }
 
 function printOnFailure(title: string, logs: () => readonly string[]): void {
-  const noise = /^([\s}].*|.*"level":"info".*)\n/gm; // Stack traces, and etcd's startup messages.
+  const noise = /^([\s}].*|.*"info".*)\n/gm; // Stack traces, and etcd's startup messages.
   onTestFailed(() => {
     for (const log of logs()) console.error(`== ${title}\n${log.replace(noise, '').slice(-1_500)}`);
   });
