@@ -57,8 +57,11 @@ export class Operator implements Disposable {
 
   /** Simulates the passage of time by signing certificates again. With 0 days, they have expired on return. */
   async expireIn(days: number, files: readonly string[]): Promise<void> {
-    const sign = `openssl x509 -days ${days} -CA certificates/ca.crt -CAkey ca.key -CAcreateserial -CAserial serial`;
-    for (const file of files) await this.run(`${sign} -in ${file} -out aged.crt; mv aged.crt ${file}`);
+    const commands = `echo subjectAltName=IP:127.0.0.1 > extensions
+      openssl x509 -x509toreq -in "$FILE.crt" -signkey "$FILE.key" | openssl x509 -req -sha256 -days ${days} \\
+        -CA certificates/ca.crt -CAkey ca.key -set_serial 1$RANDOM -extfile extensions -out aged.crt
+      mv aged.crt "$FILE.crt"`;
+    for (const file of files) await this.run(commands, { FILE: file.replace('.crt', '') });
     if (days === 0) await this.run('sleep 1'); // A certificate is valid through its last second.
   }
 
