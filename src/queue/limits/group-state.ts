@@ -29,6 +29,8 @@ export interface GroupLimitState {
   readonly tokens: ReadonlyMap<number, string | undefined>;
   /** The `groupRate` of the worker that started the latest job. */
   readonly workerRate: Rate | undefined;
+  /** How long the starts are kept while no worker has a `groupRate`, because such workers may only be offline. */
+  readonly keepMs: number;
 }
 
 /** Bounds the log to about 1.5 kB. With a higher `max`, some tokens return a few percent of the window late. */
@@ -49,6 +51,7 @@ export function groupLimitStateIn(layout: QueueLayout, kvs: Iterable<KeyValue>):
     starts.push({ count: 1, revision: kv.modRevision, at });
     groupRate = ofWorker;
   }
+  const workerRate = validRate(groupRate);
   return {
     overrides: overridesIn(overrides),
     overridesRevision: overrides?.modRevision ?? 0n,
@@ -56,7 +59,8 @@ export function groupLimitStateIn(layout: QueueLayout, kvs: Iterable<KeyValue>):
     starts: starts.sort((a, b) => Number(a.revision - b.revision)),
     logRevision: log?.modRevision ?? 0n,
     tokens,
-    workerRate: validRate(groupRate),
+    workerRate,
+    keepMs: workerRate?.perMs ?? (typeof logged['keepMs'] === 'number' ? logged['keepMs'] : 0),
   };
 }
 
@@ -84,7 +88,7 @@ export function hasObsoleteRate(
   groupRate: Rate | undefined,
 ): boolean {
   if (overrides.rate || starts.length === 0) return false;
-  return !groupRate || (workerRate !== undefined && workerRate.max < groupRate.max);
+  return workerRate !== undefined && workerRate.max < (groupRate?.max ?? Infinity);
 }
 
 export function hasRateKeys({ logRevision, tokens }: GroupLimitState): boolean {
@@ -120,6 +124,7 @@ export function updateRateKeys(layout: QueueLayout, update: RateUpdate): Move {
   const { group, state, revision, starts, reserved, groupRate } = update;
   const log = layout.startsOf(group);
   const entries = merged(starts).map((each) => [each.count, Number(each.revision), each.at]);
+  const keepMs = groupRate || state.keepMs === 0 ? undefined : state.keepMs;
   const added = [...reserved].filter(([slot, id]) => state.tokens.get(slot) !== id);
   const dropped = [...state.tokens.keys()].filter((slot) => !reserved.has(slot));
   return {
@@ -128,7 +133,9 @@ export function updateRateKeys(layout: QueueLayout, update: RateUpdate): Move {
       compare.createRevision(prefix(layout.limitsOf(group)), '<', revision + 1n),
     ],
     then: [
-      entries.length + reserved.size === 0 ? remove(log) : put(log, encode({ starts: entries, groupRate })),
+      entries.length + reserved.size === 0
+        ? remove(log)
+        : put(log, encode({ starts: entries, groupRate, keepMs })),
       ...added.map(([slot, id]) => put(layout.tokenOf(group, slot), reservedToken(id))),
       ...dropped.map((slot) => remove(layout.tokenOf(group, slot))),
     ],

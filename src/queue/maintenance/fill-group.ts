@@ -122,13 +122,13 @@ export class GroupFill {
 
   /** Only the limit keeper can tell that a start has left the window without trusting another clock. */
   #startsInWindow(
-    { starts, overrides }: GroupLimitState,
+    { starts, overrides, keepMs }: GroupLimitState,
     { clock, groupRate }: KeeperView,
   ): readonly Starts[] {
-    const rate = overrides.rate ?? groupRate;
-    if (!rate) return [];
+    const windowMs = (overrides.rate ?? groupRate)?.perMs ?? keepMs;
+    if (windowMs === 0) return [];
     const now = this.#context.client.runtime.now();
-    return starts.filter(({ revision, at }) => clock.timeOf(revision, at) + rate.perMs > now);
+    return starts.filter(({ revision, at }) => clock.timeOf(revision, at) + windowMs > now);
   }
 
   async #readReady({ slots, revision }: GroupSnapshot): Promise<readonly WaitingJob[]> {

@@ -40,8 +40,8 @@ const toleranceMs = 1_000;
 const refillMs = 5_000;
 
 /**
- * Runs the limit keeper until the signal aborts. It does all that time changes about limits: it ends timed pauses,
- * and returns the tokens of group rates. It also refills a group whose limits have changed, in case the process that
+ * Runs the limit keeper until the signal aborts. It ends timed pauses and returns the tokens of group rates.
+ * It also refills a group whose limits have changed, in case the process that
  * changed them is lost first. Never rejects.
  */
 export async function keepLimits(
@@ -235,9 +235,10 @@ class LimitKeeper {
   #refillAt(state: GroupLimitState): number {
     const rate = state.overrides.rate ?? this.#groupRate;
     if (state.starts.length === 0) return Infinity;
-    if (!rate || hasObsoleteRate(state, this.#groupRate)) return -Infinity;
-    const expiries = state.starts.map(({ revision, at }) => this.#clock.timeOf(revision, at) + rate.perMs);
-    return isExhausted(state, rate) ? Math.min(...expiries) : Math.max(...expiries);
+    if (hasObsoleteRate(state, this.#groupRate)) return -Infinity;
+    const windowMs = rate?.perMs ?? state.keepMs;
+    const expiries = state.starts.map(({ revision, at }) => this.#clock.timeOf(revision, at) + windowMs);
+    return rate && isExhausted(state, rate) ? Math.min(...expiries) : Math.max(...expiries);
   }
 
   #stateOf(group: string): GroupLimitState {

@@ -78,7 +78,7 @@ export class LimitControl {
     await writeInOrder(client, { key: layout.pauseOf(group), what, signal }, async (wait) => {
       const commit = async (): Promise<unknown> => {
         const then = await wait.race(pauseOps(this.#context, { group, ...end }));
-        // Also if the pause has ended by now, so that an outage is not reported as success.
+        // This runs even if the pause has ended by now, so that an outage is not reported as success.
         return commitExactlyOnceAcrossSessions(client, { if: [], then }, wait.signal);
       };
       // The lease of a short pause can expire during an outage.

@@ -1,8 +1,10 @@
 import { toText } from '../../base/bytes.js';
 import { checkFormat } from '../../base/json.js';
+import { encodeName } from '../../base/keys.js';
 import type { Rate } from '../../core/rate-tokens/rate.js';
 import type { Holder } from '../../core/session/holder.js';
 import type { KeyValue } from '../../store/model/results.js';
+import { ifReadable } from './if-readable.js';
 
 // All times in this file are wall-clock milliseconds since the Unix epoch.
 
@@ -239,7 +241,15 @@ export function bodyIn(kv: KeyValue | undefined): JobBody | undefined {
 /** Returns a fresh record if another application overwrote the key. */
 export function recordIn(kv: KeyValue): JobRecord {
   const isFresh = kv.value.length === encodedFreshRecord.length && toText(kv.value) === encodedFreshRecord;
-  return isFresh ? freshRecord : { ...freshRecord, ...decode(kv) };
+  if (isFresh) return freshRecord;
+  const { admission, ...record }: JobRecord = { ...freshRecord, ...decode(kv) };
+  return admission && isIntact(admission) ? { ...record, admission } : record;
+}
+
+/** A damaged admission counts as missing, so that the job is admitted again instead of failing every claim. */
+function isIntact({ group, slots, overrides }: SlotAdmission): boolean {
+  const hasRevision = !overrides || /^\d{1,18}$/.test(overrides.revision);
+  return hasRevision && Number.isInteger(slots) && ifReadable(() => encodeName(group)) !== undefined;
 }
 
 export function deadIn(kv: KeyValue): DeadRecord | undefined {

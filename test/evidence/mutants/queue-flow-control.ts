@@ -222,9 +222,23 @@ export const flowControlMutants: readonly Mutant[] = [
   {
     name: 'queue: producers keep applying a groupRate that was raised',
     file: 'src/queue/limits/group-state.ts',
-    find: 'workerRate.max < groupRate.max',
+    find: 'workerRate.max < (groupRate?.max ?? Infinity)',
     replace: 'false',
     test: 'rate-obsolete',
+  },
+  {
+    name: 'queue: a keeper without groupRate drops the starts of offline workers',
+    file: 'src/queue/limits/group-state.ts',
+    find: 'groupRate, keepMs }',
+    replace: 'groupRate }',
+    test: 'rate-offline',
+  },
+  {
+    name: 'queue: a damaged admission stops the worker',
+    file: 'src/queue/model/records.ts',
+    find: 'admission && isIntact(admission)',
+    replace: 'admission',
+    test: 'damaged-admission',
   },
   {
     name: 'queue: the keeper expires starts by its own groupRate',

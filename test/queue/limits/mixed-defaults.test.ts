@@ -72,3 +72,42 @@ it.each([null, 4])(
     expect(t.world.revision).toBe(revision);
   },
 );
+
+it('starts count while their workers are offline, and are deleted after their window #rate-offline', async () => {
+  await using t = await Tenants.open();
+  await t.queue.pause({ group: 'other' });
+  await expect(t.world.run(t.queue.receive({ timeoutMs: 100 }))).rejects.toThrow();
+  const worker = await t.worker({ groupRate: { max: 2, perMs: 300_000 } });
+  await t.enqueue(6, 'a');
+  await t.world.advance(1_000);
+  t.world.pause(worker);
+  await t.world.advance(60_000);
+  t.world.resume(worker);
+  await t.world.advance(230_000);
+  expect(t.starts).toHaveLength(2);
+  await t.world.advance(15_000);
+  expect(t.starts).toHaveLength(4);
+
+  await t.world.run(worker.close());
+  await t.world.advance(300_000);
+  expect((await t.storedKeys()).filter((key) => key.startsWith('limits/a/'))).toEqual([]);
+});
+
+it.each([
+  { group: '' },
+  { group: 7 },
+  { slots: 'x' },
+  { overrides: { revision: 'x' } },
+  { overrides: 1 },
+  { rate: 1 },
+])('a job runs although its admission has %j #damaged-admission', async (damage) => {
+  await using t = await Tenants.open();
+  await t.enqueue(1, 'a');
+  const key = `conclave/queue/q/${(await t.storedKeys()).find((each) => each.startsWith('ready/'))!}`;
+  await t.operator.store.put(
+    key,
+    JSON.stringify({ v: 1, slot: 0, admission: { group: 'a', slots: 1, ...damage } }),
+  );
+  await t.worker({ groupRate: perHour(2) });
+  expect(t.starts).toHaveLength(1);
+});
