@@ -82,7 +82,7 @@ export class StorageMonitor {
     if (!(await this.#isRetained(key, oldest))) return;
     this.#hasWarnedOfHistory = true;
     warn(
-      `etcd has not compacted its last ${revision - oldest + 1n} revisions, so its database keeps growing`,
+      `etcd has not compacted its last ${revision - oldest + 1n} revisions, so auto-compaction may be off or too slow`,
       'set or shorten --auto-compaction-retention, which is off by default',
     );
   }

@@ -150,7 +150,7 @@ describe.each(Object.entries(longRunningCalls))('%s', (name, { kind, trigger }) 
     expect(t.call.ended).toBeUndefined();
   });
 
-  it.each(Object.entries(finalFaults))('ends if %s #final', async (_, fault) => {
+  it.each(Object.entries(finalFaults))('ends if %s #final-error', async (_, fault) => {
     await using t = await duringFault(fault);
     await t.progressWithin(45_000);
     expect(t.call.ended).toMatchObject({ code: 'AUTH' });

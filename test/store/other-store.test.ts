@@ -7,6 +7,7 @@ import { MemoryTransport } from '../../src/transport/memory/transport.js';
 import { prefix, put } from '../../src/store/model/operations.js';
 import type { Calls, Method, Transport } from '../../src/store/transport.js';
 import { ManualRuntime } from './manual-runtime.js';
+import { collectWarnings } from '../support/warnings.js';
 
 const sessionTtlMs = 5_000;
 let runtime: ManualRuntime;
@@ -130,6 +131,13 @@ describe('after etcd is re-created', () => {
       expect([limit.current, limits.current.get('one')]).toEqual([7, 7]);
     },
   );
+
+  it('the client warns once', async () => {
+    const warnings = collectWarnings();
+    await recreate({ writes: 3 });
+    for (let i = 0; i < 2; i++) await soon(conclave.store.put('k', ''));
+    expect(warnings).toEqual([expect.stringMatching(/re-created or restored.*schedules.*fencing tokens/)]);
+  });
 
   it('an existing watch fails with COMPACTED, and a new watch sees later events', async () => {
     const watch = conclave.store.watch('k');

@@ -640,7 +640,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'a long pauseMs is shortened to a minute',
     file: 'src/core/hold/whenever-held.ts',
-    find: 'Math.max(maxBackoffMs, shortestMs)',
+    find: 'Math.max(maxBackoffMs, minMs)',
     replace: 'maxBackoffMs',
     test: 'election-12',
   },
@@ -654,22 +654,22 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'lead does not reset its backoff after a success',
     file: 'src/core/hold/whenever-held.ts',
-    find: "if (outcome === 'done') {\n        failures = 0;",
-    replace: "if (outcome === 'done') {",
+    find: "'string') { failures = 0;",
+    replace: "'string') { if (outcome === 'lost') failures = 0;",
     test: 'election-11',
   },
   {
     name: 'lead does not pause after its callback returns',
     file: 'src/core/hold/whenever-held.ts',
-    find: 'await sleep(runtime, pauseMs, { signal: lifetime.signal });',
-    replace: 'await sleep(runtime, 0, { signal: lifetime.signal });',
+    find: 'sleep(runtime, pauseMs,',
+    replace: 'sleep(runtime, 1,',
     test: 'election-5',
   },
   {
     name: 'every lost leadership increases the backoff',
     file: 'src/core/hold/whenever-held.ts',
-    find: "if (outcome === 'lost') failures = 0;",
-    replace: '',
+    find: "'string') { failures = 0;",
+    replace: "'string') { if (outcome === 'done') failures = 0;",
     test: 'election-13',
   },
   {

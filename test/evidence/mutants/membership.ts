@@ -350,7 +350,7 @@ export const membershipMutants: readonly Mutant[] = [
   {
     name: 'shards: a run gives up if its first attempt to join fails',
     file: 'src/shared-state/membership/shards.ts',
-    find: "isTransient(client, error, 'CONFLICT')",
+    find: "mayPass(client, error, 'CONFLICT')",
     replace: 'false',
     test: 'shards-join-retry',
   },

@@ -2,6 +2,7 @@ import { barrierMutants } from './barrier.js';
 import { baseMutants } from './base.js';
 import { configMutants } from './config.js';
 import { counterMutants } from './counter.js';
+import { credentialMutants } from './credentials.js';
 import { dashboardMutants } from './dashboard.js';
 import { electionMutants } from './election.js';
 import { holdMutants } from './hold.js';
@@ -27,6 +28,7 @@ import { threadMutants } from './thread.js';
 export const mutants: readonly Mutant[] = [
   ...memoryMutants,
   ...storeMutants,
+  ...credentialMutants,
   ...sessionMutants,
   ...leasePoolMutants,
   ...threadMutants,

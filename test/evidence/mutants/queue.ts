@@ -2158,8 +2158,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a completed step is not saved if etcd is briefly unavailable',
     file: 'src/queue/worker/delivery.ts',
-    find: '{ signal, shouldRetry: isUnavailable },',
-    replace: '{ signal },',
+    find: '{ signal, shouldRetry: isUnreachable }',
+    replace: '{ signal }',
     test: 'hold-26',
   },
   {

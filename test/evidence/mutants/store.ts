@@ -441,8 +441,8 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'an observer fails while etcd is unavailable',
     file: 'src/store/read/mirror.ts',
-    find: 'whileUnavailable(signal)',
-    replace: '{ signal }',
+    find: '!isUnreachable(error)',
+    replace: 'true',
     test: 'election-27',
   },
   {
@@ -825,8 +825,8 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'a new cluster id keeps the sessions',
     file: 'src/store/identity/cluster-identity.ts',
-    find: 'this.#context.highWater.clusterReplaced(header);',
-    replace: '',
+    find: 'before === undefined || before === this.id',
+    replace: 'true',
     test: 'stray-replaced',
   },
   {

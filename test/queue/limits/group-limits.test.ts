@@ -121,7 +121,7 @@ describe("a group's rate", () => {
   it.each([{ groupRate: perSecond(5) }, {}])('changes with a deploy to %j', async (options) => {
     await using t = await Tenants.open();
     await t.enqueue(5, 'a');
-    await t.world.run((await t.worker({ groupRate: perHour(1) })).shutdown());
+    await t.world.run((await t.worker({ groupRate: { max: 1, perMs: 60_000 } })).shutdown());
     await t.worker(options);
     expect(t.values).toEqual(upTo(5));
     await t.world.advance(180_000);
