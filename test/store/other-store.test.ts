@@ -134,6 +134,7 @@ describe('after etcd is re-created', () => {
 
   it('the client warns once', async () => {
     const warnings = collectWarnings();
+    await conclave.store.get('k');
     await recreate({ writes: 3 });
     for (let i = 0; i < 2; i++) await soon(conclave.store.put('k', ''));
     expect(warnings).toEqual([expect.stringMatching(/re-created or restored.*schedules.*fencing tokens/)]);
