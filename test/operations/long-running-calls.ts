@@ -117,7 +117,7 @@ export const longRunningCalls: Readonly<Record<string, LongRunningCall>> = {
 export function startCall(client: Conclave, name: string) {
   const seen = { name, progress: 0, reported: [] as unknown[], ended: undefined as unknown };
   const hooks: Hooks = {
-    onProgress: () => void seen.progress++,
+    onProgress: () => void (seen.progress += 1),
     onError: (error) => seen.reported.push(error),
   };
   longRunningCalls[name]!.start(client, name, hooks).then(

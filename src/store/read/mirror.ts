@@ -218,9 +218,10 @@ async function resyncPeriodically(
       await sleep(runtime, resyncIntervalMs, { background: true, signal });
       const readAt = runtime.now();
       // A failed read says nothing about the watch.
-      const response = await store
-        .get(target, { signal, keysOnly: true })
-        .catch((error: unknown) => void onReadError?.(error));
+      const response = await store.get(target, { signal, keysOnly: true }).catch((error: unknown) => {
+        onReadError?.(error);
+        return undefined;
+      });
       const now =
         response && delivered.isCaughtUp
           ? { revision: response.header.revision, kvs: response.kvs }
