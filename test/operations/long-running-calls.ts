@@ -113,9 +113,16 @@ export const longRunningCalls: Readonly<Record<string, LongRunningCall>> = {
   ),
 };
 
+export interface StartedCall {
+  readonly name: string;
+  progress: number;
+  readonly reported: unknown[];
+  ended: unknown;
+}
+
 /** Starts a call, and records what its application sees. */
-export function startCall(client: Conclave, name: string) {
-  const seen = { name, progress: 0, reported: [] as unknown[], ended: undefined as unknown };
+export function startCall(client: Conclave, name: string): StartedCall {
+  const seen: StartedCall = { name, progress: 0, reported: [], ended: undefined };
   const hooks: Hooks = {
     onProgress: () => void (seen.progress += 1),
     onError: (error) => seen.reported.push(error),
