@@ -1,7 +1,7 @@
 import { expect, it, vi } from 'vitest';
-import { connect } from '../../../src/index.js';
-import { Cluster } from '../../support/rig/cluster.js';
-import { guardMs } from '../../support/rig/timeouts.js';
+import { connect } from '../../src/index.js';
+import { Cluster } from '../support/rig/cluster.js';
+import { guardMs } from '../support/rig/timeouts.js';
 
 it('a result expires, and not early, although etcd changes its leader more often than keepMs', async () => {
   await using cluster = await Cluster.start({ members: 3 });
