@@ -1919,6 +1919,13 @@ export const queueMutants: readonly Mutant[] = [
     test: 'expiry-8',
   },
   {
+    name: 'queue: the ages of a replaced cluster are written to the new one',
+    file: 'src/queue/maintenance/expiry/expire-outcomes.ts',
+    find: 'store.context.highWater.generation !== this.#generation',
+    replace: 'false',
+    test: 'expiry-9',
+  },
+  {
     name: 'queue: priorities are searched in reverse order',
     file: 'src/queue/model/search.ts',
     find: 'return priorities.flatMap((priority)',

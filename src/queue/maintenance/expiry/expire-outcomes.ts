@@ -53,6 +53,7 @@ class Expiry {
   readonly isLong: boolean;
   readonly #context: MaintenanceContext;
   readonly #restarted: RestartedLeases;
+  readonly #generation: number;
   /** The ages that this process has observed, as of a monotonic time. They apply while none are stored. */
   #observed: { readonly ages: readonly Age[]; readonly at: number } = { ages: [], at: 0 };
   #checkedTerm: number;
@@ -63,6 +64,7 @@ class Expiry {
     this.isLong = context.retention.keepMs > hourMs;
     this.#context = context;
     this.#restarted = new RestartedLeases(context);
+    this.#generation = context.client.store.context.highWater.generation;
     this.#checkedTerm = this.#term;
   }
 
@@ -146,6 +148,8 @@ class Expiry {
     const at = runtime.now();
     const ttlMs = this.#ttlMsOf(record);
     const { id: lease } = await store.lease.grant({ ttlSeconds: Math.ceil(ttlMs / 1_000) });
+    // A wiped or restored cluster reuses revisions, so these ages would make its new outcomes look old.
+    if (store.context.highWater.generation !== this.#generation) return this.#discard(lease);
     const write = put(layout.ages, encode({ ...record, ages: thinned(record.ages, ttlMs) }), { lease });
     const isUnchanged = compare.modRevision(layout.ages, '=', kv?.modRevision ?? 0n);
     const { succeeded } = await store
