@@ -1,5 +1,4 @@
 import { type Channel, channel, subscribe } from 'node:diagnostics_channel';
-import type { EventEmitter } from 'node:events';
 import type { Http2Session } from 'node:http2';
 import type { Server, Socket } from 'node:net';
 
@@ -53,8 +52,18 @@ function track(server: Server): Connections {
   return connections;
 }
 
-function addUntilClosed<T extends EventEmitter>(open: Set<T>): (item: T) => void {
+/** Removes the sockets that have no handle. One that was sent to another process never emits `close`. */
+export function forgetDetached(open: Set<Socket | Http2Session>): void {
+  for (const item of open) if ('pending' in item && item.pending) open.delete(item);
+}
+
+function addUntilClosed<T extends Socket | Http2Session>(open: Set<T>): (item: T) => void {
+  let checkAtSize = 0;
   return (item) => {
+    if (open.size >= checkAtSize) {
+      forgetDetached(open);
+      checkAtSize = 2 * open.size; // keeps the average cost per connection constant
+    }
     open.add(item);
     item.on('close', () => open.delete(item));
   };

@@ -1,7 +1,7 @@
 import type { Server as HttpServer } from 'node:http';
 import { Server, type Socket } from 'node:net';
 import { sleep, systemRuntime } from '../../base/runtime.js';
-import { type Connections, serverConnections } from './connections.js';
+import { type Connections, forgetDetached, serverConnections } from './connections.js';
 
 /** How long an unused connection stays open during a drain, because its first request may be in flight. */
 const graceMs = 1_000;
@@ -67,6 +67,7 @@ async function closeUnused(server: Server, { handshakes, sockets, sessions }: Co
     const oldSessions = [...sessions];
     await sleep(systemRuntime, graceMs, graceTimer);
     for (const session of oldSessions) session.close(); // lets its open streams finish
+    [handshakes, sockets].forEach(forgetDetached);
     for (const socket of unused()) if (socket.bytesRead === readBefore.get(socket)) socket.destroy();
   }
 }

@@ -1,3 +1,4 @@
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import http from 'node:http';
 import http2 from 'node:http2';
@@ -8,6 +9,7 @@ import { text } from 'node:stream/consumers';
 import tls from 'node:tls';
 import { afterAll, describe, expect, it, vi } from 'vitest';
 import { serverConnections } from '../../../src/client/shutdown/connections.js';
+import { drainConnections } from '../../../src/client/shutdown/servers.js';
 import { connect } from '../../../src/index.js';
 import { Certificates } from '../../support/rig/certificates.js';
 import { pollOptions } from '../../support/rig/timeouts.js';
@@ -131,6 +133,36 @@ describe.concurrent('the drain of a server', { timeout: 30_000 }, () => {
     await closed(unused);
     expect(await text(silent.end('done'))).toBe('done');
     await done;
+  });
+
+  it('forgets connections that were sent to another process #drain-sent', async (test) => {
+    const child = spawn(
+      process.execPath,
+      ['-e', "process.on('message', (_, socket) => socket.pipe(socket))"],
+      {
+        stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
+      },
+    );
+    test.onTestFinished(() => void child.kill());
+    const server = http.createServer();
+    const { open } = await listen(server);
+    const sent: net.Socket[] = [];
+    const unused = await open();
+    server.on('connection', (socket) => {
+      sent.push(socket);
+      child.send('socket', socket, () => server.emit('sent'));
+    });
+    for (let i = 0; i < 20; i++) {
+      const [client] = await Promise.all([open(), once(server, 'sent')]);
+      await text(client.end('done'));
+    }
+    expect(serverConnections.get(server)?.sockets.size).toBeLessThan(10);
+
+    drainConnections(server);
+    await closed(unused);
+    // Destroying one would make the server count it twice, and close while a request is running.
+    expect(sent.filter(({ destroyed }) => destroyed)).toHaveLength(0);
+    server.close();
   });
 
   it('keeps no reference to closed connections', async () => {

@@ -302,4 +302,11 @@ export const shutdownMutants: readonly Mutant[] = [
     replace: 'true',
     test: 'drain-tcp',
   },
+  {
+    name: 'shutdown: a socket that was sent to another process counts as unused',
+    file: 'src/client/shutdown/servers.ts',
+    find: '[handshakes, sockets].forEach(forgetDetached);',
+    replace: '',
+    test: 'drain-sent',
+  },
 ];
