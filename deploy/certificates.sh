@@ -52,6 +52,11 @@ if [ $authority = existing ]; then
     echo "certificates.sh: warning: $advice" >&2
 fi
 
+for file in member.key member.crt client.key client.crt backup.key backup.crt; do
+  [ ! -e certificates/$file ] || [ -w certificates/$file ] ||
+    fail "certificates/$file is not writable. Change its permissions, or run the script as root."
+done
+
 # npm does not install .gitignore files, so a copy of this folder may have none.
 for pattern in ca.key certificates snapshots token; do
   grep -qsxF $pattern .gitignore || printf '\n%s' $pattern >> .gitignore
@@ -96,4 +101,5 @@ done
 issue member etcd "$names"
 issue client conclave DNS:client
 issue backup backup DNS:backup
-mv "$new"/*.key "$new"/*.crt certificates
+# Unlike mv, cp keeps the owner and mode of a file, and updates it in a container that mounts only that file.
+cp "$new"/*.key "$new"/*.crt certificates

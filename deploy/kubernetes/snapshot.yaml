@@ -42,7 +42,8 @@ spec:
                 - |
                   cd /snapshots
                   rm -f ./*.db.part
-                  missing=$((ROOM_MIB * 1024 - $(stat -f -c %a .) * $(stat -f -c %S .) / 1024)) # in KiB
+                  half=$(($(stat -f -c %b .) * $(stat -f -c %S .) / 2048)) # The volume holds at least two snapshots.
+                  missing=$(((ROOM_MIB * 1024 < half ? ROOM_MIB * 1024 : half) - $(stat -f -c %a .) * $(stat -f -c %S .) / 1024)) # in KiB
                   [ $missing -gt 0 ] || exit 0
                   is_intact() { # A snapshot ends with the SHA-256 of its contents.
                     [ "$(head -c -32 "$1" | sha256sum | cut -c -64)" = "$(tail -c 32 "$1" | od -An -v -tx1 | tr -d ' \n')" ]

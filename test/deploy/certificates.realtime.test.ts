@@ -36,6 +36,13 @@ it('a renewal replaces each certificate, and keeps its names and the CA', async 
   }
 });
 
+it('a renewal keeps the permissions of each file, and the inode that a container may have mounted', async () => {
+  using copy = Copy.create();
+  const list = "ls -il certificates/* | awk '{ print $1, $2 }'";
+  const before = await copy.run(generate, 'chmod 640 certificates/client.*', list);
+  expect(await copy.run(renew, list)).toBe(before);
+});
+
 it.each([
   ['ca.key is missing', 'rm ca.key', generate, 'ca.key is missing'],
   ['ca.crt is missing', 'rm certificates/ca.crt', generate, 'ca.crt is missing'],

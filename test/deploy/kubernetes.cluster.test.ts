@@ -172,6 +172,11 @@ it('on a full volume, the CronJob deletes the oldest snapshots, but never the la
   await shell('rm other damaged.db');
   await save('9');
   expect(readdirSync(volume)).toEqual(['9.db']);
+
+  // The volume is smaller than the default ROOM_MIB, but almost empty.
+  await save('10');
+  await runSnapshotJob('11');
+  expect(readdirSync(volume).sort()).toEqual(['10.db', '11.db', '9.db']);
 });
 
 it('a member that lost its disk rejoins with the ConfigMap in the README', async () => {
