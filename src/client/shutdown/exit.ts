@@ -49,8 +49,8 @@ export function warnOfExitBefore(closed: Signal): void {
 function warnOfExit(code: number): void {
   const warning = new Error(
     `shutdown: the process exited with code ${code} before the client had closed. Any running work was cut off, ` +
-      'and its locks stay held until the lease expires. Check for a call of process.exit() in another signal ' +
-      "listener, such as OpenTelemetry's, or in code that catches a ClosedError.",
+      'and its locks stay held until the lease expires. Unless a second signal forced the exit, check for a call ' +
+      "of process.exit() in another signal listener, such as OpenTelemetry's, or in code that catches a ClosedError.",
   );
   // `emitWarning` waits for the next tick, which never comes.
   process.emit('warning', Object.assign(warning, { name: 'ConclaveWarning' }));
