@@ -1,6 +1,7 @@
 import { copyFileSync } from 'node:fs';
+import nodeTls from 'node:tls';
 
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 
 import { AuthError, type Conclave, type ConnectOptions } from '../../src/index.js';
 import { Certificates, type Identity } from '../support/rig/certificates.js';
@@ -95,4 +96,22 @@ describe('with --client-cert-auth and authentication', () => {
     await hold.release();
     await (await waiting).release();
   });
+});
+
+it('administration verifies an IP address without sending it as the server name, which Node 25 rejects', async () => {
+  const { authority, client } = certificates;
+  const connecting = vi.spyOn(nodeTls, 'connect');
+  onTestFinished(() => connecting.mockRestore());
+  const tls = { ca: authority.cert, cert: client.cert, key: client.key, serverName: '127.0.0.1' };
+  const [right, wrong] = [await etcd.connect({ tls: () => tls }), await etcd.connect({ tls: () => tls })];
+  connecting.mockClear();
+  await right.store.maintenance.alarms();
+  expect(connecting).toHaveBeenCalled();
+  expect(connecting).not.toHaveBeenCalledWith(
+    expect.objectContaining({ servername: '127.0.0.1' }),
+    expect.anything(),
+  );
+
+  tls.serverName = '127.0.0.2';
+  await expect(wrong.store.maintenance.alarms()).rejects.toThrow(AuthError);
 });

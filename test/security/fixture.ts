@@ -31,6 +31,7 @@ export class Secured implements AsyncDisposable {
     this.#root = new Etcd3({
       hosts: [...cluster.endpoints],
       ...(certificates && {
+        grpcOptions: { 'grpc.ssl_target_name_override': 'localhost' }, // Node 25 rejects an IP address
         credentials: {
           rootCertificate: Buffer.from(certificates.authority.cert),
           privateKey: Buffer.from(certificates.client.key),

@@ -1,4 +1,4 @@
-import type { Socket } from 'node:net';
+import { isIP, type Socket } from 'node:net';
 
 import type { ConnectionPool } from 'etcd3/lib/connection-pool.js';
 
@@ -13,6 +13,7 @@ interface ChannelCredentials {
 }
 
 interface Connector {
+  readonly connectionOptions?: { servername?: string };
   /** Called before a socket is connected. */
   waitForReady(): Promise<void>;
   /** Called before anything is sent on the socket. If it rejects, grpc-js destroys the socket. */
@@ -46,6 +47,9 @@ export class Sockets {
   }
 
   #watched(connector: Connector): Connector {
+    // Node 25 and later reject an IP address in SNI. grpc-js still verifies the certificate against the address.
+    const { connectionOptions: tls = {} } = connector;
+    if (isIP(tls.servername ?? '')) delete tls.servername;
     return {
       waitForReady: async () => {
         this.#throwIfClosed();
