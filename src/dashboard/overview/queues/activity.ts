@@ -131,7 +131,7 @@ export class ActivityReader {
     const checked = claims.slice(0, maxTickets).filter(({ claim }) => claim.createRevision <= previous);
     // The ticket that a session wrote last has its latest profile.
     const tickets = [...claims.map(({ claim }) => claim), ...idle, ...permits].sort(byLastWrite);
-    const newest = [...new Map(tickets.map((kv) => [kv.lease, kv])).values()].slice(0, maxTickets);
+    const newest = [...new Map(tickets.map((kv) => [leaseInKey(kv), kv])).values()].slice(0, maxTickets);
     // A progress report overwrites the time in the claim, and then only the record has the start of the attempt.
     const records = checked.flatMap(({ claim, record }) => (claim.version > 1n && record) || []);
     const wanted = new Set([...checked.map(({ claim }) => claim), ...records, ...newest, ...delayed]);
@@ -173,7 +173,7 @@ export class ActivityReader {
 
   /** @param body the key of the job's body, if it was read */
   #claimOf({ id, claim, record }: ClaimKeys, body: KeyValue | undefined): Claim {
-    const listed = { id, lease: claim.lease, revision: claim.createRevision };
+    const listed = { id, lease: leaseInKey(claim), revision: claim.createRevision };
     // A write that the dashboard saw happen is recent, even if the worker's clock is behind.
     const seenAt = this.#writes.since(versionId(claim));
     const writtenAt = seenAt === this.#writes.startedAt ? 0 : seenAt;
@@ -223,19 +223,25 @@ function claimKeysIn(
   return { claims, runningCount: records.size };
 }
 
+/** Returns the lease that the name of a ticket starts with. etcd 3.7 omits `lease` from a read without values. */
+function leaseInKey({ key, lease }: KeyValue): bigint {
+  const [, hex] = /\/([0-9a-f]+)-\d+(?:\.\d+)?$/.exec(toText(key)) ?? [];
+  return hex === undefined ? lease : BigInt(`0x${hex}`);
+}
+
 function byLastWrite(a: KeyValue, b: KeyValue): number {
   return Number(a.modRevision - b.modRevision);
 }
 
 /** @param tickets the newest ticket of each lease. A process can have several leases */
 function workersOf(tickets: readonly KeyValue[], claims: readonly Claim[]): readonly Worker[] {
-  const byLease = new Map<bigint, Claim[]>(tickets.map(({ lease }) => [lease, []]));
+  const byLease = new Map<bigint, Claim[]>(tickets.map((ticket) => [leaseInKey(ticket), []]));
   for (const claim of claims) byLease.get(claim.lease)?.push(claim);
   const workers = new Map<string, Worker>();
   for (const ticket of tickets.toSorted(byLastWrite)) {
     const holder = holderOf(ticket);
     const key = holder ? processKey(holder) : leaseOf(ticket);
-    const own = [...(workers.get(key)?.claims ?? []), ...(byLease.get(ticket.lease) ?? [])];
+    const own = [...(workers.get(key)?.claims ?? []), ...(byLease.get(leaseInKey(ticket)) ?? [])];
     own.sort((a, b) => Number(a.revision - b.revision));
     workers.set(key, {
       key,
