@@ -5,6 +5,7 @@ import { didYouMean } from '../base/did-you-mean.js';
 import { exitStatus, failureOf, usageError } from './failure.js';
 import { helpOf, overviewOf } from './args/help.js';
 import { warn } from './io/printing.js';
+import { reportLibraryRetries } from './retrying.js';
 import { Interrupted } from './signals.js';
 
 async function main(args: readonly string[]): Promise<number> {
@@ -58,6 +59,8 @@ process.noDeprecation = true;
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (error.code !== 'EPIPE') throw error;
 });
+
+reportLibraryRetries();
 
 // Let the process exit naturally once everything is closed. This flushes the output and exposes leaked
 // handles.

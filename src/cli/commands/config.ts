@@ -7,6 +7,7 @@ import { parseInt64 } from '../args/option-values.js';
 import { nameOf, warn } from '../io/printing.js';
 import { readStdinText } from '../io/stdin.js';
 import { namespaceHint } from '../hints/other-namespaces.js';
+import { retrying } from '../retrying.js';
 
 const path = {
   value: 'KEY',
@@ -90,7 +91,7 @@ Runs until SIGINT or SIGTERM. Stored values that are not valid JSON are reported
       })();
       reporting.catch(() => {}); // any error here also stops the loop below
       for await (const each of value.changes({ signal })) {
-        const json = await jsonOf(conclave, value, each);
+        const json = await retrying(() => jsonOf(conclave, value, each), signal);
         printValue(isJson ? `{"value":${json}}` : json);
       }
     });

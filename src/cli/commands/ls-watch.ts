@@ -1,11 +1,12 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { plural } from '../../base/format.js';
-import { type Conclave, isConclaveError, type ListEntry, type ListOptions } from '../../index.js';
+import type { Conclave, ListEntry, ListOptions } from '../../index.js';
 import type { Context } from '../command.js';
-import { oneLine } from '../failure.js';
+import { oneLine, withAdvice } from '../failure.js';
 import { wordFor } from './kinds.js';
 import { formatHolder, jsonOf, warn } from '../io/printing.js';
 import { Screen } from '../io/screen.js';
+import { mayPass } from '../retrying.js';
 
 /**
  * The delay between polls is at least `minIntervalMs`, and at least `intervalPerRead` times the duration of
@@ -17,7 +18,7 @@ const intervalPerRead = 9;
 /** The resources in use, or the error that prevented reading them. */
 type PollResult = readonly ListEntry[] | Error;
 
-/** Polls until the signal aborts, and keeps polling while etcd is unavailable. @throws AuthError */
+/** Polls until the signal aborts, and keeps polling after errors that may pass. @throws AuthError */
 export async function* poll(
   conclave: Conclave,
   options: ListOptions,
@@ -26,7 +27,7 @@ export async function* poll(
   while (!signal.aborted) {
     const startedAt = performance.now();
     const reading = read(conclave, options).catch((error: unknown) => {
-      if (isConclaveError(error, 'UNAVAILABLE')) return error;
+      if (mayPass(error)) return error;
       throw error;
     });
     const result = await unlessAborted(reading, signal);
@@ -74,7 +75,7 @@ export async function watch(
     let isUnavailable = false;
     for await (const result of poll(conclave, options, signal)) {
       if (result instanceof Error) {
-        if (!isUnavailable) warn(`${oneLine(result)}. Updates will resume when etcd is reachable`);
+        if (!isUnavailable) warn(withAdvice(oneLine(result), 'retrying'));
         isUnavailable = true;
         continue;
       }

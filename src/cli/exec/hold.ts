@@ -1,10 +1,11 @@
 import { type Hold, isConclaveError, type TicketInfo, type WaitOptions } from '../../index.js';
+import { isAwaitingCredentials } from '../../store/request/rejections.js';
 import { runChild } from './child.js';
 import type { Context } from '../command.js';
-import { exitStatus, Failure, oneLine } from '../failure.js';
+import { exitStatus, Failure, oneLine, withAdvice } from '../failure.js';
 import type { OptionValues, ValueOption } from '../args/option.js';
 import { parseDuration, unexpected } from '../args/option-values.js';
-import { formatHolder } from '../io/printing.js';
+import { formatHolder, warn } from '../io/printing.js';
 import { onReleaseRequest } from './release-request.js';
 
 /** The options of every command that runs a child command under a hold. */
@@ -118,8 +119,19 @@ export async function runHolding(
     return exitStatus.ok;
   };
   const status = await run().finally(() => signals.exitOnNextSignal());
-  await hold.release(); // throws if the hold was lost, which takes precedence over the command's status
+  await release(hold); // throws if the hold was lost, which takes precedence over the command's status
   return status;
+}
+
+/** The work is done, so credentials that are rotated late must not turn it into a failure. */
+async function release(hold: Hold): Promise<void> {
+  const wasHeld = hold.isHeld();
+  try {
+    await hold.release();
+  } catch (error) {
+    if (!wasHeld || !isAwaitingCredentials(error)) throw error;
+    warn(withAdvice(oneLine(error), 'the hold is released when its session expires, at the latest'));
+  }
 }
 
 async function acquire(resource: Resource, wait: WaitOptions): Promise<Hold> {

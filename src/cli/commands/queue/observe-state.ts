@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { isConclaveError, type Queue, type QueueState } from '../../../index.js';
+import type { Queue, QueueState } from '../../../index.js';
+import { mayPass, warnRetrying } from '../../retrying.js';
 
 /** The state of a queue, and the number of jobs that have finished since observation started. */
 export interface QueueProgress {
@@ -13,8 +14,8 @@ const minIntervalMs = 100;
 const maxIntervalMs = 2_000;
 
 /**
- * Yields the state of a queue, initially and after each change. Keeps running while etcd is unavailable, and
- * stops when the signal aborts.
+ * Yields the state of a queue, initially and after each change. Keeps running after errors that may pass,
+ * and stops when the signal aborts.
  *
  * @param group is polled, because events do not name their group. `ended` then stays 0.
  * @throws AuthError
@@ -34,7 +35,8 @@ export async function* observeQueue(
     while (!stop.signal.aborted) {
       const woken = new Promise<void>((resolve) => (observed.wake = resolve));
       const state = await queue.inspect({ group }).catch((error: unknown) => {
-        if (!isConclaveError(error, 'UNAVAILABLE')) throw error;
+        if (!mayPass(error)) throw error;
+        warnRetrying(error);
       });
       if (state) yield { state, ended: observed.ended };
       if (observed.error !== undefined) throw observed.error;

@@ -1,4 +1,3 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import { type Delivery, isConclaveError, type Queue } from '../../../index.js';
 import { runChild } from '../../exec/child.js';
 import { type Command, command } from '../../command.js';
@@ -7,6 +6,7 @@ import { holdOptions } from '../../exec/hold.js';
 import { defined } from '../../args/option.js';
 import { parseCount, parseRate } from '../../args/option-values.js';
 import { warn } from '../../io/printing.js';
+import { retrying, warnRetrying } from '../../retrying.js';
 import { Interrupted, type Signals, statusOfSignal } from '../../signals.js';
 import { StatusLine } from '../../io/status-line.js';
 import { observeQueue, remaining } from './observe-state.js';
@@ -93,9 +93,6 @@ interface WorkOptions {
   readonly isUntilEmpty: boolean;
 }
 
-/** The minimum interval between warnings that no job can be claimed, because every retry reports it. */
-const warningIntervalMs = 60_000;
-
 /** One invocation of `conclave queue work`. */
 class Work {
   readonly #queue: Queue;
@@ -107,7 +104,6 @@ class Work {
   /** The first signal received. */
   #signal: NodeJS.Signals | undefined;
   #failure: Failure | undefined;
-  #warnedAt = -Infinity;
 
   constructor(queue: Queue, options: WorkOptions) {
     this.#queue = queue;
@@ -147,29 +143,12 @@ class Work {
 
   async #workLoop(): Promise<void> {
     const { signal } = this.#draining;
-    const isDraining = (): boolean => signal.aborted;
-    let failures = 0;
-    while (!isDraining()) {
-      try {
-        const delivery = await this.#queue.receiveAsWorker({ signal }, (error) =>
-          this.#warnWhileWaiting(error),
-        );
-        failures = 0;
-        await this.#workOn(delivery);
-      } catch (error) {
-        if (isDraining()) return;
-        if (!isConclaveError(error, 'RESOURCE_EXHAUSTED') && !isConclaveError(error, 'UNAVAILABLE'))
-          throw error;
-        warn(error);
-        await delay(Math.min(30_000, 500 * 2 ** failures++), undefined, { signal }).catch(() => {});
-      }
+    const receive = (): Promise<Delivery> => this.#queue.receiveAsWorker({ signal }, warnRetrying);
+    try {
+      for (;;) await this.#workOn(await retrying(receive, signal));
+    } catch (error) {
+      if (!signal.aborted) throw error;
     }
-  }
-
-  #warnWhileWaiting(error: unknown): void {
-    if (performance.now() - this.#warnedAt < warningIntervalMs) return;
-    this.#warnedAt = performance.now();
-    warn(error);
   }
 
   /** Runs and settles one job. Never rejects, because the failure of one job must not stop the worker. */

@@ -32,7 +32,7 @@ async function printOnce(overview: Overview, { print }: Context): Promise<number
   const home = homeIn(await overview.read({ view: 'home' }));
   print(home, ...reportOf(home, Date.now(), viewport()));
   const { store, problems } = home.summary;
-  if (!store.isAnswering) return exitStatus.unavailable;
+  if (!store.isAnswering) return store.isRejected ? exitStatus.denied : exitStatus.unavailable;
   return problems.some(({ severity }) => severity === 'critical') ? exitStatus.problemFound : exitStatus.ok;
 }
 

@@ -2,7 +2,7 @@ import { ClosedError, isConclaveError } from '../../../base/errors.js';
 import { sessionKey } from '../../../base/keys.js';
 import { isoTime, type Runtime, sleep, type Timer } from '../../../base/runtime.js';
 import { raceSignal, settledWithin } from '../../../base/wait.js';
-import { isDenied } from '../../../store/request/rejections.js';
+import { isAwaitingCredentials, isDenied } from '../../../store/request/rejections.js';
 import type { Store } from '../../../store/store.js';
 import { FirstSeen } from '../first-seen.js';
 import { readEtcdState, unknownEtcd } from '../etcd-members.js';
@@ -68,13 +68,15 @@ export class Cache {
   /**
    * Waits for the initial load unless etcd is unavailable, because partial data would show held locks as free.
    *
-   * @throws AuthError if the user may read nothing; ClosedError
+   * @throws AuthError if the user may read nothing, or fixed credentials are rejected; ClosedError
    */
   async snapshot(): Promise<Snapshot> {
     const { signal } = this.#closing;
     while (!this.#isLoaded && this.#error === undefined) await this.#nextChange(signal);
     signal.throwIfAborted();
     this.#namespaces.throwIfDenied();
+    const error = this.#error;
+    if (isConclaveError(error, 'AUTH') && !isDenied(error) && !isAwaitingCredentials(error)) throw error;
     if (this.#snapshot) return this.#snapshot;
     // The first call starts the turn's clock. The second yields if creating the snapshot used up the turn, so
     // that the caller builds its view in a separate block.

@@ -1,0 +1,49 @@
+import { subscribe } from 'node:diagnostics_channel';
+import { setTimeout as delay } from 'node:timers/promises';
+import { type ConclaveError, type DiagnosticEvents, isConclaveError } from '../index.js';
+import { isAwaitingCredentials } from '../store/request/rejections.js';
+import { oneLine, withAdvice } from './failure.js';
+import { warn } from './io/printing.js';
+
+/** The minimum interval between warnings with the same error code. */
+const warningIntervalMs = 60_000;
+const warnedAt = new Map<string, number>();
+
+/** Returns whether a long-running command retries after this error. */
+export function mayPass(error: unknown): error is ConclaveError {
+  return (
+    isAwaitingCredentials(error) ||
+    isConclaveError(error, 'UNAVAILABLE', 'OUTCOME_UNKNOWN', 'RESOURCE_EXHAUSTED', 'SESSION_LOST')
+  );
+}
+
+/** Reports an error after which the command continues, unless it has just reported one like it. */
+export function warnRetrying(error: unknown): void {
+  const code = isConclaveError(error) ? error.code : '';
+  if (performance.now() - (warnedAt.get(code) ?? -Infinity) < warningIntervalMs) return;
+  warnedAt.set(code, performance.now());
+  warn(withAdvice(oneLine(error), 'retrying'));
+}
+
+/** Reports the errors that the library retries, so that a wait or a watch does not stall silently. */
+export function reportLibraryRetries(): void {
+  subscribe('conclave:call-failed', (event) => {
+    const { state, error } = event as DiagnosticEvents['conclave:call-failed'];
+    if (state === 'retrying' && mayPass(error)) warnRetrying(error);
+  });
+}
+
+/** Repeats `attempt` with backoff while its error may pass. @throws a final error; the signal's reason */
+export async function retrying<T>(attempt: () => Promise<T>, signal: AbortSignal): Promise<T> {
+  for (let failures = 0; ; failures++) {
+    signal.throwIfAborted();
+    try {
+      return await attempt();
+    } catch (error) {
+      if (!mayPass(error)) throw error;
+      warnRetrying(error);
+      const maxMs = isAwaitingCredentials(error) ? 2_000 : 30_000; // the transport limits the logins
+      await delay(Math.min(maxMs, 500 * 2 ** failures), undefined, { signal }).catch(() => {});
+    }
+  }
+}
