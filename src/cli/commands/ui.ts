@@ -5,7 +5,7 @@ import { hostname } from 'node:os';
 import { type Command, command } from '../command.js';
 import { readOptionFile } from '../args/login.js';
 import { isRereadable, rereading } from '../args/rereading.js';
-import { certificateReader } from '../../transport/etcd/certificates.js';
+import { certificateReader } from '../certificates.js';
 import { exitStatus, Failure, oneLine, usageError, withAdvice } from '../failure.js';
 import { defined, onlyNamespaces } from '../args/option.js';
 import { parsePort, unexpected } from '../args/option-values.js';

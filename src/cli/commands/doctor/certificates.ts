@@ -1,5 +1,5 @@
 import { durationText } from '../../../base/format.js';
-import type { Certificate } from '../../../transport/etcd/certificates.js';
+import type { Certificate } from '../../certificates.js';
 import { type CheckResult, ok, problem, warning } from './finding.js';
 
 const noticeMs = 30 * 86_400_000;

@@ -2,7 +2,7 @@ import { type Conclave, isConclaveError, UnavailableError } from '../../../index
 import { type Command, command } from '../../command.js';
 import { exitStatus, oneLine, withAdvice } from '../../failure.js';
 import { parseDuration } from '../../args/option-values.js';
-import { certificateReader } from '../../../transport/etcd/certificates.js';
+import { certificateReader } from '../../certificates.js';
 import { evaluateCertificate } from './certificates.js';
 import { checkMembers, type EndpointResult, evaluateEndpoints, evaluateSpace } from './cluster.js';
 import { type CheckContext, type CheckResult, note, problem, type CheckStatus } from './finding.js';

@@ -1,10 +1,10 @@
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import type { DetailedPeerCertificate, TLSSocket } from 'node:tls';
-import type { EtcdTransportOptions } from './options.js';
-import { usesTls } from './address.js';
-import { dial, throughProxy } from './dial.js';
-import { type TlsOptions, toBuffer } from './tls.js';
+import type { ConnectOptions } from '../index.js';
+import { usesTls } from '../transport/etcd/address.js';
+import { dial, throughProxy } from '../transport/etcd/dial.js';
+import { type TlsOptions, toBuffer } from '../transport/etcd/tls.js';
 
 /** A certificate that connections to etcd depend on. Times are in milliseconds since the epoch. */
 export interface Certificate {
@@ -27,7 +27,7 @@ const handshakeTimeoutMs = 3_000;
  */
 export function certificateReader(
   endpoints: readonly string[],
-  option: EtcdTransportOptions['tls'] = {},
+  option: ConnectOptions['tls'] = {},
 ): () => Promise<readonly Certificate[]> {
   const chains = new Map<string, readonly X509Certificate[]>();
   return async () => {
@@ -86,7 +86,7 @@ function byExpiry(a: X509Certificate, b: X509Certificate): number {
 }
 
 function describe(role: Certificate['role'], certificate: X509Certificate): Certificate {
-  const { subject = '' }: { readonly subject?: string } = certificate; // Node omits an empty subject
+  const subject = (certificate.subject as string | undefined) ?? ''; // Node omits an empty subject
   return {
     role,
     subject: subject.replaceAll('\n', ', '),
