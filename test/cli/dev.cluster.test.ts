@@ -29,6 +29,7 @@ it('serves as etcd for all local processes until it receives SIGTERM', { timeout
   expect(doctor.stdout).not.toMatch(/"verdict":"(warning|problem)"/);
   expect(doctor.status).toBe(0);
 
+  await hold.release(); // without the server, this would wait until the session expires
   dev.child.kill('SIGTERM');
   expect(await dev.ended).toMatchObject({ status: 0, stderr: '' });
 });
