@@ -25,11 +25,12 @@ export function warnRetrying(error: unknown): void {
   warn(withAdvice(oneLine(error), 'retrying'));
 }
 
-/** Reports the errors that the library retries, so that a wait or a watch does not stall silently. */
+/** Reports the outages that the library waits out, so that a wait or a watch does not stall silently. */
 export function reportLibraryRetries(): void {
   subscribe('conclave:call-failed', (event) => {
     const { state, error } = event as DiagnosticEvents['conclave:call-failed'];
-    if (state === 'retrying' && mayPass(error)) warnRetrying(error);
+    // A worker reports the quota itself, with better advice than its maintenance.
+    if (state === 'retrying' && mayPass(error) && !error.message.includes('NOSPACE')) warnRetrying(error);
   });
 }
 

@@ -58,5 +58,6 @@ it('exits with 69 while etcd is unavailable, whereas --watch shows the last know
   await cli.cluster.etcdctl('put', 'conclave/gate/later', '');
   await watching.printed('later');
   watching.child.kill('SIGTERM');
-  expect(await watching.ended).toMatchObject({ status: 0, stderr: '' });
+  expect(await watching.ended).toMatchObject({ status: 0 });
+  expect(watching.stderr).toMatch(/^conclave: .*Retrying\n$/);
 });

@@ -9,12 +9,17 @@ export interface Display {
 export class Screen {
   readonly #display: Display;
   #height = 0;
+  #stderrBytes = 0;
 
   constructor(display: Display) {
     this.#display = display;
   }
 
   show(lines: readonly string[]): void {
+    // A warning has moved the cursor.
+    const { isTTY, bytesWritten } = process.stderr;
+    if (isTTY && bytesWritten !== this.#stderrBytes) this.keep();
+    this.#stderrBytes = bytesWritten;
     // Some terminals do not know their size and report 0.
     const { columns, rows } = this.#display;
     const width = columns > 0 ? columns : 80;

@@ -34,7 +34,7 @@ describe.each([
     expect(await scrapeAfter(10_000)).toBe(healthy);
   });
 
-  it('is reported by the first scrape', async () => {
+  it('is reported by the first scrape #metrics-never-fail', async () => {
     start();
     expect(await scrapeAfter(0)).toContain('conclave_up 0');
     stop();

@@ -208,7 +208,7 @@ it('reads only counts, not jobs or locks, and shares one read among concurrent s
   expect(overview.requests).toHaveLength(6);
 });
 
-it('reports etcd as down if the read fails, and reads again for the next scrape #metrics-never-fail', async () => {
+it('reports etcd as down if the read fails, and reads again for the next scrape', async () => {
   const overview = new FakeOverview();
   const metrics = new Metrics(overview);
   const read = overview.read.bind(overview);

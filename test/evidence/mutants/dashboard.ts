@@ -39,8 +39,8 @@ export const dashboardMutants: readonly Mutant[] = [
   {
     name: 'dashboard: a rejected login counts as a healthy etcd',
     file: 'src/dashboard/overview/cache/cache.ts',
-    find: '!isDenied(error)',
-    replace: "!isConclaveError(error, 'AUTH')",
+    find: '!isDenied(error) ||',
+    replace: "!isConclaveError(error, 'AUTH') ||",
     test: 'metrics-down',
   },
   {
