@@ -188,6 +188,43 @@ it('a job that finishes during a late rotation is settled afterward, and runs on
   expect(await t.operator.queue('q').inspect()).toMatchObject({ ready: 0, running: [] });
 });
 
+it.each(['progress', 'step'])('a handler that awaits %s during a late rotation runs once', async (call) => {
+  await using t = await openWorld();
+  const attempts: number[] = [];
+  void t.client.queue('q').work(async (job) => {
+    if (job.attempt === 1) t.world.rotatePassword(t.client);
+    await (call === 'step' ? job.step('s', () => 1) : job.progress(1));
+    attempts.push(job.attempt);
+  });
+  await t.operator.queue('q').enqueue(1);
+  await t.world.advance(2_000);
+  t.world.updatePassword(t.client);
+  await t.world.advance(5_000);
+  expect(attempts).toEqual([1]);
+});
+
+it('sessions that are lost to late rotations do not dead-letter a running job', async () => {
+  await using t = await openWorld();
+  let starts = 0;
+  void t.client.queue('q', { maxCrashes: 2 }).work(
+    ({ signal }) => {
+      starts++;
+      return t.world.sleep(t.client, 3_600_000, { signal });
+    },
+    { onError: () => {} },
+  );
+  await t.operator.queue('q').enqueue(1);
+  await t.world.advance(1_000);
+  for (let i = 0; i < 5; i++) {
+    const repair = rejecting(3, wrongPassword, true)(t.world, t.client);
+    await t.world.advance(20_000);
+    repair();
+    await t.world.advance(40_000);
+  }
+  expect(starts).toBe(6);
+  await t.world.run(t.client.close());
+});
+
 it('a leader without onError survives a late rotation that fails its callback #callback-late', async () => {
   await using t = await openWorld();
   let terms = 0;

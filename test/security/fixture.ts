@@ -29,9 +29,8 @@ export class Secured implements AsyncDisposable {
   private constructor(cluster: Cluster, certificates: Certificates | undefined) {
     this.cluster = cluster;
     this.#root = new Etcd3({
-      hosts: [...cluster.endpoints],
+      hosts: cluster.endpoints.map((each) => each.replace('https://127.0.0.1', 'https://localhost')), // for Node 25
       ...(certificates && {
-        grpcOptions: { 'grpc.ssl_target_name_override': 'localhost' }, // Node 25 rejects an IP address
         credentials: {
           rootCertificate: Buffer.from(certificates.authority.cert),
           privateKey: Buffer.from(certificates.client.key),

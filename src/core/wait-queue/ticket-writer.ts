@@ -2,7 +2,7 @@ import { type Bytes, equalBytes, toBytes } from '../../base/bytes.js';
 import { HoldLostError, isConclaveError, ResourceExhaustedError } from '../../base/errors.js';
 import { compare, get, put } from '../../store/model/operations.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
-import { fastBackoff, isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
+import { fastBackoff, isUnreachableOrUnknown, retry } from '../../store/request/retry.js';
 import type { Ticket } from './ticket.js';
 
 /** No key has this mod revision, because it is the revision of an empty etcd. */
@@ -38,7 +38,7 @@ export class TicketWriter {
       backoff: fastBackoff,
       shouldRetry: (error) => {
         if (isSpaceExceeded(error)) throw new ResourceExhaustedError(overQuotaMessage, { cause: error });
-        if (!isUnavailableOrUnknown(error)) return false;
+        if (!isUnreachableOrUnknown(error)) return false;
         session.assertAlive();
         return true;
       },

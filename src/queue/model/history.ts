@@ -2,7 +2,7 @@ import { isConclaveError } from '../../base/errors.js';
 import { get, type GetOp } from '../../store/model/operations.js';
 import type { GetResult } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
-import { retry } from '../../store/request/retry.js';
+import { isUnreachable, retry } from '../../store/request/retry.js';
 import type { QueueContext } from './context.js';
 import { deadAt, type FinishedLocation, nextRunIn, outcomeAt } from './location.js';
 
@@ -97,7 +97,8 @@ export async function readHistory<const Ops extends readonly GetOp[]>(
     const { results } = await retry(runtime, () => readTogether(store, reads, { signal }), {
       signal,
       // Another endpoint may not have this revision yet.
-      shouldRetry: (error) => !signal.aborted && isConclaveError(error, 'UNAVAILABLE', 'FUTURE_REVISION'),
+      shouldRetry: (error) =>
+        !signal.aborted && (isUnreachable(error) || isConclaveError(error, 'FUTURE_REVISION')),
     });
     return results;
   } catch (error) {

@@ -1,7 +1,7 @@
 import { isConclaveError } from '../../base/errors.js';
 import { weakMemo } from '../../base/weak-memo.js';
 import type { Session } from '../../core/session/session.js';
-import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
+import { isUnreachableOrUnknown, retry } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
 import { encode } from '../model/records.js';
 import { Retention } from '../model/retention.js';
@@ -44,7 +44,7 @@ async function writeMarker({ client, layout }: QueueContext, session: Session): 
     if ((await store.get(key, { signal })).count === 0) await client.track(put());
   };
   const shouldRetry = (error: unknown): boolean => {
-    if (!isConclaveError(error, 'NOT_FOUND')) return isUnavailableOrUnknown(error);
+    if (!isConclaveError(error, 'NOT_FOUND')) return isUnreachableOrUnknown(error);
     retention.forget();
     return true;
   };

@@ -9,8 +9,7 @@ import type { Ticket } from '../../core/wait-queue/ticket.js';
 import { get, type Op, remove, txn } from '../../store/model/operations.js';
 import { type KeyValue, kvsOf } from '../../store/model/results.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
-import { isAwaitingCredentials } from '../../store/request/rejections.js';
-import { fastBackoff, isUnavailableOrUnknown, retry, tryAgain } from '../../store/request/retry.js';
+import { fastBackoff, isUnreachableOrUnknown, retry, tryAgain } from '../../store/request/retry.js';
 import { pauseOps, type PauseRequest } from '../limits/pause.js';
 import { combineMoves, type Move } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
@@ -93,7 +92,7 @@ async function settleAlone(settlement: Settlement, ticket: Ticket, onEnd: () => 
       signal: session.signal,
       backoff: fastBackoff,
       shouldRetry: (error) =>
-        (isUnavailableOrUnknown(error) || isAwaitingCredentials(error)) &&
+        isUnreachableOrUnknown(error) &&
         session.isAlive() &&
         !(mayPostpone && isSpaceExceeded(error) && !settlement.dropOutcome()),
     }).catch((error: unknown) => {

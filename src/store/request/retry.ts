@@ -69,6 +69,11 @@ export function isUnreachable(error: unknown): boolean {
   return isUnavailable(error) || isAwaitingCredentials(error);
 }
 
+/** Like `isUnavailableOrUnknown`, but also true while new credentials are awaited. */
+export function isUnreachableOrUnknown(error: unknown): boolean {
+  return isUnavailableOrUnknown(error) || isAwaitingCredentials(error);
+}
+
 /** Checks whether the store can still send requests after this error. */
 export function isStoreOpen(error: unknown): boolean {
   return !isConclaveError(error, 'CLOSED');

@@ -8,6 +8,7 @@ import type { CredentialGate } from './credential-gate.js';
 import type { Dialer } from './dialer.js';
 import type { Http2Connection } from './http2.js';
 import { GrpcCall, type GrpcCallListener } from './grpc-call.js';
+import type { LoginPacer } from './login-pacer.js';
 import { checkedPassword, secret } from './secret.js';
 import type { Login, TransportSettings } from './settings.js';
 import { type TlsOptions, toBuffer } from './tls.js';
@@ -20,6 +21,7 @@ export interface ConnectionContext {
   readonly calls: ActiveCalls;
   readonly dialer: Dialer;
   readonly logins: CredentialGate;
+  readonly loginPacer: LoginPacer;
   readonly handshakes: CredentialGate;
 }
 
@@ -198,9 +200,14 @@ export class EtcdConnection implements Tokens {
   #logIn({ username, password }: Login): Promise<Token> {
     return this.#withDialTimeout('authentication', async (call) => {
       const given = await secret('password', async () => checkedPassword(await password()));
+      const { logins, loginPacer } = this.#context;
+      // Without a leader, the login would get no response, which looks like overload.
       const send = (text: string): Promise<Token> =>
-        this.unary(call, loginRpc, { username, password: text }, { token: undefined, requireLeader: false });
-      return this.#context.logins.attempt(this.endpoint, given, () => logIn(given, send));
+        this.unary(call, loginRpc, { username, password: text }, { token: undefined, requireLeader: true });
+      const connect = (): Promise<unknown> => this.#connect();
+      return logins.attempt(this.endpoint, given, () =>
+        loginPacer.send(this.endpoint, connect, () => logIn(given, send)),
+      );
     });
   }
 

@@ -19,6 +19,7 @@ import { ActiveCalls } from './calls.js';
 import { type ConnectionContext, EtcdConnection } from './connection.js';
 import { type CredentialCheck, CredentialGate, handshakeCheck, loginCheck } from './credential-gate.js';
 import { Dialer } from './dialer.js';
+import { LoginPacer } from './login-pacer.js';
 import type { EtcdTransportOptions } from './options.js';
 import { asTransportError, isConnectionFailure } from './transport-error.js';
 import { checkEndpoint, type TransportSettings, toSettings } from './settings.js';
@@ -62,6 +63,7 @@ export class EtcdTransport implements Transport {
       calls: this.#calls,
       dialer: new Dialer(this.#settings),
       logins: gateFor(loginCheck, options.password),
+      loginPacer: new LoginPacer(options.runtime),
       handshakes: gateFor(handshakeCheck, options.tls),
     };
     this.endpoints = this.#settings.endpoints;

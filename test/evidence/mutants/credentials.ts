@@ -60,9 +60,16 @@ export const credentialMutants: readonly Mutant[] = [
   {
     name: 'a job that finishes during a rotation runs again',
     file: 'src/queue/worker/settle.ts',
-    find: '|| isAwaitingCredentials(error)',
-    replace: '',
+    find: 'isUnreachableOrUnknown(error)',
+    replace: "isConclaveError(error, 'UNAVAILABLE')",
     test: 'settle-late',
+  },
+  {
+    name: 'unanswered logins do not back off',
+    file: 'src/transport/etcd/login-pacer.ts',
+    find: 'this.#runtime.now() < member.retryAt',
+    replace: 'false',
+    test: 'login-wave',
   },
   {
     name: 'a rejected login in a callback ends lead',

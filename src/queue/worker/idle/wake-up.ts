@@ -1,7 +1,7 @@
 import { chunks } from '../../../base/chunks.js';
 import { compare, type Compare, prefix, put, txn, type TxnOp } from '../../../store/model/operations.js';
 import type { KeyValue } from '../../../store/model/results.js';
-import { isUnavailableOrUnknown, retry } from '../../../store/request/retry.js';
+import { isUnreachableOrUnknown, retry } from '../../../store/request/retry.js';
 import { maxBatchOps } from '../../../store/request/txn-limit.js';
 import type { QueueContext } from '../../model/context.js';
 import { maxNeighbors, type IdlePosition, ticketVersions } from './position.js';
@@ -48,7 +48,7 @@ export function announceLimits(context: QueueContext): void {
     const [limits] = (await client.store.get(layout.limits, { keysOnly: true })).kvs;
     if (limits) await wakeAll(context, limits.createRevision);
   };
-  const shouldRetry = (error: unknown): boolean => isUnavailableOrUnknown(error) && !client.closing.aborted;
+  const shouldRetry = (error: unknown): boolean => isUnreachableOrUnknown(error) && !client.closing.aborted;
   void client.track(
     retry(client.runtime, announce, { signal: client.closed, shouldRetry, isBackground: true }).catch(
       () => {},
