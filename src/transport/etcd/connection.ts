@@ -67,6 +67,7 @@ export class EtcdConnection implements Tokens {
   }
 
   async renewedToken(refused: Token): Promise<Token> {
+    if (refused !== undefined) this.#context.loginPacer.discardTokens();
     return this.#authenticator?.renewed(refused);
   }
 

@@ -1,3 +1,4 @@
+import { isDenied } from '../../store/request/rejections.js';
 import {
   type AdminTransport,
   type Calls,
@@ -21,7 +22,7 @@ import { type CredentialCheck, CredentialGate, handshakeCheck, loginCheck } from
 import { Dialer } from './dialer.js';
 import { LoginPacer } from './login-pacer.js';
 import type { EtcdTransportOptions } from './options.js';
-import { asTransportError, isConnectionFailure } from './transport-error.js';
+import { asTransportError, isConnectionFailure, isStaleToken } from './transport-error.js';
 import { checkEndpoint, type TransportSettings, toSettings } from './settings.js';
 import { EtcdStream } from './stream.js';
 import { keepAliveRpc, type RpcDefinition, unaryRpcs, watchRpc } from './wire/rpcs.js';
@@ -113,7 +114,13 @@ export class EtcdTransport implements Transport {
   }
 
   watchStream(endpoint: string, listener: StreamListener<WatchMessage>): Stream<WatchCommand> {
-    return this.#stream(endpoint, watchRpc, listener);
+    return this.#stream(endpoint, watchRpc, {
+      message: (message) => {
+        if (message.created && message.canceled) this.#shared.loginPacer.discardTokens();
+        listener.message(message);
+      },
+      ended: (error) => listener.ended(error),
+    });
   }
 
   keepAliveStream(endpoint: string, listener: StreamListener<KeepAliveMessage>): Stream<KeepAliveCommand> {
@@ -156,6 +163,7 @@ export class EtcdTransport implements Transport {
     let connection: EtcdConnection | undefined;
     const call = this.#calls.begin(endpoint, (error) => {
       if (connection && isConnectionFailure(error)) this.#drop(connection);
+      if (isStaleToken(error) || isDenied(error)) this.#shared.loginPacer.discardTokens();
       listener.ended(error);
     });
     return new EtcdStream(call, definition, async () => {

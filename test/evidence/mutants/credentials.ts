@@ -72,6 +72,13 @@ export const credentialMutants: readonly Mutant[] = [
     test: 'login-wave',
   },
   {
+    name: 'each reconnect to an overloaded member logs in again',
+    file: 'src/transport/etcd/login-pacer.ts',
+    find: 'member.token !== undefined',
+    replace: 'false',
+    test: 'token-shared',
+  },
+  {
     name: 'a rejected login in a callback ends lead',
     file: 'src/core/hold/whenever-held.ts',
     find: '!isAwaitingCredentials(outcome.error)',

@@ -2,9 +2,9 @@ import { expect, it, vi } from 'vitest';
 import { World } from '../../../src/testing/index.js';
 import { LoginPacer } from '../../../src/transport/etcd/login-pacer.js';
 
-const succeed = () => Promise.resolve();
+const succeed = () => Promise.resolve('token');
 const fail = () => Promise.reject(new Error('no leader'));
-const hang = () => new Promise<void>(() => {});
+const hang = () => new Promise<string>(() => {});
 
 it('1,000 clients that log in together recover on a member that hashes 50 passwords per second #login-wave', async () => {
   await using world = await World.open({ trace: false });
@@ -41,4 +41,20 @@ it.each([
   const logIn = vi.fn(succeed);
   await pacer.send('a', succeed, logIn);
   expect(logIn).toHaveBeenCalledOnce();
+});
+
+it('a token is shared only for a while after a lost login, and only until it is rejected #token-shared', async () => {
+  await using world = await World.open();
+  const pacer = new LoginPacer(world.peer().runtime);
+  let logins = 0;
+  const logIn = () => pacer.send('a', succeed, () => Promise.resolve(String(++logins)));
+  const twice = async () => [await logIn(), await logIn()];
+  expect(await twice()).toEqual(['1', '2']);
+  void pacer.send('a', succeed, hang);
+  await world.advance(5_000);
+  expect(await twice()).toEqual(['3', '3']);
+  pacer.discardTokens();
+  expect(await twice()).toEqual(['4', '4']);
+  await world.advance(120_000);
+  expect(await twice()).toEqual(['5', '6']);
 });
