@@ -19,7 +19,7 @@ interface Member {
  * timeout causes a reconnect with more logins, so a fleet would otherwise keep etcd overloaded forever.
  *
  * Retries back off, except the first, so that one lost login does not cost the session. New connections and
- * streams also share the next token. They do not always share it, because a restored etcd never responds to a
+ * streams also share the next token. They do not always share it, because a restored etcd may never respond to a
  * simple token from before the restore.
  */
 export class LoginPacer {
