@@ -2,6 +2,7 @@ import { isConclaveError } from '../../../base/errors.js';
 import type { LeaseStatus } from '../../../store/lease/lease.js';
 import { prefix } from '../../../store/model/operations.js';
 import { scan } from '../../../store/read/scan.js';
+import { isDenied } from '../../../store/request/rejections.js';
 import { type MaintenanceContext, reportRetry } from '../reconcile.js';
 import { type Age, ageOf } from './ages.js';
 
@@ -88,7 +89,7 @@ export class RestartedLeases {
     const { client, signal } = this.#context;
     await client.store.lease.revoke(id, { signal }).catch((error: unknown) => {
       // The lease may have keys of a queue that this user cannot write. That must not block the other leases.
-      if (isConclaveError(error, 'AUTH')) reportRetry(this.#context, `lease ${id.toString(16)}`, error);
+      if (isDenied(error)) reportRetry(this.#context, `lease ${id.toString(16)}`, error);
       else if (!isConclaveError(error, 'NOT_FOUND')) throw error;
     });
   }
