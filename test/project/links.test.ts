@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { allDocuments, manual } from './documents.js';
+import { allDocuments, document, manual } from './documents.js';
 import { deadLinks, relativeLinks } from './links.js';
 import { root } from './program.js';
 
@@ -9,6 +9,14 @@ it('every relative link points to an existing file and heading', () => {
   const documents = allDocuments();
   expect(documents.flatMap(relativeLinks).length).toBeGreaterThan(30);
   expect(deadLinks(documents, (path) => existsSync(join(root, path)))).toEqual([]);
+});
+
+// The test of the tarball checks this too, but only after a build and an installation.
+it('the manual links only to files that package.json publishes', () => {
+  const { files } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { files: string[] };
+  const isPublished = (path: string): boolean => files.some((each) => `${path}/`.startsWith(`${each}/`));
+  const pages = [...manual(), document('CHANGELOG.md'), document('deploy/README.md')];
+  expect(deadLinks(pages, isPublished)).toEqual([]);
 });
 
 it('docs/README.md, from which the site is built, lists every page of docs/', () => {
