@@ -65,6 +65,7 @@ export class Lock<H extends Hold> {
    *
    * @throws the error thrown by `work`
    * @throws HoldLostError if the lock was lost before `work` could start, or before it finished successfully
+   * @throws AuthError if `work` succeeded, but etcd then denied the release
    * @throws any error from `acquire`, in which case `work` is not called
    */
   async run<T>(work: (hold: H) => T | Promise<T>, options: WaitOptions = {}): Promise<T> {

@@ -252,6 +252,39 @@ it.each(
   await expect(t.world.run<unknown>(call(t.client))).rejects.toMatchObject({ code: 'AUTH' });
 });
 
+describe('a callback that finishes during a late rotation', () => {
+  const locks = {
+    mutex: (client: Conclave) => client.mutex('l'),
+    semaphore: (client: Conclave) => client.semaphore('l', { limit: 1 }),
+  };
+
+  it.each(Object.entries(locks))('of a %s returns its result #release-late', async (_, lockOf) => {
+    await using t = await openWorld();
+    const running = lockOf(t.client).run(() => {
+      t.world.rotatePassword(t.client);
+      return 'paid';
+    });
+    await expect(t.world.run(running)).resolves.toBe('paid');
+
+    const next = vi.fn();
+    void lockOf(t.operator).run(next);
+    await t.world.advance(2_000);
+    expect(next).not.toHaveBeenCalled();
+    t.world.updatePassword(t.client);
+    await t.world.advance(3_000);
+    expect(next).toHaveBeenCalledOnce();
+  });
+
+  it('does not succeed if its session is in doubt #unproven-release', async () => {
+    await using t = await openWorld();
+    const running = t.client.mutex('l').run(() => {
+      t.world.rotatePassword(t.client);
+      t.world.jumpWall(t.client, 60_000);
+    });
+    await expect(t.world.run(running)).rejects.toMatchObject({ code: 'AUTH' });
+  });
+});
+
 describe('health().failures', () => {
   const throwing = () => {
     throw new Error('postgres://user:secret@db');
@@ -275,6 +308,19 @@ describe('health().failures', () => {
     expect(await t.failures()).toMatchObject([{ state: 'retrying', forMs: 300_000 }]);
     stop.abort();
     await t.world.run(leading);
+    expect(await t.failures()).toBeUndefined();
+  });
+
+  it('lists maintenance that fails beside a healthy worker, until it recovers #maintenance-fails', async () => {
+    await using t = await openWorld();
+    t.world.deny(t.client, 'conclave/queue/q/schedule/');
+    void t.client.queue('q').work(() => {});
+    await t.world.advance(120_000);
+    const failures = await t.failures();
+    expect(failures).toMatchObject([{ call: 'queue "q": maintenance', state: 'retrying', code: 'AUTH' }]);
+    expect(failures?.[0]?.forMs).toBeGreaterThan(110_000);
+    t.world.allow(t.client);
+    await t.world.advance(40_000);
     expect(await t.failures()).toBeUndefined();
   });
 

@@ -7,6 +7,7 @@ import { warnOfIgnoredOptions } from '../../base/ignored-options.js';
 import { type Compare, type Op } from '../../store/model/operations.js';
 import type { Answer, TxnResult } from '../../store/model/results.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
+import { isAwaitingCredentials } from '../../store/request/rejections.js';
 import type { StopSignals } from '../context/drain.js';
 import type { Grant } from './grant.js';
 import type { TicketSpec } from '../wait-queue/ticket-spec.js';
@@ -225,8 +226,8 @@ export class Hold implements AsyncDisposable {
    *
    * @throws HoldLostError if the hold was already lost, so the work under it may have overlapped with another
    *   holder
-   * @throws AuthError if a permission was revoked. The ticket is removed when the permission is restored or
-   *   the session ends.
+   * @throws AuthError if etcd rejects the credentials, or a permission was revoked. The ticket is removed when
+   *   etcd allows it again or the session ends.
    */
   release(): Promise<void> {
     if (this.#defersRelease && !this.ended.aborted) {
@@ -276,7 +277,7 @@ export class Hold implements AsyncDisposable {
     this.#body = body;
     try {
       const result = await body;
-      await this.#endCallback().release();
+      await this.#endCallback().#releaseAfterSuccess();
       return result;
     } catch (error) {
       await this.#endCallback()[Symbol.asyncDispose](); // Report the callback's error, not a release error.
@@ -434,6 +435,18 @@ export class Hold implements AsyncDisposable {
     this.#body = undefined;
     this.#defersRelease = false;
     return this.#latest();
+  }
+
+  /**
+   * Releases the hold of a callback that succeeded. Credentials that arrive late must not turn that into a
+   * failure, because the caller would repeat the work. As in an outage, the local deadline then decides whether
+   * the hold lasted. The ticket is removed in the background.
+   */
+  #releaseAfterSuccess(): Promise<void> {
+    const wasHeld = this.isHeld();
+    return this.release().catch((error: unknown) => {
+      if (!wasHeld || !isAwaitingCredentials(error)) throw error;
+    });
   }
 
   async #release(): Promise<void> {

@@ -1,6 +1,7 @@
 import { toText } from '../../base/bytes.js';
 import { report } from '../../base/diagnostics.js';
 import { sleep, type Timer } from '../../base/runtime.js';
+import { weakMemo } from '../../base/weak-memo.js';
 import { whenAborted } from '../../base/when-aborted.js';
 import { prefix } from '../../store/model/operations.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
@@ -57,6 +58,11 @@ const maxSleepMs = 10_000;
 /** The number of consecutive conflicts that suggests that a watch has lost an event. */
 const conflictsUntilResync = 3;
 
+/** The tasks that run together share one entry in `health().failures`. */
+const monitorOf = weakMemo(({ client, layout }: MaintenanceContext) =>
+  client.failures.monitor(`${layout.title}: maintenance`),
+);
+
 /**
  * Runs a task until the signal aborts. If a pass fails, or a watch ends or loses an event, the task restarts
  * without its state. Never rejects.
@@ -80,9 +86,11 @@ export async function reconcile(
       return error;
     });
     if (runtime.now() - startedAt > retryBackoff.maxMs) failures = 0;
-    const options = { signal, background: true };
-    await sleep(runtime, restartDelayMs(runtime, failures++, failure, retryBackoff), options).catch(() => {});
+    const delayMs = restartDelayMs(runtime, failures++, failure, retryBackoff);
+    if (failure !== undefined && !signal.aborted) monitorOf(context).retrying(failure, delayMs);
+    await sleep(runtime, delayMs, { signal, background: true }).catch(() => {});
   }
+  monitorOf(context).recovered();
   loops.delete(task);
 }
 

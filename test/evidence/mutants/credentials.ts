@@ -86,6 +86,27 @@ export const credentialMutants: readonly Mutant[] = [
     test: 'callback-late',
   },
   {
+    name: 'a rejected login fails a callback that succeeded',
+    file: 'src/core/hold/hold.ts',
+    find: '!wasHeld || !isAwaitingCredentials(error)',
+    replace: 'true',
+    test: 'release-late',
+  },
+  {
+    name: 'a callback succeeds in doubt and without a release',
+    file: 'src/core/hold/hold.ts',
+    find: '!wasHeld || !isAwaitingCredentials(error)',
+    replace: '!isAwaitingCredentials(error)',
+    test: 'unproven-release',
+  },
+  {
+    name: 'health omits failing maintenance',
+    file: 'src/queue/maintenance/reconcile.ts',
+    find: 'monitorOf(context).retrying(failure, delayMs);',
+    replace: ';',
+    test: 'maintenance-fails',
+  },
+  {
     name: 'rejected logins do not back off',
     file: 'src/transport/etcd/credential-gate.ts',
     find: 'this.#backOff(rejected);',
