@@ -31,7 +31,7 @@ export function certificateReader(
 ): () => Promise<readonly Certificate[]> {
   const chains = new Map<string, readonly X509Certificate[]>();
   return async () => {
-    const tls = typeof option === 'function' ? await option() : option;
+    const tls = await currentTls(option);
     await Promise.allSettled(
       endpoints
         .filter(usesTls)
@@ -47,6 +47,23 @@ export function certificateReader(
     const [authority] = issuers.sort(byExpiry);
     return authority ? [...found, describe('authority', authority)] : found;
   };
+}
+
+/** Reports a client certificate that has expired or is not valid yet. etcd only responds with "bad certificate". */
+export async function clientCertificateProblem(
+  option: ConnectOptions['tls'] = {},
+): Promise<string | undefined> {
+  const [certificate] = parseAll((await currentTls(option)).cert);
+  if (!certificate) return undefined;
+  const { issuedAt, expiresAt } = describe('client', certificate);
+  if (Date.now() >= expiresAt)
+    return `the client certificate expired at ${new Date(expiresAt).toISOString()}. Renew it`;
+  if (Date.now() >= issuedAt) return undefined;
+  return `the client certificate is not valid until ${new Date(issuedAt).toISOString()}. Check the clocks`;
+}
+
+async function currentTls(option: NonNullable<ConnectOptions['tls']>): Promise<TlsOptions> {
+  return typeof option === 'function' ? option() : option;
 }
 
 async function serverChain(endpoint: string, tls: TlsOptions): Promise<readonly X509Certificate[]> {

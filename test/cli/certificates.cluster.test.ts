@@ -83,3 +83,22 @@ it('reports certificate expiry and a wiped etcd, and follows renewed files witho
     .poll(values, polling)
     .toMatchObject({ ...renewed, conclave_up: 1, conclave_cluster_replacements_total: 1 });
 });
+
+it('names an expired client certificate, which etcd only calls bad', async () => {
+  await using certificates = await Certificates.create();
+  const { authority, client } = certificates;
+  await using cluster = await Cluster.start({ certificates, clientCertificates: true });
+  const expiresAt = renew(client, authority, 0) * 1_000;
+  await expect.poll(Date.now, polling).toBeGreaterThan(expiresAt + 1_000);
+  const files = ['--ca', authority.certFile, '--cert', client.certFile, '--key', client.keyFile];
+  for (const command of [['doctor'], ['lock', 'a', '--timeout', '0']]) {
+    const { status, stderr } = await conclave([
+      ...command,
+      '--endpoints',
+      cluster.endpoints.join(),
+      ...files,
+    ]);
+    expect(stderr).toContain(`The client certificate expired at ${new Date(expiresAt).toISOString()}`);
+    expect(status).toBe(77);
+  }
+});

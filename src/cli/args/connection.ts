@@ -1,6 +1,7 @@
 import { type Conclave, connect, type ConnectOptions, isConclaveError } from '../../index.js';
 import { hasConflictingClusters } from '../../store/request/rejections.js';
-import { Failure, failureOf, type StatusByCode, usageError, withAdvice } from '../failure.js';
+import { clientCertificateProblem } from '../certificates.js';
+import { exitStatus, Failure, failureOf, type StatusByCode, usageError, withAdvice } from '../failure.js';
 import { defined, type OptionValues } from './option.js';
 import { type LoginArguments, loginOf } from './login.js';
 import { Signals } from '../signals.js';
@@ -84,14 +85,19 @@ export async function withConclave<T>(
 ): Promise<T> {
   const signals = new Signals();
   let conclave: Conclave | undefined;
+  let login: LoginArguments | undefined;
   try {
-    const login = await loginOf(withEnvironment(given), (name) =>
+    login = await loginOf(withEnvironment(given), (name) =>
       given[name] === undefined ? variables[name] : `--${name}`,
     );
     conclave = await open(given, login, settings);
     return await use(conclave, signals, login);
   } catch (error) {
-    throw failureOf(error, failures);
+    const failure = failureOf(error, failures);
+    const problem =
+      failure.status === exitStatus.denied && (await clientCertificateProblem(login?.options.tls));
+    if (!problem) throw failure;
+    throw new Failure(failure.status, withAdvice(failure.message, problem), { cause: failure.cause });
   } finally {
     signals.exitOnNextSignal();
     await conclave?.close();
