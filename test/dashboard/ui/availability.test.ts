@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { openOverview } from '../../../src/dashboard/overview/open-overview.js';
 import { Metrics } from '../../../src/dashboard/ui/metrics.js';
 import { fixtureForEach } from '../overview/fixture.js';
 
@@ -40,6 +41,19 @@ describe.each([
     stop();
     expect(await scrapeAfter(10_000)).toContain('conclave_up 1');
   });
+});
+
+it('recovers if a revoked role is granted again for only some namespaces #metrics-narrowed', async () => {
+  const { world, viewer } = fixture;
+  await using overview = openOverview(viewer, { namespaces: ['a', 'b'] });
+  const scrape = () => world.run(new Metrics(overview).text());
+  expect(await scrape()).toContain('conclave_up 1');
+  for (const start of ['a/', 'b/']) world.deny(viewer, start);
+  await world.advance(10_000);
+  expect(await scrape()).toContain('conclave_up 0');
+  world.allow(viewer, 'b/');
+  await world.advance(10_000);
+  expect(await scrape()).toContain('conclave_up 1');
 });
 
 it('reports for how long a delayed job has been overdue', async () => {

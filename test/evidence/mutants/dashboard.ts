@@ -50,4 +50,11 @@ export const dashboardMutants: readonly Mutant[] = [
     replace: 'false',
     test: 'metrics-down',
   },
+  {
+    name: 'dashboard: a revoked role stops the polling',
+    file: 'src/dashboard/overview/cache/cache.ts',
+    find: ' || isDenied(this.#error)',
+    replace: '',
+    test: 'metrics-narrowed',
+  },
 ];

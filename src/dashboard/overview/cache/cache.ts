@@ -150,14 +150,14 @@ export class Cache {
   }
 
   /**
-   * Skips `work` while etcd is unavailable. It counts as slow only after two slow runs, so that no long delay
-   * follows an outage.
+   * Skips `work` while etcd is unavailable, but not while it denies access, because only polling shows what a
+   * changed role may read. `work` counts as slow only after two slow runs, so that no long delay follows an outage.
    */
   #paced(everyMs: number, work: () => Promise<void>): () => Promise<number> {
     let tookMs = 0;
     return async () => {
       const [previousMs, startedAt] = [tookMs, this.#runtime.now()];
-      if (this.#error === undefined) await work();
+      if (this.#error === undefined || isDenied(this.#error)) await work();
       tookMs = this.#runtime.now() - startedAt;
       return Math.max(everyMs, Math.min(previousMs, tookMs) / maxDutyCycle);
     };
