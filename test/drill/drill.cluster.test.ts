@@ -48,7 +48,7 @@ it('recovers from a password that arrives after the sessions have expired', asyn
   const { operator, service, alerts } = await deploy();
   const passwords = [await operator.run('cat billing.password'), operator.createPassword('new')];
 
-  await service.withBacklog(() => operator.runDocumented('change password'));
+  await service.interruptJobs(() => operator.runDocumented('change password'));
   await alerts.untilFiring('ConclaveQueueWithoutWorkers');
 
   await operator.run('mv new.password billing.password');
@@ -69,10 +69,11 @@ it('warns of certificates that expire, and recovers when they are renewed too la
 
   await operator.expireIn(0, certificates.slice(0, 1));
   resetConnections();
+  await alerts.untilFiring('ConclaveEtcdMemberDown');
   await service.untilRecovered(); // The other two members are enough.
 
   await operator.expireIn(0, certificates);
-  await service.withBacklog(resetConnections);
+  await service.interruptJobs(resetConnections);
   await alerts.untilFiring('ConclaveEtcdAway');
   await expect(operator.run('conclave doctor')).rejects.toThrow(/expired/);
 
@@ -100,6 +101,7 @@ it('runs every job of a backup after a restore, with larger fencing tokens', asy
 
   await service.stop();
   const rolledBack = service.confirmed.slice(backedUp);
+  expect(service.hasRun(`shipped/${service.confirmed[backedUp - 1]!.id}`)).toBe(false);
   for (const { member, variables } of hosts) {
     await member.kill();
     await operator.run('rm -r "$DATA_DIR"', variables);

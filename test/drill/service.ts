@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
 import { ConclaveProgram } from '../cli/conclave-program.js';
 import { idOf } from '../examples/service/carrier.js';
-import type { OutsideService } from '../recipes/outside-service.js';
+import type { Call, OutsideService } from '../recipes/outside-service.js';
 import type { Variables } from './operator.js';
 import { poll } from './poll.js';
 
@@ -52,15 +52,32 @@ export class Service implements AsyncDisposable {
       });
   }
 
-  /** Runs `fault` while every slot of every worker runs a job and more jobs wait, so that jobs could be lost. */
-  async withBacklog(fault: () => unknown): Promise<void> {
+  /**
+   * Runs `fault` while every slot of every worker runs a job and more jobs wait, so that jobs could be lost.
+   *
+   * @param fault gets the carrier calls of the running jobs, which complete when it returns
+   */
+  async withBacklog(fault: (running: readonly Call[]) => unknown): Promise<void> {
     const delays = Array.from({ length: replicas.length * slotsPerReplica }, () =>
       this.#carrier.delayNext(({ path }) => path === 'notifications'),
     );
     await poll(() => expect(delays.filter(({ call }) => !call).length, 'idle worker slots').toBe(0));
     await this.untilServing();
-    await fault();
+    await fault(delays.map(({ call }) => call!));
     for (const delay of delays) delay.end();
+  }
+
+  /** Like `withBacklog`, and waits until the running jobs are aborted, so that only a redelivery completes them. */
+  interruptJobs(fault: () => unknown): Promise<void> {
+    return this.withBacklog(async (running) => {
+      await fault();
+      await poll(() => expect(new Set(running.map(({ state }) => state))).toEqual(new Set(['cut off'])));
+    });
+  }
+
+  /** Returns whether the carrier has completed the call of this job. */
+  hasRun(job: string): boolean {
+    return this.#carrier.calls.some((call) => call.state === 'completed' && idOf(call) === job);
   }
 
   /**
