@@ -82,12 +82,13 @@ export async function reconcile(
     const loop = new TaskLoop(context);
     loops.set(task, loop);
     const failure = await loop.run(task).catch((error: unknown) => {
-      if (!signal.aborted) reportRetry(context, 'the queue', error, failures + 1);
+      if (signal.aborted) return undefined;
+      reportRetry(context, 'the queue', error, failures + 1);
       return error;
     });
     if (runtime.now() - startedAt > retryBackoff.maxMs) failures = 0;
     const delayMs = restartDelayMs(runtime, failures++, failure, retryBackoff);
-    if (failure !== undefined && !signal.aborted) monitorOf(context).retrying(failure, delayMs);
+    if (failure !== undefined) monitorOf(context).retrying(failure, delayMs);
     await sleep(runtime, delayMs, { signal, background: true }).catch(() => {});
   }
   monitorOf(context).recovered();
