@@ -1,7 +1,8 @@
 import { execFileSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { copyFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { clientCertificateProblem } from '../../src/cli/certificates.js';
 import { parseMetrics } from '../dashboard/ui/metrics-text.js';
 import { Certificates, type Identity } from '../support/rig/certificates.js';
 import { Cluster } from '../support/rig/cluster.js';
@@ -101,4 +102,13 @@ it('names an expired client certificate, which etcd only calls bad', async () =>
     expect(stderr).toContain(`The client certificate expired at ${new Date(expiresAt).toISOString()}`);
     expect(status).toBe(77);
   }
+});
+
+it('blames a client certificate only outside its validity', async () => {
+  await using certificates = await Certificates.create();
+  const tls = { cert: certificates.client.cert };
+  expect(await clientCertificateProblem(tls)).toBeUndefined();
+  onTestFinished(() => void vi.useRealTimers());
+  vi.setSystemTime(0);
+  expect(await clientCertificateProblem(tls)).toContain('is not valid until');
 });

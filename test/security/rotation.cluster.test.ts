@@ -80,6 +80,23 @@ it.each(['password', 'authority', 'key'])('every long-running call survives a la
   await client.close();
 });
 
+it('run returns its result if the password changes during the callback, and releases later', async () => {
+  collectWarnings();
+  await etcd.user('payer', { readwrite: ['payer/'] });
+  let password = 'payer';
+  const client = await etcd.as('payer', { password: () => password, tls: tlsOf() });
+  const result = await client.mutex('m').run(async () => {
+    await etcd.admin.userChangePassword({ name: 'payer', password: 'new' });
+    return 'paid';
+  });
+  expect(result).toBe('paid');
+
+  const other = await etcd.connect({ namespace: 'payer', tls: tlsOf() });
+  expect(await other.mutex('m').tryAcquire()).toBeUndefined();
+  password = 'new';
+  await other.mutex('m').run(() => {});
+});
+
 it('a wrong password from a function fails the first connect, even without a timeout', async () => {
   const options = { tls: () => tlsOf(), password: () => 'wrong', connectTimeoutMs: Infinity };
   await expect(etcd.as('root', options)).rejects.toMatchObject({ code: 'AUTH' });
