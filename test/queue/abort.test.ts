@@ -36,7 +36,7 @@ const calls: Record<string, Call> = {
     queue.scheduleAll('app', [{ name: 'new', when: { everyMs: 1e9 } }], options),
   unschedule: (queue, options) => queue.unschedule('old', options),
   pause: (queue, options) => queue.pause(options),
-  'timed pause': (queue, options) => queue.pause({ group: 'a', forMs: 1e9, ...options }),
+  'timed pause': (queue, options) => queue.pause({ group: 'a', forMs: 1e6, ...options }),
   setLimits: (queue, options) => queue.setLimits({ group: 'a', concurrency: 2, ...options }),
   limits: (queue, options) => queue.limits(options),
   groupLimits: (queue, options) => queue.groupLimits(options),
