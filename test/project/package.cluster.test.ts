@@ -163,7 +163,7 @@ describe('a TypeScript consumer that type-checks its libraries', () => {
     const compilerOptions = { ...strictest, ...options };
     consumer.write('tsconfig.json', JSON.stringify({ compilerOptions, files: [name] }));
     consumer.write(name, text);
-    await consumer.node(join(root, 'node_modules/typescript/bin/tsc'), '-p', '.');
+    await consumer.run(process.execPath, [join(root, 'node_modules/typescript/bin/tsc'), '-p', '.'], 60_000);
   }
 
   const strictest = {
