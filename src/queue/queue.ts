@@ -28,7 +28,7 @@ import type { Delivery } from './worker/delivery.js';
 import { EnqueueAbort } from './enqueue/enqueue-abort.js';
 import { withEnqueued } from './enqueue/partial-failure.js';
 import { type Enqueued, Producer } from './enqueue/producer.js';
-import { type QueueEvent, queueEvents } from './read/events.js';
+import { type QueueEvent, queueEvents, type QueueEventsOptions } from './read/events.js';
 import { type FlowOptions, prepareFlow } from './enqueue/flow.js';
 import {
   type FinishedJob,
@@ -767,11 +767,8 @@ export class Queue<T = unknown> {
    * @throws the signal's reason, ClosedError, AuthError
    * @throws ConflictError if a newer version of Conclave has written to the queue
    */
-  events(
-    options: { readonly signal?: AbortSignal | undefined } = {},
-  ): AsyncGenerator<QueueEvent, void, undefined> {
-    checkOptions(options, ['signal'], `${this.#context.layout.title}: events`);
-    return queueEvents(this.#context, options.signal);
+  events(options: QueueEventsOptions = {}): AsyncGenerator<QueueEvent, void, undefined> {
+    return queueEvents(this.#context, options);
   }
 
   /** Follows up on a write that may let other jobs start: jobs of this group, or held jobs. */

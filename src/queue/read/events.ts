@@ -1,6 +1,6 @@
 import { isConclaveError } from '../../base/errors.js';
 import { serializable } from '../../base/serializable.js';
-import { Wait } from '../../base/wait.js';
+import { checkOptions, Wait } from '../../base/wait.js';
 import { prefix } from '../../store/model/operations.js';
 import { type QueueChange, eventsIn } from './job-events.js';
 import type { QueueContext } from '../model/context.js';
@@ -14,8 +14,22 @@ export type QueueEvent = { readonly revision: bigint } & (
   | { readonly kind: 'missed' }
 );
 
+/** The options of `Queue.events`. */
+export interface QueueEventsOptions {
+  /** Closes the stream, which then throws the signal's reason. */
+  readonly signal?: AbortSignal | undefined;
+}
+
 /** See `Queue.events`. */
-export async function* queueEvents(
+export function queueEvents(
+  context: QueueContext,
+  options: QueueEventsOptions,
+): AsyncGenerator<QueueEvent, void, undefined> {
+  checkOptions(options, ['signal'], `${context.layout.title}: events`);
+  return allEvents(context, options.signal);
+}
+
+async function* allEvents(
   { client, layout }: QueueContext,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<QueueEvent, void, undefined> {
