@@ -64,7 +64,7 @@ export type { ShardMember, ShardRunOptions, Shards, ShardState } from './shared-
 export type { Backoff, IfFailed } from './queue/model/records.js';
 export type { CronTiming, IntervalTiming, Timing } from './queue/schedule/calendar.js';
 export type { DeadLetters, DropOptions } from './queue/manage/dead-letters.js';
-export type { DeadLetter } from './queue/read/dead-letter.js';
+export type { DeadLetter, DeadLetterOf } from './queue/read/dead-letter.js';
 export type { JobChange } from './queue/manage/change.js';
 export type { ClearOptions } from './queue/manage/clear.js';
 export type { BatchContext, BatchHandler } from './queue/worker/batches/run-batch.js';
@@ -90,6 +90,7 @@ export type { KnownJobState } from './queue/model/locate.js';
 export type { FailedAttempt } from './queue/model/attempts.js';
 export type { GroupFilter } from './queue/read/group-filter.js';
 export type {
+  DetailedJob,
   FinishedJob,
   FinishedJobDetails,
   GetJobOptions,
@@ -106,7 +107,11 @@ export type { DeadReason } from './queue/model/records.js';
 export type { NextJob } from './queue/enqueue/next-job.js';
 export type { FlowJob, NewJob, Queue } from './queue/queue.js';
 export type { JobId } from './queue/model/job-id.js';
-export type { EnqueueOptions, QueueOptions } from './queue/model/options.js';
+export type { EnqueueOptions, QueueOptions, TypedQueueOptions } from './queue/model/options.js';
+export { jobType } from './queue/model/job-types.js';
+export type { JobInput, JobOutput, JobResult, JobType, JobTypes } from './queue/model/job-types.js';
+export type { TypedJobId, TypedQueue } from './queue/typed-queue.js';
+export type { JobHandler, JobHandlers } from './queue/worker/job-handlers.js';
 export type { CatchUp, Overlap, Schedule } from './queue/schedule/schedule.js';
 export type { NewSchedule, ScheduleEntry, ScheduleOptions } from './queue/schedule/schedules.js';
 export type { WorkOptions } from './queue/worker/work.js';

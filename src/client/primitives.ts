@@ -22,7 +22,9 @@ import { Semaphore, type SemaphoreOptions } from '../lock/semaphore.js';
 import { Group, type GroupOptions } from '../shared-state/membership/group.js';
 import { listQueues } from '../queue/read/list-queues.js';
 import { Queue } from '../queue/queue.js';
-import type { QueueOptions } from '../queue/model/options.js';
+import type { JobTypes } from '../queue/model/job-types.js';
+import type { AnyQueueOptions, QueueOptions, TypedQueueOptions } from '../queue/model/options.js';
+import type { TypedQueue } from '../queue/typed-queue.js';
 import type { Rate } from '../core/rate-tokens/rate.js';
 import { RateLimiter } from '../shared-state/rate/rate-limiter.js';
 import { RecipePriorityQueue } from '../queue/go-recipes/recipe-priority-queue.js';
@@ -226,23 +228,25 @@ export abstract class Primitives {
    *
    * @throws TypeError, RangeError for an invalid name or option
    */
-  queue<Schema extends StandardSchema>(
+  queue<Schema extends StandardSchema, Result extends Json<Result> = unknown>(
     name: string,
     options: QueueOptions<Schema> & { readonly schema: Schema },
-  ): Queue<Schema>;
+  ): Queue<Schema, Result>;
+  /** Creates a job queue with several job types, each with its own value, handler and result. */
+  queue<Types extends JobTypes>(name: string, options: TypedQueueOptions<Types>): TypedQueue<Types>;
   /**
    * Creates a job queue whose type is inferred from context, as in
    * `const mails: Queue<Mail> = conclave.queue('mails')`.
    */
-  queue<T, Schema extends StandardSchema>(
+  queue<T, Schema extends StandardSchema, Result = unknown>(
     name: string,
     options?: Omit<QueueOptions<Schema>, 'schema'>,
-  ): Queue<T>;
-  /** Creates a job queue without a schema. The `Value` type is not checked at runtime. */
-  queue<Value extends Json<Value>>(
+  ): Queue<T, Result>;
+  /** Creates a job queue without a schema. The `Value` and `Result` types are not checked at runtime. */
+  queue<Value extends Json<Value>, Result extends Json<Result> = unknown>(
     name: string,
     options?: Omit<QueueOptions, 'schema'>,
-  ): Queue<StandardSchema<Value>>;
+  ): Queue<StandardSchema<Value>, Result>;
   /**
    * @deprecated This type does not survive JSON serialization: a `Date` becomes a string, a `Map` becomes
    *   `{}`, and an object loses its methods.
@@ -259,9 +263,16 @@ export abstract class Primitives {
   queue(place: { readonly path: string }, options?: { readonly prioritized?: false }): RecipeQueue;
   /** Creates an at-most-once priority queue that is compatible with Go's `recipes.PriorityQueue`. */
   queue(place: { readonly path: string }, options: { readonly prioritized: true }): RecipePriorityQueue;
+  /**
+   * The signature that TypeScript infers from, and the only one that it explains if no overload matches. It has the
+   * options of a job queue so that the error names a misspelled one.
+   *
+   * @hidden
+   */
+  queue(place: Place, options: AnyQueueOptions & { readonly prioritized: true }): RecipePriorityQueue;
   queue(
     place: Place,
-    options: QueueOptions & { readonly prioritized?: boolean } = {},
+    options: AnyQueueOptions & { readonly prioritized?: boolean } = {},
   ): Queue | RecipeQueue | RecipePriorityQueue {
     const { client } = this;
     if (typeof place === 'string') return new Queue(client, place, options);

@@ -31,8 +31,8 @@ import { type Enqueued, Producer } from './enqueue/producer.js';
 import { type QueueEvent, queueEvents, type QueueEventsOptions } from './read/events.js';
 import { type FlowOptions, prepareFlow } from './enqueue/flow.js';
 import {
+  type DetailedJob,
   type FinishedJob,
-  type FinishedJobDetails,
   getJob,
   type GetJobOptions,
   type JobEnd,
@@ -46,16 +46,17 @@ import { inspectGroup, inspectQueue, type QueueState } from './read/inspect.js';
 import { type JobId, toJobId } from './model/job-id.js';
 import { QueueLayout } from './model/keys.js';
 import { NextJob } from './enqueue/next-job.js';
+import { type JobHandler, toHandler } from './worker/job-handlers.js';
 import { Permits } from './worker/permits.js';
 import type { ReceiveCall, WorkerSlot } from './worker/receive-call.js';
 import { prepareJob } from './model/prepare-job.js';
 import type { ProcessWorkOptions } from './worker/processes/process-handler.js';
 import { workInProcesses } from './worker/processes/work-in-processes.js';
 import {
+  type AnyQueueOptions,
   type CheckedQueueOptions,
   checkQueueOptions,
   type EnqueueOptions,
-  type QueueOptions,
 } from './model/options.js';
 import { Retention } from './model/retention.js';
 import type { Schedule } from './schedule/schedule.js';
@@ -111,10 +112,11 @@ const receivers = perClient<Queue>();
  * @typeParam T the type of the job values, as in `Queue<Mail>`, or the schema that validates them, as in
  *   `Queue<typeof mailSchema>`. A function that is generic in `Value` should accept a
  *   `Queue<StandardSchema<Value>>`, which is equivalent to `Queue<Value>`.
+ * @typeParam Result the type that handlers return, and that `waitFor` and `get` report. It is not checked at runtime.
  */
-export class Queue<T = unknown> {
+export class Queue<T = unknown, Result = unknown> {
   /** The dead-letter queue. Use it to list, retry or drop the jobs that failed permanently. */
-  readonly deadLetters: DeadLetters;
+  readonly deadLetters: DeadLetters<InputOf<T>>;
   readonly #client: ClientContext;
   readonly #context: QueueContext;
   readonly #options: CheckedQueueOptions;
@@ -132,7 +134,7 @@ export class Queue<T = unknown> {
   }
 
   /** @internal Performs no I/O. @throws TypeError or RangeError for an invalid name or option */
-  constructor(client: ClientContext, name: string, options: QueueOptions = {}) {
+  constructor(client: ClientContext, name: string, options: AnyQueueOptions = {}) {
     const layout = new QueueLayout(client.namespace, name);
     this.#client = client;
     this.#options = checkQueueOptions(options, layout.title);
@@ -288,7 +290,7 @@ export class Queue<T = unknown> {
    *   returned to the queue.
    * @throws AuthError
    */
-  async receive(options: WaitOptions = {}): Promise<Delivery<OutputOf<T>>> {
+  async receive(options: WaitOptions = {}): Promise<Delivery<OutputOf<T>, Result>> {
     return reportReceiving(this.#context, () => this.#receiveShared(options));
   }
 
@@ -365,6 +367,20 @@ export class Queue<T = unknown> {
   }
 
   /**
+   * Runs a handler for each job, up to `concurrency` jobs at a time, until `signal` aborts. If the handler
+   * returns, the job is acknowledged with the returned value as its result. If the handler throws, the
+   * attempt fails and the job is retried later, unless the error is a `FailJob`.
+   *
+   * When `signal` aborts, `work` stops claiming jobs and aborts the `delivery.signal` of running handlers,
+   * which still hold their jobs. It waits up to `drainTimeoutMs` for them and then resolves. If a handler
+   * throws after `signal` has aborted, its job is returned to the queue and the attempt does not count.
+   *
+   * @throws ClosedError if the Conclave is closed first. This does not cause an unhandled rejection if the
+   *   call is not awaited.
+   * @throws AuthError, and other errors that retrying cannot fix
+   */
+  work(handler: JobHandler<OutputOf<T>, Result>, options?: WorkOptions<OutputOf<T>, Result>): Promise<void>;
+  /**
    * Runs CPU-bound jobs in child processes. The handler is the default export of `module`, a
    * `ProcessHandler`. Starts `concurrency` processes, each running one job at a time. Results and errors are
    * treated as they are for a function handler. If a process crashes, its attempt fails. A process is
@@ -379,32 +395,14 @@ export class Queue<T = unknown> {
    *   is passed to `onError` and retried. Neither uses up an attempt of any job.
    * @throws the same errors as with a function handler
    */
-  work(module: URL, options?: ProcessWorkOptions): Promise<void>;
-  /**
-   * Runs a handler for each job, up to `concurrency` jobs at a time, until `signal` aborts. If the handler
-   * returns, the job is acknowledged with the returned value as its result. If the handler throws, the
-   * attempt fails and the job is retried later, unless the error is a `FailJob`.
-   *
-   * When `signal` aborts, `work` stops claiming jobs and aborts the `delivery.signal` of running handlers,
-   * which still hold their jobs. It waits up to `drainTimeoutMs` for them and then resolves. If a handler
-   * throws after `signal` has aborted, its job is returned to the queue and the attempt does not count.
-   *
-   * @throws ClosedError if the Conclave is closed first. This does not cause an unhandled rejection if the
-   *   call is not awaited.
-   * @throws AuthError, and other errors that retrying cannot fix
-   */
-  work(handler: (delivery: Delivery<OutputOf<T>>) => unknown, options?: WorkOptions): Promise<void>;
-  work(
-    handler: URL | ((delivery: Delivery<OutputOf<T>>) => unknown),
-    options: WorkOptions = {},
-  ): Promise<void> {
+  work(module: URL, options?: ProcessWorkOptions<OutputOf<T>, Result>): Promise<void>;
+  /** The signature that TypeScript infers from. It also comes first, because errors start with that one. @hidden */
+  work(handler: JobHandler<OutputOf<T>, Result>, options?: WorkOptions<OutputOf<T>, Result>): Promise<void>;
+  work(handler: object, options: object = {}): Promise<void> {
     return handledOnClose(this.#client, this.#work(handler, options));
   }
 
-  async #work(
-    handler: URL | ((delivery: Delivery<OutputOf<T>>) => unknown),
-    options: WorkOptions,
-  ): Promise<void> {
+  async #work(handler: object, options: WorkOptions): Promise<void> {
     const limit =
       this.#options.maxRunning === Infinity ? this.#options.groupRate && 'groupRate' : 'maxRunning';
     if (limit && (options as WorkOptions | null)?.prefetch)
@@ -412,8 +410,9 @@ export class Queue<T = unknown> {
         `${this.#context.layout.title}: work: prefetch cannot be combined with ${limit}, because prefetched jobs would count as running. Remove one of them.`,
       );
     const receive: Receive<OutputOf<T>> = (wait, slot) => this.#receive(wait, slot);
-    if (!(handler instanceof URL)) return work(this.#context, receive, handler, options);
-    return workInProcesses(this.#context, receive, handler, options);
+    if (handler instanceof URL) return workInProcesses(this.#context, receive, handler, options);
+    const checked = toHandler(handler, this.#options.types, this.#title('work'));
+    return work(this.#context, receive, checked, options);
   }
 
   /**
@@ -432,9 +431,18 @@ export class Queue<T = unknown> {
    *
    * @throws the same errors as `work`
    */
-  workBatches(handler: BatchHandler<OutputOf<T>>, options: BatchWorkOptions = {}): Promise<void> {
+  workBatches(
+    handler: BatchHandler<OutputOf<T>, Result>,
+    options: BatchWorkOptions<OutputOf<T>, Result> = {},
+  ): Promise<void> {
     const receive: Receive<OutputOf<T>> = (wait, slot) => this.#receive(wait, slot);
-    const working = workBatches(this.#context, receive, handler, options, this.#options.maxRunning);
+    const working = workBatches(
+      this.#context,
+      receive,
+      handler,
+      options as BatchWorkOptions,
+      this.#options.maxRunning,
+    );
     return handledOnClose(this.#client, working);
   }
 
@@ -443,7 +451,10 @@ export class Queue<T = unknown> {
    *
    * @throws the same errors as with a value
    */
-  async schedule(name: string, when: null extends InputOf<T> ? Timing | string : never): Promise<Schedule>;
+  async schedule(
+    name: string,
+    when: null extends InputOf<T> ? Timing | string : never,
+  ): Promise<Schedule<InputOf<T>>>;
   /**
    * Creates or updates a schedule, which enqueues a job at each occurrence until you call `unschedule`.
    * `when` is a cron expression in UTC, one with a time zone such as
@@ -467,7 +478,7 @@ export class Queue<T = unknown> {
     when: Timing | string,
     value: InputOf<T>,
     options?: ScheduleOptions & AbortOptions,
-  ): Promise<Schedule>;
+  ): Promise<Schedule<InputOf<T>>>;
   async schedule(
     name: string,
     when: Timing | string,
@@ -494,7 +505,7 @@ export class Queue<T = unknown> {
     set: string,
     schedules: readonly ScheduleEntry<InputOf<T>>[],
     options?: AbortOptions,
-  ): Promise<readonly Schedule[]>;
+  ): Promise<readonly Schedule<InputOf<T>>[]>;
   /** The signature without options, for use as a callback. @hidden */
   scheduleAll(set: string, schedules: readonly NewSchedule<InputOf<T>>[]): Promise<readonly Schedule[]>;
   async scheduleAll(
@@ -526,7 +537,7 @@ export class Queue<T = unknown> {
    * @throws ConflictError if a newer version of Conclave wrote one of them
    * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
-  schedules(options?: AbortOptions): Promise<readonly Schedule[]>;
+  schedules(options?: AbortOptions): Promise<readonly Schedule<InputOf<T>>[]>;
   /** The signature without options, for use as a callback. @hidden */
   schedules(): Promise<readonly Schedule[]>;
   async schedules(options?: AbortOptions): Promise<readonly Schedule[]> {
@@ -618,9 +629,9 @@ export class Queue<T = unknown> {
   get(
     id: JobId,
     options?: AbortOptions & { readonly details?: false },
-  ): Promise<JobInfo | FinishedJob | undefined>;
+  ): Promise<JobInfo<InputOf<T>> | FinishedJob<Result> | undefined>;
   /** With `details`, a finished job also has its attempts, its times and, if it is dead, its value. */
-  get(id: JobId, options: GetJobOptions): Promise<JobInfo | (FinishedJob & FinishedJobDetails) | undefined>;
+  get(id: JobId, options: GetJobOptions): Promise<DetailedJob<InputOf<T>, Result> | undefined>;
   /** The signature without options, for use as a callback. @hidden */
   get(id: string): Promise<JobInfo | FinishedJob | undefined>;
   async get(id: JobId, options?: GetJobOptions): Promise<JobInfo | JobEnd | undefined> {
@@ -640,9 +651,11 @@ export class Queue<T = unknown> {
    */
   async jobs<State extends keyof JobsByState>(
     options: JobsOptions<State> & AbortOptions & { readonly state: State },
-  ): Promise<JobPage<JobsByState[State]>>;
+  ): Promise<JobPage<JobsByState<InputOf<T>, Result>[State]>>;
   /** Lists unfinished jobs one page at a time, in queue order. The default state is `ready`. */
-  async jobs(options?: JobsOptions<JobInfo['state'] | 'waiting'> & AbortOptions): Promise<JobPage>;
+  async jobs(
+    options?: JobsOptions<JobInfo['state'] | 'waiting'> & AbortOptions,
+  ): Promise<JobPage<JobInfo<InputOf<T>>>>;
   async jobs(options: JobsOptions<keyof JobsByState> & AbortOptions = {}): Promise<JobPage<unknown>> {
     this.#client.closing.throwIfAborted();
     const what = this.#title('jobs');
@@ -732,16 +745,23 @@ export class Queue<T = unknown> {
    * is retained, because `keepMs` is 0 or etcd was over quota, a job that was canceled but still acknowledged
    * is reported as canceled.
    *
+   * @typeParam Expected the type of the result, for a queue that does not declare it
    * @throws NotFoundError if the job was never enqueued or finished more than `keepMs` ago, or if it finished
    *   while etcd could not be watched and its outcome was not retained
    * @throws WaitTimeoutError, the signal's reason, ClosedError, AuthError
    */
-  async waitFor<Result extends Json<Result>>(id: JobId, options?: WaitOptions): Promise<JobEnd<Result>>;
+  async waitFor<Expected extends Json<Expected>>(
+    id: JobId,
+    options?: WaitOptions,
+  ): Promise<JobEnd<unknown extends Result ? Expected : Result>>;
   /**
    * @deprecated This result type does not survive JSON serialization: a Date arrives as a string, a Map as
    *   `{}`, and an object loses its methods.
    */
-  async waitFor<Result extends NotJson<Result>>(id: JobId, options?: WaitOptions): Promise<JobEnd<Result>>;
+  async waitFor<Expected extends NotJson<Expected>>(
+    id: JobId,
+    options?: WaitOptions,
+  ): Promise<JobEnd<Expected>>;
   async waitFor(id: JobId, options: WaitOptions = {}): Promise<JobEnd> {
     const keeper = keepProcessAlive(this.#client.runtime);
     try {

@@ -7,6 +7,7 @@ import {
   type InferInput,
   type InferOutput,
   type InputOf,
+  type JobEnd,
   type JobId,
   type NewJob,
   type OutputOf,
@@ -134,3 +135,38 @@ it('a function can be generic over all queues', async () => {
   expectTypeOf(length).toEqualTypeOf<number>();
   expect(length).toBe(3);
 });
+
+/** Is only compiled. */
+export async function valueAndResultReachEveryMethod(): Promise<void> {
+  const queue = conclave.queue<typeof lengths, boolean>('lengths', { schema: lengths });
+  const onError = (_: unknown, job?: Delivery<number, boolean>): void => void job;
+  await queue.work(({ value }) => value > 1, { onError });
+  await queue.work(new URL('file:///handler.js'), { onError });
+  await queue.workBatches(([first]) => first?.ack(true), { onError });
+  // @ts-expect-error -- a result of another type
+  await queue.work(async () => 7);
+  // @ts-expect-error -- a result of another type
+  await (await queue.receive()).ack(7);
+  expectTypeOf(await queue.waitFor('a')).toEqualTypeOf<JobEnd<boolean>>();
+
+  // Stored values have the schema's input type.
+  const job = await queue.get('a');
+  if (job?.state === 'ready') expectTypeOf(job.nextRun?.value ?? job.value).toEqualTypeOf<string>();
+  if (job?.state === 'completed') expectTypeOf(job.result).toEqualTypeOf<boolean | undefined>();
+  expectTypeOf((await queue.jobs()).jobs[0]!.value).toEqualTypeOf<string>();
+  expectTypeOf((await queue.jobs({ state: 'completed' })).jobs[0]!.result).toEqualTypeOf<
+    boolean | undefined
+  >();
+  expectTypeOf((await queue.schedules())[0]!.value).toEqualTypeOf<string>();
+  for await (const letter of queue.deadLetters.list()) {
+    expectTypeOf(letter.value).toBeUnknown();
+    if (letter.reason !== 'unreadable') expectTypeOf(letter.value).toEqualTypeOf<string>();
+  }
+
+  const mails = conclave.queue<Mail, number>('mails');
+  const assigned: Queue<Mail, number> = conclave.queue('mails');
+  expectTypeOf(mails).toEqualTypeOf(assigned);
+  expectTypeOf(mails).toExtend<Queue<Mail>>();
+  expectTypeOf(mails).toExtend<Queue>();
+  expectTypeOf(await conclave.queue('untyped').waitFor<number>('a')).toEqualTypeOf<JobEnd<number>>();
+}

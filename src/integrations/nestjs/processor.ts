@@ -1,7 +1,7 @@
 import { inspect } from 'node:util';
 import { checkOptions } from '../../base/wait.js';
 import { warnOnce } from '../../base/warnings.js';
-import type { QueueOptions, WorkOptions } from '../../index.js';
+import type { QueueOptions, TypedQueueOptions, WorkOptions } from '../../index.js';
 import { decoratorText, handlerDecorator } from './handler.js';
 
 export interface ProcessorOptions extends Pick<WorkOptions, 'concurrency' | 'prefetch' | 'rate'> {
@@ -9,7 +9,7 @@ export interface ProcessorOptions extends Pick<WorkOptions, 'concurrency' | 'pre
    * The options for `conclave.queue`, such as `schema` or `timeoutMs`. `attempts`, `backoff` and `maxSize`
    * apply when a job is enqueued, so they only cause a warning here.
    */
-  readonly queue?: QueueOptions;
+  readonly queue?: QueueOptions | TypedQueueOptions;
 }
 
 /**

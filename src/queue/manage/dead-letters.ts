@@ -28,7 +28,7 @@ import { overheadBytes } from '../model/prepare-job.js';
 import type { Dependency } from '../model/records.js';
 import type { JobTarget } from '../model/target.js';
 import { transition } from '../model/transition.js';
-import { type DeadLetter, letterIn } from '../read/dead-letter.js';
+import { type DeadLetter, type DeadLetterOf, letterIn } from '../read/dead-letter.js';
 import { checkGroupFilter, type GroupFilter } from '../read/group-filter.js';
 import { lenientScope } from './lenient-scope.js';
 import type { GroupScope } from './limits.js';
@@ -55,7 +55,7 @@ const dependenciesPerRead = 40;
  * call them concurrently for the same job, one of them gets `true`. A delayed duplicate request has no
  * effect, because it compares the revision of the dead-letter job.
  */
-export class DeadLetters {
+export class DeadLetters<Value = unknown> {
   readonly #context: QueueContext;
   readonly #onGroup: (group: string) => void;
 
@@ -71,7 +71,7 @@ export class DeadLetters {
    *
    * @throws UnavailableError, ClosedError, AuthError
    */
-  list(options?: GroupFilter): AsyncGenerator<DeadLetter, void, undefined>;
+  list(options?: GroupFilter): AsyncGenerator<DeadLetterOf<Value>, void, undefined>;
   /** The signature without options, for use as a callback. @hidden */
   list(): AsyncGenerator<DeadLetter, void, undefined>;
   async *list(options?: GroupFilter): AsyncGenerator<DeadLetter, void, undefined> {
@@ -84,7 +84,7 @@ export class DeadLetters {
    *
    * @throws the same errors as `list`; TypeError or RangeError for an invalid id
    */
-  get(id: JobId, options?: AbortOptions): Promise<DeadLetter | undefined>;
+  get(id: JobId, options?: AbortOptions): Promise<DeadLetterOf<Value> | undefined>;
   /** The signature without options, for use as a callback. @hidden */
   get(id: string): Promise<DeadLetter | undefined>;
   async get(id: JobId, options?: AbortOptions): Promise<DeadLetter | undefined> {

@@ -6,6 +6,7 @@ import { checkOptions, checkTimeout } from '../../base/wait.js';
 import { warnOnce } from '../../base/warnings.js';
 import { checkRate, type Rate } from '../../core/rate-tokens/rate.js';
 import { type JobId, toJobId } from './job-id.js';
+import { checkJobTypes, type JobTypes, schemaOfTypes } from './job-types.js';
 import type { Backoff } from './records.js';
 
 export interface QueueOptions<Schema extends StandardSchema = StandardSchema> {
@@ -74,6 +75,12 @@ export interface QueueOptions<Schema extends StandardSchema = StandardSchema> {
    * @default 3600000
    */
   readonly keepMs?: number;
+}
+
+/** The options of a queue that has several job types. */
+export interface TypedQueueOptions<Types extends JobTypes = JobTypes> extends Omit<QueueOptions, 'schema'> {
+  /** The job types by name, such as `{ mail: jobType<Mail, string>() }`. Cannot be combined with `schema`. */
+  readonly types: Types;
 }
 
 export interface EnqueueOptions<Id extends JobId = string> {
@@ -161,14 +168,18 @@ const enqueueOptionNames = [
   'group',
 ] satisfies (keyof EnqueueOptions)[];
 
+export type AnyQueueOptions = QueueOptions & { readonly types?: JobTypes | undefined };
+
 export type CheckedQueueOptions = Required<Omit<QueueOptions, 'schema' | 'backoff' | 'groupRate'>> & {
   readonly groupRate: Rate | undefined;
   readonly schema: StandardSchema | undefined;
+  readonly types: JobTypes | undefined;
   readonly backoff: Required<Backoff>;
 };
 
 const queueOptionNames = [
   'schema',
+  'types',
   'attempts',
   'backoff',
   'timeoutMs',
@@ -179,7 +190,7 @@ const queueOptionNames = [
   'groupRate',
   'strictGroupOrder',
   'keepMs',
-] satisfies (keyof QueueOptions)[];
+] satisfies (keyof AnyQueueOptions)[];
 
 /** 100 years, which is within the longest lease that etcd grants. */
 const maxKeepMs = 100 * 366 * 86_400_000;
@@ -188,11 +199,11 @@ const noBackoff: Backoff = {};
 const defaultBackoff: Required<Backoff> = { minMs: 1_000, maxMs: 3_600_000 };
 
 /** @throws TypeError, RangeError */
-export function checkQueueOptions(options: QueueOptions, what: string): CheckedQueueOptions {
+export function checkQueueOptions(options: AnyQueueOptions, what: string): CheckedQueueOptions {
   checkOptions(options, queueOptionNames, what);
-  const { schema, attempts = 3, maxCrashes = 3, groupConcurrency = 1, strictGroupOrder = false } = options;
+  const { attempts = 3, maxCrashes = 3, groupConcurrency = 1, strictGroupOrder = false } = options;
   const { timeoutMs = Infinity, maxSize = Infinity, maxRunning = Infinity, keepMs = 3_600_000 } = options;
-  if (schema !== undefined) checkSchema(schema, `${what}: schema`);
+  const schema = schemaIn(options, what);
   checkDuration(keepMs, `${what}: keepMs`);
   if (keepMs > maxKeepMs || (keepMs > 0 && keepMs < 1_000))
     throw new RangeError(
@@ -206,6 +217,7 @@ export function checkQueueOptions(options: QueueOptions, what: string): CheckedQ
     );
   return {
     schema,
+    types: options.types,
     strictGroupOrder,
     attempts: checkIntegerRange(attempts, `${what}: attempts`),
     backoff: checkBackoff(options.backoff ?? {}, defaultBackoff, what),
@@ -218,6 +230,15 @@ export function checkQueueOptions(options: QueueOptions, what: string): CheckedQ
       options.groupRate === undefined ? undefined : checkRate(options.groupRate, `${what}: groupRate`),
     keepMs,
   };
+}
+
+function schemaIn({ schema, types }: AnyQueueOptions, what: string): StandardSchema | undefined {
+  if (types === undefined) return schema === undefined ? undefined : checkSchema(schema, `${what}: schema`);
+  if (schema !== undefined)
+    throw new TypeError(
+      `${what}: schema and types are mutually exclusive. Pass each type's schema to jobType instead.`,
+    );
+  return schemaOfTypes(checkJobTypes(types, `${what}: types`));
 }
 
 export type CheckedEnqueueOptions = Pick<EnqueueOptions, 'id' | 'group' | 'timeoutMs'> & {

@@ -45,6 +45,21 @@ export interface DeadLetter {
   readonly diedAt: Date;
 }
 
+/**
+ * A dead-letter job of a queue whose values have a type. Check that `reason` is not `unreadable` before you use
+ * `value`, because an unreadable job can have any value.
+ */
+export type DeadLetterOf<Value> = DeadLetter & (Readable<Value> | Unreadable);
+
+export interface Readable<Value> {
+  readonly reason: Exclude<DeadReason, 'unreadable'>;
+  readonly value: Value;
+}
+
+export interface Unreadable {
+  readonly reason: 'unreadable';
+}
+
 const foreignError = "the job's data was written by another application";
 
 /** Decodes a dead letter. Never throws, so that a list also shows the ones that are unreadable. */

@@ -14,14 +14,14 @@ import {
 } from '../model/location.js';
 import { attemptOf, type DeadReason, freshRecord, type JobRecord, type NewBody } from '../model/records.js';
 import type { JobState } from '../model/state.js';
-import { letterAt } from './dead-letter.js';
+import { letterAt, type Readable, type Unreadable } from './dead-letter.js';
 
 /** Details of an unfinished job. */
-export interface JobInfo {
+export interface JobInfo<Value = unknown> {
   readonly id: string;
   readonly state: JobState;
   /** The value as it was enqueued. It is not validated against the queue's schema. */
-  readonly value: unknown;
+  readonly value: Value;
   readonly priority: number;
   readonly group: string | undefined;
   /** The time the job was enqueued, by the clock of the enqueuing process. */
@@ -45,7 +45,8 @@ export interface JobInfo {
   /** The worker, start time and progress of a `running` job. */
   readonly running: RunningJob | undefined;
   /** The run that `replace` requested while this job was running. It is enqueued when this job finishes. */
-  readonly nextRun?: Pick<JobInfo, 'value' | 'priority' | 'group' | 'enqueuedAt' | 'runAt'> | undefined;
+  readonly nextRun?:
+    Pick<JobInfo<Value>, 'value' | 'priority' | 'group' | 'enqueuedAt' | 'runAt'> | undefined;
 }
 
 /** A job that a worker has claimed. */
@@ -79,7 +80,7 @@ export type JobEnd<Result = unknown> =
   | { readonly state: 'cancelled' };
 
 /** A finished job as `Queue.get` returns it: the outcome, and the group if the job has one. */
-export type FinishedJob = JobEnd & { readonly group?: string };
+export type FinishedJob<Result = unknown> = JobEnd<Result> & { readonly group?: string };
 
 /** What `details` adds to a finished job. A job that version 0.1 completed or canceled has only `finishedAt`. */
 export interface FinishedJobDetails {
@@ -92,6 +93,10 @@ export interface FinishedJobDetails {
   /** The value as it was enqueued. Only a dead-letter job keeps it. */
   readonly value?: unknown;
 }
+
+/** A job as `Queue.get` returns it with `details`. */
+export type DetailedJob<Value = unknown, Result = unknown> =
+  JobInfo<Value> | (FinishedJob<Result> & FinishedJobDetails & (Partial<Readable<Value>> | Unreadable));
 
 export interface GetJobOptions extends AbortOptions {
   /** Adds the `FinishedJobDetails` to a finished job. @default false */

@@ -12,18 +12,20 @@ import { idIn } from '../model/lane.js';
 import { nextRunIn, outcomeAt, runningAt, waitingAt, withBody } from '../model/location.js';
 import { checkChoice, checkName } from '../model/options.js';
 import type { JobState } from '../model/state.js';
-import { type DeadLetter, letterIn } from './dead-letter.js';
+import { type DeadLetterOf, letterIn } from './dead-letter.js';
 import { infoOf, type JobInfo, nextRunInfo } from './job-info.js';
 import { listGroupKeys } from './list-group-keys.js';
 import { listKeys, parseCursor } from './list-keys.js';
 
 /** What `Queue.jobs` lists for each state. `waiting` stands for `ready`, `grouped`, `delayed` and `held`. */
-export interface JobsByState extends Readonly<Record<JobState | 'waiting', JobInfo>> {
-  readonly dead: DeadLetter & { readonly state: 'dead' };
+export interface JobsByState<Value = unknown, Result = unknown> extends Readonly<
+  Record<JobState | 'waiting', JobInfo<Value>>
+> {
+  readonly dead: DeadLetterOf<Value> & { readonly state: 'dead' };
   readonly completed: {
     readonly id: string;
     readonly state: 'completed';
-    readonly result: unknown;
+    readonly result: Result | undefined;
     readonly group?: string;
   };
   readonly cancelled: { readonly id: string; readonly state: 'cancelled'; readonly group?: string };

@@ -75,7 +75,7 @@ export interface AckOptions {
  * Disposing of an unsettled delivery returns the job to the queue immediately, and the attempt does not
  * count.
  */
-export class Delivery<T = unknown> extends Hold {
+export class Delivery<T = unknown, Result = unknown> extends Hold {
   readonly id: string;
   readonly value: T;
   /** The job's group, if it has one. */
@@ -178,17 +178,17 @@ export class Delivery<T = unknown> extends Hold {
    * @throws TypeError if the result is not JSON-serializable, RangeError if it exceeds 900,000 bytes, or a
    *   validation error of `enqueue` for a follow-up job. In these cases the delivery stays unsettled.
    */
-  ack(result?: unknown, options?: AckOptions): Promise<void>;
+  ack(result?: Result, options?: AckOptions): Promise<void>;
   /** The signature without options, for use as a callback. @hidden */
-  ack(result?: unknown): Promise<void>;
+  ack(result?: Result): Promise<void>;
   /**
    * The signature that TypeScript infers from. A wrapper of `ack` gets options when it is called directly, and
    * an index as a callback of `map`. The intersection lets the wrapper read `options.next` in both cases.
    *
    * @hidden
    */
-  ack(result?: unknown, options?: AckOptions | (number & AckOptions)): Promise<void>;
-  async ack(result?: unknown, options: AckOptions = {}): Promise<void> {
+  ack(result?: Result, options?: AckOptions | (number & AckOptions)): Promise<void>;
+  async ack(result?: Result, options: AckOptions = {}): Promise<void> {
     // A number is the index that `ack` receives as a callback of `map` or `forEach`.
     if (typeof options !== 'number') checkOptions(options, ['next'], 'ack');
     const done = completed(result);
@@ -245,10 +245,10 @@ export class Delivery<T = unknown> extends Hold {
    * @throws RangeError if the job's value and steps would exceed 1,500,000 bytes. The step is not stored.
    * @throws OutcomeUnknownError if etcd is over quota
    */
-  async step<Result extends Json<Result>>(
+  async step<Output extends Json<Output>>(
     name: string,
-    work: () => Result | Promise<Result>,
-  ): Promise<Result>;
+    work: () => Output | Promise<Output>,
+  ): Promise<Output>;
   /**
    * Runs a named step whose result does not survive JSON serialization unchanged: a Date comes back as a
    * string, a Map as `{}`, and an object loses its methods. Otherwise it behaves like the first overload.

@@ -16,7 +16,7 @@ import { Settlements } from './prefetch/settlements.js';
 import type { WorkerSlot } from './receive-call.js';
 import { supervisorOptionNames, WorkerSupervisor } from './supervisor.js';
 
-export interface WorkOptions {
+export interface WorkOptions<T = unknown, Result = unknown> {
   /** The maximum number of jobs that this call runs concurrently. @default 1 */
   readonly concurrency?: number;
   /**
@@ -53,7 +53,7 @@ export interface WorkOptions {
    *
    * @default emits a process warning, at most once per minute
    */
-  readonly onError?: (error: unknown, delivery?: Delivery) => void;
+  readonly onError?: (error: unknown, delivery?: Delivery<T, Result>) => void;
 }
 
 export const knownOptions: readonly (keyof WorkOptions)[] = [
@@ -92,10 +92,6 @@ export async function work<T>(
   if (prefetch > 0 && options.rate !== undefined)
     throw new TypeError(
       `${title}: prefetch cannot be combined with rate, which leaves jobs in the queue until they may start. Remove one of them.`,
-    );
-  if (typeof handler !== 'function')
-    throw new TypeError(
-      `${title} requires a function or a module URL, such as new URL('./handler.js', import.meta.url) or pathToFileURL(path)`,
     );
   const supervisor = new WorkerSupervisor(context, options, title);
   const prefetching =

@@ -25,7 +25,10 @@ export interface BatchContext {
 }
 
 /** The handler of `Queue.workBatches`. The array is never empty, and the return value is ignored. */
-export type BatchHandler<T> = (deliveries: readonly Delivery<T>[], batch: BatchContext) => unknown;
+export type BatchHandler<T, Result = unknown> = (
+  deliveries: readonly Delivery<T, Result>[],
+  batch: BatchContext,
+) => unknown;
 
 export interface BatchRun<T> {
   readonly context: QueueContext;

@@ -8,7 +8,10 @@ import type { Receive, WorkOptions } from '../work.js';
 import { BatchBuffer } from './batch-buffer.js';
 import { type BatchHandler, runBatch } from './run-batch.js';
 
-export interface BatchWorkOptions extends Pick<WorkOptions, 'rate' | 'signal' | 'drain' | 'drainTimeoutMs'> {
+export interface BatchWorkOptions<T = unknown, Result = unknown> extends Pick<
+  WorkOptions,
+  'rate' | 'signal' | 'drain' | 'drainTimeoutMs'
+> {
   /** The maximum number of jobs in a batch. @default 50 */
   readonly maxBatchSize?: number;
   /**
@@ -24,7 +27,7 @@ export interface BatchWorkOptions extends Pick<WorkOptions, 'rate' | 'signal' | 
    * Called once, without a delivery, with each error that the handler throws. An error that concerns one job,
    * such as a timeout, comes with its delivery. Otherwise it behaves like the `onError` of `work`.
    */
-  readonly onError?: (error: unknown, delivery?: Delivery) => void;
+  readonly onError?: (error: unknown, delivery?: Delivery<T, Result>) => void;
 }
 
 const knownOptions: readonly (keyof BatchWorkOptions)[] = [

@@ -1,4 +1,5 @@
 import type { Delivery } from '../delivery.js';
+import type { HandlerResult } from '../job-handlers.js';
 import type { WorkOptions } from '../work.js';
 
 /**
@@ -8,7 +9,7 @@ import type { WorkOptions } from '../work.js';
  * There is no `isHeld`, because only the parent knows whether it holds the job. The parent kills the child
  * when the job is lost.
  */
-export interface ProcessDelivery<T = unknown> extends Pick<
+export interface ProcessDelivery<T = unknown, Result = unknown> extends Pick<
   Delivery<T>,
   | 'id'
   | 'value'
@@ -33,16 +34,18 @@ export interface ProcessDelivery<T = unknown> extends Pick<
    * Acknowledges the job like `Delivery.ack`, but without follow-up jobs, because the queues are in the
    * parent process.
    */
-  ack(result?: unknown): Promise<void>;
+  ack(result?: Result): Promise<void>;
 }
 
 /**
  * The default export of a module whose URL is passed to `Queue.work`. You can also pass it to `work` directly
  * as a function.
  */
-export type ProcessHandler<T = unknown> = (delivery: ProcessDelivery<T>) => unknown;
+export type ProcessHandler<T = unknown, Result = unknown> = (
+  delivery: ProcessDelivery<T, Result>,
+) => HandlerResult<Result>;
 
-export interface ProcessWorkOptions extends WorkOptions {
+export interface ProcessWorkOptions<T = unknown, Result = unknown> extends WorkOptions<T, Result> {
   /**
    * Node.js options for the child processes, appended to the inherited options. For example:
    * `['--max-old-space-size=512']`.

@@ -1,0 +1,69 @@
+import type { AbortOptions } from '../base/abort-options.js';
+import type { StandardSchema } from '../base/schema.js';
+import type { WaitOptions } from '../base/wait.js';
+import type { Enqueued } from './enqueue/producer.js';
+import type { JobId } from './model/job-id.js';
+import type { JobInput, JobOutput, JobResult, JobTypeName, JobTypes } from './model/job-types.js';
+import type { EnqueueOptions } from './model/options.js';
+import type { Queue } from './queue.js';
+import type { DetailedJob, FinishedJob, GetJobOptions, JobEnd, JobInfo } from './read/job-info.js';
+import type { JobHandler, JobHandlers } from './worker/job-handlers.js';
+import type { ProcessWorkOptions } from './worker/processes/process-handler.js';
+import type { WorkOptions } from './worker/work.js';
+
+/**
+ * A job id from which the compiler infers the job's type. At runtime it is an ordinary string, and any string is
+ * assignable to it.
+ */
+export type TypedJobId<Name extends string> = string & { readonly '~jobType'?: Name };
+
+/**
+ * A `Queue` that declares its job `types`. Each value is an object whose `type` field names its job type.
+ *
+ * A value of another type is rejected like one that fails schema validation: `enqueue` throws, and a worker
+ * fails the attempt, so that a newer worker can run the job.
+ */
+export interface TypedQueue<Types extends JobTypes> extends Queue<
+  StandardSchema<JobInput<Types>, JobOutput<Types>>,
+  JobResult<Types>
+> {
+  /** Adds a job like `Queue.enqueue`. The returned `id` carries the job's type to `waitFor` and `get`. */
+  enqueue<Name extends JobTypeName<Types>>(
+    value: { readonly type: Name } & JobInput<Types, Name>,
+    options?: EnqueueOptions<JobId> & AbortOptions,
+  ): Promise<Enqueued & { readonly id: TypedJobId<Name> }>;
+
+  /**
+   * Runs jobs like `Queue.work`, with one handler for each job type.
+   *
+   * @throws TypeError if a job type has no handler
+   */
+  work(handlers: JobHandlers<Types>, options?: WorkOptions<JobOutput<Types>, JobResult<Types>>): Promise<void>;
+  /** Runs jobs like `Queue.work`, with a single handler for all job types. */
+  work(
+    handler: JobHandler<JobOutput<Types>, JobResult<Types>>,
+    options?: WorkOptions<JobOutput<Types>, JobResult<Types>>,
+  ): Promise<void>;
+  /** Runs jobs in child processes like `Queue.work`. The module exports a single handler for all job types. */
+  work(module: URL, options?: ProcessWorkOptions<JobOutput<Types>, JobResult<Types>>): Promise<void>;
+
+  /**
+   * Waits for a job like `Queue.waitFor`. For an id that did not come from `enqueue`, name the job's type, as in
+   * `waitFor<'mail'>(id)`, or the result can be that of any type.
+   */
+  waitFor<Name extends JobTypeName<Types>>(
+    id: TypedJobId<Name> | number,
+    options?: WaitOptions,
+  ): Promise<JobEnd<JobResult<Types, Name>>>;
+
+  /** Returns the state or outcome of a job like `Queue.get`. The job's type is inferred as in `waitFor`. */
+  get<Name extends JobTypeName<Types>>(
+    id: TypedJobId<Name> | number,
+    options?: AbortOptions & { readonly details?: false | undefined },
+  ): Promise<JobInfo<JobInput<Types, Name>> | FinishedJob<JobResult<Types, Name>> | undefined>;
+  /** With `details`, a finished job also has its attempts, its times and, if it is dead, its value. */
+  get<Name extends JobTypeName<Types>>(
+    id: TypedJobId<Name> | number,
+    options: GetJobOptions,
+  ): Promise<DetailedJob<JobInput<Types, Name>, JobResult<Types, Name>> | undefined>;
+}
