@@ -6,6 +6,7 @@ import { credentialMutants } from './credentials.js';
 import { dashboardMutants } from './dashboard.js';
 import { electionMutants } from './election.js';
 import { holdMutants } from './hold.js';
+import { jobTypeMutants } from './job-types.js';
 import { leasePoolMutants } from './lease-pool.js';
 import { waitQueueMutants } from './wait-queue.js';
 import { lockMutants } from './lock.js';
@@ -39,6 +40,7 @@ export const mutants: readonly Mutant[] = [
   ...barrierMutants,
   ...queueManageMutants,
   ...queueMutants,
+  ...jobTypeMutants,
   ...membershipMutants,
   ...configMutants,
   ...counterMutants,

@@ -1,0 +1,18 @@
+import type { Mutant } from './mutant.js';
+
+export const jobTypeMutants: readonly Mutant[] = [
+  {
+    name: 'queue: a job of an unknown type is acknowledged without a handler',
+    file: 'src/queue/model/job-types.ts',
+    find: '!Object.hasOwn(types, type)',
+    replace: 'false',
+    test: 'unknown-type',
+  },
+  {
+    name: 'queue: a schema changes the type of a job',
+    file: 'src/queue/model/job-types.ts',
+    find: "value['type'] === type",
+    replace: "'type' in value",
+    test: 'type-restored',
+  },
+];
