@@ -27,7 +27,7 @@ export interface CloseGateOptions extends AbortOptions {
    *
    * @default false
    */
-  readonly whileAlive?: boolean;
+  readonly whileAlive?: boolean | undefined;
 }
 
 const gateWaits = perClient<SharedWaits<KeySnapshot>>();

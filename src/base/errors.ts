@@ -257,7 +257,7 @@ export class InvalidValueError extends ConclaveError {
   constructor(
     message: string,
     issues: readonly ValueIssue[],
-    { storedAt, ...options }: ErrorOptions & { readonly storedAt?: StoredAt } = {},
+    { storedAt, ...options }: ErrorOptions & { readonly storedAt?: StoredAt | undefined } = {},
   ) {
     super(message, options);
     this.issues = issues;

@@ -47,7 +47,7 @@ export type Clock = Pick<Runtime, 'now' | 'setTimer'>;
 
 export interface TimerOptions {
   /** If true, the timer does not keep the process alive. @default false */
-  readonly background?: boolean;
+  readonly background?: boolean | undefined;
   /**
    * Marks the timer as a timeout on a response. After the process has been paused, Node runs timers before it
    * reads sockets. With this option, data that arrived during the pause is read first and can still cancel
@@ -55,7 +55,7 @@ export interface TimerOptions {
    *
    * @default false
    */
-  readonly isLimit?: boolean;
+  readonly isLimit?: boolean | undefined;
 }
 
 export interface Timer {

@@ -32,7 +32,7 @@ import { Primitives } from './primitives.js';
 
 export interface ConclaveOptions extends KeepAliveOptions {
   /** The prefix of every key that Conclave creates. @default 'conclave' */
-  readonly namespace?: string;
+  readonly namespace?: string | undefined;
   /**
    * The TTL of the session's lease, in milliseconds. This is how long etcd keeps the holds of a crashed
    * process. It must be a multiple of 1000 and at least 2000. A shorter TTL gives faster failover, but
@@ -40,25 +40,25 @@ export interface ConclaveOptions extends KeepAliveOptions {
    *
    * @default 15000
    */
-  readonly sessionTtlMs?: number;
+  readonly sessionTtlMs?: number | undefined;
   /**
    * How long a non-blocking call keeps retrying while etcd is unreachable, in milliseconds.
    *
    * @default 5000
    */
-  readonly dialTimeoutMs?: number;
+  readonly dialTimeoutMs?: number | undefined;
   /**
    * The name that identifies this client to others as a holder or waiter.
    *
    * @default host name and process ID
    */
-  readonly holder?: string;
+  readonly holder?: string | undefined;
   /**
    * The source of time and randomness. Override it in tests.
    *
    * @default the system's clocks and randomness
    */
-  readonly runtime?: Runtime;
+  readonly runtime?: Runtime | undefined;
 }
 
 /** The options of `Conclave.over`. */
@@ -216,7 +216,7 @@ export class Conclave extends Primitives implements AsyncDisposable {
    * @throws UnavailableError if the session cannot be opened within `dialTimeoutMs`
    * @throws RangeError for an invalid TTL, before any I/O
    */
-  async withSession(options: { readonly ttlMs?: number } = {}): Promise<SessionConclave> {
+  async withSession(options: { readonly ttlMs?: number | undefined } = {}): Promise<SessionConclave> {
     checkOptions(options, ['ttlMs'], 'withSession');
     const { client } = this;
     const { ttlMs = client.options.ttlMs } = options;

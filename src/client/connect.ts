@@ -31,7 +31,7 @@ export interface ConnectOptions
    * `https://host:port`, `unix:///path` or `unixs:///path`, as a string or a `URL`. A bare `host:port` uses
    * `https` if `tls` is set, and `http` otherwise. Specify either `endpoints` or `etcd3`, not both.
    */
-  readonly endpoints?: string | URL | readonly (string | URL)[];
+  readonly endpoints?: string | URL | readonly (string | URL)[] | undefined;
   /**
    * Resolves without waiting for etcd, so that `conclave ui` can start during an outage and report it. Wrong
    * credentials are then not detected until the first request.

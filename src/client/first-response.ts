@@ -14,7 +14,7 @@ export interface FirstAnswerOptions {
    *
    * @default `dialTimeoutMs`
    */
-  readonly connectTimeoutMs?: number;
+  readonly connectTimeoutMs?: number | undefined;
   /**
    * Aborts a pending `connect`, which then closes everything and rejects with the signal's reason. Has no
    * effect once `connect` has resolved.

@@ -8,7 +8,7 @@ import type { ClientContext } from '../core/context/client-context.js';
 
 export interface HealthOptions extends AbortOptions {
   /** How long to wait for etcd to respond, in milliseconds. @default `dialTimeoutMs` */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
 }
 
 /** The result of `Conclave.health`. */

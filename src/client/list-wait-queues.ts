@@ -24,7 +24,7 @@ export interface ListEntry {
 
 export interface ListOptions extends AbortOptions {
   /** Lists only this kind of primitive. @default all kinds */
-  readonly kind?: LineKind;
+  readonly kind?: LineKind | undefined;
 }
 
 /** Lists all non-empty wait queues in a namespace. @throws TypeError for an unknown kind */

@@ -161,14 +161,17 @@ export abstract class Primitives {
     options: ConfigOptions<Schema, InferInput<Schema>> & { readonly schema: Schema },
   ): LiveValue<InferOutput<Schema>, InferInput<Schema>>;
   /** Creates a live configuration value without a schema. The `Value` type is not checked at runtime. */
-  config<Value extends Json<Value>>(place: Place, options?: { readonly fallback?: Value }): LiveValue<Value>;
+  config<Value extends Json<Value>>(
+    place: Place,
+    options?: { readonly fallback?: Value | undefined },
+  ): LiveValue<Value>;
   /**
    * @deprecated This type does not survive JSON serialization: a `Date` becomes a string, a `Map` becomes
    *   `{}`, and an object loses its methods.
    */
   config<Value extends NotJson<Value>>(
     place: Place,
-    options?: { readonly fallback?: Value },
+    options?: { readonly fallback?: Value | undefined },
   ): LiveValue<Value>;
   config(place: Place, options: ConfigOptions = {}): LiveValue<unknown> {
     return new LiveValue(this.client, place, options);
@@ -260,7 +263,10 @@ export abstract class Primitives {
    *
    * @throws TypeError for an invalid path
    */
-  queue(place: { readonly path: string }, options?: { readonly prioritized?: false }): RecipeQueue;
+  queue(
+    place: { readonly path: string },
+    options?: { readonly prioritized?: false | undefined },
+  ): RecipeQueue;
   /** Creates an at-most-once priority queue that is compatible with Go's `recipes.PriorityQueue`. */
   queue(place: { readonly path: string }, options: { readonly prioritized: true }): RecipePriorityQueue;
   /**
@@ -272,7 +278,7 @@ export abstract class Primitives {
   queue(place: Place, options: AnyQueueOptions & { readonly prioritized: true }): RecipePriorityQueue;
   queue(
     place: Place,
-    options: AnyQueueOptions & { readonly prioritized?: boolean } = {},
+    options: AnyQueueOptions & { readonly prioritized?: boolean | undefined } = {},
   ): Queue | RecipeQueue | RecipePriorityQueue {
     const { client } = this;
     if (typeof place === 'string') return new Queue(client, place, options);

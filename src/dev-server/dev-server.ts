@@ -28,21 +28,21 @@ export interface DevServerOptions {
    *
    * @default 0, which selects any free port
    */
-  readonly port?: number;
+  readonly port?: number | undefined;
   /**
    * The path or `file:` URL of a file in which to persist the data.
    *
    * @default none, so data is kept only in memory
    */
-  readonly data?: string | URL;
+  readonly data?: string | URL | undefined;
   /** @default systemRuntime */
-  readonly runtime?: Runtime;
+  readonly runtime?: Runtime | undefined;
   /**
    * The interval between progress notifications for an idle watch that requests them.
    *
    * @default 10 minutes, as in etcd
    */
-  readonly progressNotifyMs?: number;
+  readonly progressNotifyMs?: number | undefined;
 }
 
 /**

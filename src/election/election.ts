@@ -26,7 +26,7 @@ export interface CampaignOptions extends WaitOptions {
    *
    * @default 0
    */
-  readonly priority?: number;
+  readonly priority?: number | undefined;
 }
 
 /** The leader of an election, as seen by observers. */

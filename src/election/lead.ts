@@ -10,9 +10,9 @@ import type { Leadership } from './leadership.js';
  */
 export interface LeadOptions extends WheneverHeldOptions {
   /** The value that observers see. @default the `holder` name passed to `connect` */
-  readonly value?: string;
+  readonly value?: string | undefined;
   /** The priority of this candidate. See `CampaignOptions`. @default 0 */
-  readonly priority?: number;
+  readonly priority?: number | undefined;
 }
 
 const knownOptions = ['value', 'signal', 'priority', 'drain', 'drainTimeoutMs', 'pauseMs', 'onError'];

@@ -11,7 +11,7 @@ export interface ReentrantOptions {
    *
    * @default false
    */
-  readonly reentrant?: boolean;
+  readonly reentrant?: boolean | undefined;
 }
 
 export interface LockOptions extends ReentrantOptions {
@@ -27,7 +27,7 @@ export interface LockOptions extends ReentrantOptions {
    *
    * @default no delay
    */
-  readonly lockDelayMs?: number;
+  readonly lockDelayMs?: number | undefined;
 }
 
 /** @throws TypeError, RangeError */

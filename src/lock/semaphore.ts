@@ -30,12 +30,12 @@ export interface SemaphoreOptions {
    *
    * @default the stored limit
    */
-  readonly limit?: number;
+  readonly limit?: number | undefined;
 }
 
 export interface PermitOptions extends WaitOptions {
   /** The number of permits to acquire. Either all of them are acquired or none. @default 1 */
-  readonly permits?: number;
+  readonly permits?: number | undefined;
 }
 
 /** The limit, holders and waiters of a semaphore at one etcd revision. */

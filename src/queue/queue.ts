@@ -586,7 +586,7 @@ export class Queue<T = unknown, Result = unknown> {
    *
    * @throws UnavailableError, ClosedError, AuthError
    */
-  limits(options: GroupScope = {}): Promise<StoredLimits> {
+  limits(options: GroupFilter = {}): Promise<StoredLimits> {
     return this.#limits.get(options);
   }
 
@@ -628,7 +628,7 @@ export class Queue<T = unknown, Result = unknown> {
    */
   get(
     id: JobId,
-    options?: AbortOptions & { readonly details?: false },
+    options?: AbortOptions & { readonly details?: false | undefined },
   ): Promise<JobInfo<InputOf<T>> | FinishedJob<Result> | undefined>;
   /** With `details`, a finished job also has its attempts, its times and, if it is dead, its value. */
   get(id: JobId, options: GetJobOptions): Promise<DetailedJob<InputOf<T>, Result> | undefined>;
@@ -723,7 +723,10 @@ export class Queue<T = unknown, Result = unknown> {
    * @returns false if no worker is running this job
    * @throws the same errors as `enqueue`
    */
-  async forceRelease(id: JobId, options: AbortOptions & { readonly reason?: string } = {}): Promise<boolean> {
+  async forceRelease(
+    id: JobId,
+    options: AbortOptions & { readonly reason?: string | undefined } = {},
+  ): Promise<boolean> {
     const isReleased = await forceReleaseJob(
       this.#context,
       toJobId(id, this.#title('forceRelease')),

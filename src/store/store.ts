@@ -330,7 +330,7 @@ export class Store {
    */
   async compact(
     revision: bigint,
-    options: CallOptions & { readonly physical?: boolean } = {},
+    options: CallOptions & { readonly physical?: boolean | undefined } = {},
   ): Promise<{ readonly header: Header }> {
     checkOptions(options, allowedOptions.compact, 'store.compact');
     checkInt64(revision, 'revision');

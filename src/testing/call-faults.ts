@@ -33,25 +33,25 @@ export interface CallFilter<T extends Target = Target> {
    *
    * @default any method except lease renewals
    */
-  readonly method?: T;
+  readonly method?: T | undefined;
   /**
    * The endpoint to match.
    *
    * @default any
    */
-  readonly endpoint?: string;
+  readonly endpoint?: string | undefined;
   /**
    * Matches only requests for which this function returns true.
    *
    * @default all
    */
-  readonly where?: (request: RequestTo<T>) => boolean;
+  readonly where?: ((request: RequestTo<T>) => boolean) | undefined;
   /**
    * Which matching request to affect, where 1 is the next one.
    *
    * @default 1
    */
-  readonly nth?: number;
+  readonly nth?: number | undefined;
 }
 
 /** The effect of a fault on one request. */

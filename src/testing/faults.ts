@@ -21,7 +21,7 @@ export interface LossOptions {
    *
    * @default false
    */
-  readonly isSilent?: boolean;
+  readonly isSilent?: boolean | undefined;
 }
 
 export interface PartitionOptions {
@@ -30,20 +30,20 @@ export interface PartitionOptions {
    *
    * @default all members
    */
-  readonly endpoint?: string;
+  readonly endpoint?: string | undefined;
   /**
    * The direction to block. With `replies`, requests are executed but their responses do not arrive.
    *
    * @default 'both'
    */
-  readonly blocks?: Direction;
+  readonly blocks?: Direction | undefined;
   /**
    * If true, existing connections break and new ones are refused immediately. Otherwise the network is silent
    * and calls hang.
    *
    * @default false
    */
-  readonly refuses?: boolean;
+  readonly refuses?: boolean | undefined;
 }
 
 export interface FaultsParts {
@@ -176,7 +176,10 @@ export abstract class Faults {
    * @default 0 each
    * @throws RangeError if a delay is negative or not finite
    */
-  latency(client: Party, { requestMs = 0, replyMs = 0 }: { requestMs?: Delay; replyMs?: Delay }): void {
+  latency(
+    client: Party,
+    { requestMs = 0, replyMs = 0 }: { requestMs?: Delay | undefined; replyMs?: Delay | undefined },
+  ): void {
     checkDelay('requestMs', requestMs);
     checkDelay('replyMs', replyMs);
     for (const route of routes(this.disturb('latency', client))) {
@@ -302,7 +305,7 @@ export abstract class Faults {
   lagMember(
     endpoint: string,
     ms: number,
-    { readsStale = false }: { readonly readsStale?: boolean } = {},
+    { readsStale = false }: { readonly readsStale?: boolean | undefined } = {},
   ): void {
     checkMs('the lag', ms);
     const lag = ms > 0 ? { ms, readsStale } : undefined;

@@ -15,7 +15,7 @@ export interface PeerRuntimeOptions {
    *
    * @default 1
    */
-  readonly clockRate?: number;
+  readonly clockRate?: number | undefined;
   readonly onProbe: (name: Probe) => void;
   /**
    * Whether to record where each timer was set.

@@ -27,19 +27,19 @@ export interface WorldOptions {
    *
    * @default 1
    */
-  readonly seed?: number;
+  readonly seed?: number | undefined;
   /**
    * The number of cluster members, which are named `member-1`, `member-2` and so on.
    *
    * @default 3
    */
-  readonly members?: number;
+  readonly members?: number | undefined;
   /**
    * Waits until no microtasks are left.
    *
    * @default one turn of the real event loop
    */
-  readonly drain?: Drain;
+  readonly drain?: Drain | undefined;
   /**
    * Whether to record a trace. If false, `timeline()` is empty, `traceHash()` is constant, and a leaked timer
    * does not report where it was set. Disabling it saves about a sixth of the time over thousands of runs.
@@ -47,7 +47,7 @@ export interface WorldOptions {
    *
    * @default true
    */
-  readonly trace?: boolean;
+  readonly trace?: boolean | undefined;
 }
 
 export interface PeerSettings {
@@ -56,19 +56,19 @@ export interface PeerSettings {
    *
    * @default 'client-1' and so on
    */
-  readonly name?: string;
+  readonly name?: string | undefined;
   /**
    * The speed of the peer's clocks relative to the cluster's clock. At 1.1, they gain six seconds per minute.
    *
    * @default 1
    */
-  readonly clockRate?: number;
+  readonly clockRate?: number | undefined;
   /**
    * The namespace of the peer's keys. Keys left in it are reported as leaks.
    *
    * @default 'conclave'
    */
-  readonly namespace?: string;
+  readonly namespace?: string | undefined;
   /**
    * Whether the peer has a keep-alive thread.
    *
@@ -169,15 +169,10 @@ export class World extends Faults implements AsyncDisposable {
   /** Opens a client in its own simulated process. The world closes the client on disposal. */
   client({ name, clockRate, ...options }: ClientOptions = {}): Promise<Conclave> {
     const { namespace } = options;
-    const peer = this.peer({
-      ...(name !== undefined && { name }),
-      ...(clockRate !== undefined && { clockRate }),
-      ...(namespace !== undefined && { namespace }),
-      hasThread: options.keepAlive === 'thread',
-    });
+    const peer = this.peer({ name, clockRate, namespace, hasThread: options.keepAlive === 'thread' });
     const client = Conclave.over(peer.transport, {
-      holder: peer.name,
       ...options,
+      holder: options.holder ?? peer.name,
       runtime: peer.runtime,
       startThread: peer.thread?.start.bind(peer.thread),
       process: { host: peer.name, pid: this.peers.length }, // identical on every machine
@@ -236,7 +231,11 @@ export class World extends Faults implements AsyncDisposable {
    * @param options `signal` rejects the sleep with its reason as soon as it aborts
    * @throws RangeError if `ms` is negative or not finite
    */
-  async sleep(client: Party, ms: number, { signal }: { signal?: AbortSignal } = {}): Promise<void> {
+  async sleep(
+    client: Party,
+    ms: number,
+    { signal }: { signal?: AbortSignal | undefined } = {},
+  ): Promise<void> {
     checkMs('ms', ms);
     return sleep(this.peerOf(client).runtime, ms, { signal });
   }
@@ -255,7 +254,10 @@ export class World extends Faults implements AsyncDisposable {
    * @throws DeadlockError if the limit is reached or no timers are left
    * @throws TypeError if the argument is not a promise, such as a function that was not called
    */
-  async run<T>(promise: Promise<T>, { limitMs = defaultLimitMs }: { limitMs?: number } = {}): Promise<T> {
+  async run<T>(
+    promise: Promise<T>,
+    { limitMs = defaultLimitMs }: { limitMs?: number | undefined } = {},
+  ): Promise<T> {
     checkWait(promise, limitMs);
     const state = { isSettled: false };
     const settled = (): void => void (state.isSettled = true);
@@ -292,7 +294,11 @@ export class World extends Faults implements AsyncDisposable {
    * @returns a handle that reports whether the callback was called, and can remove it
    * @throws TypeError if the probe does not exist
    */
-  onProbe(name: Probe, callback: (peer: Peer) => void, { client }: { client?: Party } = {}): Fault {
+  onProbe(
+    name: Probe,
+    callback: (peer: Peer) => void,
+    { client }: { client?: Party | undefined } = {},
+  ): Fault {
     checkProbe(name);
     return this.#probes.add(name, { callback, peer: client && this.peerOf(client) });
   }

@@ -23,7 +23,7 @@ export function recorded(endpoints: readonly string[], options: ConclaveOptions 
   const transport = new RecordingTransport(
     new EtcdTransport({ endpoints, runtime: systemRuntime, dialTimeoutMs: options.dialTimeoutMs ?? 5_000 }),
   );
-  const conclave = Conclave.over(transport, { runtime: systemRuntime, ...options });
+  const conclave = Conclave.over(transport, { ...options, runtime: options.runtime ?? systemRuntime });
   return { conclave, transport, [Symbol.asyncDispose]: () => conclave.close() };
 }
 

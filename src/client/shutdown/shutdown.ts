@@ -8,13 +8,13 @@ import { untilServersClose } from './servers.js';
 
 export interface ShutdownOptions {
   /** How long running work may take to finish before it is aborted, in milliseconds. @default 10000 */
-  readonly drainTimeoutMs?: number;
+  readonly drainTimeoutMs?: number | undefined;
   /**
    * Called when the drain starts, to stop the other sources of work. The client stays usable until the
    * returned promise settles. If the result is a Node server, as with `() => server`, the drain closes
    * it and waits for its last connection. An array may contain several servers and promises.
    */
-  readonly onDrain?: () => unknown;
+  readonly onDrain?: (() => unknown) | undefined;
 }
 
 export const shutdownOptions: readonly (keyof ShutdownOptions)[] = ['drainTimeoutMs', 'onDrain'];

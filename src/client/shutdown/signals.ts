@@ -13,12 +13,12 @@ import { abortTimeoutMs, checkShutdownOptions, type ShutdownOptions, shutdownOpt
 
 export interface SignalShutdownOptions extends ShutdownOptions {
   /** The signals that start the shutdown. @default SIGTERM, SIGINT and SIGUSR2, which nodemon sends */
-  readonly signals?: readonly `SIG${string}`[];
+  readonly signals?: readonly `SIG${string}`[] | undefined;
   /**
    * Called after the client has closed, to close what running work needed, such as a database pool. The
    * process waits for it for up to `drainTimeoutMs`, but at least 5 s.
    */
-  readonly afterClose?: () => unknown;
+  readonly afterClose?: (() => unknown) | undefined;
 }
 
 export const defaultSignals = ['SIGTERM', 'SIGINT', 'SIGUSR2'] as const;

@@ -18,7 +18,7 @@ import { Tasks } from '../session/tasks.js';
 
 export interface CloseOptions {
   /** How long to wait for running callbacks to finish, in milliseconds. @default 10000 */
-  readonly drainTimeoutMs?: number;
+  readonly drainTimeoutMs?: number | undefined;
 }
 
 interface Origin {

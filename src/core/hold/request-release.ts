@@ -18,32 +18,32 @@ import { readContent, readTicket, type TicketInfo } from '../wait-queue/ticket-v
 
 export interface RequestReleaseOptions extends AbortOptions {
   /** The reason for the request, which is passed to the holder. @default 'no reason given' */
-  readonly reason?: string;
+  readonly reason?: string | undefined;
   /**
    * How soon the holder should release, in milliseconds. This is advisory: it is passed to the holder, and
    * nothing happens when it elapses.
    *
    * @default no deadline
    */
-  readonly deadlineMs?: number;
+  readonly deadlineMs?: number | undefined;
 }
 
 export interface ForceReleaseOptions extends AbortOptions {
   /** The reason for the force-release, which is passed to the ticket's owner. @default 'no reason given' */
-  readonly reason?: string;
+  readonly reason?: string | undefined;
   /**
    * The key of the ticket to remove, as returned by `inspect` and `list`. It may belong to a waiter.
    *
    * @default the oldest ticket
    */
-  readonly ticket?: string;
+  readonly ticket?: string | undefined;
   /**
    * Removes the ticket only if it has this fencing token, as returned by `inspect` and `list`. The key alone
    * can be ambiguous, because a process may reuse the key of a ticket that it released within one second.
    *
    * @default any token
    */
-  readonly fencingToken?: bigint;
+  readonly fencingToken?: bigint | undefined;
 }
 
 /** Implements `Conclave.requestRelease`. */

@@ -22,15 +22,15 @@ export interface WheneverHeldOptions {
    *
    * @default false
    */
-  readonly drain?: boolean;
+  readonly drain?: boolean | undefined;
   /**
    * How long to wait for the callback to finish after the call is stopped, in milliseconds.
    *
    * @default 10000, or the limit of `Conclave.shutdown` if that stops the call
    */
-  readonly drainTimeoutMs?: number;
+  readonly drainTimeoutMs?: number | undefined;
   /** The minimum delay before acquiring again after the callback returns, in milliseconds. @default 1000 */
-  readonly pauseMs?: number;
+  readonly pauseMs?: number | undefined;
   /**
    * Called when the callback throws. The callback is then retried with exponential backoff, which doubles
    * with each consecutive error up to one minute. Without `onError`, the method that runs the callback (such
@@ -38,7 +38,7 @@ export interface WheneverHeldOptions {
    *
    * Also called, at most once per minute, while the call waits for a rotated password or certificate.
    */
-  readonly onError?: (error: unknown) => void;
+  readonly onError?: ((error: unknown) => void) | undefined;
 }
 
 export interface WheneverHeldParts<H extends Hold> {

@@ -9,14 +9,14 @@ export interface KeepAliveOptions {
    *
    * @default 'main'
    */
-  readonly keepAlive?: 'main' | 'thread';
+  readonly keepAlive?: 'main' | 'thread' | undefined;
   /**
    * How long the event loop may be blocked continuously before the process is considered hung and loses its
    * sessions. In milliseconds, from one second to one day. Requires `keepAlive: 'thread'`.
    *
    * @default 300000
    */
-  readonly maxStallMs?: number;
+  readonly maxStallMs?: number | undefined;
 }
 
 const defaultStallMs = 300_000;

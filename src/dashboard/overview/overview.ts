@@ -3,7 +3,7 @@ import type { View, ViewRequest } from './views.js';
 
 export interface OverviewOptions {
   /** The only namespaces that are read. Views of other namespaces are empty. @default all readable ones */
-  readonly namespaces?: readonly string[];
+  readonly namespaces?: readonly string[] | undefined;
   /** Lists the certificates in use. Must not reject. @default none are known */
   readonly certificates?: (() => Promise<ConnectionState['certificates']>) | undefined;
 }

@@ -23,18 +23,18 @@ export interface UiOptions {
    *
    * @default false
    */
-  readonly allowChanges?: boolean;
+  readonly allowChanges?: boolean | undefined;
   /**
    * Restricts the dashboard to these namespaces, for both viewing and changes.
    *
    * @default all namespaces that the etcd user can read
    */
-  readonly namespaces?: readonly string[];
+  readonly namespaces?: readonly string[] | undefined;
   /**
    * Called before each change, for example to write an audit log. If it throws or rejects, the change is not
    * made and the dashboard shows the error message.
    */
-  readonly beforeChange?: (action: Action, request: Request) => void | Promise<void>;
+  readonly beforeChange?: ((action: Action, request: Request) => void | Promise<void>) | undefined;
 }
 
 /**

@@ -10,7 +10,7 @@ export interface CronOnceOptions
    *
    * @default 'skip'
    */
-  readonly overlap?: ScheduleOptions['overlap'];
+  readonly overlap?: ScheduleOptions['overlap'] | undefined;
 }
 
 /**

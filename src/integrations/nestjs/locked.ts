@@ -15,7 +15,7 @@ export interface LockedOptions extends LockOptions {
    *
    * @default Infinity
    */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
 }
 
 /**

@@ -8,14 +8,14 @@ export interface ConclaveModuleOptions extends ConnectOptions {
    * The name of the application, which must be the same in all replicas and versions. `@CronOnce` requires it
    * to separate its jobs from the jobs of other applications in the namespace.
    */
-  readonly application?: string;
+  readonly application?: string | undefined;
   /**
    * Whether `@OnLeader`, `@Processor` and `@CronOnce` methods run in this process. Set it to false in a
    * script, for example.
    *
    * @default true
    */
-  readonly runHandlers?: boolean;
+  readonly runHandlers?: boolean | undefined;
   /**
    * Whether a shutdown lets running work finish. With true, `stopping` aborts on every hold and on the
    * Conclave, and `signal` aborts only on loss or after `drainTimeoutMs`, so an `@OnLeader` method must watch
@@ -23,22 +23,22 @@ export interface ConclaveModuleOptions extends ConnectOptions {
    *
    * @default false
    */
-  readonly drain?: boolean;
+  readonly drain?: boolean | undefined;
   /** How long a shutdown waits for handlers and `@Locked` calls, in milliseconds. @default 10000 */
-  readonly drainTimeoutMs?: number;
+  readonly drainTimeoutMs?: number | undefined;
   /**
    * Whether to shut down gracefully on a SIGTERM, SIGINT or SIGUSR2 that has no other listener.
    *
    * @default true
    */
-  readonly handleSignals?: boolean;
+  readonly handleSignals?: boolean | undefined;
 }
 
 export interface ConclaveModuleAsyncOptions {
   /** The modules that export the injected providers. */
-  readonly imports?: ModuleMetadata['imports'];
+  readonly imports?: ModuleMetadata['imports'] | undefined;
   /** The providers to pass as arguments to `useFactory`. */
-  readonly inject?: FactoryProvider['inject'];
+  readonly inject?: FactoryProvider['inject'] | undefined;
   /** Returns the argument that you would pass to `forRoot`. */
   readonly useFactory: FactoryProvider<string | URL | ConclaveModuleOptions>['useFactory'];
 }

@@ -9,7 +9,7 @@ export interface ProcessorOptions extends Pick<WorkOptions, 'concurrency' | 'pre
    * The options for `conclave.queue`, such as `schema` or `timeoutMs`. `attempts`, `backoff` and `maxSize`
    * apply when a job is enqueued, so they only cause a warning here.
    */
-  readonly queue?: QueueOptions | TypedQueueOptions;
+  readonly queue?: QueueOptions | TypedQueueOptions | undefined;
 }
 
 /**

@@ -43,11 +43,11 @@ export interface OutboxOptions<T = unknown, Id extends OutboxId = OutboxId> {
    *
    * @default the name of the queue, with a warning
    */
-  readonly name?: string;
+  readonly name?: string | undefined;
   /** The polling interval while the table is empty or the queue is full, in milliseconds. @default 500 */
-  readonly pollMs?: number;
+  readonly pollMs?: number | undefined;
   /** The timeout of each `read` or `remove` call, in milliseconds. @default 30000 */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
   /** Stops the relay when it aborts. @default never */
   readonly signal?: AbortSignal | undefined;
   /**
@@ -55,7 +55,7 @@ export interface OutboxOptions<T = unknown, Id extends OutboxId = OutboxId> {
    * be enqueued. The relay keeps running. Without `onError`, `relayOutbox` rejects with the first error other
    * than an etcd outage or a late rotation of credentials.
    */
-  readonly onError?: (error: unknown, row?: OutboxRow<unknown, Id>) => void;
+  readonly onError?: ((error: unknown, row?: OutboxRow<unknown, Id>) => void) | undefined;
 }
 
 export interface CheckedOutboxOptions<T, Id extends OutboxId> extends OutboxOptions<T, Id> {

@@ -8,7 +8,7 @@ import type { QueueContext } from '../model/context.js';
 export interface FlowOptions<Id extends JobId = string> extends EnqueueOptions<Id> {
   readonly id: Id;
   /** The ids of the jobs in this flow that must complete before this job starts. @default none */
-  readonly after?: readonly Id[];
+  readonly after?: readonly Id[] | undefined;
   /**
    * What happens to the jobs that depend on this job if it fails permanently:
    *
@@ -19,7 +19,7 @@ export interface FlowOptions<Id extends JobId = string> extends EnqueueOptions<I
    *
    * @default 'hold'
    */
-  readonly dependentsIfFailed?: IfFailed;
+  readonly dependentsIfFailed?: IfFailed | undefined;
 }
 
 type FlowJob<Id extends JobId = string> = FlowOptions<Id> & { readonly value: unknown };

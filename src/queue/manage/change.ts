@@ -11,9 +11,9 @@ import { rewriteWaiting } from '../model/rewrite.js';
 /** The properties of a waiting job that `Queue.change` can update. Omitted properties are kept. */
 export interface JobChange<Input = unknown> extends Pick<EnqueueOptions, 'runAt' | 'delayMs'> {
   /** The new value. The job's completed steps are dropped, because they were computed from the old value. */
-  readonly value?: Input;
+  readonly value?: Input | undefined;
   /** The new priority, from 0 to 9. The job moves behind the waiting jobs of that priority. */
-  readonly priority?: number;
+  readonly priority?: number | undefined;
 }
 
 /** Implements `Queue.change`. @returns the groups to promote, or undefined if the job is not waiting */

@@ -27,7 +27,7 @@ export interface ClearOptions extends GroupScope {
    *
    * @default 0 (all waiting jobs)
    */
-  readonly olderThanMs?: number;
+  readonly olderThanMs?: number | undefined;
 }
 
 /** The removal of a waiting job or of a pending next run. */

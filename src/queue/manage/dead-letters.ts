@@ -40,7 +40,7 @@ export interface DropOptions extends GroupScope {
    *
    * @default 0 (all dead-letter jobs)
    */
-  readonly olderThanMs?: number;
+  readonly olderThanMs?: number | undefined;
 }
 
 /** The number of dead letters per read. It is small because values can be large. */

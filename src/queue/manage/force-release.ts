@@ -9,7 +9,7 @@ import type { QueueContext } from '../model/context.js';
 export async function forceReleaseJob(
   { client, layout }: QueueContext,
   id: string,
-  options: AbortOptions & { readonly reason?: string },
+  options: AbortOptions & { readonly reason?: string | undefined },
 ): Promise<boolean> {
   const claims = prefix(layout.claimsOf(id)); // rejects an invalid id before any I/O
   const what = `${layout.title}: forceRelease`;

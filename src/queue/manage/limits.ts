@@ -21,6 +21,7 @@ import { type PauseInfo, pauseInfoIn, pauseOps, type PauseRequest } from '../lim
 import type { QueueContext } from '../model/context.js';
 import { checkName, checkTime, groupToChange } from '../model/options.js';
 import { decode, encode } from '../model/records.js';
+import type { GroupFilter } from '../read/group-filter.js';
 import { announceLimits } from '../worker/idle/wake-up.js';
 import { lenientScope } from './lenient-scope.js';
 
@@ -37,17 +38,17 @@ export interface GroupScope extends AbortOptions {
 
 export interface PauseOptions extends GroupScope {
   /** The duration of the pause, in milliseconds. @default until `resume` */
-  readonly forMs?: number;
+  readonly forMs?: number | undefined;
   /** The end of the pause, as a Date or in milliseconds since the Unix epoch. Cannot be combined with `forMs`. */
-  readonly until?: Date | number;
+  readonly until?: Date | number | undefined;
 }
 
 /** Changes to the stored limits. An omitted limit stays as it is, and `null` restores the default from the code. */
 export interface LimitChanges extends GroupScope {
   /** The maximum number of running jobs, from 1. To run none, use `pause`. */
-  readonly concurrency?: number | null;
+  readonly concurrency?: number | null | undefined;
   /** How often jobs may start. */
-  readonly rate?: Rate | null;
+  readonly rate?: Rate | null | undefined;
 }
 
 /** The overrides and the pause of a queue or group. Defaults from the code are not included. */
@@ -133,7 +134,7 @@ export class LimitControl {
     return (await commitExactlyOnceAcrossSessions(client, { if: isUnchanged, then }, signal)).isDone;
   }
 
-  async get(scope: GroupScope): Promise<StoredLimits> {
+  async get(scope: GroupFilter): Promise<StoredLimits> {
     const { client, layout } = this.#context;
     const what = `${layout.title}: limits`;
     checkOptions(scope, ['group', 'signal'], what);

@@ -4,6 +4,7 @@ import { isoTime, toWallMs } from '../../base/runtime.js';
 import { checkSchema, type StandardSchema } from '../../base/schema.js';
 import { checkOptions, checkTimeout } from '../../base/wait.js';
 import { warnOnce } from '../../base/warnings.js';
+import type { WithDefaults } from '../../base/with-defaults.js';
 import { checkRate, type Rate } from '../../core/rate-tokens/rate.js';
 import { type JobId, toJobId } from './job-id.js';
 import { checkJobTypes, type JobTypes, schemaOfTypes } from './job-types.js';
@@ -15,13 +16,13 @@ export interface QueueOptions<Schema extends StandardSchema = StandardSchema> {
    *
    * @default any JSON-serializable value
    */
-  readonly schema?: Schema;
+  readonly schema?: Schema | undefined;
   /**
    * The number of failed attempts after which a job is dead-lettered. `enqueue` can override it. @default 3
    */
-  readonly attempts?: number;
+  readonly attempts?: number | undefined;
   /** The exponential backoff between attempts. `enqueue` can override it. */
-  readonly backoff?: Backoff;
+  readonly backoff?: Backoff | undefined;
   /**
    * The timeout of each attempt, in milliseconds. When it expires, `delivery.signal` aborts, the attempt
    * fails, and the job's group continues, even if the handler keeps running. It applies to the jobs that this
@@ -29,37 +30,37 @@ export interface QueueOptions<Schema extends StandardSchema = StandardSchema> {
    *
    * @default Infinity
    */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
   /**
    * The number of consecutive worker crashes after which a job is dead-lettered. Outages that the worker
    * survives and graceful shutdowns do not count.
    *
    * @default 3
    */
-  readonly maxCrashes?: number;
+  readonly maxCrashes?: number | undefined;
   /**
    * The maximum number of waiting and running jobs, beyond which `enqueue` rejects. The limit is not stored
    * in etcd, so each process applies its own value.
    *
    * @default Infinity
    */
-  readonly maxSize?: number;
+  readonly maxSize?: number | undefined;
   /**
    * The maximum number of jobs running concurrently across all processes. `setLimits` can override it.
    * While two versions of an application use different values, the larger value applies.
    *
    * @default Infinity
    */
-  readonly maxRunning?: number;
+  readonly maxRunning?: number | undefined;
   /** The maximum number of jobs per group that are running or ready. `setLimits` can override it. @default 1 */
-  readonly groupConcurrency?: number;
+  readonly groupConcurrency?: number | undefined;
   /**
    * Limits how often the jobs of each group start, across all processes. Give all workers the same value.
    * `setLimits` can override it.
    *
    * @default no limit
    */
-  readonly groupRate?: Rate;
+  readonly groupRate?: Rate | undefined;
   /**
    * Makes a job keep its group slot while it waits for a retry or is postponed, so that later jobs of the group
    * wait until it finishes. It applies to the jobs that this process runs, and requires a `groupConcurrency`
@@ -67,14 +68,14 @@ export interface QueueOptions<Schema extends StandardSchema = StandardSchema> {
    *
    * @default false
    */
-  readonly strictGroupOrder?: boolean;
+  readonly strictGroupOrder?: boolean | undefined;
   /**
    * How long to retain results and caller-supplied ids after a job finishes, in milliseconds. Enqueueing the
    * same id within this time does not create a new job. Must be 0 (retain nothing) or from 1000 to 100 years.
    *
    * @default 3600000
    */
-  readonly keepMs?: number;
+  readonly keepMs?: number | undefined;
 }
 
 /** The options of a queue that has several job types. */
@@ -91,7 +92,7 @@ export interface EnqueueOptions<Id extends JobId = string> {
    *
    * @default a generated id
    */
-  readonly id?: Id;
+  readonly id?: Id | undefined;
   /**
    * Allows the id to be reused as soon as its job has finished. The new job replaces the stored result or
    * dead-letter job with that id. While a job with this id is waiting or running, nothing is enqueued.
@@ -99,7 +100,7 @@ export interface EnqueueOptions<Id extends JobId = string> {
    *
    * @default false
    */
-  readonly reuseId?: boolean;
+  readonly reuseId?: boolean | undefined;
   /**
    * Makes the latest call win. Requires `id`.
    *
@@ -111,7 +112,7 @@ export interface EnqueueOptions<Id extends JobId = string> {
    *
    * @default false
    */
-  readonly replace?: boolean;
+  readonly replace?: boolean | undefined;
   /**
    * The longest that a debounced job is delayed, in milliseconds from the first of the calls that it replaces.
    * Without it, a job that is replaced more often than every `delayMs` never runs. Requires `replace` and
@@ -119,38 +120,38 @@ export interface EnqueueOptions<Id extends JobId = string> {
    *
    * @default Infinity
    */
-  readonly maxWaitMs?: number;
+  readonly maxWaitMs?: number | undefined;
   /** The priority, from 0 to 9. Jobs with a higher number are claimed first. @default 0 */
-  readonly priority?: number;
+  readonly priority?: number | undefined;
   /**
    * The earliest time the job can run, as a Date or in milliseconds since the Unix epoch.
    * @default immediately
    */
-  readonly runAt?: Date | number;
+  readonly runAt?: Date | number | undefined;
   /** The delay before the job can run, in milliseconds. Cannot be combined with `runAt`. @default 0 */
-  readonly delayMs?: number;
+  readonly delayMs?: number | undefined;
   /**
    * The time after which the job must not start. A worker that claims it later dead-letters it instead of
    * running it.
    *
    * @default never
    */
-  readonly expiresAt?: Date | number;
+  readonly expiresAt?: Date | number | undefined;
   /** The number of failed attempts after which the job is dead-lettered. @default the queue's `attempts` */
-  readonly attempts?: number;
+  readonly attempts?: number | undefined;
   /** The exponential backoff between attempts. @default the queue's `backoff` */
-  readonly backoff?: Backoff;
+  readonly backoff?: Backoff | undefined;
   /**
    * The timeout of each attempt, in milliseconds. See `QueueOptions.timeoutMs`.
    *
    * @default the `timeoutMs` of the worker's queue
    */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
   /**
    * The job's group, such as a tenant. Jobs in a group share a concurrency limit (`groupConcurrency`) and do
    * not block other jobs.
    */
-  readonly group?: string;
+  readonly group?: string | undefined;
 }
 
 const enqueueOptionNames = [
@@ -170,11 +171,11 @@ const enqueueOptionNames = [
 
 export type AnyQueueOptions = QueueOptions & { readonly types?: JobTypes | undefined };
 
-export type CheckedQueueOptions = Required<Omit<QueueOptions, 'schema' | 'backoff' | 'groupRate'>> & {
+export type CheckedQueueOptions = WithDefaults<Omit<QueueOptions, 'schema' | 'backoff' | 'groupRate'>> & {
   readonly groupRate: Rate | undefined;
   readonly schema: StandardSchema | undefined;
   readonly types: JobTypes | undefined;
-  readonly backoff: Required<Backoff>;
+  readonly backoff: WithDefaults<Backoff>;
 };
 
 const queueOptionNames = [
@@ -196,7 +197,7 @@ const queueOptionNames = [
 const maxKeepMs = 100 * 366 * 86_400_000;
 
 const noBackoff: Backoff = {};
-const defaultBackoff: Required<Backoff> = { minMs: 1_000, maxMs: 3_600_000 };
+const defaultBackoff: WithDefaults<Backoff> = { minMs: 1_000, maxMs: 3_600_000 };
 
 /** @throws TypeError, RangeError */
 export function checkQueueOptions(options: AnyQueueOptions, what: string): CheckedQueueOptions {
@@ -244,7 +245,7 @@ function schemaIn({ schema, types }: AnyQueueOptions, what: string): StandardSch
 export type CheckedEnqueueOptions = Pick<EnqueueOptions, 'id' | 'group' | 'timeoutMs'> & {
   readonly priority: number;
   readonly attempts: number;
-  readonly backoff: Required<Backoff>;
+  readonly backoff: WithDefaults<Backoff>;
   readonly runAt: number | undefined;
   readonly delayMs: number | undefined;
   readonly expiresAt: number | undefined;
@@ -349,7 +350,11 @@ export function groupToChange(
   return group;
 }
 
-function checkBackoff(backoff: Backoff, defaults: Required<Backoff>, what: string): Required<Backoff> {
+function checkBackoff(
+  backoff: Backoff,
+  defaults: WithDefaults<Backoff>,
+  what: string,
+): WithDefaults<Backoff> {
   checkOptions(backoff, ['minMs', 'maxMs'], `${what}: backoff`);
   const minMs = checkTimeout(
     backoff.minMs ?? Math.min(defaults.minMs, backoff.maxMs ?? Infinity),

@@ -1,6 +1,7 @@
 import { toText } from '../../base/bytes.js';
 import { checkFormat } from '../../base/json.js';
 import { encodeName } from '../../base/keys.js';
+import type { WithDefaults } from '../../base/with-defaults.js';
 import type { Rate } from '../../core/rate-tokens/rate.js';
 import type { Holder } from '../../core/session/holder.js';
 import type { KeyValue } from '../../store/model/results.js';
@@ -14,9 +15,9 @@ import { ifReadable } from './if-readable.js';
  */
 export interface Backoff {
   /** The delay after the first failure, in milliseconds. @default 1000 */
-  readonly minMs?: number;
+  readonly minMs?: number | undefined;
   /** The maximum delay, in milliseconds. @default 3600000 */
-  readonly maxMs?: number;
+  readonly maxMs?: number | undefined;
 }
 
 /** The options that determine the lanes of a job. */
@@ -29,7 +30,7 @@ export interface Routing {
 export interface NewBody extends Routing {
   readonly value: unknown;
   readonly attempts: number;
-  readonly backoff: Required<Backoff>;
+  readonly backoff: WithDefaults<Backoff>;
   readonly enqueuedAt: number;
   readonly expiresAt?: number;
   readonly timeoutMs?: number;

@@ -33,7 +33,7 @@ export interface JobsByState<Value = unknown, Result = unknown> extends Readonly
 
 export interface JobsOptions<State extends keyof JobsByState = JobState> {
   /** The state of the jobs to list. @default 'ready' */
-  readonly state?: State;
+  readonly state?: State | undefined;
   /** Lists only the jobs of this group. Jobs that version 0.1 completed or canceled have no group. */
   readonly group?: string | undefined;
   /** The `next` cursor of the previous page. @default the first page */
@@ -44,7 +44,7 @@ export interface JobsOptions<State extends keyof JobsByState = JobState> {
    *
    * @default 20
    */
-  readonly limit?: number;
+  readonly limit?: number | undefined;
 }
 
 /** One page of the results of `Queue.jobs`. */

@@ -24,8 +24,8 @@ export interface CronTiming {
    *
    * @default 'UTC'
    */
-  readonly timeZone?: string;
-  readonly everyMs?: never;
+  readonly timeZone?: string | undefined;
+  readonly everyMs?: undefined;
 }
 
 export interface IntervalTiming {
@@ -34,8 +34,8 @@ export interface IntervalTiming {
    * created.
    */
   readonly everyMs: number;
-  readonly cron?: never;
-  readonly timeZone?: never;
+  readonly cron?: undefined;
+  readonly timeZone?: undefined;
 }
 
 /** A validated timing, in the form in which it is stored. */

@@ -1,6 +1,7 @@
 import { toText } from '../../base/bytes.js';
 import { decodeName } from '../../base/keys.js';
 import { isoTime, toDate } from '../../base/runtime.js';
+import type { WithDefaults } from '../../base/with-defaults.js';
 import type { KeyValue } from '../../store/model/results.js';
 import type { Calendar, CheckedTiming } from './calendar.js';
 import { type Backoff, decode, type JobBody } from '../model/records.js';
@@ -65,7 +66,7 @@ export interface Schedule<Value = unknown> {
   readonly set: string | undefined;
   readonly priority: number;
   readonly attempts: number;
-  readonly backoff: Required<Backoff>;
+  readonly backoff: WithDefaults<Backoff>;
   readonly group: string | undefined;
   /** The most recent occurrence that fired. */
   readonly last: Date | undefined;

@@ -29,24 +29,24 @@ import type { QueueContext } from '../model/context.js';
 
 export interface ScheduleOptions {
   /** How to handle occurrences that were missed because no process was running. @default 'last' */
-  readonly catchUp?: CatchUp;
+  readonly catchUp?: CatchUp | undefined;
   /**
    * How to handle an occurrence while the job of an earlier occurrence is still waiting or running.
    *
    * @default 'allow'
    */
-  readonly overlap?: Overlap;
+  readonly overlap?: Overlap | undefined;
   /** The priority, from 0 to 9. Jobs with a higher number are claimed first. @default 0 */
-  readonly priority?: number;
+  readonly priority?: number | undefined;
   /** The number of failed attempts after which a job is dead-lettered. @default the queue's `attempts` */
-  readonly attempts?: number;
+  readonly attempts?: number | undefined;
   /** The exponential backoff between attempts. @default the queue's `backoff` */
-  readonly backoff?: Backoff;
+  readonly backoff?: Backoff | undefined;
   /**
    * The group of the scheduled jobs. Jobs in a group share a concurrency limit (`groupConcurrency`). With the
    * default limit of 1, each job waits for the previous job to finish.
    */
-  readonly group?: string;
+  readonly group?: string | undefined;
 }
 
 /** A schedule passed to `scheduleAll`. */

@@ -38,7 +38,7 @@ export interface RetryOptions {
    *
    * @default computed from the job's `backoff`
    */
-  readonly delayMs?: number;
+  readonly delayMs?: number | undefined;
   /** The reason for the failure, which is stored with the job. */
   readonly error?: unknown;
 }
@@ -50,7 +50,7 @@ export interface PostponeOptions {
    * Also pauses the job's group, or the whole queue, for `delayMs` in the same transaction. Use it for HTTP 429 and
    * Retry-After. A longer pause is never shortened.
    */
-  readonly pause?: 'group' | 'queue';
+  readonly pause?: 'group' | 'queue' | undefined;
 }
 
 export interface AckOptions {
@@ -58,7 +58,7 @@ export interface AckOptions {
    * Follow-up jobs to enqueue atomically with the acknowledgment. Create them with `queue.nextJob(value)` on
    * any queue of the same Conclave. They are enqueued even if their queue is full.
    */
-  readonly next?: NextJob | readonly NextJob[];
+  readonly next?: NextJob | readonly NextJob[] | undefined;
 }
 
 /**

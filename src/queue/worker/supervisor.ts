@@ -21,8 +21,8 @@ import { WorkerStats } from './worker-stats.js';
 
 /** See `WorkOptions`. */
 interface SupervisorOptions extends DrainOptions {
-  readonly rate?: Rate;
-  readonly onError?: (error: unknown, delivery?: Delivery) => void;
+  readonly rate?: Rate | undefined;
+  readonly onError?: ((error: unknown, delivery?: Delivery) => void) | undefined;
 }
 
 export const supervisorOptionNames = ['rate', 'signal', 'drain', 'drainTimeoutMs', 'onError'] as const;

@@ -18,7 +18,7 @@ import { supervisorOptionNames, WorkerSupervisor } from './supervisor.js';
 
 export interface WorkOptions<T = unknown, Result = unknown> {
   /** The maximum number of jobs that this call runs concurrently. @default 1 */
-  readonly concurrency?: number;
+  readonly concurrency?: number | undefined;
   /**
    * The maximum number of jobs to claim in advance, up to 1,000, so that short jobs do not each wait for a
    * round trip. A job that does not start within 250 ms returns to the queue without using up an attempt. In
@@ -27,9 +27,9 @@ export interface WorkOptions<T = unknown, Result = unknown> {
    *
    * @default 0
    */
-  readonly prefetch?: number;
+  readonly prefetch?: number | undefined;
   /** Limits how often jobs start, across all processes that specify the same rate. @default no limit */
-  readonly rate?: Rate;
+  readonly rate?: Rate | undefined;
   /** Stops the worker when it aborts. @default never */
   readonly signal?: AbortSignal | undefined;
   /**
@@ -38,14 +38,14 @@ export interface WorkOptions<T = unknown, Result = unknown> {
    *
    * @default true for `Conclave.shutdown`, and false for `signal` and `Conclave.close`
    */
-  readonly drain?: boolean;
+  readonly drain?: boolean | undefined;
   /**
    * How long to wait for a handler to stop, in milliseconds, after `signal` aborts or its job is canceled,
    * lost or timed out. After this time, `work` continues without the handler, or returns.
    *
    * @default 10000, or the limit of `Conclave.shutdown` if that stops the worker
    */
-  readonly drainTimeoutMs?: number;
+  readonly drainTimeoutMs?: number | undefined;
   /**
    * Called with the errors that handlers throw, and with other errors that do not stop the worker. These
    * include a job that cannot be settled, a result that cannot be stored, etcd being over quota, and a
@@ -53,7 +53,7 @@ export interface WorkOptions<T = unknown, Result = unknown> {
    *
    * @default emits a process warning, at most once per minute
    */
-  readonly onError?: (error: unknown, delivery?: Delivery<T, Result>) => void;
+  readonly onError?: ((error: unknown, delivery?: Delivery<T, Result>) => void) | undefined;
 }
 
 export const knownOptions: readonly (keyof WorkOptions)[] = [

@@ -7,7 +7,7 @@ export interface ConfigOptions<Schema extends StandardSchema = StandardSchema, F
    *
    * @default any value that JSON can represent
    */
-  readonly schema?: Schema;
+  readonly schema?: Schema | undefined;
   /**
    * The value to use until a valid one is stored. Specify it as it would be stored, before any schema
    * transform.
@@ -15,7 +15,7 @@ export interface ConfigOptions<Schema extends StandardSchema = StandardSchema, F
    * @default none, so `ready` rejects with `NotFoundError` if no value is stored, or with `InvalidValueError`
    *   if the stored value is invalid
    */
-  readonly fallback?: Fallback;
+  readonly fallback?: Fallback | undefined;
 }
 
 export interface SettingsOptions<Schema extends StandardSchema = StandardSchema> {
@@ -24,7 +24,7 @@ export interface SettingsOptions<Schema extends StandardSchema = StandardSchema>
    *
    * @default any value that JSON can represent
    */
-  readonly schema?: Schema;
+  readonly schema?: Schema | undefined;
 }
 
 export interface ReadOptions {

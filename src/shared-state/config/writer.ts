@@ -20,13 +20,13 @@ const updateBackoff: BackoffPolicy = { minMs: 20, maxMs: 200, jitter: 'full' };
  */
 export interface SetOptions extends AbortOptions {
   /** Overwrites only the value with this revision. With 0n, stores the value only if none exists. */
-  readonly ifRevision?: bigint;
+  readonly ifRevision?: bigint | undefined;
   /**
    * Overwrites any stored value.
    *
    * @default false
    */
-  readonly force?: boolean;
+  readonly force?: boolean | undefined;
 }
 
 interface OwnWrite {

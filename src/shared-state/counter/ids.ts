@@ -15,7 +15,7 @@ export interface IdsOptions {
    *
    * @default 100
    */
-  readonly block?: number;
+  readonly block?: number | undefined;
 }
 
 const maxBatchSize = 1_000_000;

@@ -25,7 +25,7 @@ export interface GroupOptions<Schema extends StandardSchema = StandardSchema> {
    *
    * @default none, so values are strings
    */
-  readonly schema?: Schema;
+  readonly schema?: Schema | undefined;
 }
 
 export interface JoinOptions extends WaitOptions {
@@ -34,7 +34,7 @@ export interface JoinOptions extends WaitOptions {
    *
    * @default a new unique id
    */
-  readonly id?: string;
+  readonly id?: string | undefined;
 }
 
 /**

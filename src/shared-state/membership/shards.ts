@@ -43,7 +43,7 @@ export interface ShardRunOptions<Membership> extends WheneverHeldOptions {
    *
    * @default a new membership for this run, with an empty value
    */
-  readonly member?: Membership;
+  readonly member?: Membership | undefined;
 }
 
 /** The state of a shard, as seen by any process. */

@@ -10,7 +10,7 @@ import { TokenSource } from './token-source.js';
 
 export interface TakeOptions extends WaitOptions {
   /** The number of tokens to take. Either all of them are taken or none. @default 1 */
-  readonly tokens?: number;
+  readonly tokens?: number | undefined;
 }
 
 /** @internal The sources, by rate and key prefix. */

@@ -15,7 +15,7 @@ import type { Store } from '../store.js';
  */
 export interface AtomicOptions extends WaitOptions {
   /** The maximum number of times to run the function. @default Infinity */
-  readonly maxAttempts?: number;
+  readonly maxAttempts?: number | undefined;
 }
 
 /** The maximum number of keys listed in an error message. */

@@ -25,9 +25,9 @@ export interface Pair {
 /** Options for `Transaction.put`. */
 export interface StagedPutOptions {
   /** The lease to attach the key to. 0n detaches the key from its lease. @default 0n */
-  readonly lease?: bigint;
+  readonly lease?: bigint | undefined;
   /** Keeps the key's current lease. The key must exist. @default false */
-  readonly ignoreLease?: boolean;
+  readonly ignoreLease?: boolean | undefined;
 }
 
 /**

@@ -67,43 +67,43 @@ export interface GetOptions {
    * The maximum number of pairs to return, or 0 for no limit. `count` in the result ignores this limit.
    * @default 0
    */
-  readonly limit?: number;
+  readonly limit?: number | undefined;
   /** The revision to read at, or 0n for the latest. @default 0n */
-  readonly revision?: bigint;
+  readonly revision?: bigint | undefined;
   /** The sort order of the pairs. @default by key, ascending */
-  readonly sort?: readonly [SortTarget, SortOrder];
+  readonly sort?: readonly [SortTarget, SortOrder] | undefined;
   /**
    * Reads from one member's local data without consulting the others. The result may be stale. @default false
    */
-  readonly serializable?: boolean;
+  readonly serializable?: boolean | undefined;
   /** Omits the values. Since etcd 3.7, it also omits the leases, so `lease` is 0n. @default false */
-  readonly keysOnly?: boolean;
+  readonly keysOnly?: boolean | undefined;
   /** Returns only the count. @default false */
-  readonly countOnly?: boolean;
+  readonly countOnly?: boolean | undefined;
   /**
    * This option and the next three filter the pairs by revision. The bounds are inclusive, and 0n means no
    * bound. @default 0n
    */
-  readonly minModRevision?: bigint;
-  readonly maxModRevision?: bigint;
-  readonly minCreateRevision?: bigint;
-  readonly maxCreateRevision?: bigint;
+  readonly minModRevision?: bigint | undefined;
+  readonly maxModRevision?: bigint | undefined;
+  readonly minCreateRevision?: bigint | undefined;
+  readonly maxCreateRevision?: bigint | undefined;
 }
 
 export interface PutOptions {
   /** The lease to attach the key to. 0n detaches the key from its lease. @default 0n */
-  readonly lease?: bigint;
+  readonly lease?: bigint | undefined;
   /** Returns the previous key-value pair. @default false */
-  readonly prevKv?: boolean;
+  readonly prevKv?: boolean | undefined;
   /** Keeps the key's current value. The key must exist. @default false */
-  readonly ignoreValue?: boolean;
+  readonly ignoreValue?: boolean | undefined;
   /** Keeps the key's current lease. The key must exist. @default false */
-  readonly ignoreLease?: boolean;
+  readonly ignoreLease?: boolean | undefined;
 }
 
 export interface RemoveOptions {
   /** Returns the deleted key-value pairs. @default false */
-  readonly prevKv?: boolean;
+  readonly prevKv?: boolean | undefined;
 }
 
 export interface GetOp {
@@ -183,9 +183,9 @@ export function remove(target: RangeLike, options: RemoveOptions = {}): RemoveOp
 
 export interface TxnParts<Then extends readonly Op[], Else extends readonly Op[]> {
   /** The comparisons, all of which must succeed for `then` to run. @default [] (always true) */
-  readonly if?: readonly Compare[];
-  readonly then?: Then;
-  readonly else?: Else;
+  readonly if?: readonly Compare[] | undefined;
+  readonly then?: Then | undefined;
+  readonly else?: Else | undefined;
 }
 
 /**

@@ -12,13 +12,13 @@ export interface WatchOptions {
    * The first revision to deliver, for example the revision of a `get` plus one. 0n delivers only future
    * events. @default 0n
    */
-  readonly startRevision?: bigint;
+  readonly startRevision?: bigint | undefined;
   /** Includes the previous key-value pair in each event. @default false */
-  readonly prevKv?: boolean;
+  readonly prevKv?: boolean | undefined;
   /** The event types to omit. @default [] */
-  readonly exclude?: readonly ('put' | 'delete')[];
+  readonly exclude?: readonly ('put' | 'delete')[] | undefined;
   /** Also yields progress notices, at least once per second while there are no events. @default false */
-  readonly progress?: boolean;
+  readonly progress?: boolean | undefined;
   /** Stops the watch, which then throws the signal's reason. */
   readonly signal?: AbortSignal | undefined;
 }

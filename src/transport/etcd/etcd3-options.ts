@@ -5,14 +5,16 @@ import type { TlsOptions } from './tls.js';
 export interface Etcd3Options {
   /** The endpoints. A host without a scheme uses `https` if `credentials` is set, and `http` otherwise. */
   readonly hosts: string | readonly string[];
-  readonly credentials?: {
-    readonly rootCertificate?: Uint8Array;
-    readonly privateKey?: Uint8Array;
-    readonly certChain?: Uint8Array;
-  };
-  readonly auth?: { readonly username: string; readonly password: string };
+  readonly credentials?:
+    | {
+        readonly rootCertificate?: Uint8Array | undefined;
+        readonly privateKey?: Uint8Array | undefined;
+        readonly certChain?: Uint8Array | undefined;
+      }
+    | undefined;
+  readonly auth?: { readonly username: string; readonly password: string } | undefined;
   /** Channel options in the format of `@grpc/grpc-js`. */
-  readonly grpcOptions?: Readonly<Record<string, string | number>>;
+  readonly grpcOptions?: Readonly<Record<string, string | number>> | undefined;
 }
 
 /** Options that are rejected instead of ignored, because each would break a guarantee of this library. */

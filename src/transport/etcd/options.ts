@@ -5,21 +5,21 @@ import type { TlsOptions } from './tls.js';
 /** Options for connecting and authenticating to etcd. All of them are validated before any I/O. */
 export interface EtcdTransportOptions {
   /** The endpoints of one cluster, as in `ConnectOptions`. */
-  readonly endpoints?: string | readonly string[];
+  readonly endpoints?: string | readonly string[] | undefined;
   /** The name of the etcd user. Requires `password`. @default no authentication */
-  readonly username?: string;
+  readonly username?: string | undefined;
   /**
    * The password of the etcd user. A function is called for each login, so it can return a rotated password.
    */
-  readonly password?: string | (() => string | Promise<string>);
+  readonly password?: string | (() => string | Promise<string>) | undefined;
   /**
    * TLS settings, for `https` and `unixs` endpoints only. A function is called for each new connection.
    *
    * @default the certificate authorities that Node.js trusts
    */
-  readonly tls?: TlsOptions | (() => TlsOptions | Promise<TlsOptions>);
+  readonly tls?: TlsOptions | (() => TlsOptions | Promise<TlsOptions>) | undefined;
   /** Options in the format of `new Etcd3(...)`, for applications that already have such a configuration. */
-  readonly etcd3?: Etcd3Options;
+  readonly etcd3?: Etcd3Options | undefined;
   readonly runtime: Runtime;
   /**
    * The timeout in milliseconds for connection setup, including the `tls` and `password` functions and

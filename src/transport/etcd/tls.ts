@@ -11,16 +11,16 @@ export interface TlsOptions {
    *
    * @default the certificate authorities that Node.js trusts
    */
-  readonly ca?: string | Uint8Array;
+  readonly ca?: string | Uint8Array | undefined;
   /** The client certificate, including any intermediate certificates. Requires `key`. @default none */
-  readonly cert?: string | Uint8Array;
-  readonly key?: string | Uint8Array;
+  readonly cert?: string | Uint8Array | undefined;
+  readonly key?: string | Uint8Array | undefined;
   /**
    * The name to expect in the server certificate.
    *
    * @default the host of the endpoint, or `localhost` for a Unix socket
    */
-  readonly serverName?: string;
+  readonly serverName?: string | undefined;
 }
 
 const knownOptions: readonly string[] = ['ca', 'cert', 'key', 'serverName'];

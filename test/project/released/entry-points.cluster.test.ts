@@ -49,6 +49,25 @@ it('a method whose signature differs between releases accepts the uses of each, 
   expect(compileErrors(program, current.folder)).toEqual([]);
 });
 
+it('the compiler names a misspelled option first, even if the method has overloads', () => {
+  const calls = [
+    "conclave.queue('a', { keepMs: 0, atempts: 1 })",
+    "conclave.queue('a', { schema, atempts: 1 })",
+    "conclave.queue('a', { types, atempts: 1 })",
+    "conclave.queue('a').work(() => {}, { atempts: 1 })",
+    "conclave.queue('a', { types }).work({ mail() {} }, { atempts: 1 })",
+    "conclave.config('a', { schema, atempts: 1 })",
+  ];
+  const program = `import { type Conclave, jobType, type StandardSchema } from 'conclave';
+    declare const conclave: Conclave, schema: StandardSchema;
+    const types = { mail: jobType() };
+    ${calls.join(';\n')}`;
+  const firstReasons = compileErrors(program, current.folder).map((error) => error.split('\n')[3]);
+  expect(firstReasons).toEqual(
+    calls.map(() => expect.stringContaining("'atempts' does not exist") as string),
+  );
+});
+
 /** An edit to the declarations of a type, which replaces `from` with `to` in a file. */
 type Change = readonly [description: string, type: string, file: string, from: string, to: string];
 

@@ -13,21 +13,21 @@ export interface BatchWorkOptions<T = unknown, Result = unknown> extends Pick<
   'rate' | 'signal' | 'drain' | 'drainTimeoutMs'
 > {
   /** The maximum number of jobs in a batch. @default 50 */
-  readonly maxBatchSize?: number;
+  readonly maxBatchSize?: number | undefined;
   /**
    * How long a batch waits for new jobs after its first, in milliseconds, up to 30,000. With 0, it starts
    * as soon as it has the jobs that were already waiting. With `rate`, it is at most a tenth of `rate.perMs`.
    *
    * @default 0
    */
-  readonly maxWaitMs?: number;
+  readonly maxWaitMs?: number | undefined;
   /** The maximum number of batches that this call runs concurrently. @default 1 */
-  readonly concurrency?: number;
+  readonly concurrency?: number | undefined;
   /**
    * Called once, without a delivery, with each error that the handler throws. An error that concerns one job,
    * such as a timeout, comes with its delivery. Otherwise it behaves like the `onError` of `work`.
    */
-  readonly onError?: (error: unknown, delivery?: Delivery<T, Result>) => void;
+  readonly onError?: ((error: unknown, delivery?: Delivery<T, Result>) => void) | undefined;
 }
 
 const knownOptions: readonly (keyof BatchWorkOptions)[] = [

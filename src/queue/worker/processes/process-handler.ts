@@ -52,12 +52,12 @@ export interface ProcessWorkOptions<T = unknown, Result = unknown> extends WorkO
    *
    * @default none
    */
-  readonly execArgv?: readonly string[];
+  readonly execArgv?: readonly string[] | undefined;
   /**
    * The number of jobs after which a child process is replaced with a fresh one. Use it to contain memory
    * leaks, or set it to 1 so that jobs share no state. A process is also replaced after any failed attempt.
    *
    * @default Infinity
    */
-  readonly maxJobsPerProcess?: number;
+  readonly maxJobsPerProcess?: number | undefined;
 }
