@@ -1,9 +1,12 @@
 import { isConclaveError } from '../../base/errors.js';
 import { serializable } from '../../base/serializable.js';
+import { encodeName } from '../../base/keys.js';
 import { checkOptions, Wait } from '../../base/wait.js';
 import { prefix } from '../../store/model/operations.js';
+import { type JobStreamEvent, watchJob } from './watch-job.js';
 import { type QueueChange, eventsIn } from './job-events.js';
 import type { QueueContext } from '../model/context.js';
+import { type JobId, toJobId } from '../model/job-id.js';
 
 /** An event that `Queue.events` yields. */
 export type QueueEvent = { readonly revision: bigint } & (
@@ -20,46 +23,64 @@ export interface QueueEventsOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** See `Queue.events`. */
-export function queueEvents(
-  context: QueueContext,
-  options: QueueEventsOptions,
-): AsyncGenerator<QueueEvent, void, undefined> {
-  checkOptions(options, ['signal'], `${context.layout.title}: events`);
-  return allEvents(context, options.signal);
+/** The options of `Queue.events` for a single job. */
+export interface JobStreamOptions extends QueueEventsOptions {
+  /** The job to watch. `undefined` throws, so that a missing id cannot select the events of all jobs. */
+  readonly id: JobId;
 }
 
-async function* allEvents(
+type Stream<Event> = AsyncGenerator<Event, void, undefined>;
+
+/** See `Queue.events`. */
+export function queueEvents(context: QueueContext, options: JobStreamOptions): Stream<JobStreamEvent>;
+export function queueEvents(context: QueueContext, options: QueueEventsOptions): Stream<QueueEvent>;
+export function queueEvents(
+  context: QueueContext,
+  options: QueueEventsOptions | JobStreamOptions,
+): Stream<QueueEvent | JobStreamEvent> {
+  const what = `${context.layout.title}: events`;
+  checkOptions(options, ['id', 'signal'], what);
+  if (!('id' in options)) return untilAborted(context, options, (signal) => watchQueue(context, signal));
+  const id = toJobId(options.id, what);
+  encodeName(id, `${what}: id`); // rejects an invalid id before the stream is read
+  return untilAborted(context, options, (signal) => watchJob(context, id, signal));
+}
+
+/** Runs a stream with a signal that also aborts when the client closes. */
+async function* untilAborted<Event>(
   { client, layout }: QueueContext,
-  signal: AbortSignal | undefined,
-): AsyncGenerator<QueueEvent, void, undefined> {
-  const { store, runtime } = client;
-  const wait = Wait.start(runtime, { signal }, `${layout.title}: events`);
+  { signal }: QueueEventsOptions,
+  open: (signal: AbortSignal) => Stream<Event>,
+): Stream<Event> {
+  const wait = Wait.start(client.runtime, { signal }, `${layout.title}: events`);
   wait.abortOn(client.closing);
-  let startRevision = 0n;
   try {
-    while (true) {
-      wait.signal.throwIfAborted();
-      try {
-        const options = { startRevision, signal: wait.signal };
-        for await (const notice of store.watch(prefix(layout.prefix), options)) {
-          const { kind, revision } = notice;
-          if (kind === 'progress') continue;
-          if (kind === 'events') {
-            startRevision = revision + 1n;
-            for (const change of eventsIn(layout, notice.events)) yield serializable({ revision, ...change });
-          } else if (startRevision === 0n) {
-            startRevision = revision + 1n;
-            yield serializable({ revision, kind: 'watching' });
-          }
-        }
-      } catch (error) {
-        if (!isConclaveError(error, 'COMPACTED')) throw error;
-        startRevision = error.compactRevision + 1n;
-        yield serializable({ revision: error.compactRevision, kind: 'missed' });
-      }
-    }
+    yield* open(wait.signal);
   } finally {
     wait.end();
+  }
+}
+
+async function* watchQueue({ client, layout }: QueueContext, signal: AbortSignal): Stream<QueueEvent> {
+  let startRevision = 0n;
+  while (true) {
+    signal.throwIfAborted();
+    try {
+      for await (const notice of client.store.watch(prefix(layout.prefix), { startRevision, signal })) {
+        const { kind, revision } = notice;
+        if (kind === 'progress') continue;
+        if (kind === 'events') {
+          startRevision = revision + 1n;
+          for (const change of eventsIn(layout, notice.events)) yield serializable({ revision, ...change });
+        } else if (startRevision === 0n) {
+          startRevision = revision + 1n;
+          yield serializable({ revision, kind: 'watching' });
+        }
+      }
+    } catch (error) {
+      if (!isConclaveError(error, 'COMPACTED')) throw error;
+      startRevision = error.compactRevision + 1n;
+      yield serializable({ revision: error.compactRevision, kind: 'missed' });
+    }
   }
 }

@@ -2,17 +2,18 @@ import { toText } from '../../base/bytes.js';
 import { toDate } from '../../base/runtime.js';
 import { readContent } from '../../core/wait-queue/ticket-value.js';
 import type { Holder } from '../../core/session/holder.js';
-import type { StoreEvent } from '../../store/model/results.js';
+import type { KeyValue, StoreEvent } from '../../store/model/results.js';
 import type { KeyRole, QueueLayout } from '../model/keys.js';
 import {
   deadAt,
   type FinishedLocation,
   outcomeAt,
   runningAt,
+  type RunningLocation,
   waitingAt,
   type WaitingLocation,
 } from '../model/location.js';
-import { attemptOf, bodyIn, type DeadReason } from '../model/records.js';
+import { attemptOf, bodyIn, type DeadReason, type JobBody } from '../model/records.js';
 import { jobEndOf } from './job-info.js';
 
 /**
@@ -61,6 +62,8 @@ export type JobEvent = { readonly id: string } & (
 /** A change to a queue or to one of its jobs. */
 export type QueueChange = JobEvent | { readonly kind: 'paused' } | { readonly kind: 'resumed' };
 
+type EventOf<Kind extends JobEvent['kind']> = Extract<JobEvent, { readonly kind: Kind }>;
+
 /** The changes that one revision made to the keys of one job. */
 interface Changes extends Partial<Record<KeyRole, StoreEvent>> {
   /** Where the job waits from now on. */
@@ -104,23 +107,35 @@ function eventIn(id: string, changes: Changes): JobEvent | undefined {
   if (body?.type === 'put') {
     if (body.kv.version > 1n) return undefined;
     if (entered?.record.because === 'retried') return { id, kind: 'retried' };
-    const { priority = 0, group } = bodyIn(body.kv) ?? {};
-    return { id, kind: 'enqueued', priority, group, until: dueTime(entered) };
+    return enqueueEvent(id, bodyIn(body.kv), entered);
   }
-  if (running?.type === 'put') {
-    const { record, modRevision: fencingToken } = runningAt(running.kv, undefined);
-    return { id, kind: 'started', attempt: attemptOf(record), holder: record.holder, fencingToken };
-  }
+  if (running?.type === 'put') return startEvent(runningAt(running.kv, undefined));
   if (dead?.type === 'put') return finishEvent(deadAt(dead.kv));
   if (result?.type === 'put') return finishEvent(outcomeAt(result.kv));
   if (body) return unretainedFinishEvent(id, changes);
   if (running && entered) return requeueEvent(entered);
-  if (claim?.type === 'put' && claim.kv.version > 1n)
-    return { id, kind: 'progress', value: readContent(claim.kv)?.progress };
+  if (claim?.type === 'put' && claim.kv.version > 1n) return progressEvent(id, claim.kv);
   return dead && { id, kind: 'dropped' };
 }
 
-function finishEvent(location: FinishedLocation): JobEvent {
+export function enqueueEvent(
+  id: string,
+  body: JobBody | undefined,
+  location: WaitingLocation | undefined,
+): EventOf<'enqueued'> {
+  const { priority = 0, group } = body ?? {};
+  return { id, kind: 'enqueued', priority, group, until: dueTime(location) };
+}
+
+export function startEvent({ id, record, modRevision: fencingToken }: RunningLocation): EventOf<'started'> {
+  return { id, kind: 'started', attempt: attemptOf(record), holder: record.holder, fencingToken };
+}
+
+export function progressEvent(id: string, claim: KeyValue): EventOf<'progress'> {
+  return { id, kind: 'progress', value: readContent(claim)?.progress };
+}
+
+export function finishEvent(location: FinishedLocation): EventOf<'completed' | 'dead' | 'cancelled'> {
   const { id } = location;
   const outcome = jobEndOf(location);
   if (outcome.state === 'dead') return { id, kind: 'dead', reason: outcome.reason, error: outcome.error };
@@ -135,7 +150,7 @@ function unretainedFinishEvent(id: string, { running, cancel, hasLeft }: Changes
   return cancel ? { id, kind: 'cancelled' } : { id, kind: 'completed', result: undefined };
 }
 
-function requeueEvent(location: WaitingLocation): JobEvent {
+export function requeueEvent(location: WaitingLocation): EventOf<'retrying' | 'crashed' | 'returned'> {
   const { id, record } = location;
   const attempt = attemptOf(record) - 1; // the record already counts the attempt that just ended
   const until = dueTime(location);

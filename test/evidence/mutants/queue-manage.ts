@@ -2,6 +2,34 @@ import type { Mutant } from './mutant.js';
 
 export const queueManageMutants: readonly Mutant[] = [
   {
+    name: 'queue: the events of one job skip compacted progress silently',
+    file: 'src/queue/read/watch-job.ts',
+    find: 'if (!events && current?.modRevision !== seen) return undefined;',
+    replace: '',
+    test: 'job-events-compacted',
+  },
+  {
+    name: 'queue: the events of one job end without an outcome if a move is compacted',
+    file: 'src/queue/read/watch-job.ts',
+    find: "if (!next) return 'missed';",
+    replace: "if (!next) return 'finished';",
+    test: 'job-events-unread',
+  },
+  {
+    name: 'queue: the events of one job skip a retried dead letter silently',
+    file: 'src/queue/read/locate-after-move.ts',
+    find: "from.state === 'dead' &&",
+    replace: 'false &&',
+    test: 'job-events-retried',
+  },
+  {
+    name: 'queue: the events of one job transfer its value at every move',
+    file: 'src/queue/read/locate-after-move.ts',
+    find: 'keysOnly: isUnfinished(from)',
+    replace: 'keysOnly: false',
+    test: 'job-events-cost',
+  },
+  {
     name: 'queue: clearing a group follows a job into another group',
     file: 'src/queue/manage/clear.ts',
     find: 'routing?.group !== this.#reader.group',

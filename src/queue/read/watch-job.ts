@@ -1,0 +1,135 @@
+import { toBytes } from '../../base/bytes.js';
+import { serializable } from '../../base/serializable.js';
+import type { KeyValue } from '../../store/model/results.js';
+import { mirrorChanges } from '../../store/read/mirror.js';
+import { isUnreachable, retry } from '../../store/request/retry.js';
+import { failedAttemptsIn } from '../model/attempts.js';
+import type { QueueContext } from '../model/context.js';
+import type { QueueLayout } from '../model/keys.js';
+import { type AtRevision, locate } from '../model/locate.js';
+import {
+  type FinishedLocation,
+  isUnfinished,
+  isWaiting,
+  type JobLocation,
+  type RunningLocation,
+  type WaitingLocation,
+} from '../model/location.js';
+import { freshRecord } from '../model/records.js';
+import {
+  enqueueEvent,
+  finishEvent,
+  type JobEvent,
+  progressEvent,
+  requeueEvent,
+  startEvent,
+} from './job-events.js';
+import { type FinishedJob, infoOf, jobEndOf, type JobInfo, nextRunInfo } from './job-info.js';
+import { locateAfterMove } from './locate-after-move.js';
+
+/** An event that `Queue.events` yields for a single job. */
+export type JobStreamEvent = { readonly revision: bigint } & (
+  | Exclude<JobEvent, { readonly kind: 'cancelling' | 'retried' | 'dropped' }>
+  /**
+   * The first event, with what `Queue.get` returns at this revision. It is repeated only in place of events
+   * that can no longer be read, for example because etcd compacted them.
+   */
+  | { readonly kind: 'state'; readonly id: string; readonly job: JobInfo | FinishedJob | undefined }
+);
+
+/**
+ * Streams the events of one job, until it has finished and has no pending next run.
+ *
+ * No key range contains the keys of only one job, and etcd does not order events across watches. So this
+ * watches the one key that the job's next move must delete, and reads where the job went at that revision.
+ */
+export async function* watchJob(
+  context: QueueContext,
+  id: string,
+  signal: AbortSignal,
+): AsyncGenerator<JobStreamEvent, void, undefined> {
+  while (true) {
+    const found = await retry(context.client.runtime, () => locate(context, id, { signal }), {
+      signal,
+      shouldRetry: (error) => !signal.aborted && isUnreachable(error),
+    });
+    yield serializable({ revision: found.revision, id, kind: 'state', job: describe(found.location) });
+    if ((yield* eventsAfter(context, found, signal)) === 'finished') return;
+  }
+}
+
+async function* eventsAfter(
+  context: QueueContext,
+  { location, revision }: AtRevision<JobLocation>,
+  signal: AbortSignal,
+): AsyncGenerator<JobStreamEvent, 'finished' | 'missed', undefined> {
+  while (true) {
+    const kv = keyToWatch(context.layout, location);
+    if (!kv) return 'finished';
+    const movedAt = yield* progressUntilDeleted(context, { location, revision, kv }, signal);
+    if (movedAt === undefined) return 'missed';
+    const next = await locateAfterMove(context, location, movedAt, signal);
+    if (!next) return 'missed';
+    const event = eventBetween(location, next, movedAt);
+    if (event) yield serializable(event);
+    [location, revision] = [next, movedAt];
+  }
+}
+
+/** Returns the key that the job's next move deletes, or undefined if nothing is left to run. */
+function keyToWatch(layout: QueueLayout, location: JobLocation): KeyValue | undefined {
+  const { id, nextRun } = location;
+  if (!isUnfinished(location)) return nextRun && withoutValue(layout.heldOf(id), nextRun.modRevision);
+  if (location.state === 'running' && location.claim) return location.claim.kv;
+  return location.modRevision === 0n ? undefined : withoutValue(location.key, location.modRevision);
+}
+
+/** A mirror compares only the key and the mod revision of a state that it is given. */
+function withoutValue(key: string, modRevision: bigint): KeyValue {
+  const value = new Uint8Array();
+  return { key: toBytes(key), value, modRevision, createRevision: modRevision, version: 1n, lease: 0n };
+}
+
+/**
+ * Watches a key, and yields its updates as progress if it is a claim.
+ *
+ * @returns the revision at which the key was deleted, or undefined if a change was missed
+ */
+async function* progressUntilDeleted(
+  { client }: QueueContext,
+  { location, revision: start, kv }: AtRevision<JobLocation> & { readonly kv: KeyValue },
+  signal: AbortSignal,
+): AsyncGenerator<JobStreamEvent, bigint | undefined, undefined> {
+  const isClaim = location.state === 'running' && location.claim !== undefined;
+  const options = { signal, known: { revision: start, kvs: [kv] }, keysOnly: true };
+  let seen = kv.modRevision;
+  for await (const { revision, events, kvs } of mirrorChanges(client.store, kv.key, options)) {
+    const [current] = kvs.values();
+    if (!events && current?.modRevision !== seen) return undefined;
+    if (!current) return revision;
+    seen = current.modRevision;
+    if (events && isClaim) yield serializable({ revision, ...progressEvent(location.id, current) });
+  }
+  throw signal.reason;
+}
+
+/** As in `eventsIn`, there is no event for a move between waiting states or for the loss of a claim. */
+function eventBetween(
+  from: JobLocation,
+  to: WaitingLocation | RunningLocation | FinishedLocation,
+  revision: bigint,
+): JobStreamEvent | undefined {
+  if (!isUnfinished(to)) return { revision, ...finishEvent(to) };
+  if (to.state === 'running') return from.state === 'running' ? undefined : { revision, ...startEvent(to) };
+  if (from.state === 'running') return { revision, ...requeueEvent(to) };
+  return isWaiting(from) ? undefined : { revision, ...enqueueEvent(to.id, to.body, to) };
+}
+
+function describe(location: JobLocation): JobInfo | FinishedJob | undefined {
+  if (isUnfinished(location)) return location.modRevision === 0n ? undefined : infoOf(location);
+  if (location.nextRun) return nextRunInfo(location.id, location.nextRun);
+  if (location.state === 'absent') return undefined;
+  const errors = location.state === 'dead' && failedAttemptsIn(location.letter?.record ?? freshRecord);
+  const group = location.state === 'dead' ? location.letter?.body.group : location.group;
+  return { ...jobEndOf(location), ...(errors && { errors }), ...(group !== undefined && { group }) };
+}
