@@ -104,6 +104,18 @@ it('names an expired client certificate, which etcd only calls bad', async () =>
   }
 });
 
+it('does not blame an expired client certificate if etcd rejects the user', async () => {
+  await using certificates = await Certificates.create();
+  const { authority, client } = certificates;
+  await using cluster = await Cluster.start({ certificates, rootPassword: 'secret' });
+  const expiresAt = renew(client, authority, 0) * 1_000;
+  await expect.poll(Date.now, polling).toBeGreaterThan(expiresAt);
+  const files = ['--ca', authority.certFile, '--cert', client.certFile, '--key', client.keyFile];
+  const { status, stderr } = await conclave(['ls', '--endpoints', cluster.endpoints.join(), ...files]);
+  expect(stderr).not.toContain('expired');
+  expect(status).toBe(77);
+});
+
 it('blames a client certificate only outside its validity', async () => {
   await using certificates = await Certificates.create();
   const tls = { cert: certificates.client.cert };

@@ -1,7 +1,7 @@
 import { type Conclave, connect, type ConnectOptions, isConclaveError } from '../../index.js';
-import { hasConflictingClusters } from '../../store/request/rejections.js';
+import { hasConflictingClusters, isCertificateRejected } from '../../store/request/rejections.js';
 import { clientCertificateProblem } from '../certificates.js';
-import { exitStatus, Failure, failureOf, type StatusByCode, usageError, withAdvice } from '../failure.js';
+import { Failure, failureOf, type StatusByCode, usageError, withAdvice } from '../failure.js';
 import { defined, type OptionValues } from './option.js';
 import { type LoginArguments, loginOf } from './login.js';
 import { Signals } from '../signals.js';
@@ -94,8 +94,7 @@ export async function withConclave<T>(
     return await use(conclave, signals, login);
   } catch (error) {
     const failure = failureOf(error, failures);
-    const problem =
-      failure.status === exitStatus.denied && (await clientCertificateProblem(login?.options.tls));
+    const problem = isCertificateRejected(failure) && (await clientCertificateProblem(login?.options.tls));
     if (!problem) throw failure;
     throw new Failure(failure.status, withAdvice(failure.message, problem), { cause: failure.cause });
   } finally {

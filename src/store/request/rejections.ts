@@ -1,5 +1,6 @@
 import { isConclaveError } from '../../base/errors.js';
 import { TransportError } from '../transport.js';
+import { isUntrusted } from './outcome.js';
 
 /** Returns whether etcd rejected a request because the user's roles do not allow it. */
 export function isDenied(error: unknown): boolean {
@@ -12,6 +13,12 @@ export function isDenied(error: unknown): boolean {
  */
 export function isAwaitingCredentials(error: unknown): boolean {
   return isConclaveError(error, 'AUTH') && transportErrorIn(error)?.isTemporary === true;
+}
+
+/** Returns whether a TLS handshake failed because either side rejected the other's certificate. */
+export function isCertificateRejected(error: unknown): boolean {
+  const cause = transportErrorIn(error);
+  return cause !== undefined && isUntrusted(cause);
 }
 
 /** Returns whether etcd rejected a transaction for exceeding `--max-txn-ops`. Nothing was applied. */
