@@ -60,11 +60,7 @@ describe('conclave semaphore', () => {
   });
 
   it('--resize changes the limit, including for existing waiters', async () => {
-    expect(await cli.run('semaphore', cli.name, '--resize', '1')).toEqual({
-      status: 0,
-      stdout: '',
-      stderr: '',
-    });
+    expect(await cli.run('semaphore', cli.name, '--resize', '1')).toMatchObject({ status: 0, stdout: '' });
     await using one = cli.start('semaphore', cli.name, ...waitingCommand);
     await one.printed('ready');
     await using two = cli.start('semaphore', cli.name, '--timeout', '60s', '--', 'echo', 'my turn');
@@ -72,7 +68,11 @@ describe('conclave semaphore', () => {
       async () => (await keysOf('semaphore')).filter((key) => key.includes('/t/')).length === 2,
       'waits',
     );
-    expect((await cli.run('semaphore', cli.name, '--resize', '2')).status).toBe(0);
+    expect(await cli.run('semaphore', cli.name, '--resize', '2')).toEqual({
+      status: 0,
+      stdout: '',
+      stderr: '',
+    });
     expect(await two.ended).toMatchObject({ status: 0, stdout: 'my turn\n' });
     expect(one.child.exitCode).toBeNull();
   });

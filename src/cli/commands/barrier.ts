@@ -2,6 +2,7 @@ import { type Command, command } from '../command.js';
 import { exitStatus } from '../failure.js';
 import type { ValueOption } from '../args/option.js';
 import { parseCount, parseDuration } from '../args/option-values.js';
+import { warnIfUnknown } from '../hints/unknown-resource.js';
 import { escapeControls, wording } from '../io/printing.js';
 import { progressBar, StatusLine } from '../io/status-line.js';
 
@@ -102,7 +103,10 @@ const reset = command({
   operands: ['NAME'],
   options: { count },
   failures,
-  run: (conclave, { operands: [name], options }) => conclave.latch(name, options).reset(),
+  async run(conclave, { operands: [name], options }) {
+    await warnIfUnknown(conclave, { kind: 'latch', place: name });
+    await conclave.latch(name, options).reset();
+  },
 });
 
 const close = command({
@@ -124,7 +128,10 @@ const open = command({
   examples: ['conclave barrier open maintenance'],
   operands: ['NAME'],
   options: { path: gatePathOption },
-  run: (conclave, { operands: [place] }) => conclave.gate(place).open(),
+  async run(conclave, { operands: [place] }) {
+    await warnIfUnknown(conclave, { kind: 'gate', place });
+    await conclave.gate(place).open();
+  },
 });
 
 const wait = command({

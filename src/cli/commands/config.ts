@@ -7,6 +7,7 @@ import { parseInt64 } from '../args/option-values.js';
 import { nameOf, warn } from '../io/printing.js';
 import { readStdinText } from '../io/stdin.js';
 import { namespaceHint } from '../hints/other-namespaces.js';
+import { warnIfUnknown } from '../hints/unknown-resource.js';
 import { retrying } from '../retrying.js';
 
 const path = {
@@ -71,6 +72,7 @@ const remove = command({
   options: { 'if-revision': ifRevision, path },
   ...writing,
   async run(conclave, { operands: [place], options }) {
+    await warnIfUnknown(conclave, { kind: 'config', place });
     await conclave.config(place).clear(condition(options['if-revision']));
   },
 });

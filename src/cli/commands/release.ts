@@ -1,10 +1,12 @@
+import { folderPrefix } from '../../base/keys.js';
 import { type Conclave, isConclaveError, type LineKind, type Place, type TicketInfo } from '../../index.js';
 import { type Command, command } from '../command.js';
 import { exitStatus, Failure, usageError } from '../failure.js';
 import { kindOption, kindsInUse, wordFor } from './kinds.js';
 import { defined, pathOption } from '../args/option.js';
 import { parseInt64, parseTimeout } from '../args/option-values.js';
-import { formatHolder, printLine, wording } from '../io/printing.js';
+import { withHints } from '../hints/unknown-resource.js';
+import { formatHolder, nameOf, printLine, warn, wording } from '../io/printing.js';
 
 export const release: Command = command({
   name: 'release',
@@ -53,7 +55,7 @@ the notification arrives, so the system that it writes to should check the fenci
         throw usageError(`--${option} requires --force`);
     return args;
   },
-  async run(conclave, { operands: [place], options }, { isJson, print, signals, reportEmpty }) {
+  async run(conclave, { operands: [place], options }, { isJson, print, signals }) {
     const { reason, deadline: deadlineMs, force, ticket, token: fencingToken } = options;
     const interruption = signals.interruption();
     const kind = options.kind ?? (await onlyKindInUse(conclave, place));
@@ -62,7 +64,7 @@ the notification arrives, so the system that it writes to should check the fenci
       const hit = await conclave.forceRelease(kind, place, defined({ reason, ticket, fencingToken }));
       const label = wording({ terminal: 'force-released', piped: 'released by force' });
       print({ ...named, hit: hit ?? null }, hit ? `${label}: ${describe(hit)}` : 'free');
-      if (!hit && typeof place === 'string') await reportEmpty(`${JSON.stringify(place)} is not held`);
+      if (!hit) await warnNotHeld(conclave, place);
       return;
     }
     const asked = await conclave
@@ -76,8 +78,7 @@ the notification arrives, so the system that it writes to should check the fenci
     const held = asked.filter((_, i) => isHeld[i]);
     const outcome = asked.length > 0 ? 'released' : 'free';
     print({ ...named, asked, held }, ...(held.length === 0 ? [outcome] : []));
-    if (asked.length === 0 && typeof place === 'string')
-      await reportEmpty(`${JSON.stringify(place)} is not held`);
+    if (asked.length === 0) await warnNotHeld(conclave, place);
     if (held.length === 0) return;
     const who = held.map(({ holder }) => formatHolder(holder)).join(', ');
     throw new Failure(exitStatus.notAcquired, `still held by ${who}. Use --force to force-release it`);
@@ -96,6 +97,12 @@ async function onlyKindInUse(conclave: Conclave, place: Place): Promise<LineKind
   if (others.length === 0) return first.kind;
   const words = [first, ...others].map(({ kind }) => wordFor(kind)).join(', ');
   throw usageError(`${JSON.stringify(place)} is in use as several kinds (${words}). Select one with --kind`);
+}
+
+async function warnNotHeld(conclave: Conclave, place: Place): Promise<void> {
+  const folders = ['lock', 'rw', 'semaphore', 'election'] as const;
+  const siblings = folders.map((folder) => folderPrefix(conclave.namespace, folder));
+  warn(await withHints(conclave, `${JSON.stringify(nameOf(place))} is not held`, { place, siblings }));
 }
 
 /** Resolves to false when the ticket is deleted, or to true if the signal aborts first. */

@@ -4,6 +4,7 @@ import { exitStatus, oneLine, usageError } from '../failure.js';
 import { childHelp, holding, holdOptions, runHolding, sharedTokenHelp } from '../exec/hold.js';
 import { defined, pathOption } from '../args/option.js';
 import { parseCount } from '../args/option-values.js';
+import { warnIfUnknown } from '../hints/unknown-resource.js';
 import { nameOf } from '../io/printing.js';
 
 export const semaphore: Command = command({
@@ -47,6 +48,7 @@ ${sharedTokenHelp}`,
     const [place] = args.operands;
     const { permits, limit, resize } = args.options;
     if (resize !== undefined) {
+      await warnIfUnknown(conclave, { kind: 'semaphore', place });
       await conclave.semaphore(place).resize(resize);
       return exitStatus.ok;
     }

@@ -1,5 +1,11 @@
-import type { Conclave } from '../../index.js';
+import { didYouMean } from '../../base/did-you-mean.js';
+import { decodeName } from '../../base/keys.js';
+import { type Conclave, prefix, toText } from '../../index.js';
 import { warn } from '../io/printing.js';
+
+/** Listing the names under a prefix costs at most this many reads of this many keys, without values. */
+const maxReads = 32;
+const keysPerRead = 200;
 
 /**
  * Finds names that look identical but refer to different locks. For example, `é` can be one character, or an
@@ -32,6 +38,36 @@ export async function lookAlikesOf(conclave: Conclave, name: string): Promise<re
   for await (const other of conclave.list())
     if (other.name.normalize() === name.normalize()) names.push(other.name);
   return lookAlikes(names);
+}
+
+/**
+ * Returns a sentence to append to a message about an unknown name, or an empty string if no similar name is in
+ * use. Never rejects.
+ *
+ * @param prefixes the key prefixes under which resources are stored by name
+ */
+export async function similarNameHint(
+  conclave: Conclave,
+  name: string,
+  prefixes: readonly string[],
+): Promise<string> {
+  const found = await Promise.all(prefixes.map((start) => namesUnder(conclave, start).catch(() => [])));
+  const others = found.flat().filter((other) => other !== name);
+  const [lookAlike] = lookAlikes([name, ...others.filter((other) => other.normalize() === name.normalize())]);
+  return lookAlike === undefined ? didYouMean(name, others) : `. ${lookAlike}`;
+}
+
+async function namesUnder({ store }: Conclave, start: string): Promise<readonly string[]> {
+  const names = new Set<string>();
+  let rest = prefix(start);
+  for (let reads = 0; reads < maxReads; reads++) {
+    const { kvs, more } = await store.get(rest, { limit: keysPerRead, keysOnly: true });
+    const page = kvs.map(({ key }) => toText(key).slice(start.length).split('/', 1)[0] ?? '');
+    for (const name of page) names.add(decodeName(name));
+    if (!more) break;
+    rest = { ...rest, key: Buffer.from(`${start}${page.at(-1)}0`) }; // skips the other keys of the last name
+  }
+  return [...names];
 }
 
 /** Quotes a name with `\u` escapes, as in JSON and most languages, to make the difference visible. */

@@ -1,5 +1,5 @@
 import { type Command, command } from '../../command.js';
-import { printJson, printLine } from '../../io/printing.js';
+import { printJson, printLine, warn } from '../../io/printing.js';
 import { pairAsJson, printCells } from './printing.js';
 import { keyHelp, rangeOf, rangeOptions } from './range.js';
 
@@ -18,6 +18,7 @@ ${keyHelp} Prints the number of deleted keys. It is not an error if no key match
   async run({ store }, { target, prevKv }, { isJson, signals }) {
     const signal = signals.interruption();
     const { deleted, prevKvs, header } = await store.remove(target, { prevKv, signal });
+    if (deleted === 0) warn('no key matches, so nothing was deleted');
     if (isJson) {
       const previous = prevKv ? { prevKvs: prevKvs.map((kv) => pairAsJson(kv)) } : {};
       printJson({ deleted, revision: header.revision, ...previous });

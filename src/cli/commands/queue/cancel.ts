@@ -1,6 +1,6 @@
 import { type Command, command } from '../../command.js';
 import { wording } from '../../io/printing.js';
-import { notFoundFailure } from '../../hints/other-namespaces.js';
+import { notFoundInQueue } from '../../hints/unknown-resource.js';
 
 export const queueCancel: Command = command({
   name: 'queue cancel',
@@ -14,7 +14,7 @@ command receives SIGTERM. If the job still succeeds, it counts as completed.`,
   statuses: { 66: 'job not found, or already finished' },
   async run(conclave, { operands: [name, id] }, { print }) {
     const was = await conclave.queue(name).cancel(id);
-    if (!was) throw await notFoundFailure(conclave, `no waiting or running job ${JSON.stringify(id)}`);
+    if (!was) throw await notFoundInQueue(conclave, name, `no waiting or running job ${JSON.stringify(id)}`);
     print(
       { id, was },
       was === 'waiting'

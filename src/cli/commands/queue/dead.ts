@@ -2,7 +2,7 @@ import type { Conclave, DeadLetter } from '../../../index.js';
 import { type Command, command, type Context } from '../../command.js';
 import { oneLine, usageError } from '../../failure.js';
 import { printJson, printTable, warn, wording } from '../../io/printing.js';
-import { notFoundFailure } from '../../hints/other-namespaces.js';
+import { notFoundInQueue, warnIfUnknown } from '../../hints/unknown-resource.js';
 import { defined } from '../../args/option.js';
 import { groupOption, inGroup } from './group-option.js';
 
@@ -80,6 +80,7 @@ export const queueDrop: Command = command({
     if (id !== undefined) return settle(conclave, { name, id, did: 'drop' }, context);
     const dropped = await conclave.queue(name).deadLetters.dropAll(defined({ group }));
     context.print({ dropped }, `${dropped} dropped`);
+    if (dropped === 0) await warnIfUnknown(conclave, { kind: 'queue', name, group });
   },
 });
 
@@ -102,6 +103,7 @@ function checkSelection(selection: Selection, verb: string): Selection {
 async function retryAll(conclave: Conclave, { name, group }: Scope, { print }: Context): Promise<void> {
   const retried = await conclave.queue(name).deadLetters.retryAll(defined({ group }));
   print({ retried }, wording({ terminal: `${retried} retried`, piped: `${retried} put back` }));
+  if (retried === 0) await warnIfUnknown(conclave, { kind: 'queue', name, group });
 }
 
 async function settle(
@@ -110,7 +112,7 @@ async function settle(
   { print }: Context,
 ): Promise<void> {
   if (!(await conclave.queue(name).deadLetters[did](id)))
-    throw await notFoundFailure(conclave, `dead-letter job ${JSON.stringify(id)} not found`);
+    throw await notFoundInQueue(conclave, name, `dead-letter job ${JSON.stringify(id)} not found`);
   print({ id, did }, did === 'retry' ? wording({ terminal: 'retried', piped: 'put back' }) : 'dropped');
 }
 

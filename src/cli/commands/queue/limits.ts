@@ -4,6 +4,7 @@ import { parseCount, parseDuration, parseRate, parseTime } from '../../args/opti
 import { defined } from '../../args/option.js';
 import { type Command, command, type Context } from '../../command.js';
 import { usageError } from '../../failure.js';
+import { warnIfUnknown } from '../../hints/unknown-resource.js';
 import { printJson, printTable, warn } from '../../io/printing.js';
 import { groupOption } from './group-option.js';
 
@@ -34,6 +35,7 @@ longer pause is never shortened.`,
   },
   async run(conclave, { name, scope, end }, { print }) {
     const queue = conclave.queue(name);
+    await warnIfUnknown(conclave, { kind: 'queue', name, ...scope });
     await queue.pause({ ...scope, ...end });
     // An earlier pause may last longer than this one.
     const { paused } = (end.forMs ?? end.until) ? await queue.limits(scope) : {};
@@ -54,6 +56,7 @@ Resuming a queue does not resume its groups. "conclave queue limits" lists the p
   options: { group: groupOption('resume this group instead of the queue') },
   async run(conclave, { operands: [name], options: { group } }, { print }) {
     const queue = conclave.queue(name);
+    await warnIfUnknown(conclave, { kind: 'queue', name, group });
     await queue.resume(defined({ group }));
     print({ name, group, isPaused: false }, 'resumed');
     if (group !== undefined && (await queue.limits()).paused)
@@ -111,6 +114,7 @@ omitted limit stays as it is. Lowering a limit stops no running job.`,
   async run(conclave, { operands: [name], options }, context) {
     const queue = conclave.queue(name);
     const scope = defined({ group: options.group });
+    await warnIfUnknown(conclave, { kind: 'queue', name, ...scope });
     await queue.setLimits(defined(options));
     printLimits(name, [{ ...scope, ...(await queue.limits(scope)) }], context);
   },

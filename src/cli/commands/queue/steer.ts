@@ -1,7 +1,7 @@
 import { type Command, command } from '../../command.js';
 import { parseDuration } from '../../args/option-values.js';
 import { printJson, printTable, warn, wording } from '../../io/printing.js';
-import { notFoundFailure } from '../../hints/other-namespaces.js';
+import { notFoundInQueue, warnIfUnknown } from '../../hints/unknown-resource.js';
 import { defined } from '../../args/option.js';
 import { groupOption } from './group-option.js';
 
@@ -24,6 +24,7 @@ Running jobs and dead-letter jobs are not affected. This command works even whil
     const { group, 'older-than': olderThanMs } = options;
     const removed = await conclave.queue(name).clear(defined({ group, olderThanMs }));
     print({ name, group, removed }, `${removed} removed`);
+    if (removed === 0) await warnIfUnknown(conclave, { kind: 'queue', name, group });
   },
 });
 
@@ -74,7 +75,7 @@ Jobs that the schedule has already enqueued are kept.`,
   statuses: { 66: 'schedule not found' },
   async run(conclave, { operands: [name, schedule] }, { print }) {
     if (!(await conclave.queue(name).unschedule(schedule)))
-      throw await notFoundFailure(conclave, `schedule ${JSON.stringify(schedule)} not found`);
+      throw await notFoundInQueue(conclave, name, `schedule ${JSON.stringify(schedule)} not found`);
     print({ name, schedule }, wording({ terminal: 'deleted', piped: 'ended' }));
   },
 });
