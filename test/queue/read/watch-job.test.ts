@@ -9,7 +9,7 @@ import { mentioning } from '../../support/mentioning.js';
 type Stream = AsyncGenerator<JobStreamEvent, void, undefined>;
 
 function eventsOf(client: Conclave, options: { id: unknown; signal?: AbortSignal }): Stream {
-  return client.queue('q').events(options as never) as Stream;
+  return client.queue('q').events(options) as Stream;
 }
 
 /** Collects the events of a stream. `ended` resolves to its error, if any. */
