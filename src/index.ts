@@ -100,7 +100,8 @@ export type {
 } from './queue/read/job-info.js';
 export type { JobPage, JobsByState, JobsOptions } from './queue/read/jobs.js';
 export type { JobState } from './queue/model/state.js';
-export type { QueueEvent, QueueEventsOptions } from './queue/read/events.js';
+export type { JobStreamOptions, QueueEvent, QueueEventsOptions } from './queue/read/events.js';
+export type { JobStreamEvent } from './queue/read/watch-job.js';
 export type { JobEvent, QueueChange } from './queue/read/job-events.js';
 export type { QueueState } from './queue/read/inspect.js';
 export type { DeadReason } from './queue/model/records.js';

@@ -28,7 +28,13 @@ import type { Delivery } from './worker/delivery.js';
 import { EnqueueAbort } from './enqueue/enqueue-abort.js';
 import { withEnqueued } from './enqueue/partial-failure.js';
 import { type Enqueued, Producer } from './enqueue/producer.js';
-import { type QueueEvent, queueEvents, type QueueEventsOptions } from './read/events.js';
+import {
+  type JobStreamOptions,
+  type QueueEvent,
+  queueEvents,
+  type QueueEventsOptions,
+} from './read/events.js';
+import type { JobStreamEvent } from './read/watch-job.js';
 import { type FlowOptions, prepareFlow } from './enqueue/flow.js';
 import {
   type DetailedJob,
@@ -775,6 +781,18 @@ export class Queue<T = unknown, Result = unknown> {
   }
 
   /**
+   * Streams the events of one job, for example to a progress bar. The first event is `state`, with what `get`
+   * returns, and later events follow without a gap or a duplicate. If some can no longer be read, another
+   * `state` replaces them. The stream ends once the job is finished or absent and has no pending next run.
+   *
+   * Uses one single-key watch, receives no data of other jobs, and waits while etcd is unreachable.
+   *
+   * @throws TypeError or RangeError for an invalid id, before any I/O
+   * @throws the signal's reason, ClosedError, AuthError
+   * @throws ConflictError if a newer version of Conclave wrote the job
+   */
+  events(options: JobStreamOptions): AsyncGenerator<JobStreamEvent<InputOf<T>, Result>, void, undefined>;
+  /**
    * Streams the events of all jobs in the queue, from all processes and in order, starting now. The first
    * event is `watching`. Events are never duplicated or silently dropped: if etcd compacts events before they
    * are read, the stream yields `missed`. Events that etcd itself loses cannot be detected (3.4.23 loses
@@ -790,7 +808,8 @@ export class Queue<T = unknown, Result = unknown> {
    * @throws the signal's reason, ClosedError, AuthError
    * @throws ConflictError if a newer version of Conclave has written to the queue
    */
-  events(options: QueueEventsOptions = {}): AsyncGenerator<QueueEvent, void, undefined> {
+  events(options?: QueueEventsOptions): AsyncGenerator<QueueEvent<Result>, void, undefined>;
+  events(options: QueueEventsOptions = {}): AsyncGenerator<QueueEvent | JobStreamEvent, void, undefined> {
     return queueEvents(this.#context, options);
   }
 

@@ -6,7 +6,9 @@ import type { JobId } from './model/job-id.js';
 import type { JobInput, JobOutput, JobResult, JobTypeName, JobTypes } from './model/job-types.js';
 import type { EnqueueOptions } from './model/options.js';
 import type { Queue } from './queue.js';
+import type { QueueEvent, QueueEventsOptions } from './read/events.js';
 import type { DetailedJob, FinishedJob, GetJobOptions, JobEnd, JobInfo } from './read/job-info.js';
+import type { JobStreamEvent } from './read/watch-job.js';
 import type { JobHandler, JobHandlers } from './worker/job-handlers.js';
 import type { ProcessWorkOptions } from './worker/processes/process-handler.js';
 import type { WorkOptions } from './worker/work.js';
@@ -27,7 +29,7 @@ export interface TypedQueue<Types extends JobTypes> extends Queue<
   StandardSchema<JobInput<Types>, JobOutput<Types>>,
   JobResult<Types>
 > {
-  /** Adds a job like `Queue.enqueue`. The returned `id` carries the job's type to `waitFor` and `get`. */
+  /** Adds a job like `Queue.enqueue`. The returned `id` carries the job's type to `waitFor`, `get` and `events`. */
   enqueue<Name extends JobTypeName<Types>>(
     value: { readonly type: Name } & JobInput<Types, Name>,
     options?: EnqueueOptions<JobId> & AbortOptions,
@@ -38,7 +40,10 @@ export interface TypedQueue<Types extends JobTypes> extends Queue<
    *
    * @throws TypeError if a job type has no handler
    */
-  work(handlers: JobHandlers<Types>, options?: WorkOptions<JobOutput<Types>, JobResult<Types>>): Promise<void>;
+  work(
+    handlers: JobHandlers<Types>,
+    options?: WorkOptions<JobOutput<Types>, JobResult<Types>>,
+  ): Promise<void>;
   /** Runs jobs like `Queue.work`, with a single handler for all job types. */
   work(
     handler: JobHandler<JobOutput<Types>, JobResult<Types>>,
@@ -66,4 +71,11 @@ export interface TypedQueue<Types extends JobTypes> extends Queue<
     id: TypedJobId<Name> | number,
     options: GetJobOptions,
   ): Promise<DetailedJob<JobInput<Types, Name>, JobResult<Types, Name>> | undefined>;
+
+  /** Streams the events of one job like `Queue.events`. The job's type is inferred as in `waitFor`. */
+  events<Name extends JobTypeName<Types>>(
+    options: QueueEventsOptions & { readonly id: TypedJobId<Name> | number },
+  ): AsyncGenerator<JobStreamEvent<JobInput<Types, Name>, JobResult<Types, Name>>, void, undefined>;
+  /** Streams the events of all jobs like `Queue.events`. */
+  events(options?: QueueEventsOptions): AsyncGenerator<QueueEvent<JobResult<Types>>, void, undefined>;
 }

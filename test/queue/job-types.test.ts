@@ -232,6 +232,8 @@ export async function compilerChecks(jobs: TypedQueue<typeof types>): Promise<vo
   expectTypeOf(await jobs.waitFor<'mail'>('welcome/42')).toEqualTypeOf<JobEnd<string>>();
   // eslint-disable-next-line @typescript-eslint/no-invalid-void-type -- the result of `sweep`
   expectTypeOf(await jobs.waitFor('welcome/42')).toEqualTypeOf<JobEnd<string | number | void>>();
+  for await (const event of jobs.events({ id }))
+    if (event.kind === 'completed') expectTypeOf(event.result).toEqualTypeOf<number | undefined>();
   await jobs.cancel(id);
   expectTypeOf(jobs).toExtend<Queue>();
 }

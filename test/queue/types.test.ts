@@ -158,6 +158,8 @@ export async function valueAndResultReachEveryMethod(): Promise<void> {
     boolean | undefined
   >();
   expectTypeOf((await queue.schedules())[0]!.value).toEqualTypeOf<string>();
+  for await (const event of queue.events())
+    if (event.kind === 'completed') expectTypeOf(event.result).toEqualTypeOf<boolean | undefined>();
   for await (const letter of queue.deadLetters.list()) {
     expectTypeOf(letter.value).toBeUnknown();
     if (letter.reason !== 'unreadable') expectTypeOf(letter.value).toEqualTypeOf<string>();

@@ -1,6 +1,6 @@
 import { isConclaveError } from '../../base/errors.js';
-import { serializable } from '../../base/serializable.js';
 import { encodeName } from '../../base/keys.js';
+import { serializable } from '../../base/serializable.js';
 import { checkOptions, Wait } from '../../base/wait.js';
 import { prefix } from '../../store/model/operations.js';
 import { type JobStreamEvent, watchJob } from './watch-job.js';
@@ -9,8 +9,8 @@ import type { QueueContext } from '../model/context.js';
 import { type JobId, toJobId } from '../model/job-id.js';
 
 /** An event that `Queue.events` yields. */
-export type QueueEvent = { readonly revision: bigint } & (
-  | QueueChange
+export type QueueEvent<Result = unknown> = { readonly revision: bigint } & (
+  | QueueChange<Result>
   /** The first event. Every change after this revision follows it. */
   | { readonly kind: 'watching' }
   /** etcd compacted its history up to this revision before it was read, so events may be missing. */
@@ -32,8 +32,6 @@ export interface JobStreamOptions extends QueueEventsOptions {
 type Stream<Event> = AsyncGenerator<Event, void, undefined>;
 
 /** See `Queue.events`. */
-export function queueEvents(context: QueueContext, options: JobStreamOptions): Stream<JobStreamEvent>;
-export function queueEvents(context: QueueContext, options: QueueEventsOptions): Stream<QueueEvent>;
 export function queueEvents(
   context: QueueContext,
   options: QueueEventsOptions | JobStreamOptions,

@@ -20,7 +20,7 @@ import { jobEndOf } from './job-info.js';
  * An event in the lifecycle of a job. Attempts are numbered from 1. Times are by the clock of the process
  * that caused the event.
  */
-export type JobEvent = { readonly id: string } & (
+export type JobEvent<Result = unknown> = { readonly id: string } & (
   | {
       readonly kind: 'enqueued';
       readonly priority: number;
@@ -36,7 +36,7 @@ export type JobEvent = { readonly id: string } & (
       readonly fencingToken: bigint;
     }
   | { readonly kind: 'progress'; readonly value: unknown }
-  | { readonly kind: 'completed'; readonly result: unknown }
+  | { readonly kind: 'completed'; readonly result: Result | undefined }
   /** The attempt failed, and the job is waiting to be retried. */
   | {
       readonly kind: 'retrying';
@@ -60,7 +60,8 @@ export type JobEvent = { readonly id: string } & (
 );
 
 /** A change to a queue or to one of its jobs. */
-export type QueueChange = JobEvent | { readonly kind: 'paused' } | { readonly kind: 'resumed' };
+export type QueueChange<Result = unknown> =
+  JobEvent<Result> | { readonly kind: 'paused' } | { readonly kind: 'resumed' };
 
 type EventOf<Kind extends JobEvent['kind']> = Extract<JobEvent, { readonly kind: Kind }>;
 

@@ -8,6 +8,7 @@ import { locate } from '../model/locate.js';
 import {
   type FinishedLocation,
   isUnfinished,
+  type JobLocation,
   type NextRun,
   type RunningLocation,
   type WaitingLocation,
@@ -107,12 +108,20 @@ export interface GetJobOptions extends AbortOptions {
 export async function getJob(
   context: QueueContext,
   id: string,
-  { details }: GetJobOptions,
+  options: GetJobOptions,
 ): Promise<JobInfo | (FinishedJob & FinishedJobDetails) | undefined> {
   const { location } = await locate(context, id);
+  return jobAt(location, options);
+}
+
+/** Describes a job that was located, as `Queue.get` does. */
+export function jobAt(
+  location: JobLocation,
+  { details }: GetJobOptions = {},
+): JobInfo | (FinishedJob & FinishedJobDetails) | undefined {
   // A mod revision of 0 means that another application deleted the job's key.
   if (isUnfinished(location)) return location.modRevision === 0n ? undefined : infoOf(location);
-  if (location.nextRun) return nextRunInfo(id, location.nextRun);
+  if (location.nextRun) return nextRunInfo(location.id, location.nextRun);
   if (location.state === 'absent') return undefined;
   const errors = location.state === 'dead' && failedAttemptsIn(location.letter?.record ?? freshRecord);
   const group = location.state === 'dead' ? location.letter?.body.group : location.group;

@@ -3,7 +3,6 @@ import { serializable } from '../../base/serializable.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { mirrorChanges } from '../../store/read/mirror.js';
 import { isUnreachable, retry } from '../../store/request/retry.js';
-import { failedAttemptsIn } from '../model/attempts.js';
 import type { QueueContext } from '../model/context.js';
 import type { QueueLayout } from '../model/keys.js';
 import { type AtRevision, locate } from '../model/locate.js';
@@ -15,7 +14,6 @@ import {
   type RunningLocation,
   type WaitingLocation,
 } from '../model/location.js';
-import { freshRecord } from '../model/records.js';
 import {
   enqueueEvent,
   finishEvent,
@@ -24,17 +22,21 @@ import {
   requeueEvent,
   startEvent,
 } from './job-events.js';
-import { type FinishedJob, infoOf, jobEndOf, type JobInfo, nextRunInfo } from './job-info.js';
+import { type FinishedJob, jobAt, type JobInfo } from './job-info.js';
 import { locateAfterMove } from './locate-after-move.js';
 
 /** An event that `Queue.events` yields for a single job. */
-export type JobStreamEvent = { readonly revision: bigint } & (
-  | Exclude<JobEvent, { readonly kind: 'cancelling' | 'retried' | 'dropped' }>
+export type JobStreamEvent<Value = unknown, Result = unknown> = { readonly revision: bigint } & (
+  | Exclude<JobEvent<Result>, { readonly kind: 'cancelling' | 'retried' | 'dropped' }>
   /**
    * The first event, with what `Queue.get` returns at this revision. It is repeated only in place of events
    * that can no longer be read, for example because etcd compacted them.
    */
-  | { readonly kind: 'state'; readonly id: string; readonly job: JobInfo | FinishedJob | undefined }
+  | {
+      readonly kind: 'state';
+      readonly id: string;
+      readonly job: JobInfo<Value> | FinishedJob<Result> | undefined;
+    }
 );
 
 /**
@@ -53,7 +55,7 @@ export async function* watchJob(
       signal,
       shouldRetry: (error) => !signal.aborted && isUnreachable(error),
     });
-    yield serializable({ revision: found.revision, id, kind: 'state', job: describe(found.location) });
+    yield serializable({ revision: found.revision, id, kind: 'state', job: jobAt(found.location) });
     if ((yield* eventsAfter(context, found, signal)) === 'finished') return;
   }
 }
@@ -123,13 +125,4 @@ function eventBetween(
   if (to.state === 'running') return from.state === 'running' ? undefined : { revision, ...startEvent(to) };
   if (from.state === 'running') return { revision, ...requeueEvent(to) };
   return isWaiting(from) ? undefined : { revision, ...enqueueEvent(to.id, to.body, to) };
-}
-
-function describe(location: JobLocation): JobInfo | FinishedJob | undefined {
-  if (isUnfinished(location)) return location.modRevision === 0n ? undefined : infoOf(location);
-  if (location.nextRun) return nextRunInfo(location.id, location.nextRun);
-  if (location.state === 'absent') return undefined;
-  const errors = location.state === 'dead' && failedAttemptsIn(location.letter?.record ?? freshRecord);
-  const group = location.state === 'dead' ? location.letter?.body.group : location.group;
-  return { ...jobEndOf(location), ...(errors && { errors }), ...(group !== undefined && { group }) };
 }
