@@ -4,6 +4,7 @@ import { pipeline } from 'node:stream/promises';
 import { systemRuntime, type Timer } from '../../base/runtime.js';
 import { whenAborted } from '../../base/when-aborted.js';
 import { closeSignalOf } from './event-stream.js';
+import { bodyConsumedError } from './requests.js';
 import { errorResponse } from './responses.js';
 
 /**
@@ -43,8 +44,18 @@ function requestOf(incoming: Incoming): Request {
 function bodyOf(incoming: Incoming): string | Uint8Array | AsyncIterable<Uint8Array> {
   // An oversized body is not read completely. The socket must stay open for the error response.
   if (!incoming.readableEnded) return incoming.iterator({ destroyOnReturn: false });
+  if (incoming.body === undefined && incoming.readableDidRead) return consumedBody();
   const { body = '' } = incoming;
   return typeof body === 'string' || body instanceof Uint8Array ? body : JSON.stringify(body);
+}
+
+/** Returns a body that fails when it is read, so that the security checks still come first. */
+function consumedBody(): ReadableStream<Uint8Array> {
+  const error = bodyConsumedError(
+    'Turn off body parsing for this route (in Fastify, with addContentTypeParser), ' +
+      'or assign the parsed body to the `body` property of the request that you pass to ui.listener.',
+  );
+  return new ReadableStream({ start: (stream) => stream.error(error) });
 }
 
 async function send(response: Response, outgoing: ServerResponse): Promise<void> {

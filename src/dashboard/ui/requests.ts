@@ -30,7 +30,11 @@ export function checkSameOrigin({ headers, url }: Request): void {
 }
 
 /** @throws HttpError */
-export async function readBody({ body }: Request): Promise<string> {
+export async function readBody({ body, bodyUsed }: Request): Promise<string> {
+  if (bodyUsed)
+    throw bodyConsumedError(
+      'Pass ui.fetch an unread copy of the request, from request.clone() or, in Hono, cloneRawRequest(c.req).',
+    );
   const chunks: Uint8Array[] = [];
   let bytes = 0;
   for await (const chunk of (body ?? []) as AsyncIterable<Uint8Array>) {
@@ -40,6 +44,11 @@ export async function readBody({ body }: Request): Promise<string> {
     chunks.push(chunk);
   }
   return Buffer.concat(chunks).toString();
+}
+
+/** The status is 500 because the fault is in how the dashboard is mounted, not in the request. */
+export function bodyConsumedError(advice: string): HttpError {
+  return new HttpError(500, `The web framework has already consumed the request body. ${advice}`);
 }
 
 /** @throws TypeError */

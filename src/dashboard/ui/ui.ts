@@ -50,7 +50,10 @@ export interface UiOptions {
 export interface Ui extends AsyncDisposable {
   /** Handles a request in a framework based on the Fetch API. Never rejects. */
   readonly fetch: (request: Request) => Promise<Response>;
-  /** Handles a request in `node:http` or Express. */
+  /**
+   * Handles a request in `node:http` or a framework built on it, such as Express or Fastify. The request's
+   * body must be unread, or available as `request.body`.
+   */
   readonly listener: (request: IncomingMessage, response: ServerResponse) => void;
   /**
    * Closes the dashboard and its event streams, which would otherwise keep the HTTP server from closing. The
