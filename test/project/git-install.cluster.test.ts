@@ -1,30 +1,20 @@
+// Installs the package from a fresh clone, which has neither `dist` nor `node_modules`. Each installation builds
+// it, which uses a full core for 30 seconds, so this is not part of `npm test`.
 import { cpSync, existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { Consumer } from './consumer.js';
 import { root, run } from './program.js';
 
-/**
- * Installs the package from git, which has no `dist`: npm clones it, installs the devDependencies and builds
- * it. This uses a full core for 30 seconds, so it is not part of `npm test`.
- */
-const consumer = new Consumer();
-const clone = join(consumer.folder, 'clone');
+const timeoutMs = 300_000;
 
-beforeAll(async () => {
-  await commitWorkingTree();
-  await consumer.install(`git+file://${clone}`);
-}, 300_000);
-
-afterAll(() => consumer.remove());
-
-/** Commits a copy of the working tree, without ignored files, to a new repository. */
-async function commitWorkingTree(): Promise<void> {
+/** Commits a copy of the working tree, without ignored files, to a new repository in `clone`. */
+async function commitWorkingTree(clone: string): Promise<void> {
   const listed = await run('git', ['ls-files', '-z', '--cached', '--others', '--exclude-standard'], {
     cwd: root,
   });
   const paths = listed.split('\0').filter((path) => path !== '' && existsSync(join(root, path)));
-  mkdirSync(clone);
+  mkdirSync(clone, { recursive: true });
   for (const path of paths) cpSync(join(root, path), join(clone, path));
   const git = (...args: string[]): Promise<string> => run('git', args, { cwd: clone });
   await git('init', '--quiet');
@@ -33,10 +23,47 @@ async function commitWorkingTree(): Promise<void> {
   await git(...author, '-c', 'commit.gpgSign=false', 'commit', '--quiet', '--message', 'The working tree');
 }
 
-describe('the package installed from a git URL', () => {
+function installForProduction(cwd: string): Promise<string> {
+  return run('npm', ['ci', '--omit=dev', '--prefer-offline', '--no-audit', '--no-fund'], { cwd, timeoutMs });
+}
+
+describe.each([
+  { source: 'a git URL', scheme: 'git+file://' },
+  { source: 'the path of a clone', scheme: '' },
+])('the package installed from $source', ({ scheme }) => {
+  let consumer: Consumer;
+  // Outside the project, because npm installs the dependencies of a folder inside it.
+  let elsewhere: Consumer;
+
+  beforeAll(async () => {
+    [consumer, elsewhere] = [new Consumer(), new Consumer()];
+    await commitWorkingTree(elsewhere.folder);
+    await consumer.install(scheme + elsewhere.folder);
+  }, timeoutMs);
+
+  afterAll(() => [consumer, elsewhere].forEach((each) => each.remove()));
+
   it("runs the README's first program", async () => consumer.runFirstProgram());
 
   it('provides a CLI that prints its help', async () => {
     expect(await consumer.npx('conclave', '--help')).toContain('lock');
   });
+
+  if (scheme === '')
+    it('works after production installs in the clone and in the project', async () => {
+      await installForProduction(elsewhere.folder);
+      await installForProduction(consumer.folder);
+
+      await consumer.runFirstProgram();
+      expect(existsSync(join(elsewhere.folder, 'node_modules/typescript'))).toBe(false);
+    });
+});
+
+it('a production install in a fresh clone succeeds, and explains how to build', async () => {
+  const clone = new Consumer();
+  onTestFinished(() => clone.remove());
+  await commitWorkingTree(clone.folder);
+
+  expect(await installForProduction(clone.folder)).toContain('npm ci --include=dev');
+  expect(existsSync(join(clone.folder, 'node_modules/typescript'))).toBe(false);
 });
