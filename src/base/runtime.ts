@@ -56,6 +56,13 @@ export interface TimerOptions {
    * @default false
    */
   readonly isLimit?: boolean | undefined;
+  /**
+   * Marks a periodic check that has no effect unless there was a fault. A simulation may postpone it.
+   *
+   * @default false
+   * @internal
+   */
+  readonly isFaultCheck?: boolean | undefined;
 }
 
 export interface Timer {

@@ -1,5 +1,5 @@
 import type { Probe } from '../base/probes.js';
-import type { Runtime, Timer } from '../base/runtime.js';
+import type { Runtime, Timer, TimerOptions } from '../base/runtime.js';
 import type { Random } from './random.js';
 import type { VirtualClock } from './virtual-clock.js';
 
@@ -23,6 +23,13 @@ export interface PeerRuntimeOptions {
    * @default false
    */
   readonly isTraced?: boolean;
+  /**
+   * The shortest delay of a timer that only checks for faults.
+   *
+   * @default 0
+   * @internal
+   */
+  readonly minFaultCheckMs?: number | undefined;
 }
 
 /** A timer that has not fired yet. */
@@ -93,10 +100,11 @@ export class PeerRuntime implements Runtime {
     return wallStart + this.#options.clock.now() * this.#rate + this.#jumpedMs;
   }
 
-  setTimer(delayMs: number, callback: () => void): Timer {
+  setTimer(delayMs: number, callback: () => void, options?: TimerOptions): Timer {
+    const minMs = options?.isFaultCheck ? (this.#options.minFaultCheckMs ?? 0) : 0;
     const origin = this.#options.isTraced ? new Error('set here') : undefined;
     const timer: LiveTimer = {
-      dueAt: this.now() + Math.max(0, delayMs),
+      dueAt: this.now() + Math.max(minMs, delayMs),
       origin,
       callback,
       armed: undefined,

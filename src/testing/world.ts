@@ -45,9 +45,18 @@ export interface WorldOptions {
    * does not report where it was set. Disabling it saves about a sixth of the time over thousands of runs.
    * Rerun a failing seed with tracing enabled.
    *
-   * @default true
+   * @default true, or false with `fastForward`
    */
   readonly trace?: boolean | undefined;
+  /**
+   * Makes idle time cheap, for tests that span hours or days. Clients run their periodic checks for
+   * faults only every ten minutes, and their `sessionTtlMs` defaults to one hour. Schedules, delays,
+   * timeouts and leases keep their times. Recovery from faults is slower than in production, so test it
+   * without this option.
+   *
+   * @default false
+   */
+  readonly fastForward?: boolean | undefined;
 }
 
 export interface PeerSettings {
@@ -94,6 +103,10 @@ const closeLimitMs = 120_000;
 const latenessLimitMs = 3_600_000;
 /** Extra time beyond a lease's TTL, for the server's expiry scan and for retries. */
 const graceMs = 10_000;
+/** With `fastForward`, the interval of the clients' fault checks. */
+const fastForwardCheckMs = 600_000;
+/** With `fastForward`, the default TTL of a session, which determines how often it is renewed and resynced. */
+const fastForwardTtlMs = 3_600_000;
 
 /**
  * A simulated cluster and its clients in one process, with virtual time and fault injection. Use it for
@@ -122,6 +135,7 @@ export class World extends Faults implements AsyncDisposable {
   readonly #clock: VirtualClock;
   readonly #random: Random;
   readonly #idBase: number;
+  readonly #isFastForward: boolean;
   readonly #inner: Transport;
   readonly #revisions: RevisionHistory;
   readonly #catchUp: WatchCatchUp;
@@ -130,11 +144,12 @@ export class World extends Faults implements AsyncDisposable {
   #disposed: Promise<void> | undefined;
 
   static open(options: WorldOptions = {}): Promise<World> {
-    const { seed = 1, members = 3, drain, trace = true } = options;
+    const { seed = 1, members = 3, drain, fastForward = false, trace = !fastForward } = options;
     if (!Number.isSafeInteger(seed)) throw new RangeError(`seed must be an integer, got ${seed}`);
     if (!Number.isInteger(members) || members < 1)
       throw new RangeError(`members must be an integer of at least 1, got ${members}`);
-    return Promise.resolve(new World({ seed, members, trace, ...(drain && { drain }) }));
+    if (typeof fastForward !== 'boolean') throw new TypeError('fastForward must be true or false');
+    return Promise.resolve(new World({ seed, members, trace, fastForward, ...(drain && { drain }) }));
   }
 
   private constructor({
@@ -142,6 +157,7 @@ export class World extends Faults implements AsyncDisposable {
     members: count,
     drain,
     trace,
+    fastForward = false,
   }: WorldOptions & { seed: number; members: number }) {
     const clock = new VirtualClock(drain);
     const random = new Random(seed);
@@ -153,6 +169,7 @@ export class World extends Faults implements AsyncDisposable {
     const engine = new Engine({
       runtime: runtimeOf(0),
       onRevision: (revision) => revisions.record(revision),
+      leaseScan: fastForward ? 'at-expiry' : 'periodic',
     });
     const catchUp = new WatchCatchUp(clock);
     const recorder = new Trace(trace ? () => clock.now() : undefined);
@@ -160,6 +177,7 @@ export class World extends Faults implements AsyncDisposable {
     this.#clock = clock;
     this.#random = random;
     this.#idBase = idBase;
+    this.#isFastForward = fastForward;
     this.#revisions = revisions;
     this.#catchUp = catchUp;
     this.#inner = new MemoryTransport(this.engine, endpoints);
@@ -173,6 +191,7 @@ export class World extends Faults implements AsyncDisposable {
     const client = Conclave.over(peer.transport, {
       ...options,
       holder: options.holder ?? peer.name,
+      ...(this.#isFastForward && { sessionTtlMs: options.sessionTtlMs ?? fastForwardTtlMs }),
       runtime: peer.runtime,
       startThread: peer.thread?.start.bind(peer.thread),
       process: { host: peer.name, pid: this.peers.length }, // identical on every machine
@@ -200,6 +219,7 @@ export class World extends Faults implements AsyncDisposable {
       random: this.#random.split(index),
       idBase: this.#idBase,
       isTraced: this.trace.isOn,
+      minFaultCheckMs: this.#isFastForward ? fastForwardCheckMs : 0,
       onProbe: (at, probe) => this.#probes.pass(at, probe),
       onTraffic: (...words) => this.trace.add(...words),
     });

@@ -46,6 +46,9 @@ export class StallDetector {
 
   #tick(): void {
     this.#ticks = [...this.#ticks, this.#runtime.now()].slice(-ticksKept);
-    this.#timer = this.#runtime.setTimer(tickMs, () => this.#tick(), { background: true });
+    this.#timer = this.#runtime.setTimer(tickMs, () => this.#tick(), {
+      background: true,
+      isFaultCheck: true,
+    });
   }
 }

@@ -215,7 +215,7 @@ async function resyncPeriodically(
   let before: RangeState | undefined;
   try {
     while (true) {
-      await sleep(runtime, resyncIntervalMs, { background: true, signal });
+      await sleep(runtime, resyncIntervalMs, { background: true, isFaultCheck: true, signal });
       const readAt = runtime.now();
       // A failed read says nothing about the watch.
       const response = await store.get(target, { signal, keysOnly: true }).catch((error: unknown) => {

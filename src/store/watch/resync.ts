@@ -72,7 +72,10 @@ export class PeriodicResync {
 
   #schedule(): void {
     const delayMs = this.#due.length > 0 ? this.#batchDelayMs : resyncIntervalMs;
-    this.#timer = this.#runtime.setTimer(delayMs, () => void this.#resync(), { background: true });
+    this.#timer = this.#runtime.setTimer(delayMs, () => void this.#resync(), {
+      background: true,
+      isFaultCheck: true,
+    });
   }
 
   /** Sends the batches sequentially, so that thousands of watchers do not cause a burst. Never rejects. */

@@ -163,7 +163,11 @@ export class WatchLink {
     const { heartbeatMs } = this.#options;
     const dueAt = this.#runtime.now() + heartbeatMs;
     const beat = (): void => this.#beat(dueAt);
-    this.#timer = this.#runtime.setTimer(heartbeatMs, beat, { background: true, isLimit: true });
+    this.#timer = this.#runtime.setTimer(heartbeatMs, beat, {
+      background: true,
+      isLimit: true,
+      isFaultCheck: true,
+    });
   }
 
   close(): void {

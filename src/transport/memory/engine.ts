@@ -19,7 +19,7 @@ import type {
 } from '../../store/transport.js';
 import type { JournalEntry } from './journal.js';
 import { KeepAliveStream } from './keep-alive-stream.js';
-import { Lessor } from './lessor.js';
+import { type LeaseScan, Lessor } from './lessor.js';
 import { Mvcc, type WriteTransaction } from './mvcc.js';
 import { read } from './reading.js';
 import { etcdError } from './etcd-error.js';
@@ -56,6 +56,13 @@ export interface EngineOptions {
   readonly past?: readonly JournalEntry[];
   /** Called synchronously with each state change. */
   readonly journal?: (entry: JournalEntry) => void;
+  /**
+   * When to scan for expired leases.
+   *
+   * @default 'periodic'
+   * @internal
+   */
+  readonly leaseScan?: LeaseScan | undefined;
 }
 
 /** The etcd release that the engine imitates. The differential test compares the engine with this release. */
@@ -117,14 +124,16 @@ export class Engine {
     clusterId = 1n,
     past = [],
     journal,
+    leaseScan,
   }: EngineOptions) {
     this.#clusterId = clusterId;
-    this.#lessor = new Lessor(runtime, (id, keys) => {
+    const deleteKeys = (id: bigint, keys: readonly Uint8Array[]): void => {
       const write = this.#store.beginTransaction();
       for (const key of keys) write.remove({ key });
       write.commit();
       this.#journal?.({ kind: 'revocation', id });
-    });
+    };
+    this.#lessor = new Lessor(runtime, deleteKeys, leaseScan);
     this.#store = new Mvcc((changes) => {
       this.#journal?.({ kind: 'revision', changes });
       onRevision?.(this.#store.revision);

@@ -9,6 +9,9 @@ const maxTtlSeconds = 9_000_000_000;
 const scanIntervalMs = 500;
 const maxRevokesPerScan = 500;
 
+/** etcd scans periodically. A scan only at the earliest expiry saves 172,800 timers per simulated day. */
+export type LeaseScan = 'periodic' | 'at-expiry';
+
 interface LeaseRecord {
   readonly id: bigint;
   readonly ttlSeconds: number;
@@ -28,14 +31,20 @@ interface LeaseRecord {
 export class Lessor {
   readonly #runtime: Runtime;
   readonly #ended: (id: bigint, keys: readonly Uint8Array[]) => void;
+  readonly #leaseScan: LeaseScan;
   readonly #leases = new Map<bigint, LeaseRecord>();
   readonly #leaseOf = new Map<KeyText, LeaseRecord>();
   #scanTimer: Timer | undefined;
 
   /** @param ended deletes the keys of a revoked or expired lease in one revision, in the given order */
-  constructor(runtime: Runtime, ended: (id: bigint, keys: readonly Uint8Array[]) => void) {
+  constructor(
+    runtime: Runtime,
+    ended: (id: bigint, keys: readonly Uint8Array[]) => void,
+    leaseScan: LeaseScan = 'periodic',
+  ) {
     this.#runtime = runtime;
     this.#ended = ended;
+    this.#leaseScan = leaseScan;
   }
 
   has(id: bigint): boolean {
@@ -60,6 +69,7 @@ export class Lessor {
     };
     this.#refresh(lease);
     this.#leases.set(id, lease);
+    if (this.#leaseScan === 'at-expiry') this.close(); // the new lease may be the first to expire
     this.#scanTimer ??= this.#scanLater();
     return { id, ttlSeconds: lease.ttlSeconds };
   }
@@ -146,7 +156,9 @@ export class Lessor {
   }
 
   #scanLater(): Timer {
-    return this.#runtime.setTimer(scanIntervalMs, () => this.#scan(), { background: true });
+    const first = this.#leaseScan === 'at-expiry' ? this.#byExpiry()[0] : undefined;
+    const delayMs = first ? first.expiresAt - this.#runtime.now() : scanIntervalMs;
+    return this.#runtime.setTimer(delayMs, () => this.#scan(), { background: true });
   }
 
   #scan(): void {
