@@ -3,6 +3,7 @@ import { Conclave, type ConclaveOptions } from '../client/conclave.js';
 import type { Probe } from '../base/probes.js';
 import { Engine } from '../transport/memory/engine.js';
 import { MemoryTransport } from '../transport/memory/transport.js';
+import { loadCronParser } from '../queue/schedule/calendar.js';
 import { Store } from '../store/store.js';
 import type { Transport, WatchRequest } from '../store/transport.js';
 import { AccessControl } from './access-control.js';
@@ -149,7 +150,9 @@ export class World extends Faults implements AsyncDisposable {
     if (!Number.isInteger(members) || members < 1)
       throw new RangeError(`members must be an integer of at least 1, got ${members}`);
     if (typeof fastForward !== 'boolean') throw new TypeError('fastForward must be true or false');
-    return Promise.resolve(new World({ seed, members, trace, fastForward, ...(drain && { drain }) }));
+    const create = (): World => new World({ seed, members, trace, fastForward, drain });
+    // Virtual time would race ahead while a schedule loads the parser. A schedule also reports a failure to load it.
+    return loadCronParser().then(create, create);
   }
 
   private constructor({

@@ -13,7 +13,7 @@ it('runs a daily schedule on time, with few requests and timers', async () => {
   await using world = await World.open({ fastForward: true, drain });
   const client = await world.client();
   const queue = client.queue('reports');
-  await queue.schedule('nightly', '0 3 * * *');
+  await world.run(queue.schedule('nightly', '0 3 * * *')); // the first use of the cron parser takes no time
   const starts: Date[] = [];
   void queue.work(() => void starts.push(new Date(client.store.runtime.wallNow())));
 

@@ -1,3 +1,4 @@
+import type * as Croner from 'croner';
 import { checkIntegerRange } from '../../base/numbers.js';
 import { toDate } from '../../base/runtime.js';
 import { checkOptions } from '../../base/wait.js';
@@ -120,12 +121,18 @@ function checkTimeZone(timeZone: unknown = 'UTC', label: string): string {
   return timeZone;
 }
 
+let cronParser: typeof Croner | undefined;
+
 /** Imports the parser lazily, so that applications without cron schedules never load it. */
+export async function loadCronParser(): Promise<typeof Croner> {
+  return (cronParser ??= await import('croner'));
+}
+
 async function cronCalendar(
   { cron, timeZone }: { readonly cron: string; readonly timeZone: string },
   label: string,
 ): Promise<Calendar> {
-  const { Cron, CronPattern } = await import('croner');
+  const { Cron, CronPattern } = await loadCronParser();
   const mode = '5-or-6-parts';
   const parse = (): InstanceType<typeof Cron> => {
     try {

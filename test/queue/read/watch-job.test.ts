@@ -1,5 +1,6 @@
 import { describe, expect, it, vi } from 'vitest';
 import { type Conclave, type Queue, type QueueEvent, toText } from '../../../src/index.js';
+import type { JobStreamOptions } from '../../../src/queue/read/events.js';
 import type { JobStreamEvent } from '../../../src/queue/read/watch-job.js';
 import { World } from '../../../src/testing/world.js';
 import { libraryOf } from '../../evidence/simulation/released.js';
@@ -9,7 +10,7 @@ import { mentioning } from '../../support/mentioning.js';
 type Stream = AsyncGenerator<JobStreamEvent, void, undefined>;
 
 function eventsOf(client: Conclave, options: { id: unknown; signal?: AbortSignal }): Stream {
-  return client.queue('q').events(options) as Stream;
+  return client.queue('q').events(options as JobStreamOptions);
 }
 
 /** Collects the events of a stream. `ended` resolves to its error, if any. */
