@@ -30,6 +30,10 @@ export type ErrorCode =
 const brand = Symbol.for('conclave.error');
 
 export abstract class ConclaveError extends Error {
+  static {
+    serializable(this.prototype);
+  }
+
   abstract readonly code: ErrorCode;
   /**
    * Set if `enqueueAll` or `enqueueFlow` failed after storing some jobs. It has an entry for each job of the call,
@@ -80,10 +84,6 @@ export interface HoldFacts {
 
 /** The hold was lost, or may have been. Stop the work that it protects. `cause` gives the reason. */
 export class HoldLostError extends ConclaveError {
-  static {
-    serializable(this.prototype);
-  }
-
   readonly code = 'HOLD_LOST';
   readonly key: string;
   readonly fencingToken: bigint;
@@ -140,10 +140,6 @@ export class OutcomeUnknownError extends ConclaveError {
 
 /** The requested revision has been compacted. Read again at the current revision. */
 export class CompactedError extends ConclaveError {
-  static {
-    serializable(this.prototype);
-  }
-
   readonly code = 'COMPACTED';
   /** The oldest revision that is still available, or 0n if the server did not report it. */
   readonly compactRevision: bigint;
@@ -201,10 +197,6 @@ export class BrokenBarrierError extends ConclaveError {
  * Pass the existing hold to the code that needs it, or create the lock with `reentrant: true`.
  */
 export class AlreadyHeldError extends ConclaveError {
-  static {
-    serializable(this.prototype);
-  }
-
   readonly code = 'ALREADY_HELD';
   readonly key: string;
   readonly fencingToken: bigint;
@@ -218,10 +210,6 @@ export class AlreadyHeldError extends ConclaveError {
 
 /** etcd rejected a guarded transaction because the hold that guards it is gone. Nothing was written. */
 export class FencedOutError extends ConclaveError {
-  static {
-    serializable(this.prototype);
-  }
-
   readonly code = 'FENCED_OUT';
   readonly key: string;
   readonly fencingToken: bigint;

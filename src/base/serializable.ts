@@ -1,5 +1,8 @@
+import { inspect } from 'node:util';
+
 /**
  * Lets `JSON.stringify` serialize an object or array that has bigint fields, which become decimal strings.
+ * An error also gets its message.
  * The added `toJSON` is not enumerable and the prototype stays the same, so deep equality is unaffected.
  *
  * Nested objects need a call of their own, because they may be the user's values, which must not be changed.
@@ -29,13 +32,28 @@ export function serializableMap<T extends ReadonlyMap<string, unknown>>(map: T):
   return Object.defineProperty(map, 'toJSON', entriesAsJson);
 }
 
+/** Makes `console.log` and `util.inspect` show only what `toJSON` returns. Applies to a prototype too. */
+export function inspectedAsJson(value: { toJSON(): object }): void {
+  Object.defineProperty(value, inspect.custom, jsonForInspect);
+}
+
+/** Makes `JSON.stringify`, `console.log` and `util.inspect` show `summary` instead of the fields of an object. */
+export function summarized<T extends object>(value: T, summary: object): T {
+  const summarize = hidden(() => summary);
+  return Object.defineProperties(value, { toJSON: summarize, [inspect.custom]: summarize });
+}
+
+const jsonForInspect = hidden(function (this: { toJSON(): object }): object {
+  return this.toJSON();
+});
+
 const fieldsAsJson = hidden(function toJSON(this: object): object {
   const convert = (part: unknown): unknown =>
     // An application that has given bigints a `toJSON` keeps its own format.
     typeof part === 'bigint' && !('toJSON' in BigInt.prototype) ? String(part) : part;
   if (Array.isArray(this)) return this.map(convert);
   const fields = Object.fromEntries(Object.entries(this).map(([name, part]) => [name, convert(part)]));
-  return this instanceof Error ? errorWith(fields, this) : fields;
+  return this instanceof Error ? errorWith({ ...fields, message: this.message }, this) : fields;
 });
 
 /** A replacer receives the result of `toJSON`, so the result is still a map for a replacer that converts maps. */
@@ -50,7 +68,7 @@ const entriesAsJson = hidden(function toJSON(this: ReadonlyMap<string, unknown>)
  */
 function errorWith(fields: object, error: Error): object {
   const copy = Object.create(Object.getPrototypeOf(error) as object, { toJSON: hidden(undefined) }) as object;
-  for (const name of Object.getOwnPropertyNames(error))
+  for (const name of Reflect.ownKeys(error))
     if (!Object.hasOwn(fields, name)) Object.defineProperty(copy, name, hidden(Reflect.get(error, name)));
   return Object.defineProperties(copy, Object.getOwnPropertyDescriptors(fields));
 }

@@ -1,4 +1,5 @@
 import type { Signal } from '../base/cancellation.js';
+import { serializable } from '../base/serializable.js';
 import type { AdminCalls, AdminMethod, SnapshotPiece } from './admin/admin-calls.js';
 import type { GetOp, KeyRange, PutOp, RemoveOp, TxnOp } from './model/operations.js';
 import type {
@@ -234,6 +235,10 @@ export type TransportStatus =
   | 'unauthenticated';
 
 export class TransportError extends Error {
+  static {
+    serializable(this.prototype);
+  }
+
   override readonly name = 'TransportError';
   readonly status: TransportStatus;
   /** The server's original message, which `store/request/outcome.ts` uses to classify the error. */

@@ -161,13 +161,14 @@ function resultsThatNeedToJson(): string[] {
   return [...new Set(results.map(([name]) => name))];
 }
 
-/** Copies a result into plain data without any `toJSON`. */
+/** Copies a result into plain data without any `toJSON`. With `String`, that is what JSON should contain. */
 function plain(value: unknown, convert: (part: bigint) => unknown): unknown {
   if (typeof value === 'bigint') return convert(value);
   if (typeof value !== 'object' || value === null || value instanceof Date || ArrayBuffer.isView(value))
     return value;
   if (Array.isArray(value)) return value.map((each) => plain(each, convert));
   const entries = value instanceof Map ? [...(value as Map<string, unknown>)] : Object.entries(value);
+  if (value instanceof Error && convert === String) entries.push(['message', value.message]);
   return Object.fromEntries(entries.map(([name, each]) => [name, plain(each, convert)]));
 }
 

@@ -314,6 +314,11 @@ export class Delivery<T = unknown, Result = unknown> extends Hold {
     return reporting;
   }
 
+  /** Identifies the delivery in a log. Omits `value`, which may contain secrets. */
+  override toJSON(): { id: string; attempt: number; key: string; fencingToken: string } {
+    return { id: this.id, attempt: this.attempt, ...super.toJSON() };
+  }
+
   /** Starts the attempt and its timeout, in the async context of the code that gets the job. @internal */
   begin(): void {
     this.assignToCallback();

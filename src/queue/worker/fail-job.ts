@@ -1,3 +1,4 @@
+import { serializable } from '../../base/serializable.js';
 import { failureText } from '../model/attempts.js';
 
 const brand = Symbol.for('conclave.fail-job');
@@ -7,6 +8,10 @@ const brand = Symbol.for('conclave.fail-job');
  * further attempts.
  */
 export class FailJob extends Error {
+  static {
+    serializable(this.prototype);
+  }
+
   override readonly name = 'FailJob';
 
   /**
