@@ -1,5 +1,5 @@
-import { report } from './diagnostics.js';
 import { type ErrorCode, isConclaveError } from './errors.js';
+import type { Reporter } from './reporter.js';
 import type { Clock } from './runtime.js';
 
 /** A long-running call that is not doing its work. See `Health.failures`. */
@@ -39,11 +39,13 @@ const recoveryMs = 5_000;
 /** Tracks the long-running calls that are retrying or have ended with an error. */
 export class CallFailures {
   readonly #clock: Clock;
+  readonly #reporter: Reporter;
   readonly #retrying = new Map<CallMonitor, Entry>();
   readonly #ended = new Map<string, Entry>();
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, reporter: Reporter) {
     this.#clock = clock;
+    this.#reporter = reporter;
   }
 
   list(): CallFailure[] {
@@ -84,7 +86,7 @@ export class CallFailures {
   }
 
   #publish(call: string, state: Entry['state'], error: unknown): Entry {
-    report('conclave:call-failed', () => ({ call, state, error }));
+    this.#reporter.report('conclave:call-failed', () => ({ call, state, error }));
     const reason = isConclaveError(error) && ({ code: error.code, message: error.message } as const);
     return { call, state, since: this.#clock.now(), until: Infinity, ...reason };
   }

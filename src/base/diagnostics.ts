@@ -18,10 +18,30 @@ export interface DiagnosticEvents {
   /** A hold was lost, or must be assumed lost. */
   'conclave:lost': { key: string; fencingToken: bigint; heldMs: number; error: Error };
   /**
-   * A `queue.work` handler threw or timed out, or a job failed schema validation. The job is retried or
-   * dead-lettered.
+   * An attempt of a job failed, or its worker was lost. The process that stores the failure publishes it.
+   * `queue` is a description, such as `queue "mails"`. `error` is undefined after a `retry()` without one.
    */
-  'conclave:job-failed': { queue: string; id: string; attempt: number; error: unknown };
+  'conclave:job-failed': {
+    namespace: string;
+    queue: string;
+    queueName: string;
+    id: string;
+    attempt: number;
+    error: unknown;
+  };
+  /**
+   * A job was dead-lettered. `error` is the error of its last attempt, if that caused it. `dependency` is the
+   * id of the job whose outcome caused it.
+   */
+  'conclave:job-dead': {
+    namespace: string;
+    queue: string;
+    queueName: string;
+    id: string;
+    reason: 'failed' | 'crashed' | 'expired' | 'unreadable';
+    error?: unknown;
+    dependency?: string | undefined;
+  };
   /** A configuration value or setting changed. `revision` is 0n if the fallback is in effect. */
   'conclave:config-changed': { key: string; revision: bigint };
   /**
@@ -35,6 +55,8 @@ export interface DiagnosticEvents {
   'conclave:keep-alive': { leaseId: bigint; endpoint: string; latencyMs: number };
   /** A request, a stream or a whole protocol step is being retried. */
   'conclave:retry': { what: string; attempt: number; error: unknown };
+  /** The client changed its endpoint, and the new endpoint has responded. */
+  'conclave:failover': { from: string; to: string };
   /** A long-running call had an error. See `Health.failures`. */
   'conclave:call-failed': { call: string; state: 'retrying' | 'ended'; error: unknown };
   /**
@@ -44,6 +66,10 @@ export interface DiagnosticEvents {
   'conclave:other-store': { revision: bigint; known: bigint };
   /** A timer fired late because the event loop was blocked or the process was paused. */
   'conclave:event-loop-lag': { lagMs: number };
+  /** A `shutdown` started, or finished closing the client. */
+  'conclave:shutdown': { namespace: string; state: 'started' | 'finished' };
+  /** A problem that does not fail a call. */
+  'conclave:warning': { message: string; error?: unknown };
 }
 
 /**
@@ -56,22 +82,35 @@ const channels: Readonly<Record<keyof DiagnosticEvents, Channel>> = {
   'conclave:released': channel('conclave:released'),
   'conclave:lost': channel('conclave:lost'),
   'conclave:job-failed': channel('conclave:job-failed'),
+  'conclave:job-dead': channel('conclave:job-dead'),
   'conclave:config-changed': channel('conclave:config-changed'),
   'conclave:config-failed': channel('conclave:config-failed'),
   'conclave:session-opened': channel('conclave:session-opened'),
   'conclave:session-lost': channel('conclave:session-lost'),
   'conclave:keep-alive': channel('conclave:keep-alive'),
   'conclave:retry': channel('conclave:retry'),
+  'conclave:failover': channel('conclave:failover'),
   'conclave:call-failed': channel('conclave:call-failed'),
   'conclave:other-store': channel('conclave:other-store'),
   'conclave:event-loop-lag': channel('conclave:event-loop-lag'),
+  'conclave:shutdown': channel('conclave:shutdown'),
+  'conclave:warning': channel('conclave:warning'),
 };
 
-/** Publishes one event. `payload` is called only if the channel has subscribers. */
+/**
+ * Publishes one event. `payload` is called only if there is a subscriber or a listener. An event that belongs to
+ * a client goes through its `Reporter`.
+ */
 export function report<Name extends keyof DiagnosticEvents>(
   name: Name,
   payload: () => DiagnosticEvents[Name],
+  listener?: (event: DiagnosticEvents[Name]) => void,
 ): void {
   const target = channels[name];
-  if (target.hasSubscribers) outsideCallbacks(() => target.publish(serializable(payload())));
+  if (!target.hasSubscribers && !listener) return;
+  outsideCallbacks(() => {
+    const event = payload();
+    listener?.(event);
+    if (target.hasSubscribers) target.publish(serializable(event));
+  });
 }

@@ -62,17 +62,27 @@ export function isConclaveError<Code extends ErrorCode = ErrorCode>(
 }
 
 /**
- * A wait exceeded its `timeoutMs`. Nothing is held. If the call had joined a wait queue, its ticket (its key
- * in etcd) is removed in the background.
+ * A `timeoutMs` elapsed:
+ *
+ * - Without `jobId`, a wait timed out and nothing was acquired. If the call had joined a wait queue, its ticket
+ *   (its key in etcd) is removed in the background.
+ * - With `jobId`, an attempt of that job ran too long. Its handler may have had effects, and may still be running.
  */
 export class WaitTimeoutError extends ConclaveError {
   readonly code = 'WAIT_TIMEOUT';
-  /** How long the call waited, in milliseconds. */
+  /** How long the call waited or the attempt ran, in milliseconds. */
   readonly waitedMs: number;
+  /** The id of the job whose attempt timed out. Omitted for a wait, including `queue.waitFor`. */
+  declare readonly jobId?: string;
 
-  constructor(message: string, waitedMs: number, options?: ErrorOptions) {
+  constructor(
+    message: string,
+    waitedMs: number,
+    options?: ErrorOptions & { readonly jobId?: string | undefined },
+  ) {
     super(message, options);
     this.waitedMs = waitedMs;
+    if (options?.jobId !== undefined) this.jobId = options.jobId;
   }
 }
 

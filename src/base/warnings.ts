@@ -1,9 +1,24 @@
+import { inspect } from 'node:util';
+import { report } from './diagnostics.js';
+
+/** Wraps the error behind a warning, because any value can be thrown, including undefined. */
+export interface WarningCause {
+  readonly error: unknown;
+}
+
 const maxRemembered = 1_000;
 const emitted = new Set<string>();
 
-/** Emits a process warning of type `ConclaveWarning`, for a problem that no caller would learn of otherwise. */
-export function emitWarning(message: string, detail?: string): void {
-  process.emitWarning(message, { type: 'ConclaveWarning', ...(detail !== undefined && { detail }) });
+/**
+ * Emits a process warning of type `ConclaveWarning`, for a problem that no caller would learn of otherwise. A
+ * warning that belongs to a client goes through its `Reporter`.
+ */
+export function emitWarning(message: string, cause?: WarningCause): void {
+  report('conclave:warning', () => ({ message, ...cause }));
+  process.emitWarning(message, {
+    type: 'ConclaveWarning',
+    ...(cause && { detail: inspectThrown(cause.error) }),
+  });
 }
 
 /**
@@ -15,4 +30,13 @@ export function warnOnce(message: string, key: string = message): void {
   if (emitted.has(key) || emitted.size >= maxRemembered) return;
   emitted.add(key);
   emitWarning(message);
+}
+
+/** Inspecting a thrown value can run its getters, which may throw. */
+function inspectThrown(error: unknown): string {
+  try {
+    return inspect(error);
+  } catch {
+    return 'The thrown value cannot be displayed.';
+  }
 }

@@ -1,5 +1,6 @@
 import { hostname } from 'node:os';
 import { checkNamespace, type Place, sessionKey } from '../base/keys.js';
+import type { Reporter } from '../base/reporter.js';
 import { keepProcessAlive, type Runtime } from '../base/runtime.js';
 import { checkNumber } from '../base/numbers.js';
 import { checkOptions, checkTimeout } from '../base/wait.js';
@@ -13,6 +14,8 @@ import {
 import { type Health, healthOf, type HealthOptions } from './health.js';
 import type { LineKind } from '../core/wait-queue/kinds.js';
 import { type ListEntry, listWaitQueues, type ListOptions } from './list-wait-queues.js';
+import { reporterFor } from './logging/event-log.js';
+import type { Logger } from './logging/logger.js';
 import { type KeepAliveOptions, maxStallOf } from '../core/session/keep-alive-options.js';
 import { KeepAliveThread } from '../core/session/keep-alive-thread.js';
 import { keysPerLeaseWithUser } from '../core/session/lease-pool.js';
@@ -54,6 +57,13 @@ export interface ConclaveOptions extends KeepAliveOptions {
    */
   readonly holder?: string | undefined;
   /**
+   * A logger, such as pino or `console`, for the problems of this client and its children: lost sessions and
+   * holds, failovers, failed jobs and warnings. It also gets the start and end of a shutdown.
+   *
+   * @default no logging, and warnings are process warnings
+   */
+  readonly logger?: Logger | undefined;
+  /**
    * The source of time and randomness. Override it in tests.
    *
    * @default the system's clocks and randomness
@@ -68,6 +78,8 @@ export interface FoundationOptions extends ConclaveOptions {
   readonly keepsAlive?: boolean;
   /** The host name and process ID that other clients see. @default this host and process */
   readonly process?: { readonly host: string; readonly pid: number };
+  /** Replaces `logger` if the transport already reports to it. @internal */
+  readonly reporter?: Reporter | undefined;
   /** Starts the thread for `keepAlive: 'thread'`. @internal */
   readonly startThread?: StartThread | undefined;
   /** Overrides the number of keys at which a lease is full, even without a user. For tests. @internal */
@@ -108,7 +120,8 @@ export class Conclave extends Primitives implements AsyncDisposable {
     const name = options.holder ?? `${host}:${pid}`;
     checkTimeout(dialTimeoutMs, 'dialTimeoutMs');
     const watchHeartbeatMs = heartbeatOf(checkTtl(sessionTtlMs, 'sessionTtlMs'));
-    const store = new Store(transport, { runtime, timeoutMs: dialTimeoutMs, watchHeartbeatMs });
+    const { reporter = reporterFor(options.logger, runtime) } = options;
+    const store = new Store(transport, { runtime, reporter, timeoutMs: dialTimeoutMs, watchHeartbeatMs });
     const holder = { name, host, pid, ns: namespace };
     const thread = threadFor(store, options, watchHeartbeatMs);
     thread?.start();
@@ -275,7 +288,7 @@ export class Conclave extends Primitives implements AsyncDisposable {
    * @throws TypeError, RangeError for invalid options
    */
   shutdownOnSignals(options: SignalShutdownOptions = {}): void {
-    shutdownOnSignals((each) => this.shutdown(each), this.client.closed, options);
+    shutdownOnSignals((each) => this.shutdown(each), this.client, options);
   }
 
   /**

@@ -1,10 +1,9 @@
 import { addressText, normalizeAddresses } from '../base/addresses.js';
-import { report } from '../base/diagnostics.js';
 import { UnsupportedError } from '../base/errors.js';
 import { defaultNamespace } from '../base/keys.js';
+import type { Reporter } from '../base/reporter.js';
 import { clockOriginMs, type Runtime, sharedClockMs, systemRuntime } from '../base/runtime.js';
 import { checkOptions, raceSignal } from '../base/wait.js';
-import { emitWarning } from '../base/warnings.js';
 import { Conclave, type ConclaveOptions, type FoundationOptions } from './conclave.js';
 import type { EtcdTransportOptions } from '../transport/etcd/options.js';
 import { EtcdTransport } from '../transport/etcd/transport.js';
@@ -14,6 +13,7 @@ import {
   type FirstAnswerOptions,
   firstResponseOptions,
 } from './first-response.js';
+import { reporterFor } from './logging/event-log.js';
 import { Engine } from '../transport/memory/engine.js';
 import { type SharedEngine, sharedEngines } from '../transport/memory/shared-engines.js';
 import { MemoryTransport } from '../transport/memory/transport.js';
@@ -25,7 +25,7 @@ export interface ConnectOptions
   extends
     ConclaveOptions,
     FirstAnswerOptions,
-    Omit<EtcdTransportOptions, 'endpoints' | 'runtime' | 'dialTimeoutMs'> {
+    Omit<EtcdTransportOptions, 'endpoints' | 'runtime' | 'reporter' | 'dialTimeoutMs'> {
   /**
    * The endpoints of one cluster, as an array or a comma-separated string. Each is `http://host:port`,
    * `https://host:port`, `unix:///path` or `unixs:///path`, as a string or a `URL`. A bare `host:port` uses
@@ -43,10 +43,11 @@ export interface ConnectOptions
 
 /** The options after each `URL` was converted to a string. */
 type TextOptions = ConnectOptions & Pick<EtcdTransportOptions, 'endpoints'>;
+type ClientOptions = TextOptions & { readonly reporter: Reporter };
 
 const knownOptions = [
   ...['endpoints', 'etcd3', 'username', 'password', 'tls', 'dialTimeoutMs'],
-  ...['namespace', 'sessionTtlMs', 'holder', 'keepAlive', 'maxStallMs', 'runtime'],
+  ...['namespace', 'sessionTtlMs', 'holder', 'keepAlive', 'maxStallMs', 'logger', 'runtime'],
   ...firstResponseOptions,
 ];
 const memoryScheme = 'memory:';
@@ -83,10 +84,11 @@ export async function connect(
   target: string | URL | ConnectOptions,
   ...ignored: unknown[]
 ): Promise<Conclave> {
-  const options = optionsOf(target);
+  const given = optionsOf(target);
+  const runtime = given.runtime ?? systemRuntime;
+  const options = { ...given, reporter: reporterFor(given.logger, runtime) };
   warnOfIgnored(ignored[0], options);
   checkFirstResponseOptions(options);
-  const runtime = options.runtime ?? systemRuntime;
   const hasThread = maxStallOf(options) !== undefined;
   if (hasThread && runtime !== systemRuntime)
     throw new TypeError(
@@ -125,7 +127,7 @@ function optionsOf(target: string | URL | ConnectOptions | null): TextOptions {
  * pass them. Applying them could change the namespace, so that new replicas would use different keys than old
  * ones.
  */
-function warnOfIgnored(second: unknown, { namespace = defaultNamespace }: ConnectOptions): void {
+function warnOfIgnored(second: unknown, { namespace = defaultNamespace, reporter }: ClientOptions): void {
   if (typeof second !== 'object' || second === null) return;
   const names = Object.keys(second).join(', ');
   if (names === '') return;
@@ -135,19 +137,19 @@ function warnOfIgnored(second: unknown, { namespace = defaultNamespace }: Connec
       ? `, not ${JSON.stringify(wanted)}. It shares no locks or queues with clients in that namespace, so both ` +
         'can hold a lock of the same name at once. Stop all clients that share them before you change it'
       : '';
-  emitWarning(
+  reporter.warn(
     `connect takes one argument and ignores ${names} in the second. Use connect({ endpoints, ${names} }) instead. ` +
       `This client uses the namespace ${JSON.stringify(namespace)}${consequence}.`,
   );
 }
 
-async function connectEtcd(runtime: Runtime, options: TextOptions): Promise<Conclave> {
+async function connectEtcd(runtime: Runtime, options: ClientOptions): Promise<Conclave> {
   const dialTimeoutMs = options.dialTimeoutMs ?? defaultDialTimeoutMs;
   const resolved = { ...options, runtime, dialTimeoutMs, keepsAlive: true };
   if (options.keepAlive !== 'thread') return openConclave(new EtcdTransport(resolved), resolved);
   // Loaded lazily because it uses `import.meta`, which is a syntax error under Jest.
   const { Launcher } = await import('./thread/launcher.js').catch(throwThreadUnsupported);
-  const launcher = new Launcher(resolved, { report, clockOriginMs, sharedClockMs });
+  const launcher = new Launcher(resolved, { reporter: options.reporter, clockOriginMs, sharedClockMs });
   return openConclave(new EtcdTransport(launcher.options), resolved, launcher);
 }
 
@@ -196,7 +198,7 @@ async function createConclave(transport: Transport, options: FoundationOptions):
   }
 }
 
-async function connectMemory(target: string, runtime: Runtime, options: ConnectOptions): Promise<Conclave> {
+async function connectMemory(target: string, runtime: Runtime, options: ClientOptions): Promise<Conclave> {
   const name = target.slice(memoryScheme.length);
   const engines = name === '' ? new Map<string, SharedEngine>() : sharedEngines();
   const shared = engines.get(name) ?? { engine: new Engine({ runtime, keptRevisions }), users: 0 };

@@ -74,14 +74,14 @@ export class StorageMonitor {
     const usage = await this.usage();
     if (usage && isNearQuota(usage) && !this.#hasWarnedOfQuota) {
       this.#hasWarnedOfQuota = true;
-      warn(`etcd's database size is ${usageText(usage)}`, quotaAdvice);
+      this.#warn(`etcd's database size is ${usageText(usage)}`, quotaAdvice);
     }
     const isLarge = usage ? usedShare(usage) >= minShareForHistory : revision > longHistory;
     if (!isLarge || this.#hasWarnedOfHistory) return;
     const oldest = revision > longHistory ? revision - longHistory : 1n;
     if (!(await this.#isRetained(key, oldest))) return;
     this.#hasWarnedOfHistory = true;
-    warn(
+    this.#warn(
       `etcd has not compacted its last ${revision - oldest + 1n} revisions, so auto-compaction may be off or too slow`,
       'set or shorten --auto-compaction-retention, which is off by default',
     );
@@ -93,11 +93,10 @@ export class StorageMonitor {
       () => false,
     );
   }
-}
 
-function warn(finding: string, advice: string): void {
-  process.emitWarning(
-    `${finding}. Once it is over quota, no lock can be acquired and no job enqueued. To prevent that, ${advice}.`,
-    'ConclaveWarning',
-  );
+  #warn(finding: string, advice: string): void {
+    this.#context.reporter.warn(
+      `${finding}. Once it is over quota, no lock can be acquired and no job enqueued. To prevent that, ${advice}.`,
+    );
+  }
 }

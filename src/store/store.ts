@@ -3,6 +3,7 @@ import { CallFailures, type CallMonitor } from '../base/call-failures.js';
 import { checkInt64 } from '../base/numbers.js';
 import { checkOptions, checkTimeout } from '../base/wait.js';
 import { operationOptions } from './model/checked-operations.js';
+import { Reporter } from '../base/reporter.js';
 import type { Clock, Runtime } from '../base/runtime.js';
 import { serializableResponse, staysInternal } from '../base/serializable.js';
 import { AdminCaller } from './admin/admin-caller.js';
@@ -66,6 +67,8 @@ export interface StoreOptions {
    * @default 1000
    */
   readonly watchHeartbeatMs?: number;
+  /** @internal */
+  readonly reporter?: Reporter | undefined;
 }
 
 export interface CommitOptions extends CallOptions, GroupCommitOptions {
@@ -110,6 +113,8 @@ export class Store {
   /** @internal */
   readonly runtime: Runtime;
   /** @internal */
+  readonly reporter: Reporter;
+  /** @internal */
   readonly context: StoreContext;
   /** @internal */
   readonly identity: ClusterIdentity;
@@ -126,14 +131,18 @@ export class Store {
   readonly #hub: WatchHub;
   readonly #transport: Transport;
   readonly #endpoints: Endpoints;
-  readonly #highWater = new HighWater();
+  readonly #highWater: HighWater;
 
-  constructor(unguarded: Transport, { runtime, timeoutMs = 5_000, watchHeartbeatMs = 1_000 }: StoreOptions) {
+  constructor(unguarded: Transport, options: StoreOptions) {
+    const { runtime, timeoutMs = 5_000, watchHeartbeatMs = 1_000, reporter = new Reporter() } = options;
     this.runtime = runtime;
+    this.reporter = reporter;
+    this.#highWater = new HighWater(reporter);
     this.#endpoints = new Endpoints(runtime, unguarded.endpoints);
     this.#endpoints.onOnlyOneFailed = (endpoint) => unguarded.redial?.(endpoint);
+    this.#endpoints.onFailover = (from, to) => reporter.report('conclave:failover', () => ({ from, to }));
     this.timeoutMs = checkTimeout(timeoutMs);
-    const shared = { runtime, endpoints: this.#endpoints, highWater: this.#highWater };
+    const shared = { runtime, reporter, endpoints: this.#endpoints, highWater: this.#highWater };
     this.identity = new ClusterIdentity({ ...shared, transport: unguarded }, timeoutMs);
     const transport = new GuardedTransport(unguarded, this.identity);
     this.#transport = transport;
@@ -144,7 +153,7 @@ export class Store {
     const permissions = new NestedPermissions(transport);
     this.txnLimit = new TxnLimit(transport, permissions);
     this.#groups = new GroupCommit(transport, runtime, { limit: this.txnLimit, permissions });
-    this.failures = new CallFailures(runtime);
+    this.failures = new CallFailures(runtime, reporter);
     this.watchMonitor = this.failures.monitor('watches');
     this.#hub = new WatchHub(context, watchHeartbeatMs, this.watchMonitor);
     this.lease = new Leases(this.#caller, new KeepAlive(context), runtime, timeoutMs);

@@ -134,7 +134,9 @@ describe('work', () => {
     await world.advance(1_000);
     await workingAgain;
     unsubscribe('conclave:job-failed', listen);
-    expect(reported).toEqual([{ queue: 'queue "q"', id: 'one', attempt: 1, error }]);
+    expect(reported).toEqual([
+      { namespace: 'conclave', queue: 'queue "q"', queueName: 'q', id: 'one', attempt: 1, error },
+    ]);
   });
 });
 

@@ -1,5 +1,6 @@
 import { getEventListeners } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { Reporter } from '../../src/base/reporter.js';
 import {
   AuthError,
   ClosedError,
@@ -33,8 +34,8 @@ function open(...names: readonly string[]): void {
   runtime = new ManualRuntime();
   transport = new ScriptedTransport(...names);
   endpoints = new Endpoints(runtime, names);
-  highWater = new HighWater();
-  caller = new Caller({ transport, runtime, endpoints, highWater }, dialTimeoutMs);
+  highWater = new HighWater(new Reporter());
+  caller = new Caller({ transport, runtime, reporter: new Reporter(), endpoints, highWater }, dialTimeoutMs);
 }
 
 beforeEach(() => open('a', 'b', 'c'));

@@ -16,13 +16,14 @@ const program = `
   const { parentPort, workerData } = require('node:worker_threads');
   const load = (file) => import(new URL(file, workerData.modules).href);
   void (async () => {
-    const [{ systemRuntime: runtime }, { EtcdTransport }, { Endpoints }, { HighWater }, { KeepAlive }] = await Promise.all(
-      ['base/runtime.js', 'transport/etcd/transport.js', 'store/request/endpoints.js', 'store/request/high-water.js', 'store/lease/keep-alive.js'].map(load),
+    const [{ systemRuntime: runtime }, { EtcdTransport }, { Endpoints }, { HighWater }, { KeepAlive }, { Reporter }] = await Promise.all(
+      ['base/runtime.js', 'transport/etcd/transport.js', 'store/request/endpoints.js', 'store/request/high-water.js', 'store/lease/keep-alive.js', 'base/reporter.js'].map(load),
     );
     const { endpoint, ttlMs, renewals } = workerData;
     const transport = new EtcdTransport({ endpoints: [endpoint], runtime, dialTimeoutMs: 5_000 });
     const endpoints = new Endpoints(runtime, transport.endpoints);
-    const keepAlive = new KeepAlive({ transport, runtime, endpoints, highWater: new HighWater() });
+    const reporter = new Reporter();
+    const keepAlive = new KeepAlive({ transport, runtime, reporter, endpoints, highWater: new HighWater(reporter) });
     parentPort.postMessage('ready');
     const [id] = await once(parentPort, 'message');
     keepAlive.add(id, { ttlMs, sentAt: runtime.now() }, {

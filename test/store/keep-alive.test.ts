@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { Reporter } from '../../src/base/reporter.js';
 import { AlreadyExistsError, ClosedError, type ConclaveError } from '../../src/base/errors.js';
 import { Endpoints } from '../../src/store/request/endpoints.js';
 import { HighWater } from '../../src/store/request/high-water.js';
@@ -19,8 +20,8 @@ beforeEach(() => {
   runtime = new ManualRuntime();
   transport = new ScriptedTransport('a', 'b', 'c');
   endpoints = new Endpoints(runtime, transport.endpoints);
-  highWater = new HighWater();
-  keepAlive = new KeepAlive({ transport, runtime, endpoints, highWater });
+  highWater = new HighWater(new Reporter());
+  keepAlive = new KeepAlive({ transport, runtime, reporter: new Reporter(), endpoints, highWater });
 });
 
 afterEach(() => {

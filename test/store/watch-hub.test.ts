@@ -1,3 +1,4 @@
+import { Reporter } from '../../src/base/reporter.js';
 import { toText } from '../../src/base/bytes.js';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { AuthError, ClosedError, CompactedError, type ConclaveError } from '../../src/base/errors.js';
@@ -21,8 +22,8 @@ beforeEach(() => {
   runtime = new ManualRuntime();
   transport = new ScriptedTransport('a', 'b', 'c');
   endpoints = new Endpoints(runtime, transport.endpoints);
-  highWater = new HighWater();
-  hub = new WatchHub({ transport, runtime, endpoints, highWater }, 1_000);
+  highWater = new HighWater(new Reporter());
+  hub = new WatchHub({ transport, runtime, reporter: new Reporter(), endpoints, highWater }, 1_000);
 });
 
 afterEach(() => {

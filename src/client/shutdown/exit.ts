@@ -1,4 +1,3 @@
-import { inspect } from 'node:util';
 import type { Signal } from '../../base/cancellation.js';
 import { isConclaveError } from '../../base/errors.js';
 import { emitWarning } from '../../base/warnings.js';
@@ -20,7 +19,7 @@ function onUncaught(error: unknown): void {
     // Closing causes these too, but they mean that work was left half done.
     emitWarning(
       'shutdown: a call failed, and its error was not caught. To let it finish, return its promise from onDrain.',
-      inspect(error),
+      { error },
     );
     process.exitCode = 1;
   }

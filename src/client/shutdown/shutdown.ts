@@ -1,7 +1,6 @@
 import { Cancellation } from '../../base/cancellation.js';
 import { systemRuntime } from '../../base/runtime.js';
 import { checkOptions, checkTimeout, raceSignal } from '../../base/wait.js';
-import { emitWarning } from '../../base/warnings.js';
 import { type ClientContext, defaultDrainTimeoutMs } from '../../core/context/client-context.js';
 import { warnOfExitBefore } from './exit.js';
 import { untilServersClose } from './servers.js';
@@ -62,7 +61,7 @@ export class ClientDrain {
     const ended = this.#ended;
     const timeOut = (): void => {
       const running = client.tasks.runningCallbacks();
-      if (running.length > 0 && !ended.aborted) emitWarning(timeoutMessage(running, timeoutMs));
+      if (running.length > 0 && !ended.aborted) client.reporter.warn(timeoutMessage(running, timeoutMs));
       ended.abort(undefined);
     };
     const timer =

@@ -1,13 +1,12 @@
 import { constants } from 'node:os';
 import { inspect } from 'node:util';
-import type { Signal } from '../../base/cancellation.js';
 import { flushTelemetry } from '../../base/flush.js';
 import { outsideCallbacks } from '../../base/outside-callbacks.js';
+import type { Reporter } from '../../base/reporter.js';
 import { sleep, systemRuntime } from '../../base/runtime.js';
 import { checkOptions, Wait } from '../../base/wait.js';
-import { emitWarning } from '../../base/warnings.js';
 import { whenAborted } from '../../base/when-aborted.js';
-import { defaultDrainTimeoutMs } from '../../core/context/client-context.js';
+import { type ClientContext, defaultDrainTimeoutMs } from '../../core/context/client-context.js';
 import { surviveClosedErrors } from './exit.js';
 import { abortTimeoutMs, checkShutdownOptions, type ShutdownOptions, shutdownOptions } from './shutdown.js';
 
@@ -38,10 +37,10 @@ const registrations = new Set<Registration>();
 const listening = new Set<NodeJS.Signals>();
 let signaledAt: number | undefined;
 
-/** Implements `Conclave.shutdownOnSignals`. @param closed unregisters the client when it aborts */
+/** Implements `Conclave.shutdownOnSignals`. A client is unregistered when it has closed. */
 export function shutdownOnSignals(
   shutdown: (options: ShutdownOptions) => Promise<void>,
-  closed: Signal,
+  { closed, reporter }: ClientContext,
   options: SignalShutdownOptions,
 ): void {
   checkOptions(options, [...shutdownOptions, 'signals', 'afterClose'], 'shutdownOnSignals');
@@ -51,8 +50,8 @@ export function shutdownOnSignals(
   if (typeof afterClose !== 'function')
     throw new TypeError('shutdownOnSignals: afterClose must be a function, such as () => pool.end()');
   const shutDown = async (): Promise<void> => {
-    await shutdown(others).catch((error: unknown) => fail('onDrain', error));
-    await runAfterClose(afterClose, timeoutMs).catch((error: unknown) => fail('afterClose', error));
+    await shutdown(others).catch((error: unknown) => fail(reporter, 'onDrain', error));
+    await runAfterClose(afterClose, timeoutMs).catch((error: unknown) => fail(reporter, 'afterClose', error));
   };
   const registration = {
     signals: signals === undefined ? defaultSignals : checkSignals(signals),
@@ -128,7 +127,7 @@ async function runAfterClose(afterClose: () => unknown, timeoutMs: number): Prom
   }
 }
 
-function fail(hook: string, error: unknown): void {
-  emitWarning(`shutdownOnSignals: ${hook} failed, so the process will exit with code 1`, inspect(error));
+function fail(reporter: Reporter, hook: string, error: unknown): void {
+  reporter.warn(`shutdownOnSignals: ${hook} failed, so the process will exit with code 1`, { error });
   process.exitCode = 1;
 }

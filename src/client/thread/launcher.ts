@@ -1,5 +1,5 @@
 import { MessageChannel, receiveMessageOnPort, Worker } from 'node:worker_threads';
-import type { report } from '../../base/diagnostics.js';
+import type { Reporter } from '../../base/reporter.js';
 import type { clockOriginMs, sharedClockMs } from '../../base/runtime.js';
 import type { EtcdTransportOptions } from '../../transport/etcd/options.js';
 import type { TlsOptions } from '../../transport/etcd/tls.js';
@@ -18,7 +18,7 @@ const secretNames = ['password', 'tls'] as const;
  * can load a second copy of its imports.
  */
 interface Library {
-  readonly report: typeof report;
+  readonly reporter: Reporter;
   readonly clockOriginMs: typeof clockOriginMs;
   readonly sharedClockMs: typeof sharedClockMs;
 }
@@ -119,7 +119,7 @@ export class Launcher {
     if (message.kind === 'clock') return this.#post({ kind: 'clock', ms: this.#library.sharedClockMs() });
     if (message.kind === 'read') return void this.#read(message.name);
     const { what, attempt, error } = message;
-    this.#library.report('conclave:retry', () => ({
+    this.#library.reporter.report('conclave:retry', () => ({
       what: `keep-alive thread: ${what}`,
       attempt,
       error: new Error(error),

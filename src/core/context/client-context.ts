@@ -1,11 +1,12 @@
 import { setMaxListeners } from 'node:events';
 import * as asyncMutex from 'async-mutex';
 import { type CallFailure, CallFailures } from '../../base/call-failures.js';
-import { untilAborted } from '../../base/when-aborted.js';
+import { untilAborted, whenAborted } from '../../base/when-aborted.js';
 import { CallOrder } from '../../base/call-order.js';
 import { Cancellation } from '../../base/cancellation.js';
 import { ClosedError } from '../../base/errors.js';
 import { PublicAbortController } from '../../base/outside-callbacks.js';
+import type { Reporter } from '../../base/reporter.js';
 import type { Runtime } from '../../base/runtime.js';
 import { checkTimeout, settledWithin } from '../../base/wait.js';
 import type { Store } from '../../store/store.js';
@@ -41,6 +42,7 @@ export class ClientContext {
   readonly store: Store;
   readonly options: SessionOptions;
   readonly runtime: Runtime;
+  readonly reporter: Reporter;
   readonly views: WaitQueueViews;
   /** The views for job queues, whose idle workers may wait for days and in thousands of wait queues. */
   readonly idleViews: WaitQueueViews;
@@ -85,7 +87,8 @@ export class ClientContext {
     setMaxListeners(0, this.stopping); // every part of an application may listen to it
     this.options = { ...options, stopping: this.stopping, tasks: this.tasks };
     this.runtime = options.runtime;
-    this.failures = new CallFailures(options.runtime);
+    this.reporter = store.reporter;
+    this.failures = new CallFailures(options.runtime, store.reporter);
     this.views = new WaitQueueViews(store, options.runtime);
     this.idleViews = new WaitQueueViews(store, options.runtime, { batchDelayMs: idleBatchDelayMs });
     this.closing = this.#closer.signal;
@@ -162,7 +165,7 @@ export class ClientContext {
     this.closing.throwIfAborted();
     const client = new ClientContext(this.store, options, { parent: this, isForOneSession });
     this.#children.add(client);
-    if (this.#shutdownReason) client.startDrain();
+    if (this.#shutdownReason) client.#startDrain();
     return client;
   }
 
@@ -187,9 +190,18 @@ export class ClientContext {
   /** Stops the long-running calls of this context and its children. Other calls keep working. Idempotent. */
   startDrain(): void {
     if (this.stopping.aborted) return;
+    const report = (state: 'started' | 'finished'): void =>
+      this.reporter.report('conclave:shutdown', () => ({ namespace: this.namespace, state }));
+    report('started');
+    whenAborted(this.closed, () => report('finished'));
+    this.#startDrain();
+  }
+
+  #startDrain(): void {
+    if (this.stopping.aborted) return;
     this.#shutdownReason = new ClosedError('this Conclave is shutting down');
     this.#stopper.abort(this.#shutdownReason);
-    for (const child of this.#children) child.startDrain();
+    for (const child of this.#children) child.#startDrain();
   }
 
   /** Interrupts the callbacks of the long-running calls of this context and its children, without closing. */

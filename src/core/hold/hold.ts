@@ -1,9 +1,9 @@
 import { TracedActivity, type Scope, within } from '../../base/activity.js';
 import { boundMethod } from '../../base/bound-method.js';
 import { Cancellation, type Signal } from '../../base/cancellation.js';
-import { report } from '../../base/diagnostics.js';
 import { HoldLostError, isConclaveError } from '../../base/errors.js';
 import { warnOfIgnoredOptions } from '../../base/ignored-options.js';
+import { inspectedAsJson } from '../../base/serializable.js';
 import { type Compare, type Op } from '../../store/model/operations.js';
 import type { Answer, TxnResult } from '../../store/model/results.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
@@ -40,6 +40,10 @@ interface CallbackOptions {
  * databases track the highest `fencingToken` they have seen.
  */
 export class Hold implements AsyncDisposable {
+  static {
+    inspectedAsJson(this.prototype);
+  }
+
   readonly key: string;
   /**
    * The fencing token, which is greater than the token of every earlier holder of the same resource. Tokens
@@ -151,7 +155,11 @@ export class Hold implements AsyncDisposable {
     );
     grant.join();
     session.options.runtime.probe('hold.granted');
-    report('conclave:acquired', () => ({ key: this.key, fencingToken: this.fencingToken, waitedMs }));
+    session.store.reporter.report('conclave:acquired', () => ({
+      key: this.key,
+      fencingToken: this.fencingToken,
+      waitedMs,
+    }));
     this.#activity =
       lock &&
       TracedActivity.start('hold', session.options.runtime, () => ({
@@ -462,7 +470,7 @@ export class Hold implements AsyncDisposable {
       if (this.#commitsInFlight > 0 && this.grant.isShared)
         await session.epoch.fenceThenRead([]).catch(() => {});
       if (await this.grant.leave()) {
-        report('conclave:released', () => this.#facts());
+        session.store.reporter.report('conclave:released', () => this.#facts());
         return;
       }
       const text = `${this.#title()} was lost before it was released: its ticket no longer existed`;
@@ -504,7 +512,7 @@ export class Hold implements AsyncDisposable {
     this.#unregister();
     this.#stopped.abort(this.#loss);
     this.#signalEnd();
-    report('conclave:lost', () => ({ ...this.#facts(), error: cause }));
+    this.session.store.reporter.report('conclave:lost', () => ({ ...this.#facts(), error: cause }));
     this.#activity?.fail(this.#loss).end();
     // Let local waiters proceed, and remove the remaining keys of a multi-lock.
     this.grant.ticket.isLost = true;

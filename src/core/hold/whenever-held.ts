@@ -3,7 +3,6 @@ import { isConclaveError } from '../../base/errors.js';
 import { inOwnContext } from '../../base/in-own-context.js';
 import { sleep } from '../../base/runtime.js';
 import { checkTimeout, raceSignal, Wait } from '../../base/wait.js';
-import { emitWarning } from '../../base/warnings.js';
 import { isAwaitingCredentials } from '../../store/request/rejections.js';
 import type { ClientContext } from '../context/client-context.js';
 import { checkDrainOptions, CallbackDrain, isCausedByDrain } from '../context/drain.js';
@@ -164,7 +163,7 @@ async function runWhileHeld<H extends Hold>(
         isCausedByStop(error, hold) || (isDraining && isCausedByDrain(error, drain.stopping));
       // The loop continues, but nothing else would reveal that a healthy hold was given up.
       if (isExpected && isConclaveError(error, 'HOLD_LOST') && error.inDoubt)
-        emitWarning(
+        client.reporter.warn(
           `${title}: released ${hold.key}, because assertHeld() threw while the session was only in doubt. ` +
             'To keep the hold, catch errors whose inDoubt is true, and check again later.',
         );

@@ -1,4 +1,3 @@
-import { report } from '../../base/diagnostics.js';
 import type { Timer } from '../../base/runtime.js';
 import { backoffMs, type BackoffPolicy, restartBackoff } from '../../store/request/retry.js';
 import type { Store } from '../../store/store.js';
@@ -118,6 +117,10 @@ export class KeepAliveThread {
     this.#thread = undefined;
     const delayMs = backoffMs(this.#store.runtime, this.#failures++, threadBackoff);
     this.#restart = this.#store.runtime.setTimer(delayMs, () => this.start(), { background: true });
-    report('conclave:retry', () => ({ what: 'keep-alive thread', attempt: this.#failures, error }));
+    this.#store.reporter.report('conclave:retry', () => ({
+      what: 'keep-alive thread',
+      attempt: this.#failures,
+      error,
+    }));
   }
 }

@@ -1,6 +1,5 @@
 import { callListener } from '../../base/call-listener.js';
 import type { Signal } from '../../base/cancellation.js';
-import { report } from '../../base/diagnostics.js';
 import { isConclaveError, SessionLostError, type SessionLostReason } from '../../base/errors.js';
 import { receiptPrefix, sessionKey } from '../../base/keys.js';
 import { type Link, LinkedList } from '../../base/linked-list.js';
@@ -186,7 +185,8 @@ export class Session {
     });
     this.#scheduleDeadline();
     group.members.add(this);
-    if (!this.#isExtension) report('conclave:session-opened', () => ({ leaseId, ttlMs: deadline.ttlMs }));
+    if (!this.#isExtension)
+      this.store.reporter.report('conclave:session-opened', () => ({ leaseId, ttlMs: deadline.ttlMs }));
   }
 
   /**
@@ -529,7 +529,10 @@ export class Session {
     }
     for (const wake of this.#renewalWaiters.splice(0)) wake();
     if (!this.#isExtension)
-      report('conclave:session-lost', () => ({ leaseId: this.leaseId, reason: error.reason }));
+      this.store.reporter.report('conclave:session-lost', () => ({
+        leaseId: this.leaseId,
+        reason: error.reason,
+      }));
   }
 
   /**

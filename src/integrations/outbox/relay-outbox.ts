@@ -66,10 +66,9 @@ async function runRelay<T, Id extends OutboxId>(options: OutboxOptions<T, Id>): 
       `${checked.title} already has a relay in this Conclave. Give each table its own name, because relays with the same name remove each other's ids.`,
     );
   if (options.name === undefined)
-    process.emitWarning(
+    client.reporter.warn(
       `${checked.title} has no name option, so it would share its checkpoint with any other table that feeds this queue. ` +
         `Pass name: ${JSON.stringify(name)} to keep this checkpoint, and give every other table a different name.`,
-      'ConclaveWarning',
     );
   names.add(name);
   try {

@@ -18,6 +18,8 @@ export interface PlannedMove extends Sized {
   /** Set if the job may enter a lane. Otherwise the position is meaningless. */
   readonly routing?: Routing;
   readonly build: (position: LanePosition) => Move;
+  /** Called when etcd has confirmed that the move was applied. */
+  readonly onApplied?: (() => void) | undefined;
 }
 
 /** The number of bodies per read. Each can be 1.5 MB. */
@@ -42,9 +44,10 @@ export async function moveJobs(
     if (outcomes?.length !== batch.length && batch.length > 1) {
       for (const half of chunks(batch, Math.ceil(batch.length / 2))) await commitOrSplit(half);
     } else if (outcomes) {
-      for (const [i, { id, routing }] of batch.entries()) {
+      for (const [i, { id, routing, onApplied }] of batch.entries()) {
         if (outcomes[i]) context.groups.promote(routing?.group);
         else conflicts.add(id);
+        if (outcomes[i]) onApplied?.();
       }
     }
   };

@@ -1,5 +1,4 @@
 import { toText } from '../../base/bytes.js';
-import { report } from '../../base/diagnostics.js';
 import { sleep, type Timer } from '../../base/runtime.js';
 import { weakMemo } from '../../base/weak-memo.js';
 import { whenAborted } from '../../base/when-aborted.js';
@@ -97,13 +96,17 @@ export async function reconcile(
 
 /** Publishes an error after which maintenance continues. @throws the signal's reason if it has aborted */
 export function reportRetry(
-  { layout, signal }: MaintenanceContext,
+  { client, layout, signal }: MaintenanceContext,
   subject: string,
   error: unknown,
   attempt = 1,
 ): undefined {
   signal.throwIfAborted();
-  report('conclave:retry', () => ({ what: `${layout.title}: maintenance of ${subject}`, attempt, error }));
+  client.reporter.report('conclave:retry', () => ({
+    what: `${layout.title}: maintenance of ${subject}`,
+    attempt,
+    error,
+  }));
   return undefined;
 }
 

@@ -1,7 +1,9 @@
 import { chunks } from '../../base/chunks.js';
-import { isConclaveError } from '../../base/errors.js';
+import { HoldLostError, isConclaveError } from '../../base/errors.js';
 import { get, type GetOp, prefix } from '../../store/model/operations.js';
+import { reportDeadLetter, reportFailedAttempt } from '../model/job-failures.js';
 import { runningAt, type RunningLocation } from '../model/location.js';
+import { attemptOf } from '../model/records.js';
 import type { JobTarget } from '../model/target.js';
 import { transition } from '../model/transition.js';
 import { ifReadable } from '../model/if-readable.js';
@@ -99,6 +101,7 @@ function moveOf(
   const { id, body, record, routing } = from;
   const { holder } = record;
   const at = context.client.runtime.wallNow();
+  const text = `its worker ${holder ? `${holder.name} ` : ''}was lost`;
   const build: PlannedMove['build'] = (position) => {
     if (!body) return discard(layout, from);
     if (from.cancelRevision)
@@ -110,8 +113,17 @@ function moveOf(
       from,
       to: isDead ? { kind: 'dead', reason: 'crashed', at } : waiting,
       losses,
-      failure: { at, error: `its worker ${holder ? `${holder.name} ` : ''}was lost` },
+      failure: { at, error: text },
     });
   };
-  return { id, bytes: bytesOf(record, isDead && body), routing, build };
+  const onApplied = (): void => {
+    if (!body || from.cancelRevision) return;
+    const error = new HoldLostError(`job ${JSON.stringify(id)}: ${text}`, {
+      key: from.key,
+      fencingToken: from.modRevision,
+    });
+    reportFailedAttempt(context, { id, attempt: attemptOf(record), error });
+    if (isDead) reportDeadLetter(context, { id, reason: 'crashed', error });
+  };
+  return { id, bytes: bytesOf(record, isDead && body), routing, build, onApplied };
 }

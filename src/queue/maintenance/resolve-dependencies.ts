@@ -8,6 +8,7 @@ import { idIn } from '../model/lane.js';
 import { isFinished } from '../model/dependencies.js';
 import type { HeldRecord } from '../model/records.js';
 import { whenDue } from '../model/target.js';
+import { reportDeadLetter } from '../model/job-failures.js';
 import { transition } from '../model/transition.js';
 import { DependencyCheck, type DependencyFailure } from './check-dependencies.js';
 import { DependencyGraph, type DependentJob, type Pending } from './dependency-graph.js';
@@ -191,7 +192,10 @@ async function failDependents(
         const wasNotRetried = { if: cause === undefined ? [] : isFinished(layout, cause), then: [] };
         return combineMoves([wasNotRetried, transition(layout, { cause: 'failDependent', from, to, error })]);
       };
-      return { id: from.id, bytes: bytesOf(from.record, from.body, error), build };
+      const onApplied = (): void => {
+        if (from.body) reportDeadLetter(context, { id: from.id, reason: 'failed', dependency: cause });
+      };
+      return { id: from.id, bytes: bytesOf(from.record, from.body, error), build, onApplied };
     });
     conflicts.push(...(await moveJobs(context, moves)));
   }

@@ -1,5 +1,6 @@
 import { Cancellation } from '../../base/cancellation.js';
-import type { Processing, JobVerdict } from './tracing.js';
+import type { JobVerdict } from './disposition.js';
+import type { Processing } from './tracing.js';
 
 export type SettleMethod = 'ack' | 'retry' | 'fail' | 'postpone' | 'cancel' | 'release' | 'timeoutMs';
 

@@ -22,13 +22,19 @@ import { checkChoice } from '../model/options.js';
 import { attemptOf, type JobBody } from '../model/records.js';
 import { transition } from '../model/transition.js';
 import { SettleDecision, type SettleMethod } from './decision.js';
-import { afterFailure, completed, type Completion, type AttemptFailure } from './disposition.js';
+import {
+  afterFailure,
+  completed,
+  type Completion,
+  type AttemptFailure,
+  type JobVerdict,
+} from './disposition.js';
 import { FailJob } from './fail-job.js';
 import { announceLimits } from './idle/wake-up.js';
 import { ProgressWriter } from './progress.js';
 import { locationOf, type OwnedJob, settle } from './settle.js';
 import { Steps } from './steps.js';
-import { beginProcessing, reportSettling, type JobVerdict } from './tracing.js';
+import { beginProcessing, reportSettling } from './tracing.js';
 import { inUploadWindow, valueBytesOf } from './upload-window.js';
 import { type ProfileOptions, WorkerStats } from './worker-stats.js';
 
@@ -368,7 +374,7 @@ export class Delivery<T = unknown, Result = unknown> extends Hold {
       },
       { stop },
     );
-    return this.#timeoutError ? { error: this.#timeoutError, hasFailed: true } : problem;
+    return this.#timeoutError ? { error: this.#timeoutError } : problem;
   }
 
   /** Runs the handler and decides how to settle the job. Never rejects. */
@@ -387,7 +393,7 @@ export class Delivery<T = unknown, Result = unknown> extends Hold {
       if (error instanceof FailJob) this.#decision.decide('fail', this.#dead(error));
       else if (stop.ending.aborted || isCausedByDrain(error, stop.stopping)) return undefined;
       else this.#decision.decide('retry', this.#afterFailure({ error }));
-      return { error, hasFailed: true };
+      return { error };
     }
   }
 
@@ -402,7 +408,7 @@ export class Delivery<T = unknown, Result = unknown> extends Hold {
       const job = `job ${JSON.stringify(this.id)}`;
       const why = cause instanceof Error ? cause.message : String(cause);
       const text = `${job} completed, but its result cannot be stored: ${why}`;
-      return { error: new TypeError(text, { cause }), hasFailed: false };
+      return { error: new TypeError(text, { cause }) };
     }
   }
 
@@ -494,6 +500,7 @@ export class Delivery<T = unknown, Result = unknown> extends Hold {
     const error = new WaitTimeoutError(
       `${job} did not finish within its timeoutMs of ${timeoutMs}`,
       timeoutMs,
+      { jobId: this.id },
     );
     if (this.#decision.isMade) return;
     this.#decision.decide('timeoutMs', this.#afterFailure({ error }));
@@ -544,8 +551,6 @@ export class Delivery<T = unknown, Result = unknown> extends Hold {
 /** An error to pass to `onError`. */
 export interface ErrorReport {
   readonly error: unknown;
-  /** False if the job completed despite the error. */
-  readonly hasFailed: boolean;
 }
 
 export interface DeliveryOptions {

@@ -26,6 +26,9 @@ export type Disposition =
     }
   | { readonly kind: 'cancelled' };
 
+/** The disposition of a job, and the error of its attempt if that failed. */
+export type JobVerdict = Disposition & { readonly failure?: { readonly error: unknown } };
+
 export interface Completion {
   readonly kind: 'completed';
   readonly result?: unknown;

@@ -1,24 +1,22 @@
-import { inspect } from 'node:util';
 import { counted } from '../../base/format.js';
-import type { Clock } from '../../base/runtime.js';
-import { emitWarning } from '../../base/warnings.js';
+import type { ClientContext } from '../../core/context/client-context.js';
 
 const intervalMs = 60_000;
 
 /** Reports the errors of a worker that has no `onError`, at most once per minute. */
 export class ErrorWarnings {
-  readonly #clock: Clock;
+  readonly #client: ClientContext;
   readonly #title: string;
   #warnedAt = -Infinity;
   #omitted = 0;
 
-  constructor(clock: Clock, title: string) {
-    this.#clock = clock;
+  constructor(client: ClientContext, title: string) {
+    this.#client = client;
     this.#title = title;
   }
 
   report(error: unknown, job?: { readonly id: string; readonly attempt: number }): void {
-    const now = this.#clock.now();
+    const now = this.#client.runtime.now();
     if (now - this.#warnedAt < intervalMs) {
       this.#omitted++;
       return;
@@ -27,18 +25,9 @@ export class ErrorWarnings {
     const omitted = this.#omitted > 0 ? `, after ${counted(this.#omitted, 'error')} not shown` : '';
     this.#warnedAt = now;
     this.#omitted = 0;
-    emitWarning(
+    this.#client.reporter.warn(
       `${this.#title}: error${where}${omitted}. Pass onError to receive every error; without it, at most one per minute is shown.`,
-      inspectThrown(error),
+      { error },
     );
-  }
-}
-
-/** Inspecting a thrown value can run its getters, and an error in one must not stop the worker. */
-export function inspectThrown(error: unknown): string {
-  try {
-    return inspect(error);
-  } catch {
-    return 'The thrown value cannot be displayed.';
   }
 }

@@ -14,6 +14,7 @@ export interface InterruptionContext {
 
 export interface UndeliveredJob {
   /** The claim. */
+  readonly id: string;
   readonly ticket: Ticket;
   /** The call for which the job was claimed. */
   readonly call: ReceiveCall | undefined;
@@ -31,7 +32,7 @@ export interface UndeliveredJob {
  */
 export async function interruptible<T>(
   { client: { runtime, closing }, pending }: InterruptionContext,
-  { ticket, call, timeoutMs = Infinity, signal }: UndeliveredJob,
+  { id, ticket, call, timeoutMs = Infinity, signal }: UndeliveredJob,
   step: (interrupted: Cancellation) => Promise<T>,
 ): Promise<{ readonly result: T } | undefined> {
   const { session, messages, key, createRevision } = ticket;
@@ -66,6 +67,7 @@ export async function interruptible<T>(
           new WaitTimeoutError(
             `the schema did not validate ${ticket.title} within its timeoutMs of ${timeoutMs}`,
             timeoutMs,
+            { jobId: id },
           ),
         );
       if (timeoutMs < Infinity) timer = runtime.setTimer(timeoutMs, onTimeout, { isLimit: true });

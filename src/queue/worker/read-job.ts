@@ -1,13 +1,12 @@
 import { toText } from '../../base/bytes.js';
-import { report } from '../../base/diagnostics.js';
 import { isConclaveError } from '../../base/errors.js';
 import { type StandardSchema, validateMaybeSync } from '../../base/schema.js';
 import type { QueueContext } from '../model/context.js';
 import type { CheckedQueueOptions } from '../model/options.js';
-import { attemptOf, bodyIn, type JobBody, placeholderBody } from '../model/records.js';
+import { bodyIn, type JobBody, placeholderBody } from '../model/records.js';
 import type { BodyReader } from './body-reader.js';
 import type { ClaimedJob } from './claim.js';
-import { afterFailure, type Disposition } from './disposition.js';
+import { afterFailure, type JobVerdict } from './disposition.js';
 import { interruptible, type InterruptionContext } from './interruptible.js';
 import type { ReceiveCall } from './receive-call.js';
 import { type OwnedJob, settle } from './settle.js';
@@ -43,8 +42,10 @@ export async function readJob(
   let kv = claimed.body;
   if (kv === 'unread') {
     // A cancellation has to wait for the body, which names the group whose slot it frees.
-    const read = await interruptible(context, { ticket: claimed.ticket, call }, (interrupted) =>
-      bodies.read(claimed, interrupted),
+    const read = await interruptible(
+      context,
+      { id: claimed.id, ticket: claimed.ticket, call },
+      (interrupted) => bodies.read(claimed, interrupted),
     );
     if (!read) return drop(context, withoutBody(claimed), returned);
     kv = read.result;
@@ -73,28 +74,27 @@ async function validateJob(
   { job, value, schema }: ReadJob & { readonly schema: StandardSchema },
   call: ReceiveCall | undefined,
 ): Promise<ReadJob | undefined> {
-  const { client, layout, options } = context;
-  const { id, record, ticket, body } = job;
+  const { client, options } = context;
+  const { id, ticket, body } = job;
   try {
     const output = validateMaybeSync(schema, value, ticket.title);
     if (!(output instanceof Promise)) return { job, value: output };
     const limits = { timeoutMs: body.timeoutMs ?? options.timeoutMs, signal: ticket.messages.releaseRequest };
-    const valid = await interruptible<unknown>(context, { ticket, call, ...limits }, () => output);
+    const valid = await interruptible<unknown>(context, { id, ticket, call, ...limits }, () => output);
     if (valid) return { job, value: valid.result };
   } catch (error) {
-    report('conclave:job-failed', () => ({ queue: layout.title, id, attempt: attemptOf(record), error }));
     beginProcessing(context, job)?.fail(error).end();
-    call?.worker?.onError(error);
     const reason = isConclaveError(error, 'WAIT_TIMEOUT') ? 'failed' : 'unreadable';
-    return drop(context, job, afterFailure(client.runtime, job, { error, reason }));
+    const verdict = { ...afterFailure(client.runtime, job, { error, reason }), failure: { error } };
+    return drop(context, job, verdict).finally(() => call?.worker?.onError(error));
   }
   return drop(context, job, returned);
 }
 
 /** Ends a canceled job, and has no effect on a lost one. */
-const returned: Disposition = { kind: 'returned' };
+const returned: JobVerdict = { kind: 'returned' };
 
-async function drop(context: ReadContext, job: OwnedJob, disposition: Disposition): Promise<undefined> {
+async function drop(context: ReadContext, job: OwnedJob, disposition: JobVerdict): Promise<undefined> {
   await settle(context, job, disposition);
   context.onGroup(job.body.group);
 }

@@ -15,12 +15,13 @@ import { combineMoves, type Move } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { afterHealthyRun } from '../model/crashes.js';
 import { deletionOf, readHistory } from '../model/history.js';
+import { reportDeadLetter, reportFailedAttempt } from '../model/job-failures.js';
 import { floorIn } from '../model/lane.js';
 import type { RunningLocation } from '../model/location.js';
-import type { JobBody, JobRecord } from '../model/records.js';
+import { attemptOf, type JobBody, type JobRecord } from '../model/records.js';
 import type { JobTarget } from '../model/target.js';
 import { type Transition, transition } from '../model/transition.js';
-import type { Disposition } from './disposition.js';
+import type { JobVerdict } from './disposition.js';
 import { settleTogether } from './settle-together.js';
 import { inUploadWindow, valueBytesOf } from './upload-window.js';
 
@@ -75,12 +76,13 @@ export function locationOf(
 export async function settle(
   context: QueueContext,
   job: OwnedJob,
-  disposition: Disposition,
+  disposition: JobVerdict,
   onEnd: () => void = () => {},
 ): Promise<boolean> {
   const settlement = new Settlement(context, job, disposition);
   if (!(await settlement.attemptTogether())) return settleAlone(settlement, job.ticket, onEnd);
   job.ticket.session.messages.end(job.ticket.key);
+  settlement.reportApplied();
   onEnd();
   return true;
 }
@@ -100,6 +102,7 @@ async function settleAlone(settlement: Settlement, ticket: Ticket, onEnd: () => 
       throw error;
     });
     session.messages.end(ticket.key);
+    if (result === 'applied') settlement.reportApplied();
     return result;
   };
   let isPostponed = false;
@@ -141,7 +144,7 @@ interface Inputs {
 class Settlement {
   readonly #context: QueueContext;
   readonly #job: OwnedJob;
-  #disposition: Disposition;
+  #disposition: JobVerdict;
   /** Applies even if the job turns out to be canceled. */
   readonly #pause: PauseRequest | undefined;
   /** The move that `attemptTogether` built, which the first `attempt` reuses. */
@@ -155,7 +158,7 @@ class Settlement {
   /** The floor of the job's lane, as far as it is known. */
   #floor = 0n;
 
-  constructor(context: QueueContext, job: OwnedJob, disposition: Disposition) {
+  constructor(context: QueueContext, job: OwnedJob, disposition: JobVerdict) {
     this.#context = context;
     this.#job = job;
     this.#disposition = disposition;
@@ -263,6 +266,20 @@ class Settlement {
     this.#isOutcomeDropped =
       disposition.kind === 'completed' && !disposition.next && !this.#job.body.hasDependents;
     return this.#isOutcomeDropped;
+  }
+
+  /** Publishes the failed attempt and the dead letter that this settlement stored, if any. */
+  reportApplied(): void {
+    const { id, record } = this.#job;
+    const verdict = this.#disposition;
+    const { failure } = verdict;
+    if (failure) reportFailedAttempt(this.#context, { id, attempt: attemptOf(record), error: failure.error });
+    if (verdict.kind === 'dead')
+      reportDeadLetter(this.#context, {
+        id,
+        reason: verdict.reason,
+        ...(failure && { error: failure.error }),
+      });
   }
 
   sessionEndedError(cause: unknown): Error {

@@ -95,8 +95,7 @@ export class Steps {
   #warnOnce(kind: string, text: string): void {
     const { client, layout } = this.#context;
     const emitted = warningsOf(client);
-    if (!emitted.has(`${kind} ${layout.prefix}`))
-      process.emitWarning(`${this.#title}: ${text}`, 'ConclaveWarning');
+    if (!emitted.has(`${kind} ${layout.prefix}`)) client.reporter.warn(`${this.#title}: ${text}`);
     emitted.add(`${kind} ${layout.prefix}`);
   }
 }

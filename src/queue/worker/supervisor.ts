@@ -1,11 +1,9 @@
 import type { CallMonitor } from '../../base/call-failures.js';
-import { report } from '../../base/diagnostics.js';
 import { isConclaveError } from '../../base/errors.js';
 import { inOwnContext } from '../../base/in-own-context.js';
 import { outsideCallbacks } from '../../base/outside-callbacks.js';
 import { keepProcessAlive } from '../../base/runtime.js';
 import { abortWith, raceSignal, Wait } from '../../base/wait.js';
-import { emitWarning } from '../../base/warnings.js';
 import { defaultDrainTimeoutMs } from '../../core/context/client-context.js';
 import { checkDrainOptions, CallbackDrain, type DrainOptions } from '../../core/context/drain.js';
 import { mayPass, repeatedErrorMs, runMonitored } from '../../core/context/long-running.js';
@@ -16,7 +14,7 @@ import { isAwaitingCredentials } from '../../store/request/rejections.js';
 import { queueTokens } from '../limits/queue-limits.js';
 import type { QueueContext } from '../model/context.js';
 import type { Delivery } from './delivery.js';
-import { inspectThrown, ErrorWarnings } from './error-warnings.js';
+import { ErrorWarnings } from './error-warnings.js';
 import { WorkerStats } from './worker-stats.js';
 
 /** See `WorkOptions`. */
@@ -49,7 +47,7 @@ export class WorkerSupervisor {
     const { rate, drainTimeoutMs = defaultDrainTimeoutMs, onError } = options;
     this.#context = context;
     this.#options = options;
-    this.#warnings = new ErrorWarnings(client.runtime, title);
+    this.#warnings = new ErrorWarnings(client, title);
     this.title = title;
     checkDrainOptions(options, title);
     this.drain = new CallbackDrain(client, this.stop.signal, { ...options, callbacks: 'finite' });
@@ -129,11 +127,6 @@ export class WorkerSupervisor {
     outsideCallbacks(() => this.report(error));
   }
 
-  /** Publishes a failed attempt on its diagnostics channel. */
-  publishFailure(error: unknown, { id, attempt }: Delivery): void {
-    report('conclave:job-failed', () => ({ queue: this.#context.layout.title, id, attempt, error }));
-  }
-
   /** Calls `onError`, and stops the worker if that throws. Without `onError`, emits a warning. */
   report(error: unknown, delivery?: Delivery): void {
     const { onError } = this.#options;
@@ -143,7 +136,9 @@ export class WorkerSupervisor {
     } catch (thrown) {
       // A worker that is already stopping does not reject with this error.
       if (this.stop.signal.aborted)
-        emitWarning(`${this.title}: onError threw while the worker was stopping`, inspectThrown(thrown));
+        this.#context.client.reporter.warn(`${this.title}: onError threw while the worker was stopping`, {
+          error: thrown,
+        });
       else this.stop.abort(thrown);
     }
   }

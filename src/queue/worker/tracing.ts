@@ -1,14 +1,11 @@
 import { type Activities, TracedActivity, type QueueFacts, within } from '../../base/activity.js';
 import { HoldLostError, isConclaveError } from '../../base/errors.js';
 import { attemptOf } from '../model/records.js';
-import type { Disposition } from './disposition.js';
+import type { JobVerdict } from './disposition.js';
 import type { OwnedJob } from './settle.js';
 import type { QueueContext } from '../model/context.js';
 
 export type Processing = TracedActivity<Activities['delivery']>;
-
-/** The disposition of a job, and the error of its attempt if that failed. */
-export type JobVerdict = Disposition & { readonly failure?: { readonly error: unknown } };
 
 /** Runs and reports a call of `receive`. A timeout is not a failure: it means that the queue had no job. */
 export function reportReceiving<T extends object>(

@@ -213,8 +213,6 @@ class Worker<T> {
       () => delivery.handle(this.#handler, handling),
       supervisor.title,
     );
-    if (!problem) return;
-    if (problem.hasFailed) supervisor.publishFailure(problem.error, delivery);
-    supervisor.report(problem.error, delivery);
+    if (problem) supervisor.report(problem.error, delivery);
   }
 }

@@ -1,6 +1,5 @@
 import { setMaxListeners } from 'node:events';
 import { toBytes } from '../../base/bytes.js';
-import { report } from '../../base/diagnostics.js';
 import { ClosedError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
 import { raceSignal, type WaitOptions } from '../../base/wait.js';
@@ -155,7 +154,7 @@ export class ConfigWatcher {
         await this.#watch();
       } catch (error) {
         if (this.#hasEnded()) break;
-        report('conclave:config-failed', () => ({ key, error }));
+        this.#client.reporter.report('conclave:config-failed', () => ({ key, error }));
         monitor.retrying(error, retryDelayMs);
         for (const each of [...broadcasts, this.#states]) each.fail(error);
       }
@@ -170,7 +169,8 @@ export class ConfigWatcher {
     const { store } = this.#client;
     const { key, target } = this.#spec;
     const onReadError = (error: unknown): void => {
-      if (isAwaitingCredentials(error)) report('conclave:config-failed', () => ({ key, error }));
+      if (isAwaitingCredentials(error))
+        this.#client.reporter.report('conclave:config-failed', () => ({ key, error }));
     };
     const states = mirrorChanges(store, target, { signal: this.signal, onConfirmed, onReadError });
     for await (const state of states) {

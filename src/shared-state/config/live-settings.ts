@@ -1,5 +1,5 @@
 import { toText } from '../../base/bytes.js';
-import { report } from '../../base/diagnostics.js';
+import type { Reporter } from '../../base/reporter.js';
 import type { InvalidValueError } from '../../base/errors.js';
 import { configKey, type Place, placeText } from '../../base/keys.js';
 import type { InputOf, OutputOf } from '../../base/schema.js';
@@ -99,6 +99,7 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
   readonly prefix: string;
   readonly #title: string;
   readonly #codec: Codec<Value>;
+  readonly #reporter: Reporter;
   readonly #watcher: ConfigWatcher;
   readonly #writer: ConfigWriter;
   readonly #changes = new Broadcast<TreeState<Value>>(maxBuffered);
@@ -116,6 +117,7 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
     this.prefix = `${configKey(client.namespace, place)}/`;
     checkConfigOptions(options, ['schema'], this.#title);
     this.#codec = new Codec(options.schema, this.#title);
+    this.#reporter = client.reporter;
     this.#watcher = new ConfigWatcher(client, {
       target: prefix(this.prefix),
       key: this.prefix,
@@ -295,7 +297,10 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
       const problem = entry?.problem;
       if (!problem?.storedAt) continue;
       this.#problems.send(problem, latest);
-      report('conclave:config-failed', () => ({ key: problem.storedAt?.key ?? this.prefix, error: problem }));
+      this.#reporter.report('conclave:config-failed', () => ({
+        key: problem.storedAt?.key ?? this.prefix,
+        error: problem,
+      }));
     }
   }
 
@@ -314,7 +319,7 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
     this.#state = new TreeState(revision, valid, { changed, removed, previousState: this.#state });
     this.#changes.send(this.#state);
     for (const name of [...changed, ...removed])
-      report('conclave:config-changed', () => ({ key: this.prefix + name, revision }));
+      this.#reporter.report('conclave:config-changed', () => ({ key: this.prefix + name, revision }));
   }
 }
 

@@ -1,4 +1,4 @@
-import { report } from '../../base/diagnostics.js';
+import type { Reporter } from '../../base/reporter.js';
 import { type InvalidValueError, NotFoundError } from '../../base/errors.js';
 import { configKey, type Place, placeText } from '../../base/keys.js';
 import type { InputOf, OutputOf } from '../../base/schema.js';
@@ -55,6 +55,7 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
   readonly #title: string;
   readonly #codec: Codec<Value>;
   readonly #fallback: Fallback<Value>;
+  readonly #reporter: Reporter;
   readonly #watcher: ConfigWatcher;
   readonly #writer: ConfigWriter;
   readonly #changes = new Broadcast<ValidValue<Value>>(maxBuffered);
@@ -71,6 +72,7 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
     checkConfigOptions(options, ['schema', 'fallback'], this.#title);
     this.#codec = new Codec(options.schema, this.#title);
     this.#fallback = new Fallback(this.#codec, options.fallback);
+    this.#reporter = client.reporter;
     this.#watcher = new ConfigWatcher(client, {
       target: this.key,
       key: this.key,
@@ -228,7 +230,7 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
   }
 
   #reportProblem(problem: ConfigProblem): void {
-    report('conclave:config-failed', () => ({ key: this.key, error: problem }));
+    this.#reporter.report('conclave:config-failed', () => ({ key: this.key, error: problem }));
     this.#problems.send(problem);
     // If there has been no valid value yet, the fallback applies.
     const fallback = this.#lastValid ? undefined : this.#fallback.now;
@@ -244,7 +246,7 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
     }
     this.#lastValid = valid;
     this.#changes.send(valid);
-    report('conclave:config-changed', () => ({ key: this.key, revision: valid.revision }));
+    this.#reporter.report('conclave:config-changed', () => ({ key: this.key, revision: valid.revision }));
   }
 
   #notFoundError(revision?: bigint): NotFoundError {

@@ -1,5 +1,4 @@
 import type { Timer } from '../../base/runtime.js';
-import { emitWarning } from '../../base/warnings.js';
 import type { Header } from '../model/results.js';
 import type { StoreContext } from '../request/context.js';
 import { TransportError } from '../transport.js';
@@ -208,7 +207,7 @@ export class ClusterIdentity {
         'one, and calls fail. Compare the output of `etcdctl member list` for each endpoint.'
       : `${this.#describeStray(endpoint, header)}, so this client does not use it. If the member lost its ` +
         'data, stop it and add it to the cluster again. Otherwise, correct the endpoints.';
-    if (this.#warned.get(endpoint) !== text) emitWarning(text);
+    if (this.#warned.get(endpoint) !== text) this.#context.reporter.warn(text);
     this.#warned.set(endpoint, text);
   }
 

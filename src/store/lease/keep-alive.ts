@@ -1,5 +1,5 @@
 import { AlreadyExistsError, ClosedError, type ConclaveError } from '../../base/errors.js';
-import { report } from '../../base/diagnostics.js';
+import type { Reporter } from '../../base/reporter.js';
 import type { Runtime, Timer, TimerOptions } from '../../base/runtime.js';
 import type { StoreContext } from '../request/context.js';
 import type { Endpoints } from '../request/endpoints.js';
@@ -120,6 +120,7 @@ export class KeptLease {
 export class KeepAlive {
   readonly #transport: Transport;
   readonly #runtime: Runtime;
+  readonly #reporter: Reporter;
   readonly #endpoints: Endpoints;
   readonly #highWater: HighWater;
   readonly #leases = new Map<bigint, KeptLease>();
@@ -134,7 +135,8 @@ export class KeepAlive {
   #isObservingResponse = false;
   #closed = false;
 
-  constructor({ transport, runtime, endpoints, highWater }: StoreContext) {
+  constructor({ transport, runtime, reporter, endpoints, highWater }: StoreContext) {
+    this.#reporter = reporter;
     this.#transport = transport;
     this.#runtime = runtime;
     this.#endpoints = endpoints;
@@ -233,7 +235,7 @@ export class KeepAlive {
 
   #wake(dueAt: number): void {
     const lagMs = this.#runtime.now() - dueAt;
-    if (lagMs > 100) report('conclave:event-loop-lag', () => ({ lagMs }));
+    if (lagMs > 100) this.#reporter.report('conclave:event-loop-lag', () => ({ lagMs }));
     this.#sendDue();
   }
 
@@ -357,7 +359,7 @@ export class KeepAlive {
     this.#disconnect();
     if (endpoint !== undefined) this.#endpoints.failed(endpoint);
     this.#failures++;
-    report('conclave:retry', () => ({
+    this.#reporter.report('conclave:retry', () => ({
       what: `keep-alive stream to ${endpoint ?? ''}`,
       attempt: this.#failures,
       error,
@@ -391,7 +393,7 @@ export class KeepAlive {
     this.#endpoints.succeeded(endpoint);
     lease.ttlMs = ttlSeconds * 1_000;
     lease.expiresAt = sent.at + lease.ttlMs;
-    report('conclave:keep-alive', () => ({
+    this.#reporter.report('conclave:keep-alive', () => ({
       leaseId: id,
       endpoint,
       latencyMs: this.#runtime.now() - sent.at,

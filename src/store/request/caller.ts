@@ -1,6 +1,6 @@
 import { toText } from '../../base/bytes.js';
 import { Cancellation } from '../../base/cancellation.js';
-import { report } from '../../base/diagnostics.js';
+import type { Reporter } from '../../base/reporter.js';
 import { ClosedError, UnavailableError } from '../../base/errors.js';
 import { LinkedList } from '../../base/linked-list.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
@@ -125,6 +125,7 @@ export class Caller {
   skipsStalls = false;
   readonly #transport: Transport;
   readonly #runtime: Runtime;
+  readonly #reporter: Reporter;
   readonly #endpoints: Endpoints;
   readonly #highWater: HighWater;
   readonly #failover: Failover;
@@ -134,10 +135,11 @@ export class Caller {
   #closed = false;
 
   constructor(context: StoreContext, defaultTimeoutMs: number) {
-    const { transport, runtime, endpoints, highWater } = context;
+    const { transport, runtime, reporter, endpoints, highWater } = context;
     this.#failover = new Failover(context);
     this.#transport = transport;
     this.#runtime = runtime;
+    this.#reporter = reporter;
     this.#endpoints = endpoints;
     this.#highWater = highWater;
     highWater.onStaleResponse = () => this.#checkCluster();
@@ -316,7 +318,7 @@ export class Caller {
     if (!lastError || !isTimeout) call.lastError = error;
     if (isTimeout) call.timeouts++;
     const attempt = ++call.attempts;
-    report('conclave:retry', () => ({ what: request.what(), attempt, error }));
+    this.#reporter.report('conclave:retry', () => ({ what: request.what(), attempt, error }));
     return true;
   }
 

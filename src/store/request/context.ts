@@ -1,3 +1,4 @@
+import type { Reporter } from '../../base/reporter.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Endpoints } from './endpoints.js';
 import type { HighWater } from './high-water.js';
@@ -10,6 +11,7 @@ import type { Transport } from '../transport.js';
 export interface StoreContext {
   readonly transport: Transport;
   readonly runtime: Runtime;
+  readonly reporter: Reporter;
   readonly endpoints: Endpoints;
   readonly highWater: HighWater;
 }

@@ -43,12 +43,16 @@ export class Endpoints {
   readonly #runtime: Runtime;
   #all: readonly EndpointState[];
   #current: EndpointState;
+  /** The latest endpoint that responded while it was the current one. */
+  #lastServing: string | undefined;
   #mayDialAt = -Infinity;
   /**
    * Called, with rate limiting, when the only endpoint fails. The address may resolve to several members, so
    * a reconnect may reach another one.
    */
   onOnlyOneFailed: (endpoint: string) => void = () => {};
+  /** Called on the first response after a change of endpoint, so not while all endpoints are down. */
+  onFailover: (from: string, to: string) => void = () => {};
   /** Called after `replace` has changed the list. */
   onReplaced: () => void = () => {};
   /** Called by a stream whose member is late to respond, to have `Failover` check that member. */
@@ -128,6 +132,10 @@ export class Endpoints {
     health.failures = health.avoidUntil = 0;
     if (wroteAt !== undefined)
       health.writeMs = Math.max(this.#runtime.now() - wroteAt, latencyDecay * health.writeMs);
+    if (health !== this.#current) return;
+    const previous = this.#lastServing ?? endpoint;
+    this.#lastServing = endpoint;
+    if (previous !== endpoint) this.onFailover(previous, endpoint);
   }
 
   /**

@@ -1,5 +1,4 @@
-import { report } from '../../base/diagnostics.js';
-import { emitWarning } from '../../base/warnings.js';
+import type { Reporter } from '../../base/reporter.js';
 import type { Proof } from './proof.js';
 import type { Header } from '../model/results.js';
 
@@ -29,6 +28,11 @@ export class HighWater {
    * replaced.
    */
   onStaleResponse: () => void = () => {};
+  readonly #reporter: Reporter;
+
+  constructor(reporter: Reporter) {
+    this.#reporter = reporter;
+  }
 
   /**
    * Records the revision and term of a response.
@@ -91,11 +95,14 @@ export class HighWater {
     this.latest = { revision: header.revision, raftTerm: header.raftTerm };
     this.generation++;
     this.onNewGeneration();
-    emitWarning(
+    this.#reporter.warn(
       `${evidence} All holds of this client are lost. Jobs and schedules may be missing, and ids and fencing ` +
         'tokens may repeat. Restart applications that create schedules, and see docs/operations/upgrades.md.',
     );
-    report('conclave:other-store', () => ({ revision: header.revision, known: known.revision }));
+    this.#reporter.report('conclave:other-store', () => ({
+      revision: header.revision,
+      known: known.revision,
+    }));
     this.onClusterReplaced(header.revision);
     this.onNewTerm();
   }

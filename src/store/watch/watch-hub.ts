@@ -1,6 +1,5 @@
 import { toText } from '../../base/bytes.js';
 import type { CallMonitor } from '../../base/call-failures.js';
-import { report } from '../../base/diagnostics.js';
 import { AuthError, ClosedError, CompactedError, type ConclaveError } from '../../base/errors.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
 import type { StoreContext } from '../request/context.js';
@@ -187,7 +186,7 @@ export class WatchHub {
     this.#unlink();
     this.#endpoints.failed(link.endpoint);
     this.#failures++;
-    report('conclave:retry', () => ({
+    this.#context.reporter.report('conclave:retry', () => ({
       what: `watch stream to ${link.endpoint}`,
       attempt: this.#failures,
       error,
@@ -260,7 +259,7 @@ export class WatchHub {
     // rejected in the meantime.
     if (outcomeOf(error) === 'not-done' || watch.rejections === 0) {
       const attempt = ++watch.rejections;
-      report('conclave:retry', () => ({ what, attempt, error }));
+      this.#context.reporter.report('conclave:retry', () => ({ what, attempt, error }));
       return this.#scheduleReconnect(attempt - 1);
     }
     this.#finish(watch, toConclaveError(error, what, false));

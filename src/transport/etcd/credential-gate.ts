@@ -1,5 +1,5 @@
 import type { Runtime } from '../../base/runtime.js';
-import { emitWarning } from '../../base/warnings.js';
+import type { Reporter } from '../../base/reporter.js';
 import { isAuthRejection, isUntrusted } from '../../store/request/outcome.js';
 import { backoffMs, type BackoffPolicy } from '../../store/request/retry.js';
 import { TransportError } from '../../store/transport.js';
@@ -41,14 +41,20 @@ interface Rejected {
  */
 export class CredentialGate {
   readonly #runtime: Runtime;
+  readonly #reporter: Reporter;
   readonly #check: CredentialCheck;
   readonly #source: 'function' | 'fixed';
   readonly #warned = new Set<string>();
   #rejected: Rejected | undefined;
   #hasWorked = false;
 
-  constructor(runtime: Runtime, check: CredentialCheck, source: 'function' | 'fixed') {
+  constructor(
+    { runtime, reporter }: { readonly runtime: Runtime; readonly reporter: Reporter },
+    check: CredentialCheck,
+    source: 'function' | 'fixed',
+  ) {
     this.#runtime = runtime;
+    this.#reporter = reporter;
     this.#check = check;
     this.#source = source;
   }
@@ -98,7 +104,7 @@ export class CredentialGate {
   }
 
   #warn(endpoint: string, error: TransportError): void {
-    if (!this.#warned.has(endpoint)) emitWarning(this.#check.warning(endpoint, error));
+    if (!this.#warned.has(endpoint)) this.#reporter.warn(this.#check.warning(endpoint, error));
     this.#warned.add(endpoint);
   }
 }

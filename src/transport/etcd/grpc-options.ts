@@ -1,3 +1,4 @@
+import { emitWarning } from '../../base/warnings.js';
 import type { Etcd3Options } from './etcd3-options.js';
 import type { Keepalive } from './http2.js';
 
@@ -57,9 +58,8 @@ export function warnAboutUnsupported(options: GrpcOptions): void {
   );
   if (others.length === 0) return;
   for (const name of others) alreadyWarned.add(name);
-  process.emitWarning(
+  emitWarning(
     `etcd3.grpcOptions: ${others.join(', ')}: ignored for locks, watches and other requests, which do not use grpc-js; only cluster administration is affected`,
-    'ConclaveWarning',
   );
 }
 

@@ -1,3 +1,4 @@
+import type { Reporter } from '../../base/reporter.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Etcd3Options } from './etcd3-options.js';
 import type { TlsOptions } from './tls.js';
@@ -21,6 +22,8 @@ export interface EtcdTransportOptions {
   /** Options in the format of `new Etcd3(...)`, for applications that already have such a configuration. */
   readonly etcd3?: Etcd3Options | undefined;
   readonly runtime: Runtime;
+  /** @internal */
+  readonly reporter?: Reporter | undefined;
   /**
    * The timeout in milliseconds for connection setup, including the `tls` and `password` functions and
    * authentication.

@@ -1,3 +1,4 @@
+import { Reporter } from '../../base/reporter.js';
 import { isDenied } from '../../store/request/rejections.js';
 import {
   type AdminTransport,
@@ -57,14 +58,15 @@ export class EtcdTransport implements Transport {
    */
   constructor(options: EtcdTransportOptions) {
     this.#settings = toSettings(options);
+    const { runtime, reporter = new Reporter() } = options;
     const gateFor = (check: CredentialCheck, option: unknown): CredentialGate =>
-      new CredentialGate(options.runtime, check, typeof option === 'function' ? 'function' : 'fixed');
+      new CredentialGate({ runtime, reporter }, check, typeof option === 'function' ? 'function' : 'fixed');
     this.#shared = {
       settings: this.#settings,
       calls: this.#calls,
       dialer: new Dialer(this.#settings),
       logins: gateFor(loginCheck, options.password),
-      loginPacer: new LoginPacer(options.runtime),
+      loginPacer: new LoginPacer(runtime),
       handshakes: gateFor(handshakeCheck, options.tls),
     };
     this.endpoints = this.#settings.endpoints;

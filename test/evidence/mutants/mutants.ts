@@ -10,6 +10,7 @@ import { jobTypeMutants } from './job-types.js';
 import { leasePoolMutants } from './lease-pool.js';
 import { waitQueueMutants } from './wait-queue.js';
 import { lockMutants } from './lock.js';
+import { loggingMutants } from './logging.js';
 import { membershipMutants } from './membership.js';
 import { memoryMutants } from './memory.js';
 import type { Mutant } from './mutant.js';
@@ -51,5 +52,6 @@ export const mutants: readonly Mutant[] = [
   ...nodeCronMutants,
   ...outboxMutants,
   ...shutdownMutants,
+  ...loggingMutants,
   ...simulatedLimitMutants,
 ];

@@ -26,6 +26,7 @@ import {
 import { handlerHooks } from '../../../src/integrations/nestjs/lifecycle.js';
 import { checkModuleOptions } from '../../../src/integrations/nestjs/options.js';
 import { World } from '../../../src/testing/index.js';
+import { RecordingLogger } from '../../client/logging/recording-logger.js';
 import { mentioning } from '../../support/mentioning.js';
 import { collectWarnings } from '../../support/warnings.js';
 import { Fleet, moduleOf, type Service, service } from './fixture.js';
@@ -65,6 +66,13 @@ function moduleContract(): void {
       useFactory: async (namespace: string) => ({ ...fleet.options, namespace }),
     });
     expect((await fleet.startBare({ imports: [configured] })).get(Conclave).namespace).toBe('shop');
+  });
+
+  it('passes its logger to the client', async () => {
+    const logger = new RecordingLogger();
+    const configured = ConclaveModule.forRoot({ ...fleet.options, drain: true, logger });
+    await (await fleet.startBare({ imports: [configured] })).close();
+    expect(logger.lines).toMatchObject([{ message: 'shutdown started' }, { message: 'shutdown finished' }]);
   });
 
   it.each([

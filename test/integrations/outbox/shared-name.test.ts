@@ -138,5 +138,5 @@ it('relayOutbox warns only if name is missing', async () => {
   await shop.relay();
   expect(warn).not.toHaveBeenCalled();
   await shop.relay(() => ({ name: undefined as never }));
-  expect(warn.mock.calls).toEqual([[expect.stringContaining('name: "mails"'), 'ConclaveWarning']]);
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('name: "mails"'), { type: 'ConclaveWarning' }]]);
 });

@@ -161,6 +161,6 @@ describe('a warning is emitted once', () => {
 
     for (let n = 0; n < 15; n++) await delivery.step(nameOf(n), () => n);
 
-    expect(warn.mock.calls).toEqual([[expect.stringMatching(text), 'ConclaveWarning']]);
+    expect(warn.mock.calls).toEqual([[expect.stringMatching(text), { type: 'ConclaveWarning' }]]);
   });
 });

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, describe, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
+import { Reporter } from '../../../src/base/reporter.js';
 import { systemRuntime } from '../../../src/base/runtime.js';
 import {
   connect,
@@ -297,14 +298,17 @@ describe('a handler process', () => {
     const clock = new VirtualClock();
     const runtime = { ...systemRuntime, setTimer: clock.setTimer.bind(clock) };
     const url = moduleOf('await new Promise(() => {});').href;
-    const pool = new Pool({ runtime, queue: 'queue "q"', url, execArgv: [], maxJobs: Infinity });
+    const pool = new Pool(
+      { runtime, queue: 'queue "q"', url, execArgv: [], maxJobs: Infinity },
+      new Reporter(),
+    );
     onTestFinished(() => pool.close());
     void Promise.allSettled([1, 2].map(() => pool.acquire(new AbortController().signal, () => {})));
 
     await clock.advance(29_999);
     expect(warn).not.toHaveBeenCalled();
     await clock.advance(1);
-    expect(warn.mock.calls).toEqual([[expect.stringContaining(url), 'ConclaveWarning']]);
+    expect(warn.mock.calls).toEqual([[expect.stringContaining(url), { type: 'ConclaveWarning' }]]);
   });
 
   it('is killed together with its subprocesses if it keeps running after its job is canceled', async () => {
@@ -465,7 +469,7 @@ describe('a handler process is replaced', () => {
 
       expect(await next).toBe(1);
       for (const { cause } of loadErrors() as { cause: { pid: number } }[]) await untilGone(cause.pid);
-      expect(warn.mock.calls).toEqual([[expect.stringContaining(module.href), 'ConclaveWarning']]);
+      expect(warn.mock.calls).toEqual([[expect.stringContaining(module.href), { type: 'ConclaveWarning' }]]);
     },
   );
 

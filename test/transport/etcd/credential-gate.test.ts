@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { Reporter } from '../../../src/base/reporter.js';
 import { TransportError } from '../../../src/store/transport.js';
 import { World } from '../../../src/testing/index.js';
 import { CredentialGate, loginCheck } from '../../../src/transport/etcd/credential-gate.js';
@@ -7,7 +8,11 @@ import { collectWarnings } from '../../support/warnings.js';
 const rejection = new TransportError('invalid-argument', 'etcdserver: invalid user ID or password');
 
 function clientOf(world: World, source: 'function' | 'fixed' = 'function') {
-  const gate = new CredentialGate(world.peer().runtime, loginCheck, source);
+  const gate = new CredentialGate(
+    { runtime: world.peer().runtime, reporter: new Reporter() },
+    loginCheck,
+    source,
+  );
   const logins: number[] = [];
   /** Resolves with the error, if any. */
   const logIn = (password: string, response?: TransportError, endpoint = 'a'): Promise<unknown> =>

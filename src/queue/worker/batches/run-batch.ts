@@ -103,7 +103,6 @@ async function handleJob(
     const handling = { stop: supervisor.drain, graceMs: supervisor.drainTimeoutMs, onHandled: () => {} };
     const problem = await delivery.handle(awaitBatch, handling);
     if (!problem) return;
-    if (problem.hasFailed) supervisor.publishFailure(problem.error, delivery);
     // The error of the batch is reported once, unless it is this job's own timeout.
     const isOfBatch = failure && problem.error === failure.error;
     if (!isOfBatch || (delivery.unwanted.aborted && delivery.unwanted.reason === problem.error))

@@ -189,7 +189,7 @@ export class HandlerProcess {
       if (!delivery.over.aborted || delivery.isRevoked) return;
       const problem = `the handler settled job ${JSON.stringify(id)} but kept running past its timeoutMs of ${timeoutMs}`;
       const text = `${problem}, so its process was killed. Return after calling ack, retry, fail, postpone or release.`;
-      this.#channel.close(new WaitTimeoutError(text, timeoutMs));
+      this.#channel.close(new WaitTimeoutError(text, timeoutMs, { jobId: id }));
       this.#kill();
     };
     return this.#options.runtime.setTimer(timeoutMs, kill, { isLimit: true });

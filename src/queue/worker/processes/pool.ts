@@ -1,3 +1,4 @@
+import type { Reporter } from '../../../base/reporter.js';
 import { sleep } from '../../../base/runtime.js';
 import { raceSignal } from '../../../base/wait.js';
 import { backoffMs, restartBackoff } from '../../../store/request/retry.js';
@@ -12,13 +13,15 @@ export class Pool {
   readonly #title: string;
   readonly #options: ProcessOptions;
   readonly #all = new Set<HandlerProcess>();
+  readonly #reporter: Reporter;
   readonly #free: HandlerProcess[] = [];
   readonly #warnings = new Set<string>();
   #hasLoaded = false;
 
-  constructor(options: ProcessOptions) {
+  constructor(options: ProcessOptions, reporter: Reporter) {
     this.#title = `${options.queue}: work`;
     this.#options = options;
+    this.#reporter = reporter;
   }
 
   /**
@@ -87,7 +90,7 @@ export class Pool {
   }
 
   #warnOnce(text: string): void {
-    if (!this.#warnings.has(text)) process.emitWarning(`${this.#title} ${text}`, 'ConclaveWarning');
+    if (!this.#warnings.has(text)) this.#reporter.warn(`${this.#title} ${text}`);
     this.#warnings.add(text);
   }
 }

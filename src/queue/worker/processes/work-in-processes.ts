@@ -31,9 +31,12 @@ export async function workInProcesses<T>(
   checkExecArgv(execArgv, title);
   if (maxJobs !== Infinity) checkIntegerRange(maxJobs, `${title}: maxJobsPerProcess`);
 
-  const { runtime } = context.client;
+  const { runtime, reporter } = context.client;
   const grace = new Grace(context.client, options);
-  const pool = new Pool({ runtime, queue: context.layout.title, url: module.href, execArgv, maxJobs });
+  const pool = new Pool(
+    { runtime, queue: context.layout.title, url: module.href, execArgv, maxJobs },
+    reporter,
+  );
   /** The processes assigned to jobs whose handlers have not started yet. */
   const reserved = new Map<Delivery, HandlerProcess>();
   /**

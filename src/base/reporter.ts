@@ -1,0 +1,30 @@
+import { type DiagnosticEvents, report } from './diagnostics.js';
+import { emitWarning, type WarningCause } from './warnings.js';
+
+/** The listeners of one client, by channel name. They must not throw. */
+export type Listeners = {
+  readonly [Name in keyof DiagnosticEvents]?: (event: DiagnosticEvents[Name]) => void;
+};
+
+/**
+ * Reports the events of one client and its children. The diagnostics channels carry the events of the whole
+ * process, while the listeners get only these.
+ */
+export class Reporter {
+  readonly #listeners: Listeners;
+
+  constructor(listeners: Listeners = {}) {
+    this.#listeners = listeners;
+  }
+
+  /** Publishes one event. `payload` is called only if the event has a subscriber or a listener. */
+  report<Name extends keyof DiagnosticEvents>(name: Name, payload: () => DiagnosticEvents[Name]): void {
+    report(name, payload, this.#listeners[name]);
+  }
+
+  /** Publishes a warning. It also becomes a process warning, unless a listener takes it. */
+  warn(message: string, cause?: WarningCause): void {
+    if (this.#listeners['conclave:warning']) this.report('conclave:warning', () => ({ message, ...cause }));
+    else emitWarning(message, cause);
+  }
+}

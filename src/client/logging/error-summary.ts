@@ -1,0 +1,75 @@
+import { isNativeError } from 'node:util/types';
+import { isConclaveError } from '../../base/errors.js';
+import { isFailJob } from '../../queue/worker/fail-job.js';
+
+/** The parts of an error that are logged. Its other fields and its causes often carry values or credentials. */
+export interface ErrorSummary {
+  readonly name: string;
+  /** The first code in the chain of causes, because `fetch` wraps an `ECONNREFUSED` in an error without one. */
+  readonly code?: string;
+  readonly message: string;
+  /** The frames of an error from application code, without the message. */
+  readonly stack?: string;
+}
+
+const maxLength = 1_000;
+const maxCauses = 8;
+const withheld = 'not logged, because it may contain a value';
+
+/** Summarizes any thrown value. Never throws. */
+export function summarizeError(thrown: unknown): ErrorSummary {
+  try {
+    // The message of a `FailJob` is its reason as text, even if that is an object.
+    const error = isError(thrown) && isFailJob(thrown) ? thrown.cause : thrown;
+    if (isError(error)) return summaryOf(error);
+    return { name: typeof error, message: typeof error === 'string' ? sanitize(error) : withheld };
+  } catch {
+    return { name: typeof thrown, message: 'the thrown value cannot be read' };
+  }
+}
+
+function summaryOf(error: Error): ErrorSummary {
+  const chain = chainOf(error);
+  const code = chain.map(codeOf).find((each) => each !== undefined);
+  const stack = isConclaveError(error) ? '' : framesOf(error);
+  return {
+    name: sanitize(error.name),
+    ...(code !== undefined && { code }),
+    // A message often repeats the message of its cause.
+    message: chain.some(quotesValue) ? withheld : sanitize(error.message),
+    ...(stack !== '' && { stack }),
+  };
+}
+
+/** Recognizes the errors of schemas, parsers, assertions and Node's argument checks, which quote their input. */
+function quotesValue(error: Error): boolean {
+  if ('issues' in error || /^(Syntax|Validation|Assertion)Error$/.test(error.name)) return true;
+  return /^ERR_(INVALID_ARG|OUT_OF_RANGE)/.test(codeOf(error) ?? '');
+}
+
+function chainOf(error: Error): readonly Error[] {
+  const chain = [error];
+  for (let link = error.cause; isError(link) && chain.length <= maxCauses; link = link.cause)
+    chain.push(link);
+  return chain;
+}
+
+function codeOf(error: Error): string | undefined {
+  const code: unknown = Reflect.get(error, 'code');
+  return typeof code === 'string' || typeof code === 'number' ? sanitize(String(code)) : undefined;
+}
+
+function framesOf({ stack = '', message }: Error): string {
+  const frames = stack.replace(message, '').match(/(?<=^ {4})at .*/gm) ?? [];
+  return frames.join('\n').slice(0, maxLength);
+}
+
+/** Removes the credentials and the query of each URL, and limits the length. */
+function sanitize(text: string): string {
+  const redact = (url: string): string => url.replace(/^:\/\/.*@/, '://...@').replace(/\?.*/, '?...');
+  return text.replace(/:\/\/\S+/g, redact).slice(0, maxLength);
+}
+
+function isError(value: unknown): value is Error {
+  return value instanceof Error || isNativeError(value);
+}

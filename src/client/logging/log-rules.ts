@@ -1,0 +1,74 @@
+import type { DiagnosticEvents } from '../../base/diagnostics.js';
+import { TransportError } from '../../store/transport.js';
+import type { LogLine } from './logger.js';
+
+export interface LogEntry extends LogLine {
+  /** The limit on lines with this message, which must then be a constant. @default Infinity */
+  readonly perMinute?: number;
+  /** Drops the line if its error already has one, as when a worker also reports the error of a failed attempt. */
+  readonly mayRepeat?: boolean;
+}
+
+export type LogRules = {
+  readonly [Name in keyof DiagnosticEvents]?: (event: DiagnosticEvents[Name]) => LogEntry | undefined;
+};
+
+/**
+ * Decides which events of one client are logged, and how. Each rule lists its fields, so that a field that is
+ * added to a payload is not logged by accident. The `error` of an event is added as a summary.
+ */
+export function logRules(): LogRules {
+  let hasLostSession = false;
+  return {
+    'conclave:session-lost': ({ leaseId, reason }) => {
+      if (reason === 'closed') return undefined;
+      hasLostSession = true;
+      const fields = { leaseId: String(leaseId), reason };
+      return { level: 'error', message: 'session lost', fields, perMinute: 10 };
+    },
+    'conclave:session-opened': ({ leaseId }) => {
+      if (!hasLostSession) return undefined;
+      hasLostSession = false;
+      const fields = { leaseId: String(leaseId) };
+      return { level: 'info', message: 'session opened after a loss', fields, perMinute: 10 };
+    },
+    'conclave:lost': ({ key, fencingToken, heldMs }) => {
+      const fields = { key, fencingToken: String(fencingToken), heldMs: Math.round(heldMs) };
+      return { level: 'error', message: 'hold lost', fields, perMinute: 20 };
+    },
+    'conclave:failover': ({ from, to }) => {
+      const message = 'failed over to another endpoint';
+      return { level: 'warn', message, fields: { from, to }, perMinute: 5 };
+    },
+    'conclave:retry': ({ what, attempt, error }) => {
+      // Idle connections are closed and auth tokens expire, so a single retry of a request is routine.
+      if (attempt === 1 && error instanceof TransportError) return undefined;
+      return { level: 'warn', message: 'retrying', fields: { what, attempt }, perMinute: 1 };
+    },
+    'conclave:call-failed': ({ call, state }) =>
+      state === 'ended'
+        ? { level: 'error', message: 'long-running call ended', fields: { call }, perMinute: 20 }
+        : {
+            level: 'warn',
+            message: 'long-running call is retrying',
+            fields: { call },
+            perMinute: 2,
+            mayRepeat: true,
+          },
+    'conclave:config-failed': ({ key }) => {
+      return { level: 'warn', message: 'configuration not updated', fields: { key }, perMinute: 10 };
+    },
+    'conclave:job-failed': ({ namespace, queueName: queue, id, attempt }) => {
+      const fields = { namespace, queue, id, attempt };
+      return { level: 'warn', message: 'job attempt failed', fields, perMinute: 200 };
+    },
+    'conclave:job-dead': ({ namespace, queueName: queue, id, reason, dependency }) => {
+      const fields = { namespace, queue, id, reason, ...(dependency !== undefined && { dependency }) };
+      return { level: 'error', message: 'job dead-lettered', fields, perMinute: 200 };
+    },
+    'conclave:shutdown': ({ namespace, state }) => {
+      return { level: 'info', message: `shutdown ${state}`, fields: { namespace } };
+    },
+    'conclave:warning': ({ message }) => ({ level: 'warn', message, fields: {}, mayRepeat: true }),
+  };
+}

@@ -1,0 +1,35 @@
+import { Console } from 'node:console';
+
+/** A structured logger, such as pino or `console`. Its errors and rejections are ignored. */
+export interface Logger {
+  info(fields: Record<string, unknown>, message: string): unknown;
+  warn(fields: Record<string, unknown>, message: string): unknown;
+  error(fields: Record<string, unknown>, message: string): unknown;
+}
+
+export interface LogLine {
+  readonly level: keyof Logger;
+  readonly message: string;
+  readonly fields: Record<string, unknown>;
+}
+
+const levels = ['info', 'warn', 'error'] as const;
+
+/** @throws TypeError */
+export function checkLogger(logger: unknown): void {
+  const missing = levels.filter((level) => typeof Reflect.get(Object(logger), level) !== 'function');
+  if (missing.length === 0) return;
+  throw new TypeError(
+    `logger must have the methods info, warn and error, like pino() or console, but it lacks ${missing.join(', ')}`,
+  );
+}
+
+/** Never throws, because events are reported in the middle of protocol steps. */
+export function writeLine(logger: Logger, { level, message, fields }: LogLine): void {
+  // A console prints its arguments in order, and treats the first as a format.
+  const write = (): unknown =>
+    logger instanceof Console
+      ? logger[level]('conclave: %s', message, fields)
+      : logger[level](fields, message);
+  new Promise((resolve) => resolve(write())).catch(() => {});
+}

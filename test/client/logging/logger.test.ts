@@ -1,0 +1,252 @@
+import assert from 'node:assert';
+import { Console } from 'node:console';
+import { Writable } from 'node:stream';
+import { inspect } from 'node:util';
+import { describe, expect, it, vi } from 'vitest';
+import { type Conclave, connect, FailJob, type StandardSchema } from '../../../src/index.js';
+import { World } from '../../../src/testing/index.js';
+import { RecordingLogger } from './recording-logger.js';
+
+const secret = 'hunter2';
+
+async function logged(world: World, options: Parameters<World['client']>[0] = {}) {
+  const log = new RecordingLogger();
+  return { log, client: await world.client({ sessionTtlMs: 3_000, ...options, logger: log }) };
+}
+
+/** Dead-letters the job `a` with a handler that throws. */
+async function failJob(world: World, client: Conclave, handler: () => unknown): Promise<void> {
+  const queue = client.queue('q', { attempts: 1 });
+  await queue.enqueue(secret, { id: 'a' });
+  void queue.work(handler);
+  await world.advance(1_000);
+}
+
+const throwing = (thrown: unknown) => (): never => {
+  throw thrown;
+};
+
+describe('what is logged', () => {
+  it('is nothing during contention, conflicts, ordinary jobs, a reconnect and close', async () => {
+    await using world = await World.open({ members: 1 });
+    const [one, two] = [await logged(world), await logged(world)];
+    for (const { client } of [one, two, one, two]) {
+      void client.mutex('m').run(() => world.sleep(client, 100));
+      void client.counter('c').add(1);
+      void client.queue('q').enqueue(1);
+      void client.queue('q').work(() => {});
+      void client.election('e').lead(() => world.sleep(client, 5_000));
+    }
+    await world.advance(1_000);
+    world.breakStreams(one.client, 'watch');
+    await world.advance(30_000);
+    await world.run(Promise.all([one.client.close(), two.client.close()]));
+
+    expect([...one.log.lines, ...two.log.lines]).toEqual([]);
+  });
+
+  it.each(['main', 'thread'] as const)(
+    'is a lost session, its hold and the next session, with keepAlive %s',
+    async (keepAlive) => {
+      await using world = await World.open();
+      const { client, log } = await logged(world, { keepAlive });
+      const { key, fencingToken } = await world.run(client.mutex('m').acquire());
+      world.partition(client);
+      await world.advance(5_000);
+      world.heal(client);
+      await world.run(client.mutex('m').run(() => {}));
+
+      expect(log.of('lost')).toMatchObject([
+        { level: 'error', key, fencingToken: String(fencingToken), error: { code: 'SESSION_LOST' } },
+      ]);
+      expect(log.of('session-lost')).toMatchObject([{ level: 'error', reason: 'expired' }]);
+      expect(log.of('session-opened')).toMatchObject([{ level: 'info' }]);
+    },
+  );
+
+  it('is the exit of the keep-alive thread', async () => {
+    await using world = await World.open();
+    const { client, log } = await logged(world, { keepAlive: 'thread' });
+    world.killThread(client);
+    await world.advance(1_000);
+
+    expect(log.lines).toMatchObject([{ event: 'conclave:retry', what: 'keep-alive thread' }]);
+  });
+
+  it('is one line for a failover', async () => {
+    await using world = await World.open({ members: 3 });
+    const { client, log } = await logged(world, { sessionTtlMs: 15_000 });
+    await client.mutex('m').acquire();
+    const from = client.store.endpoint;
+    world.partition(client, { endpoint: from, refuses: true });
+    await world.advance(30_000);
+
+    expect(log.lines).toMatchObject([{ event: 'conclave:failover', from, to: client.store.endpoint }]);
+  });
+
+  it('is a failed attempt and its dead letter, without a warning that repeats them', async () => {
+    await using world = await World.open();
+    const { client, log } = await logged(world);
+    await failJob(world, client, throwing(new Error('fetch failed', { cause: new SystemError() })));
+
+    const job = { namespace: 'conclave', queue: 'q', id: 'a' };
+    const error = { name: 'Error', code: 'ECONNREFUSED', message: 'fetch failed' };
+    expect(log.lines).toMatchObject([
+      { level: 'warn', event: 'conclave:job-failed', ...job, attempt: 1, error },
+      { level: 'error', event: 'conclave:job-dead', ...job, reason: 'failed', error },
+    ]);
+    expect(JSON.stringify(log.lines)).toContain('logger.test.ts');
+  });
+
+  it('is a shutdown and its warning, which replaces the process warning', async () => {
+    using processWarning = vi.spyOn(process, 'emitWarning');
+    await using world = await World.open();
+    const { client, log } = await logged(world);
+    client.inNamespace('child');
+    void client.mutex('m').run(() => world.sleep(client, 2_000));
+    await world.advance(100);
+    await world.run(client.shutdown({ drainTimeoutMs: 500 }));
+
+    expect(log.lines).toMatchObject([
+      { level: 'info', message: 'shutdown started' },
+      { level: 'warn', event: 'conclave:warning' },
+      { level: 'info', message: 'shutdown finished' },
+    ]);
+    expect(processWarning).not.toHaveBeenCalled();
+  });
+
+  it('is a few lines per minute in an outage, which count the rest #logging-4', async () => {
+    await using world = await World.open({ members: 3 });
+    const { client, log } = await logged(world);
+    await Promise.all(Array.from({ length: 100 }, (_, i) => client.mutex(`m${i}`).acquire()));
+    for (let i = 0; i < 5; i++) void client.queue(`q${i}`).work(() => {});
+    await world.advance(1_000);
+    world.partition(client, { refuses: true });
+    await world.advance(60_000);
+    const firstMinute = log.lines.splice(0);
+    await world.advance(120_000);
+
+    expect(firstMinute.length).toBeLessThan(30);
+    expect(log.lines.length).toBeLessThanOrEqual(6);
+    expect(log.of('retry')[0]?.['suppressed']).toBeGreaterThan(0);
+  });
+});
+
+it('gets the events and warnings of its client and its children only #logging-1', async () => {
+  await using world = await World.open();
+  const [one, two] = [await logged(world), await logged(world)];
+  const session = await one.client.withSession();
+  await session.mutex('m').acquire();
+  await two.client.forceRelease('mutex', 'm');
+  await failJob(world, one.client.inNamespace('child'), throwing(new Error('no')));
+  await two.client.queue('steps').enqueue(1);
+  const job = await two.client.queue('steps').receive();
+  await Promise.all([job.step('a', () => 1), job.step('a', () => 1)]);
+
+  expect(one.log.lines).toMatchObject([
+    { event: 'conclave:lost' },
+    { event: 'conclave:job-failed', namespace: 'child' },
+    { event: 'conclave:job-dead' },
+  ]);
+  expect(two.log.lines).toMatchObject([{ event: 'conclave:warning' }]);
+});
+
+describe('values and secrets', () => {
+  const caught = (fail: () => unknown): unknown => {
+    try {
+      return fail();
+    } catch (error) {
+      return error;
+    }
+  };
+  const parseError = caught(() => JSON.parse(secret));
+  const thrownValues = {
+    'a JSON error': parseError,
+    'a wrapped JSON error': new Error(`bad job: ${String(parseError)}`, { cause: parseError }),
+    'an error with issues': Object.assign(new Error(secret), { issues: [] }),
+    'an assertion': caught(() => assert.strictEqual(secret, '')),
+    'an argument error': caught(() => Buffer.alloc(secret as never)),
+    'fields and causes': Object.assign(new Error('no', { cause: new Error(secret) }), { body: secret }),
+    'an object': { message: secret },
+    'a FailJob of an object': new FailJob({ secret }),
+    'a password in a URL': new Error(`cannot reach postgres://ann:${secret}@db/shop`),
+    'a token in a URL': `GET https://example.org/a?token=${secret} failed`,
+    'a getter that throws': Object.defineProperty(new Error(), 'message', { get: throwing(secret) }),
+  };
+
+  it('are not logged, whatever a handler throws #logging-2', async () => {
+    for (const [name, thrown] of Object.entries(thrownValues)) {
+      await using world = await World.open();
+      const { client, log } = await logged(world);
+      await failJob(world, client, throwing(thrown));
+
+      expect(log.of('job-dead'), name).toHaveLength(1);
+      expect(inspect(log.lines, { depth: null, showHidden: true }), name).not.toContain(secret);
+    }
+  });
+
+  it('are not logged if a schema quotes a job or a configuration value', async () => {
+    const validate = (value: unknown) => ({ issues: [{ message: `got ${String(value)}` }] });
+    const schema: StandardSchema = { '~standard': { version: 1, vendor: 'test', validate } };
+    await using world = await World.open();
+    const { client, log } = await logged(world);
+    const config = client.config('c');
+    await config.set(secret);
+    await config.close();
+    void client.config('c', { schema }).ready().catch(String);
+    const queue = client.queue('q', { attempts: 1 });
+    await queue.enqueueFlow([
+      { id: 'a', value: secret, dependentsIfFailed: 'fail' },
+      { id: 'b', value: secret, after: ['a'] },
+    ]);
+    void client.queue('q', { schema }).work(() => {});
+    await world.advance(1_000);
+
+    expect(log.lines).toMatchObject([
+      { event: 'conclave:config-failed', error: { code: 'INVALID_VALUE' } },
+      { event: 'conclave:job-failed', error: { code: 'INVALID_VALUE' } },
+      { event: 'conclave:job-dead', reason: 'unreadable' },
+      { event: 'conclave:job-dead', dependency: 'a' },
+    ]);
+    expect(JSON.stringify(log.lines)).not.toContain(secret);
+  });
+});
+
+it('changes nothing if it throws or rejects #logging-3', async () => {
+  for (const write of [throwing(new Error('disk full')), () => Promise.reject(new Error('disk full'))]) {
+    await using world = await World.open();
+    const client = await world.client({ logger: { info: write, warn: write, error: write } });
+    await failJob(world, client, throwing('no'));
+    await client.queue('q').enqueue(1, { id: 'b' });
+
+    expect(await world.run(client.queue('q').waitFor('b'))).toMatchObject({ state: 'dead' });
+    await world.run(client.shutdown());
+  }
+});
+
+it('prints the message first on a console', async () => {
+  let output = '';
+  const write = (chunk: Buffer, _: unknown, done: () => void): void => {
+    output += String(chunk);
+    done();
+  };
+  await using world = await World.open();
+  const client = await world.client({ logger: new Console(new Writable({ write })) });
+  await failJob(world, client, throwing('no'));
+
+  expect(output).toMatch(/^conclave: job attempt failed \{.*id: 'a',.*message: 'no'/s);
+});
+
+it.each([null, true, 'pino', () => {}, { info() {}, warn() {} }])(
+  'rejects %o as a logger',
+  async (logger) => {
+    const connecting = connect({ endpoints: '127.0.0.1:1', logger: logger as never });
+
+    await expect(connecting).rejects.toThrow(TypeError);
+    await expect(connecting).rejects.toThrow(/^logger .*lacks.* error$/);
+  },
+);
+
+class SystemError extends Error {
+  readonly code = 'ECONNREFUSED';
+}

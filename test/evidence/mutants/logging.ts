@@ -1,0 +1,69 @@
+import type { Mutant } from './mutant.js';
+
+const summary = 'src/client/logging/error-summary.ts';
+
+export const loggingMutants: readonly Mutant[] = [
+  {
+    name: 'logging: all clients report to the logger of the latest client',
+    file: 'src/base/reporter.ts',
+    find: 'this.#listeners = listeners;',
+    replace: 'this.#listeners = Object.assign(Reporter, listeners) as Listeners;',
+    test: 'logging-1',
+  },
+  {
+    name: 'logging: the message of a schema or a parser is logged',
+    file: summary,
+    find: 'chain.some(quotesValue)',
+    replace: 'false',
+    test: 'logging-2',
+  },
+  {
+    name: 'logging: a message that repeats a parse error is logged',
+    file: summary,
+    find: 'chain.some(quotesValue)',
+    replace: 'quotesValue(error)',
+    test: 'logging-2',
+  },
+  {
+    name: 'logging: the credentials in a URL are logged',
+    file: summary,
+    find: 'sanitize(error.message)',
+    replace: 'error.message',
+    test: 'logging-2',
+  },
+  {
+    name: 'logging: the fields and causes of an error are logged',
+    file: 'src/client/logging/event-log.ts',
+    find: 'summarizeError(error)',
+    replace: 'error',
+    test: 'logging-2',
+  },
+  {
+    name: 'logging: the error of a logger reaches the library',
+    file: 'src/client/logging/logger.ts',
+    find: 'new Promise((resolve) => resolve(write())).catch(() => {});',
+    replace: 'write();',
+    test: 'logging-3',
+  },
+  {
+    name: 'logging: an outage floods the log',
+    file: 'src/client/logging/throttle.ts',
+    find: 'this.#admitted++;',
+    replace: '',
+    test: 'logging-4',
+  },
+  {
+    name: 'logging: a worker that lost its claim publishes the attempt that maintenance publishes too',
+    file: 'src/queue/worker/settle.ts',
+    find: "if (result === 'applied') settlement.reportApplied();",
+    replace: 'settlement.reportApplied();',
+    test: 'job-failures-1',
+  },
+  {
+    name: 'logging: console.log shows the value of a delivery',
+    file: 'src/core/hold/hold.ts',
+    find: 'inspectedAsJson(this.prototype);',
+    replace: '',
+    test: 'job-failures-2',
+  },
+];
