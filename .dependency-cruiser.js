@@ -2,7 +2,7 @@
 
 const within = (folder, names) => names.map((name) => `${folder}/${name}`);
 const sharedState = within('shared-state', ['membership', 'config', 'counter', 'rate']);
-const primitives = ['lock', 'election', 'barrier', 'queue', ...sharedState];
+const primitives = ['lock', 'election', 'barrier', 'once', 'queue', ...sharedState];
 /** Each of these may import only the earlier ones. */
 const foundation = [
   'base',

@@ -6,6 +6,7 @@
  *   {@link Hold}
  * - Leader election: {@link Election}, {@link Leadership}
  * - Barriers: {@link DoubleBarrier}, {@link CyclicBarrier}, {@link CountDownLatch}, {@link Gate}
+ * - Work that runs once per cluster: {@link Conclave.once}
  * - Job queues: {@link Queue}, {@link Delivery}
  * - Group membership and sharding: {@link Group}, {@link Membership}, {@link Shards}
  * - Configuration: {@link LiveValue}, {@link LiveSettings}
@@ -129,6 +130,8 @@ export type { ArrivalOptions, BarrierOptions } from './barrier/options.js';
 export type { BarrierEntry } from './barrier/barrier-entry.js';
 export type { CloseGateOptions, Gate } from './barrier/gate.js';
 export type { CountDownLatch, Latch, LatchOptions, LatchProgress } from './barrier/latch.js';
+export type { OnceOptions } from './once/once.js';
+export { UnstorableResultError } from './once/result.js';
 export type { Counter, CounterState } from './shared-state/counter/counter.js';
 export type { Ids, IdsOptions } from './shared-state/counter/ids.js';
 export type { Rate } from './core/rate-tokens/rate.js';

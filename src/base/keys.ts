@@ -132,6 +132,22 @@ export function proposalPrefix(numberKey: string): string {
   return `${numberKey}/proposal/`;
 }
 
+/** Returns the key of a result of `once`. @throws TypeError, RangeError for an invalid name */
+export function onceKey(namespace: string, name: string): string {
+  return `${namespace}/once/${encodeName(name)}`;
+}
+
+/**
+ * Returns the name of the mutex that the runner of `once` holds.
+ *
+ * @throws RangeError if the name leaves no room for the prefix
+ */
+export function onceLockName(name: string): string {
+  const lockName = `once/${name}`;
+  encodeName(lockName, 'name, with the prefix "once/" of its mutex,');
+  return lockName;
+}
+
 /**
  * Returns the key prefix of a node-cron task's recent runs.
  *
@@ -200,7 +216,7 @@ const persistentKeyPatterns: readonly RegExp[] = [
   /\/rate\/[^/]+\//,
   /\/semaphore\/[^/]+\/(limit|before)$/,
   /\/gate\/[^/]+$/,
-  /\/(counter|ids|outbox)\/[^/]+$/,
+  /\/(counter|ids|once|outbox)\/[^/]+$/,
   /\/cron\/[^/]+\/[^/]+Z$/,
   /\/config\/[^/]+(\/|$)/,
   /\/latch\/[^/]+\/(count$|arrived\/)/,

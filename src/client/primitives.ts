@@ -1,7 +1,7 @@
 import { warnOfIgnoredOptions } from '../base/ignored-options.js';
 import type { Json, NotJson } from '../base/json.js';
 import type { Place } from '../base/keys.js';
-import { checkOptions } from '../base/wait.js';
+import { checkOptions, type WaitOptions } from '../base/wait.js';
 import { atomicallyExactlyOnce } from '../core/commit/atomically-exactly-once.js';
 import { CyclicBarrier } from '../barrier/cyclic-barrier.js';
 import { DoubleBarrier } from '../barrier/double-barrier.js';
@@ -19,6 +19,7 @@ import { MultiLock } from '../lock/multi-lock.js';
 import type { LockOptions, ReentrantOptions } from '../lock/options.js';
 import { RwLock } from '../lock/rw-lock.js';
 import { Semaphore, type SemaphoreOptions } from '../lock/semaphore.js';
+import { Once, type OnceOptions } from '../once/once.js';
 import { Group, type GroupOptions } from '../shared-state/membership/group.js';
 import { listQueues } from '../queue/read/list-queues.js';
 import { Queue } from '../queue/queue.js';
@@ -33,10 +34,11 @@ import type { InferInput, InferOutput, StandardSchema } from '../base/schema.js'
 import type { AtomicOptions } from '../store/atomically/atomically.js';
 import type { Transaction } from '../store/atomically/staged.js';
 import type { ClientContext } from '../core/context/client-context.js';
+import type { Hold } from '../core/hold/hold.js';
 
 /**
- * The factory methods for all primitives. They only construct objects; I/O starts when you call a method on
- * the result.
+ * The entry points of all primitives. The factory methods only construct objects; I/O starts when you call a
+ * method on the result.
  */
 export abstract class Primitives {
   /** @internal */
@@ -309,5 +311,48 @@ export abstract class Primitives {
    */
   atomically<T>(body: (txn: Transaction) => T | Promise<T>, options: AtomicOptions = {}): Promise<T> {
     return atomicallyExactlyOnce(this.client, body, options);
+  }
+
+  /**
+   * Runs `fn` in one caller of the cluster, and returns its result to all of them: to those that are waiting,
+   * and to later callers for as long as the result is kept. A stored result costs one read.
+   *
+   * `fn` runs under a hold on the mutex `once/<name>`. It must return JSON or nothing, and must throw if it
+   * stops early. Each caller, including the runner, gets its own copy of the result.
+   *
+   * Not guaranteed: that `fn` starts only once. If it throws, its process crashes, or the hold is lost before
+   * the result is written, nothing is stored and a waiting caller runs next.
+   *
+   * @throws the error thrown by `fn`, only in the caller that ran it
+   * @throws UnstorableResultError (an InvalidValueError) if `fn` completed, here or in another caller, but its
+   *   result is not JSON or is too large. `fn` does not run again.
+   * @throws HoldLostError if `fn` completed but its result was not stored; OutcomeUnknownError if it may not
+   *   have been, for example because etcd is over quota
+   * @throws WaitTimeoutError or the signal's reason, in which case this caller did not run `fn`
+   * @throws AlreadyHeldError if called from a `fn` with the same name
+   * @throws ConflictError if another client removed this caller's ticket, or the stored value is unreadable
+   * @throws UnavailableError, only with `timeoutMs: 0`; SessionLostError on a Conclave from `withSession`
+   * @throws TypeError, RangeError for invalid arguments, before any I/O
+   */
+  async once<T extends Json<T>>(
+    name: string,
+    fn: (hold: Hold) => T | PromiseLike<T>,
+    options: OnceOptions = {},
+  ): Promise<T> {
+    return (await new Once(this.client, name).run(fn, options)) as T;
+  }
+
+  /**
+   * Deletes the result of `once`, so that the next call runs its function. It first waits for a run in
+   * progress, so no call made afterward gets the result of a run that had already started.
+   *
+   * @throws WaitTimeoutError, the signal's reason, SessionLostError, HoldLostError, UnavailableError or
+   *   ConflictError, in which case nothing was deleted
+   * @throws OutcomeUnknownError if the outcome could not be determined. It is safe to retry.
+   * @throws AlreadyHeldError if called from a `fn` with the same name
+   * @throws TypeError, RangeError for invalid arguments, before any I/O
+   */
+  async resetOnce(name: string, options: WaitOptions = {}): Promise<void> {
+    return new Once(this.client, name).reset(options);
   }
 }

@@ -175,6 +175,8 @@ export const methods: readonly Method[] = [
   ),
   nonBlocking('latch: arrive', (c) => c.latch('x', { count: 2 }).arrive(), keysIn('latch/x/arrived/')),
   method('latch: wait with timeoutMs', 'timeoutMs', (c) => c.latch('x', { count: 2 }).wait({ timeoutMs })),
+  ...blocking('once: once', 'never', (c, options) => c.once('x', nothing, options)),
+  ...blocking('once: resetOnce', 'session', (c, options) => c.resetOnce('x', options)),
   ...blocking('group: join', 'session', async (c, options) => (await c.group('x').join('', options)).leave()),
   nonBlocking('shards: inspect', (c) => c.group('x').shards(1).inspect()),
   ...blocking('config: ready', 'never', (c, options) => c.config('x', { fallback: 0 }).ready(options)),

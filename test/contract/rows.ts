@@ -121,6 +121,17 @@ export const rows: readonly Row[] = [
     input: /\/arrived\//,
   }),
   row({
+    name: 'once',
+    create: (client) => ({ once: client.once.bind(client), reset: client.resetOnce.bind(client) }),
+    use: async ({ once, reset }, { work, signal }) => {
+      await once('x', work, { signal });
+      await reset('x', { signal });
+    },
+    call: ({ once }, { work, signal }) => once('x', work, { signal }),
+    register: { notApplicable: 'The first result is kept, so no call overwrites another.' },
+    persistentKeys: /\/once\/x$/,
+  }),
+  row({
     name: 'group',
     create: (client) => client.group('x'),
     use: async (group, { work, signal }) => {

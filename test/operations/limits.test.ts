@@ -14,6 +14,7 @@ const hourly = { everyMs: 3_600_000 };
 /** For each limit, keyed by row id, a function that performs an operation of size `count`. */
 const uses: Readonly<Record<string, (client: Conclave, count: number) => unknown>> = {
   'name-bytes': (client, count) => client.mutex(`${'ü'.repeat(80)}${'x'.repeat(count - 480)}`).tryAcquire(),
+  'once-name-bytes': (client, count) => client.once('x'.repeat(count), () => {}),
   'multi-lock-names': (client, count) => client.multiLock(names(count)).tryAcquire(),
   'delayed-multi-lock-names': (client, count) =>
     client.multiLock(names(count), { lockDelayMs: 1_000 }).tryAcquire(),
@@ -23,6 +24,7 @@ const uses: Readonly<Record<string, (client: Conclave, count: number) => unknown
   'member-bytes': (client, count) => client.group('g').join(json(count)),
   'job-bytes': (client, count) => client.queue('q').enqueue(json(count)),
   'schedule-bytes': (client, count) => client.queue('s').schedule('n', hourly, json(count)),
+  'once-bytes': (client, count) => client.once(`${count}`, () => json(count)),
   'txn-operations': (client, count) =>
     client.store.txn({ then: names(count).map((name) => put(`k/${name}`, '')) }),
 };

@@ -62,6 +62,10 @@ const operations: Readonly<Record<string, Operation>> = {
     await counter.add();
     return () => counter.add();
   },
+  'once-stored': async ({ one }) => {
+    await one.once('o', () => 1);
+    return () => one.once('o', () => 2);
+  },
 };
 
 /** The revisions that the other client creates during an operation. */

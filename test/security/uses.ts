@@ -136,6 +136,10 @@ export const uses: Readonly<Record<string, Use>> = {
   queue: jobs,
   'requestRelease, forceRelease': requestAndForceRelease,
   list: inspectAll,
+  'once, resetOnce': async (conclave) => {
+    await Promise.all([1, 2].map(() => conclave.once(name, () => 1, { keepMs: 60_000 })));
+    await conclave.resetOnce(name);
+  },
   counter: async (conclave) => {
     await conclave.counter(name).add(2);
     await conclave.counter(name).get();

@@ -1,0 +1,49 @@
+import type { WaitOptions } from '../base/wait.js';
+import type { ClientContext } from '../core/context/client-context.js';
+import { Acquirer } from '../core/hold/acquirer.js';
+import { Hold } from '../core/hold/hold.js';
+import { waitQueueOf } from '../core/wait-queue/kinds.js';
+import { exclusive } from '../core/wait-queue/ticket-spec.js';
+
+interface RunOptions extends WaitOptions {
+  /** Runs under the hold before the callback, which does not start if this rejects. */
+  readonly precondition?: (() => Promise<void>) | undefined;
+}
+
+/** The mutex under which a result is written and deleted. In etcd, it is an ordinary mutex. */
+export class OnceMutex {
+  readonly #acquirer: Acquirer;
+
+  /** @param title replaces the name in messages */
+  constructor(client: ClientContext, name: string, title: string) {
+    const waitQueues = [waitQueueOf(client.namespace, 'mutex', name)];
+    this.#acquirer = new Acquirer(client, { waitQueues, title, queuesLocally: 'until released' });
+  }
+
+  /**
+   * Like `Mutex.run`, for a callback that ends with a guarded write. That write proves that the hold lasted,
+   * so a failed release does not fail the call.
+   */
+  async run<T>(callback: (hold: Hold) => Promise<T>, { precondition, ...options }: RunOptions): Promise<T> {
+    const acquire = (): Promise<Hold> => this.#acquire(options, precondition);
+    let running: Promise<T> | undefined;
+    try {
+      return await this.#acquirer.run(acquire, (hold) => (running = callback(hold)), options);
+    } catch (error) {
+      if (running) return running;
+      throw error;
+    }
+  }
+
+  async #acquire(options: WaitOptions, precondition: RunOptions['precondition']): Promise<Hold> {
+    const hold = await this.#acquirer.acquire(exclusive, options, (grant) => new Hold(grant));
+    try {
+      await precondition?.();
+      return hold;
+    } catch (error) {
+      // The caller may have timed out, so it does not wait for the release.
+      void this.#acquirer.client.track(hold[Symbol.asyncDispose]());
+      throw error;
+    }
+  }
+}
