@@ -46,6 +46,9 @@ export const rules: Readonly<Record<string, string>> = {
   section:
     'critical sections overlap only after a lost session, a force-release, or a close outside any callback',
   deadline: 'no callback starts under a hold that is past its deadline',
+  'once-guard': 'a result of once is written at most once, by the holder of its mutex',
+  'once-rerun': 'no function of once starts while a result is stored',
+  'once-result': 'the result of a call of once or resetOnce matches what etcd stored',
   callers: 'a barrier round has as many distinct callers as parties',
   loss: 'after a method reports a loss, the signal has aborted and the ticket disappears',
   taken: 'a lock is reported as taken only on evidence of a holder or waiter',

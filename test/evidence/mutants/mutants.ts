@@ -16,6 +16,7 @@ import { memoryMutants } from './memory.js';
 import type { Mutant } from './mutant.js';
 import { nestjsMutants } from './nestjs.js';
 import { nodeCronMutants } from './node-cron.js';
+import { onceMutants } from './once.js';
 import { outboxMutants } from './outbox.js';
 import { queueManageMutants } from './queue-manage.js';
 import { queueMutants } from './queue.js';
@@ -39,6 +40,7 @@ export const mutants: readonly Mutant[] = [
   ...lockMutants,
   ...electionMutants,
   ...barrierMutants,
+  ...onceMutants,
   ...queueManageMutants,
   ...queueMutants,
   ...jobTypeMutants,

@@ -16,6 +16,7 @@ import { managedQueue } from '../workload/managed-queue.js';
 import { mixedQueue } from '../workload/mixed-queue.js';
 import { multiLock } from '../workload/multi-lock.js';
 import { mutex } from '../workload/mutex.js';
+import { once } from '../workload/once.js';
 import { priorityQueue } from '../workload/priority-queue.js';
 import { queue } from '../workload/queue.js';
 import { rate } from '../workload/rate.js';
@@ -69,6 +70,7 @@ export const workloads: readonly Workload[] = [
   spreadQueue,
   spreadShards,
   shutdownCallbacks,
+  once,
   ...applicationHolders,
   ...applicationBarriers,
 ];

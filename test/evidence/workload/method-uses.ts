@@ -67,6 +67,12 @@ export const methodUses: readonly Use[] = [
     ),
 
   async (call, context) => {
+    const { conclave } = context;
+    await call(conclave, 'once', 'o', () => work(context), wait(context));
+    await call(conclave, 'resetOnce', 'o', wait(context));
+  },
+
+  async (call, context) => {
     const gate = context.conclave.gate('g');
     await call(gate, 'close', { whileAlive: oneOf(context, true, false) });
     await call(gate, 'wait', wait(context));
