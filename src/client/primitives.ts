@@ -326,8 +326,10 @@ export abstract class Primitives {
    * @throws the error thrown by `fn`, only in the caller that ran it
    * @throws UnstorableResultError (an InvalidValueError) if `fn` completed, here or in another caller, but its
    *   result is not JSON or is too large. `fn` does not run again.
-   * @throws HoldLostError if `fn` completed but its result was not stored; OutcomeUnknownError if it may not
-   *   have been, for example because etcd is over quota
+   * @throws HoldLostError if the hold was lost before the result was stored, even if `fn` completed
+   * @throws OutcomeUnknownError if `fn` completed but its result may not have been stored, for example because
+   *   etcd is over quota
+   * @throws AuthError, ClosedError, before or after `fn` ran
    * @throws WaitTimeoutError or the signal's reason, in which case this caller did not run `fn`
    * @throws AlreadyHeldError if called from a `fn` with the same name
    * @throws ConflictError if another client removed this caller's ticket, or the stored value is unreadable

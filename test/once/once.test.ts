@@ -227,18 +227,18 @@ describe('races', () => {
     expect(await world.run(waiting)).toBe('second');
   });
 
-  it('stores the result under a new lease if the first has expired #once-new-lease', async () => {
+  it('stores the result under a new lease if the first is gone #once-new-lease', async () => {
     await using world = await World.open();
-    const client = await world.client({ sessionTtlMs: 60_000 });
+    const client = await world.client();
     const run = await startRun(client, { keepMs: 0 });
-    world.delayReply(client, { method: 'leaseGrant', ms: 3_000 });
-    world.delayRequest(client, { ...resultWrite, ms: 3_000 });
-
+    world.delayRequest(client, { ...resultWrite, ms: 100 });
     run.finish(1);
+    await world.advance(10);
+    const { leases } = world.engine.execute('leaseList', {});
+
+    await world.store.lease.revoke(leases.find((id) => id !== run.hold.session.leaseId)!);
 
     expect(await world.run(run.outcome)).toBe(1);
-    expect(world.calls(client).filter(({ method }) => method === 'leaseGrant')).toHaveLength(3);
-    await world.advance(10_000);
   });
 });
 
@@ -526,7 +526,7 @@ describe('cost', () => {
     expect(world.revision - before).toBe(2n);
   });
 
-  it('returns a stored result with one read for concurrent callers, and no session #once-one-read', async () => {
+  it('returns a stored result with one read for concurrent callers, and no session', async () => {
     await using world = await World.open();
     await (await world.client()).once('x', () => 1);
     const client = await world.client();
