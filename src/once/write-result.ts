@@ -40,7 +40,7 @@ export async function storeResult(
 
 /** Deletes a result. @throws HoldLostError if nothing was deleted; OutcomeUnknownError; AuthError */
 export async function removeResult(hold: Hold, key: string): Promise<void> {
-  await commitUnder(hold, async () => remove(key));
+  await commitUnder(hold, () => remove(key));
 }
 
 /**
@@ -49,7 +49,7 @@ export async function removeResult(hold: Hold, key: string): Promise<void> {
  * @param build called again if the operation's lease expired before etcd applied it
  * @returns the revision of the write
  */
-async function commitUnder(hold: Hold, build: () => Promise<Op>): Promise<bigint> {
+async function commitUnder(hold: Hold, build: () => Op | Promise<Op>): Promise<bigint> {
   const { session } = hold;
   const { signal } = session;
   const attempt = async (): Promise<bigint> => {

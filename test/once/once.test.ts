@@ -231,7 +231,7 @@ describe('races', () => {
     await using world = await World.open();
     const client = await world.client();
     const run = await startRun(client, { keepMs: 0 });
-    world.delayRequest(client, { ...resultWrite, ms: 100 });
+    world.delayRequest(client, { ...resultWrite, ms: 100, isSilent: true });
     run.finish(1);
     await world.advance(10);
     const { leases } = world.engine.execute('leaseList', {});
@@ -267,13 +267,14 @@ describe('results', () => {
   });
 
   it('infers the type of the result, and rejects types that JSON changes', () => {
-    void ((client: Conclave) => {
+    const compiles = (client: Conclave): void => {
       expectTypeOf(client.once('x', async () => ({ n: [1] }))).toEqualTypeOf<Promise<{ n: number[] }>>();
       expectTypeOf(client.once('x', async () => {})).toEqualTypeOf<Promise<void>>();
       expectTypeOf(client.once('x', ({ key }) => key)).toEqualTypeOf<Promise<string>>();
       // @ts-expect-error a Date comes back as a string
       void client.once('x', async () => ({ at: new Date() }));
-    });
+    };
+    expectTypeOf(compiles).toBeFunction();
   });
 
   // guarantees.md: once-marker
