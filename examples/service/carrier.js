@@ -11,6 +11,8 @@ async function respond(request) {
     return { orders: delivered.slice(Number(id)), next: `${delivered.length}` };
   console.log(request.url, id);
   await sleep(1_000); // Long enough to interrupt a replica in the middle of a request.
+  if (request.url === '/accounts') return { account: `account-${id}` };
+  if (request.url === '/notifications') return { message: `message-${id}` };
   if (request.url !== '/parcels') return {};
   delivered.push(id);
   return { parcel: `parcel-${id}` };

@@ -1,6 +1,7 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import ts from 'typescript';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect, prefix, toText } from '../../src/index.js';
 import { ConclaveProgram, until } from '../cli/conclave-program.js';
@@ -8,6 +9,7 @@ import type { Call } from '../recipes/outside-service.js';
 import { delayEndedByStdin, edited, untilRefused } from '../recipes/recipe-programs.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { programFolder, root } from '../project/program.js';
+import { compilerOptions } from '../project/released/declarations.js';
 import { idOf, startCarrier } from './service/carrier.js';
 import { LoadBalancer } from './service/load-balancer.js';
 
@@ -99,6 +101,7 @@ it('a rolling deploy under load fails no request, and cuts off or repeats no job
   }
 
   expect(load.failures).toEqual([]);
+  expect(callsTo('accounts').map(({ caller }) => caller)).toEqual(['old-1']);
   expect(carrier.calls.filter(({ state }) => state !== 'completed')).toEqual([]);
   expect(idsSentTo('parcels')).toEqual([...load.orders].sort());
   expect(idsSentTo('notifications')).toEqual(notified);
@@ -132,9 +135,21 @@ it('runs unchanged with the stand-in carrier, and shows the dashboard only to th
   expect(await ship(url, '42')).toBe('200 parcel-42');
   await carrier.program.printed('/notifications shipped/42');
   await carrier.program.printed('/notifications delivered/42');
+  const notification = async (): Promise<string> => (await fetch(`${url}/orders/42/notification`)).text();
+  await until(async () => (await notification()) === 'message-shipped/42', 'the result is stored');
   expect(await statusOf(admin)).toBe(200);
   expect(await statusOf({ authorization: `Basic ${btoa('admin:wrong')}` })).toBe(401);
   expect(await statusOf()).toBe(401);
+});
+
+it('compiles under the settings of tsc --init', () => {
+  const file = join(root, 'examples/service/server.js');
+  const program = ts.createProgram([file], {
+    ...compilerOptions,
+    ...{ allowJs: true, noUncheckedIndexedAccess: true, verbatimModuleSyntax: true },
+  });
+  const errors = program.getSemanticDiagnostics(program.getSourceFile(file));
+  expect(errors.map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, '\n'))).toEqual([]);
 });
 
 /** Sends orders until it is stopped. Each is sent twice concurrently, so two replicas compete for its lock. */
