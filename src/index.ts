@@ -136,6 +136,7 @@ export type { Counter, CounterState } from './shared-state/counter/counter.js';
 export type { Ids, IdsOptions } from './shared-state/counter/ids.js';
 export type { Rate } from './core/rate-tokens/rate.js';
 export type { RateLimiter, TakeOptions } from './shared-state/rate/rate-limiter.js';
+export type { Logger } from './client/logging/logger.js';
 export type { Place } from './base/keys.js';
 export type { WaitOptions } from './base/wait.js';
 export type { Bytes } from './base/bytes.js';

@@ -184,8 +184,8 @@ describe('invalid input is rejected before any I/O', () => {
   });
 });
 
-/** Is only compiled. */
-export async function compilerChecks(jobs: TypedQueue<typeof types>): Promise<void> {
+// This function is only compiled.
+void async function compilerChecks(jobs: TypedQueue<typeof types>): Promise<void> {
   // @ts-expect-error -- an unknown type
   await jobs.enqueue({ type: 'mial', to: 'ann' });
   // @ts-expect-error -- a field of another type
@@ -236,4 +236,4 @@ export async function compilerChecks(jobs: TypedQueue<typeof types>): Promise<vo
     if (event.kind === 'completed') expectTypeOf(event.result).toEqualTypeOf<number | undefined>();
   await jobs.cancel(id);
   expectTypeOf(jobs).toExtend<Queue>();
-}
+};

@@ -136,8 +136,8 @@ it('a function can be generic over all queues', async () => {
   expect(length).toBe(3);
 });
 
-/** Is only compiled. */
-export async function valueAndResultReachEveryMethod(): Promise<void> {
+// This function is only compiled.
+void async function valueAndResultReachEveryMethod(): Promise<void> {
   const queue = conclave.queue<typeof lengths, boolean>('lengths', { schema: lengths });
   const onError = (_: unknown, job?: Delivery<number, boolean>): void => void job;
   await queue.work(({ value }) => value > 1, { onError });
@@ -171,4 +171,4 @@ export async function valueAndResultReachEveryMethod(): Promise<void> {
   expectTypeOf(mails).toExtend<Queue<Mail>>();
   expectTypeOf(mails).toExtend<Queue>();
   expectTypeOf(await conclave.queue('untyped').waitFor<number>('a')).toEqualTypeOf<JobEnd<number>>();
-}
+};
