@@ -127,7 +127,7 @@ function textOf({ key }: Pick<KeyValue, 'key'>): string {
 /** Returns the first stack frames outside this directory. */
 function callerIn({ stack = '' }: Error): string {
   const frames = stack.split('\n').slice(1);
-  const outside = frames.filter((frame) => !/[\\/]testing[\\/]/.test(frame));
+  const outside = frames.filter((frame) => !/[\\/](src|dist)[\\/]testing[\\/]/.test(frame));
   return (outside.length > 0 ? outside : frames)
     .slice(0, 3)
     .map((frame) => frame.trim())

@@ -25,7 +25,7 @@ it('has a row for every class that a factory method returns', async () => {
     .map((file) => readFileSync(file, 'utf8'))
     .join('');
   const returned =
-    source.match(/(?<=^ {2}(?!static)(?:[a-z].*)?\): )(?!Promise|AsyncGenerator)[A-Z]\w+/gm) ?? [];
+    source.match(/(?<=^ {2}(?!static)(?:[a-z].*)?\): )(?!Promise|AsyncGenerator|TypedQueue)[A-Z]\w+/gm) ?? [];
 
   const created = rows.map((row) => (row.create(client, 2) as object).constructor.name);
 

@@ -54,7 +54,7 @@ it('the result of every factory method has a type of the same name, such as `con
   await using conclave = await api.connect('memory:');
   const service = new Service(conclave);
   const factories = Object.getOwnPropertyNames(Object.getPrototypeOf(api.Conclave.prototype));
-  const others = ['constructor', 'queues', 'atomically'];
+  const others = ['constructor', 'queues', 'atomically', 'once', 'resetOnce'];
   expect(Object.keys(service).sort()).toEqual(factories.filter((name) => !others.includes(name)).sort());
 
   const flags: api.Config<Flags> = conclave.config('flags');

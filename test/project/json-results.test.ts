@@ -96,6 +96,7 @@ const cases: Record<string, Case> = {
     await events.return();
     return seen.map(({ value }) => value);
   },
+  'TypedQueue.events': (c) => first(c.queue('a', { types: { mail: api.jobType() } }).events({ id: 'a' })),
   'Store.put': stored((c) => c.store.put('k', 'w', { prevKv: true })),
   'Store.get': stored((c) => c.store.get('k')),
   'Store.remove': stored((c) => c.store.remove('k', { prevKv: true })),
@@ -118,6 +119,8 @@ const cases: Record<string, Case> = {
   HoldLostError: async () => new api.HoldLostError('text', facts),
   InvalidValueError: async () =>
     new api.InvalidValueError('text', [], { storedAt: { key: 'k', revision: 1n } }),
+  UnstorableResultError: (c) =>
+    c.once('a', () => 1n as never, { keepMs: 0 }).catch((error: unknown) => error),
 };
 
 const exempt = [
