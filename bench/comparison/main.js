@@ -7,7 +7,7 @@ import { goalsOf, formatGoal } from './goals.js';
 import { writeResults, writePlot } from './results-file.js';
 import { plot } from './plot.js';
 import { progress, report } from './report.js';
-import { compare } from './rounds.js';
+import { compare, compareOrRepeat } from './rounds.js';
 
 /**
  * A benchmark suite.
@@ -42,9 +42,10 @@ export async function main(args, suite) {
 async function run(suite, testbed, { size, only, write }) {
   const { peers } = suite;
   const isChosen = ({ name }) => only === undefined || only.includes(name);
+  const measure = size === suite.sizes.full ? compareOrRepeat : compare;
   const compared = [];
   for (const scenario of suite.scenarios(size).filter(isChosen)) {
-    compared.push(await compare(scenario, testbed.drivers, size.rounds));
+    compared.push(await measure(scenario, testbed.drivers, size.rounds));
     print(scenario.name, progress(compared.at(-1)));
   }
   const measured = [];

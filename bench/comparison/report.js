@@ -1,6 +1,7 @@
 // Formats the results as Markdown, with one part per marker in results.md.
 import { readFileSync } from 'node:fs';
 import { cpus, release } from 'node:os';
+import { maxSpread, repeatFactor } from './rounds.js';
 import { formatNumber } from './statistics.js';
 
 /** The heading of each table that compares the peers, and the function that formats its cells. */
@@ -23,7 +24,9 @@ const tablesOf = ({ tables = ['rates', 'costs'] }) => tables;
  */
 export function report({ suite: { markerPrefix, peers, baseline }, testbed, compared, stressTests }) {
   const parts = {
-    machine: [machine(testbed.versions), faults(peers, testbed, compared)].filter(Boolean).join('\n\n'),
+    machine: [machine(testbed.versions), repeats(compared), faults(peers, testbed, compared)]
+      .filter(Boolean)
+      .join('\n\n'),
   };
   for (const [name, format] of Object.entries(matrices)) {
     const rows = compared.filter(({ scenario }) => tablesOf(scenario).includes(name));
@@ -69,6 +72,13 @@ function withRatios(lines, rows, baseline) {
       : '';
   const column = ['Ratio', ...rows.map(ratio)];
   return lines.map((cells, index) => [...cells, column[index]]);
+}
+
+/** Names the scenarios that were measured again with longer rounds. */
+function repeats(compared) {
+  const titles = compared.filter(({ isRepeated }) => isRepeated).map(({ scenario }) => scenario.title);
+  if (titles.length === 0) return '';
+  return `Repeated with rounds ${repeatFactor} times as long, because a figure varied by over ${maxSpread}%: ${titles.join('; ')}.`;
 }
 
 /** Returns a table with a row for each peer that was skipped, failed or misbehaved. */

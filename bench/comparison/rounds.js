@@ -8,7 +8,29 @@ import { median, percentiles } from './statistics.js';
  * @property {Record<string, Record<keyof import('./driver.js').Figures, object>>} results by peer name: the
  *   median of each figure, or the percentiles of the samples of all rounds
  * @property {Record<string, string>} faults by peer name: why the peer has no results
+ * @property {boolean} [isRepeated] whether the results are of a second run, with longer rounds
  */
+
+/** The largest spread, in percent, at which a published figure is not measured again. */
+export const maxSpread = 25;
+/** How many times longer the rounds of that second run are. */
+export const repeatFactor = 4;
+
+/**
+ * Like `compare`, but runs the scenario again with longer rounds if any peer's figure varies too much. The second
+ * run counts even if it varies more, so that no result is picked for its value.
+ *
+ * @type {typeof compare}
+ */
+export async function compareOrRepeat(scenario, drivers, rounds) {
+  const first = await compare(scenario, drivers, rounds);
+  const { durationMs, times } = scenario.task;
+  const spreads = Object.values(first.results).map(({ rate, elapsedMs }) => (rate ?? elapsedMs)?.spread);
+  if (!spreads.some((spread) => spread > maxSpread) || (durationMs ?? times) === undefined) return first;
+  const length = durationMs ? { durationMs: repeatFactor * durationMs } : { times: repeatFactor * times };
+  const longer = { ...scenario, task: { ...scenario.task, ...length } };
+  return { ...(await compare(longer, drivers, rounds)), isRepeated: true };
+}
 
 /**
  * @param {import('./scenarios.js').Scenario} scenario

@@ -187,3 +187,33 @@ it('the benchmark writes figures between their markers, and leaves the rest of t
   expect(replaceSections(page, { costs: '1' })).toBe(page.replace('costs -->\n\n', 'costs -->\n\n1\n\n'));
   expect(() => replaceSections(page, { elsewhere: '1' })).toThrow('elsewhere');
 });
+
+it.each([
+  ['keeps a steady figure', { durationMs: 10 }, [9, 100, 125, 90], { value: 100, spread: 25 }, 10],
+  [
+    'repeats a noisy one',
+    { durationMs: 10 },
+    [9, 100, 130, 90, 9, 50, 20, 50],
+    { value: 50, spread: 60 },
+    40,
+  ],
+  [
+    'repeats with more handoffs',
+    { times: 3 },
+    [9, 100, 130, 90, 9, 50, 50, 50],
+    { value: 50, spread: 0 },
+    12,
+  ],
+])('a full run %s', async (_, task, rates, rate, length) => {
+  const { compareOrRepeat } = await load<{
+    compareOrRepeat: (scenario: object, drivers: object, rounds: number) => Promise<Comparison>;
+  }>('comparison/rounds.js');
+  const tasks: object[] = [];
+  const conclave = { measure: (each: object) => ({ rate: rates[tasks.push(each) - 1] }) };
+
+  const { results } = await compareOrRepeat({ task, peers: { conclave: {} } }, { conclave }, 3);
+
+  expect(results).toEqual({ conclave: { rate } });
+  expect(tasks).toHaveLength(rates.length);
+  expect(Object.values(tasks.at(-1)!)).toEqual([length]);
+});
