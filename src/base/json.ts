@@ -8,6 +8,16 @@ import { warnOfJsonLoss } from './json-loss.js';
  * generic code satisfies the constraint.
  */
 export type Json<T> = ([T] extends [Same<T>] ? { readonly type: unknown } : { readonly type: never })['type'];
+/** The same constraint as {@link Json}, but its compiler error gives the reason instead of `never`. */
+export type JsonOnly<T> = ([T] extends [Same<T>]
+  ? { readonly type: unknown }
+  : { readonly type: MustSurviveJson })['type'];
+
+/** No value has this type. Its name appears in the compiler's error. */
+interface MustSurviveJson {
+  readonly 'JSON does not preserve a Date, Map, bigint or method': never;
+}
+
 /**
  * A constraint for types that do not survive a JSON round trip. This is the opposite of {@link Json}, except
  * that it accepts `any`: `Parameters<>`, `.call` and wrappers infer `NotJson<any>` for the value, and `never`

@@ -1,5 +1,5 @@
 import { warnOfIgnoredOptions } from '../base/ignored-options.js';
-import type { Json, NotJson } from '../base/json.js';
+import type { Json, JsonOnly, NotJson } from '../base/json.js';
 import type { Place } from '../base/keys.js';
 import { checkOptions, type WaitOptions } from '../base/wait.js';
 import { atomicallyExactlyOnce } from '../core/commit/atomically-exactly-once.js';
@@ -233,7 +233,7 @@ export abstract class Primitives {
    *
    * @throws TypeError, RangeError for an invalid name or option
    */
-  queue<Schema extends StandardSchema, Result extends Json<Result> = unknown>(
+  queue<Schema extends StandardSchema, Result extends JsonOnly<Result> = unknown>(
     name: string,
     options: QueueOptions<Schema> & { readonly schema: Schema },
   ): Queue<Schema, Result>;
@@ -248,7 +248,7 @@ export abstract class Primitives {
     options?: Omit<QueueOptions<Schema>, 'schema'>,
   ): Queue<T, Result>;
   /** Creates a job queue without a schema. The `Value` and `Result` types are not checked at runtime. */
-  queue<Value extends Json<Value>, Result extends Json<Result> = unknown>(
+  queue<Value extends Json<Value>, Result extends JsonOnly<Result> = unknown>(
     name: string,
     options?: Omit<QueueOptions, 'schema'>,
   ): Queue<StandardSchema<Value>, Result>;
@@ -336,7 +336,7 @@ export abstract class Primitives {
    * @throws UnavailableError, only with `timeoutMs: 0`; SessionLostError on a Conclave from `withSession`
    * @throws TypeError, RangeError for invalid arguments, before any I/O
    */
-  async once<T extends Json<T>>(
+  async once<T extends JsonOnly<T>>(
     name: string,
     fn: (hold: Hold) => T | PromiseLike<T>,
     options: OnceOptions = {},

@@ -90,6 +90,11 @@ export interface FlowJob<Input, Id extends JobId = string> extends FlowOptions<I
   readonly value: Input;
 }
 
+/** No value has this type. Its name explains the compiler's error for a schedule that lacks a value. */
+interface ValueRequired {
+  readonly 'pass the value of the jobs as the third argument': never;
+}
+
 /** The object that serves the pending `receive` calls, by queue and options. */
 const receivers = perClient<Queue>();
 
@@ -459,7 +464,7 @@ export class Queue<T = unknown, Result = unknown> {
    */
   async schedule(
     name: string,
-    when: null extends InputOf<T> ? Timing | string : never,
+    when: null extends InputOf<T> ? Timing | string : ValueRequired,
   ): Promise<Schedule<InputOf<T>>>;
   /**
    * Creates or updates a schedule, which enqueues a job at each occurrence until you call `unschedule`.

@@ -51,10 +51,15 @@ export interface TypedQueue<Types extends JobTypes> extends Queue<
   ): Promise<void>;
   /** Runs jobs in child processes like `Queue.work`. The module exports a single handler for all job types. */
   work(module: URL, options?: ProcessWorkOptions<JobOutput<Types>, JobResult<Types>>): Promise<void>;
+  /** The only signature that TypeScript explains if none matches, so it covers the others. @hidden */
+  work(
+    handlers: JobHandlers<Types> | JobHandler<JobOutput<Types>, JobResult<Types>> | URL,
+    options?: WorkOptions<JobOutput<Types>, JobResult<Types>>,
+  ): Promise<void>;
 
   /**
-   * Waits for a job like `Queue.waitFor`. For an id that did not come from `enqueue`, name the job's type, as in
-   * `waitFor<'mail'>(id)`, or the result can be that of any type.
+   * Waits for a job like `Queue.waitFor`. For an id that did not come from `enqueue`, the result can be that of any
+   * type, unless you assert the job's type, as in `waitFor<'mail'>(id)`.
    */
   waitFor<Name extends JobTypeName<Types>>(
     id: TypedJobId<Name> | number,

@@ -1,5 +1,5 @@
 import { didYouMean } from '../../base/did-you-mean.js';
-import type { Json } from '../../base/json.js';
+import type { JsonOnly } from '../../base/json.js';
 import {
   checkSchema,
   type InputOf,
@@ -50,8 +50,8 @@ type Declared<Types extends JobTypes, Name extends string> = NonNullable<Types[N
  * its values are not checked at runtime.
  */
 export function jobType<
-  Value extends object & Json<Value> = object,
-  Result extends Json<Result> = unknown,
+  Value extends object & JsonOnly<Value> = object,
+  Result extends JsonOnly<Result> = unknown,
 >(): JobType<Value, Result>;
 /**
  * Declares a job type whose values are validated by a schema, as in `jobType<typeof mail, string>(mail)`. The
@@ -61,7 +61,7 @@ export function jobType<
  */
 export function jobType<
   Schema extends StandardSchema<unknown, object>,
-  Result extends Json<Result> = unknown,
+  Result extends JsonOnly<Result> = unknown,
 >(schema: Schema): JobType<Schema, Result>;
 export function jobType(schema?: StandardSchema): JobType {
   return { schema: schema === undefined ? undefined : checkSchema(schema, 'jobType: schema') };

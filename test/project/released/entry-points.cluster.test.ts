@@ -56,6 +56,7 @@ it('the compiler names a misspelled option first, even if the method has overloa
     "conclave.queue('a', { types, atempts: 1 })",
     "conclave.queue('a').work(() => {}, { atempts: 1 })",
     "conclave.queue('a', { types }).work({ mail() {} }, { atempts: 1 })",
+    "conclave.queue('a', { types }).work(new URL('file:///a'), { atempts: 1 })",
     "conclave.config('a', { schema, atempts: 1 })",
   ];
   const program = `import { type Conclave, jobType, type StandardSchema } from 'conclave';
