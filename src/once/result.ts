@@ -85,6 +85,12 @@ export class Result {
   }
 }
 
+/** Checks whether a value is a result with `keepMs`, which shares its lease with no other key. */
+export function hasOwnLease({ value }: WrittenResult): boolean {
+  const stored = parse(toText(value));
+  return stored?.v === format && stored.keepMs !== undefined;
+}
+
 function parse(text: string): StoredResult | undefined {
   try {
     const stored = JSON.parse(text) as StoredResult | null;

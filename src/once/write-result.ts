@@ -1,11 +1,12 @@
 import { toBytes } from '../base/bytes.js';
 import { HoldLostError, isConclaveError, OutcomeUnknownError } from '../base/errors.js';
-import { commitExactlyOnce } from '../core/commit/exactly-once.js';
+import { commitExactlyOnce, type ExactlyOnceResult } from '../core/commit/exactly-once.js';
 import type { Hold } from '../core/hold/hold.js';
 import { type Op, put, remove } from '../store/model/operations.js';
+import type { KeyValue } from '../store/model/results.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';
 import { isUnreachable, isUnreachableOrUnknown, retry } from '../store/request/retry.js';
-import { type Completion, encodeMarker, encodeResult, type WrittenResult } from './result.js';
+import { type Completion, encodeMarker, encodeResult, hasOwnLease, type WrittenResult } from './result.js';
 
 /** How long a lease outlasts `keepMs`, so that waiters can still read a result that expires immediately. */
 const leaseMarginSeconds = 5;
@@ -25,7 +26,7 @@ export async function storeResult(
   const write = async (text: string): Promise<WrittenResult> => {
     const value = toBytes(text);
     const build = async (): Promise<Op> => put(key, value, { lease: await leaseFor(hold, keepMs) });
-    return { key: toBytes(key), value, modRevision: await commitUnder(hold, build) };
+    return { key: toBytes(key), value, modRevision: (await commitUnder(hold, build)).revision };
   };
   try {
     return await write(encodeResult(result, completion)).catch((error: unknown) => {
@@ -40,23 +41,33 @@ export async function storeResult(
 
 /** Deletes a result. @throws HoldLostError if nothing was deleted; OutcomeUnknownError; AuthError */
 export async function removeResult(hold: Hold, key: string): Promise<void> {
-  await commitUnder(hold, () => remove(key));
+  const { responses } = await commitUnder(hold, () => remove(key, { prevKv: true }));
+  const [removed] = responses?.flatMap((each) => (each.kind === 'remove' ? each.prevKvs : [])) ?? [];
+  // Best effort, because the lease also expires.
+  if (removed?.lease) await revokeLeaseOf(removed, hold).catch(() => {});
+}
+
+/** Revokes the lease of a deleted result, which would otherwise remain for the rest of `keepMs`. */
+async function revokeLeaseOf(removed: KeyValue, { session }: Hold): Promise<void> {
+  // The lease of a value that `once` did not write may have other keys.
+  if (!hasOwnLease(removed)) return;
+  await session.store.lease.revoke(removed.lease, { timeoutMs: session.requestTimeoutMs });
 }
 
 /**
  * Applies an operation exactly once, and only while the hold's ticket exists.
  *
  * @param build called again if the operation's lease expired before etcd applied it
- * @returns the revision of the write
  */
-async function commitUnder(hold: Hold, build: () => Op | Promise<Op>): Promise<bigint> {
+async function commitUnder(hold: Hold, build: () => Op | Promise<Op>): Promise<ExactlyOnceResult> {
   const { session } = hold;
   const { signal } = session;
-  const attempt = async (): Promise<bigint> => {
+  const attempt = async (): Promise<ExactlyOnceResult> => {
     const then = [await build()];
-    const { isDone, revision } = await commitExactlyOnce(session, { if: hold.guard(), then }, signal);
-    if (!isDone) throw new HoldLostError(`the hold on ${hold.title} was lost: its ticket is gone`, hold);
-    return revision;
+    const result = await commitExactlyOnce(session, { if: hold.guard(), then }, signal);
+    if (!result.isDone)
+      throw new HoldLostError(`the hold on ${hold.title} was lost: its ticket is gone`, hold);
+    return result;
   };
   return retry(session.options.runtime, attempt, {
     signal,

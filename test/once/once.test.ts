@@ -322,6 +322,27 @@ describe('keepMs', () => {
     expect(await keysIn(world, 'once')).toEqual([]);
   });
 
+  it('leaves no lease behind when a result is reset #once-reset-lease', async () => {
+    await using world = await World.open();
+    const client = await world.client();
+    await client.once('x', () => 1, { keepMs: 86_400_000 });
+
+    await client.resetOnce('x');
+
+    expect(world.engine.execute('leaseList', {}).leases).toHaveLength(1); // the session
+  });
+
+  it("does not revoke the lease of another application's value #once-foreign-lease", async () => {
+    await using world = await World.open();
+    const { id: lease } = await world.store.lease.grant({ ttlSeconds: 60 });
+    await world.store.put(key, 'text', { lease });
+
+    await (await world.client()).resetOnce('x');
+
+    expect(world.engine.execute('leaseList', {}).leases).toContain(lease);
+    await world.store.lease.revoke(lease);
+  });
+
   it('with 0, serves only the waiters, whatever the clocks show #once-keep-zero', async () => {
     await using world = await World.open();
     const [fast, slow] = [await world.client(), await world.client()];

@@ -114,4 +114,18 @@ export const onceMutants: readonly Mutant[] = [
     replace: '',
     test: 'once-new-lease',
   },
+  {
+    name: 'once: a reset leaves the lease of the result',
+    file: 'src/once/write-result.ts',
+    find: 'prevKv: true',
+    replace: 'prevKv: false',
+    test: 'once-reset-lease',
+  },
+  {
+    name: "once: a reset revokes another application's lease",
+    file: 'src/once/write-result.ts',
+    find: 'if (!hasOwnLease(removed)) return;',
+    replace: '',
+    test: 'once-foreign-lease',
+  },
 ];
