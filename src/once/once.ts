@@ -86,7 +86,7 @@ export class Once {
     const stored = known.kv && new Result(known.kv);
     if (stored && !stored.isExpired(this.#client.runtime.wallNow())) return stored;
 
-    wait.waitReason = `; there is no result yet, and the runner holds mutex ${JSON.stringify(this.#lockName)}`;
+    wait.waitReason = `; there is no result yet: a runner holds mutex ${JSON.stringify(this.#lockName)}, or etcd is unreachable or over quota`;
     const stop = (reason: unknown): void => wait.ended.abort(reason);
     resultKey.watch(known, (written) => stop(new ResultArrived(written)), wait.ended).catch(stop);
     try {

@@ -404,6 +404,16 @@ describe('callers in one process', () => {
     expect(run.hold.signal.aborted).toBe(false);
   });
 
+  it('does not blame only a runner for a timeout while etcd is over quota', async () => {
+    await using world = await World.open();
+    const client = await world.client();
+    world.engine.noSpace = true;
+
+    const waiting = client.once('x', mustNotRun, { timeoutMs: 1_000 });
+
+    await expect(world.run(waiting)).rejects.toThrow(mentioning('once/x', 'quota'));
+  });
+
   it('runs with timeoutMs 0 if no other caller is running', async () => {
     await using world = await World.open();
 
