@@ -31,7 +31,8 @@ interface StoredResult extends Completion {
 export class UnstorableResultError extends InvalidValueError {
   /** @internal */
   constructor(title: string, reason: string, storedAt: StoredAt) {
-    const advice = 'Return a small JSON value or nothing, and call resetOnce() to run it again.';
+    const advice =
+      'Return a small JSON value or nothing. Then either catch this error, or call resetOnce() if it is safe to run again.';
     const text = `${title}: the function completed, but its result could not be stored: ${reason}. ${advice}`;
     super(text, [{ message: reason }], { storedAt });
   }
