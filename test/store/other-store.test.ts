@@ -95,6 +95,24 @@ describe('after etcd is re-created', () => {
     expect(reported).toHaveLength(1);
   });
 
+  it.each(['state', 'progress'])(
+    'the events of one job repeat the state, even if the consumer was handling a %s event',
+    async (kind) => {
+      const queue = conclave.queue('q');
+      await soon(queue.enqueue(1, { id: 'x' }));
+      const delivery = await soon(queue.receive());
+      const stream = queue.events({ id: 'x' });
+      await soon(stream.next());
+      if (kind === 'progress') await soon(Promise.all([stream.next(), delivery.progress(1)]));
+      await soon(delivery.ack());
+      await runtime.advance(100);
+      await recreate();
+      await runtime.advance(sessionTtlMs);
+
+      expect((await soon(stream.next())).value).toMatchObject({ kind: 'state', job: undefined });
+    },
+  );
+
   it("live configuration reflects the new cluster's data", async () => {
     const limit = conclave.config('limit', { fallback: 1 });
     await soon(limit.set(5));

@@ -55,21 +55,25 @@ export async function* watchJob(
       signal,
       shouldRetry: (error) => !signal.aborted && isUnreachable(error),
     });
+    const { generation } = context.client.store;
     yield serializable({ revision: found.revision, id, kind: 'state', job: jobAt(found.location) });
-    if ((yield* eventsAfter(context, found, signal)) === 'finished') return;
+    if ((yield* eventsAfter(context, { ...found, generation }, signal)) === 'finished') return;
   }
 }
 
 async function* eventsAfter(
   context: QueueContext,
-  { location, revision }: AtRevision<JobLocation>,
+  { location, revision, generation }: AtRevision<JobLocation> & { readonly generation: number },
   signal: AbortSignal,
 ): AsyncGenerator<JobStreamEvent, 'finished' | 'missed', undefined> {
+  // etcd may be restored while the consumer handles an event, and the stream would then await a future revision.
+  const isRestored = (): boolean => context.client.store.generation !== generation;
   while (true) {
     const kv = keyToWatch(context.layout, location);
     if (!kv) return 'finished';
+    if (isRestored()) return 'missed';
     const movedAt = yield* progressUntilDeleted(context, { location, revision, kv }, signal);
-    if (movedAt === undefined) return 'missed';
+    if (movedAt === undefined || isRestored()) return 'missed';
     const next = await locateAfterMove(context, location, movedAt, signal);
     if (!next) return 'missed';
     const event = eventBetween(location, next, movedAt);
