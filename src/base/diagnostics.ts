@@ -19,7 +19,7 @@ export interface DiagnosticEvents {
   'conclave:lost': { key: string; fencingToken: bigint; heldMs: number; error: Error };
   /**
    * An attempt of a job failed, or its worker was lost. The process that stores the failure publishes it.
-   * `queue` is a description, such as `queue "mails"`. `error` is undefined after a `retry()` without one.
+   * `queue` is a description, such as `queue "mails"`. `error` is never undefined or null.
    */
   'conclave:job-failed': {
     namespace: string;

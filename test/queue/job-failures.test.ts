@@ -108,6 +108,18 @@ describe('each failed attempt and dead letter is published once', () => {
   });
 });
 
+it('a retry without an error is published with one, because subscribers read its message', async () => {
+  const record = vi.fn();
+  subscribe('conclave:job-failed', record);
+  onTestFinished(() => void unsubscribe('conclave:job-failed', record));
+  await using world = await World.open();
+  const { queue } = await openQueue(world);
+  await queue.enqueue(1);
+  await (await queue.receive()).retry();
+
+  expect(record.mock.calls[0]?.[0]).toHaveProperty('error.message', 'no reason was given');
+});
+
 it('only the timeout of an attempt has a jobId', async () => {
   await using world = await World.open();
   const { queue } = await openQueue(world, { timeoutMs: 500 });

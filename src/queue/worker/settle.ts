@@ -272,14 +272,10 @@ class Settlement {
   reportApplied(): void {
     const { id, record } = this.#job;
     const verdict = this.#disposition;
-    const { failure } = verdict;
-    if (failure) reportFailedAttempt(this.#context, { id, attempt: attemptOf(record), error: failure.error });
-    if (verdict.kind === 'dead')
-      reportDeadLetter(this.#context, {
-        id,
-        reason: verdict.reason,
-        ...(failure && { error: failure.error }),
-      });
+    // A subscriber that reads `error.message` would crash the process if `error` were undefined.
+    const failure = verdict.failure && { error: verdict.failure.error ?? new Error('no reason was given') };
+    if (failure) reportFailedAttempt(this.#context, { id, attempt: attemptOf(record), ...failure });
+    if (verdict.kind === 'dead') reportDeadLetter(this.#context, { id, reason: verdict.reason, ...failure });
   }
 
   sessionEndedError(cause: unknown): Error {
