@@ -37,10 +37,10 @@ export function inspectedAsJson(value: { toJSON(): object }): void {
   Object.defineProperty(value, inspect.custom, jsonForInspect);
 }
 
-/** Makes `JSON.stringify`, `console.log` and `util.inspect` show `summary` instead of the fields of an object. */
-export function summarized<T extends object>(value: T, summary: object): T {
+/** Makes `console.log` and `util.inspect` show `summary` instead of the fields of an object. */
+export function inspectedAs(value: object, summary: object): void {
   const summarize = hidden(() => summary);
-  return Object.defineProperties(value, { toJSON: summarize, [inspect.custom]: summarize });
+  Object.defineProperty(value, inspect.custom, summarize);
 }
 
 const jsonForInspect = hidden(function (this: { toJSON(): object }): object {

@@ -81,6 +81,16 @@ describe('a handler in a child process', () => {
     expect(await Promise.race([working, run('return 1')])).toBe(1);
   });
 
+  it('gets a delivery whose value is in its JSON, but not in console.log', async () => {
+    const { run } = await start();
+    const code = `return [JSON.parse(JSON.stringify(delivery)), (await import('node:util')).inspect(delivery)]`;
+
+    expect(await run(code)).toMatchObject([
+      { id: 'job 0', value: code, fencingToken: expect.any(String) as string },
+      expect.not.stringContaining('value'),
+    ]);
+  });
+
   it("counts in the worker's profile, where a crash is a failed attempt", async () => {
     const { conclave, run, startJob } = await start({ concurrency: 2 });
     await run('return 1');

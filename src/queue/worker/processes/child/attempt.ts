@@ -3,7 +3,7 @@ import { Cancellation } from '../../../../base/cancellation.js';
 import { HoldLostError } from '../../../../base/errors.js';
 import { inOwnContext } from '../../../../base/in-own-context.js';
 import { systemRuntime } from '../../../../base/runtime.js';
-import { serializableResponse, summarized } from '../../../../base/serializable.js';
+import { inspectedAs, serializable, serializableResponse } from '../../../../base/serializable.js';
 import { isCausedByDrain } from '../../../../core/context/drain.js';
 import type { Compare } from '../../../../store/model/operations.js';
 import type { IpcChannel } from '../channel.js';
@@ -37,7 +37,8 @@ export class Attempt {
 
   async run(handler: ProcessHandler): Promise<PackedJson | 'stopped'> {
     const { id, attempt, key, fencingToken } = this.#job;
-    const delivery = summarized(this.#delivery(), { id, attempt, key, fencingToken: String(fencingToken) });
+    const delivery = serializable(this.#delivery());
+    inspectedAs(delivery, { id, attempt, key, fencingToken: String(fencingToken) });
     try {
       return packJson(await inOwnContext(() => handler(delivery)));
     } catch (error) {
