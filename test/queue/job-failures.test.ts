@@ -120,6 +120,22 @@ it('a retry without an error is published with one, because subscribers read its
   expect(record.mock.calls[0]?.[0]).toHaveProperty('error.message', 'no reason was given');
 });
 
+it.each([
+  ['rejects a value', () => ({ issues: [{ message: 'no' }] })],
+  ['times out', () => new Promise<never>(() => {})],
+])('a worker whose schema %s calls onError, but is not listed as retrying', async (_, validate) => {
+  await using world = await World.open();
+  const { client, queue } = await openQueue(world);
+  const schema = { '~standard': { version: 1, vendor: 'test', validate } } as const;
+  const onError = vi.fn();
+  await queue.enqueue(1, { attempts: 1 });
+  void client.queue('q', { schema, timeoutMs: 500 }).work(() => {}, { onError });
+  await world.advance(1_000);
+
+  expect(onError).toHaveBeenCalledOnce();
+  expect(await world.run(client.health())).not.toHaveProperty('failures');
+});
+
 it('only the timeout of an attempt has a jobId', async () => {
   await using world = await World.open();
   const { queue } = await openQueue(world, { timeoutMs: 500 });

@@ -116,7 +116,7 @@ export class WorkerSupervisor {
 
   /** Reports an error after which the worker keeps waiting for a job. */
   reportWhileWaiting(error: unknown): void {
-    outsideCallbacks(() => this.#monitor?.retrying(error));
+    if (!isFromSchema(error)) outsideCallbacks(() => this.#monitor?.retrying(error));
     if (isAwaitingCredentials(error)) return; // the monitor reports it
 
     if (isSpaceExceeded(error)) {
@@ -148,4 +148,10 @@ export class WorkerSupervisor {
     if (delivery && !isConclaveError(error, 'AUTH', 'CLOSED', 'SESSION_LOST')) return false;
     return !mayPass(this.#context.client, error, 'HOLD_LOST', 'CONFLICT');
   }
+}
+
+/** A schema that rejects a value or times out fails one attempt, and the worker stays healthy. */
+function isFromSchema(error: unknown): boolean {
+  if (isConclaveError(error, 'WAIT_TIMEOUT')) return error.jobId !== undefined;
+  return isConclaveError(error, 'INVALID_VALUE');
 }
