@@ -42,7 +42,9 @@ export function logRules(): LogRules {
     },
     'conclave:retry': ({ what, attempt, error }) => {
       // Idle connections are closed and auth tokens expire, so a single retry of a request is routine.
-      if (attempt === 1 && error instanceof TransportError) return undefined;
+      // The keep-alive thread sends its transport errors as text.
+      const isOfRequest = error instanceof TransportError || what.startsWith('keep-alive thread: ');
+      if (attempt === 1 && isOfRequest) return undefined;
       return { level: 'warn', message: 'retrying', fields: { what, attempt }, perMinute: 1 };
     },
     'conclave:call-failed': ({ call, state }) =>

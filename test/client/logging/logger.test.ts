@@ -3,6 +3,7 @@ import { Console } from 'node:console';
 import { Writable } from 'node:stream';
 import { inspect } from 'node:util';
 import { describe, expect, it, vi } from 'vitest';
+import { logRules } from '../../../src/client/logging/log-rules.js';
 import { type Conclave, connect, FailJob, type StandardSchema } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { RecordingLogger } from './recording-logger.js';
@@ -71,6 +72,14 @@ describe('what is logged', () => {
     await world.advance(1_000);
 
     expect(log.lines).toMatchObject([{ event: 'conclave:retry', what: 'keep-alive thread' }]);
+  });
+
+  it('is not the first retry of a stream in the keep-alive thread', () => {
+    const rule = logRules()['conclave:retry'];
+    const event = { what: 'keep-alive thread: keep-alive stream to a:1', error: new Error('closed') };
+
+    expect(rule?.({ ...event, attempt: 1 })).toBeUndefined();
+    expect(rule?.({ ...event, attempt: 2 })).toMatchObject({ message: 'retrying' });
   });
 
   it('is one line for a failover', async () => {
