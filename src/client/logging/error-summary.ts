@@ -43,8 +43,15 @@ function summaryOf(error: Error): ErrorSummary {
 
 /** Recognizes the errors of schemas, parsers, assertions and Node's argument checks, which quote their input. */
 function quotesValue(error: Error): boolean {
+  if (isUnknownJobType(error)) return false;
   if ('issues' in error || /^(Syntax|Validation|Assertion)Error$/.test(error.name)) return true;
   return /^ERR_(INVALID_ARG|OUT_OF_RANGE)/.test(codeOf(error) ?? '');
+}
+
+/** This rejection quotes only the names of job types, which an operator needs during a rolling deploy. */
+function isUnknownJobType(error: Error): boolean {
+  if (!isConclaveError(error, 'INVALID_VALUE') || error.issues.length !== 1) return false;
+  return error.issues.some(({ message }) => message.startsWith('expected one of the job types '));
 }
 
 function chainOf(error: Error): readonly Error[] {

@@ -4,7 +4,7 @@ import { Writable } from 'node:stream';
 import { inspect } from 'node:util';
 import { describe, expect, it, vi } from 'vitest';
 import { logRules } from '../../../src/client/logging/log-rules.js';
-import { type Conclave, connect, FailJob, type StandardSchema } from '../../../src/index.js';
+import { type Conclave, connect, FailJob, jobType, type StandardSchema } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { RecordingLogger } from './recording-logger.js';
 
@@ -192,6 +192,17 @@ describe('values and secrets', () => {
       expect(log.of('job-dead'), name).toHaveLength(1);
       expect(inspect(log.lines, { depth: null, showHidden: true }), name).not.toContain(secret);
     }
+  });
+
+  it('are not logged with the name of an unknown job type', async () => {
+    await using world = await World.open();
+    const { client, log } = await logged(world);
+    await client.queue('q', { attempts: 1 }).enqueue({ type: 'resize', secret });
+    void client.queue('q', { types: { mail: jobType() } }).work(() => {});
+    await world.advance(1_000);
+
+    expect(log.of('job-dead')[0]).toHaveProperty('error.message', expect.stringContaining('got "resize"'));
+    expect(JSON.stringify(log.lines)).not.toContain(secret);
   });
 
   it('are not logged if a schema quotes a job or a configuration value', async () => {
