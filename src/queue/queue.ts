@@ -74,6 +74,7 @@ import {
 } from './schedule/schedules.js';
 import { Search } from './model/search.js';
 import type { QueueContext } from './model/context.js';
+import type { Unchecked } from './read/unchecked.js';
 import { waitFor } from './read/wait-for.js';
 import { QueueMaintenance } from './maintenance/maintenance.js';
 import { StartToken } from './worker/start-token.js';
@@ -490,6 +491,13 @@ export class Queue<T = unknown, Result = unknown> {
     value: InputOf<T>,
     options?: ScheduleOptions & AbortOptions,
   ): Promise<Schedule<InputOf<T>>>;
+  /** The signature that TypeScript infers from. @hidden */
+  async schedule(
+    name: string,
+    when: Timing | string,
+    value: InputOf<T>,
+    options?: ScheduleOptions & AbortOptions,
+  ): Promise<Schedule<Unchecked>>;
   async schedule(
     name: string,
     when: Timing | string,
@@ -518,7 +526,10 @@ export class Queue<T = unknown, Result = unknown> {
     options?: AbortOptions,
   ): Promise<readonly Schedule<InputOf<T>>[]>;
   /** The signature without options, for use as a callback. @hidden */
-  scheduleAll(set: string, schedules: readonly NewSchedule<InputOf<T>>[]): Promise<readonly Schedule[]>;
+  scheduleAll(
+    set: string,
+    schedules: readonly NewSchedule<InputOf<T>>[],
+  ): Promise<readonly Schedule<Unchecked>[]>;
   async scheduleAll(
     set: string,
     schedules: readonly ScheduleEntry<InputOf<T>>[],
@@ -550,7 +561,7 @@ export class Queue<T = unknown, Result = unknown> {
    */
   schedules(options?: AbortOptions): Promise<readonly Schedule<InputOf<T>>[]>;
   /** The signature without options, for use as a callback. @hidden */
-  schedules(): Promise<readonly Schedule[]>;
+  schedules(): Promise<readonly Schedule<Unchecked>[]>;
   async schedules(options?: AbortOptions): Promise<readonly Schedule[]> {
     return abortableRead(options, this.#title('schedules'), () => this.#schedules.list());
   }
@@ -644,7 +655,7 @@ export class Queue<T = unknown, Result = unknown> {
   /** With `details`, a finished job also has its attempts, its times and, if it is dead, its value. */
   get(id: JobId, options: GetJobOptions): Promise<DetailedJob<InputOf<T>, Result> | undefined>;
   /** The signature without options, for use as a callback. @hidden */
-  get(id: string): Promise<JobInfo | FinishedJob | undefined>;
+  get(id: string): Promise<JobInfo<Unchecked> | FinishedJob<Unchecked> | undefined>;
   async get(id: JobId, options?: GetJobOptions): Promise<JobInfo | JobEnd | undefined> {
     const what = this.#title('get');
     const { details = false } = options ?? {};
@@ -667,6 +678,14 @@ export class Queue<T = unknown, Result = unknown> {
   async jobs(
     options?: JobsOptions<JobInfo['state'] | 'waiting'> & AbortOptions,
   ): Promise<JobPage<JobInfo<InputOf<T>>>>;
+  /** The signature that all queues share, for a call on a union of them. @hidden */
+  async jobs<State extends keyof JobsByState>(
+    options: JobsOptions<State> & AbortOptions & { readonly state: State },
+  ): Promise<JobPage<JobsByState<Unchecked, Unchecked>[State]>>;
+  /** The signature that TypeScript infers from. @hidden */
+  async jobs(
+    options?: JobsOptions<JobInfo['state'] | 'waiting'> & AbortOptions,
+  ): Promise<JobPage<JobInfo<Unchecked>>>;
   async jobs(options: JobsOptions<keyof JobsByState> & AbortOptions = {}): Promise<JobPage<unknown>> {
     this.#client.closing.throwIfAborted();
     const what = this.#title('jobs');
@@ -796,7 +815,10 @@ export class Queue<T = unknown, Result = unknown> {
    * @throws the signal's reason, ClosedError, AuthError
    * @throws ConflictError if a newer version of Conclave wrote the job
    */
-  events(options: JobStreamOptions): AsyncGenerator<JobStreamEvent<InputOf<T>, Result>, void, undefined>;
+  // The type parameter has the effect of `Unchecked`, because TypeScript ignores it when it compares overloads.
+  events<Value extends InputOf<T> = InputOf<T>>(
+    options: JobStreamOptions,
+  ): AsyncGenerator<JobStreamEvent<Value, Result>, void, undefined>;
   /**
    * Streams the events of all jobs in the queue, from all processes and in order, starting now. The first
    * event is `watching`. Events are never duplicated or silently dropped: if etcd compacts events before they

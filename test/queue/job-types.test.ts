@@ -11,6 +11,7 @@ import {
   type Queue,
   type TypedQueue,
 } from '../../src/index.js';
+import { relayOutbox } from '../../src/integrations/outbox/index.js';
 import { World } from '../../src/testing/index.js';
 
 // The assertions about types are checked by the compiler, in `npm run check`.
@@ -234,6 +235,10 @@ void async function compilerChecks(jobs: TypedQueue<typeof types>): Promise<void
   expectTypeOf(await jobs.waitFor('welcome/42')).toEqualTypeOf<JobEnd<string | number | void>>();
   for await (const event of jobs.events({ id }))
     if (event.kind === 'completed') expectTypeOf(event.result).toEqualTypeOf<number | undefined>();
+  const outbox = { queue: jobs, remove: () => {} };
+  await relayOutbox({ ...outbox, read: () => [{ id: 1, value: { type: 'resize', width: '20' } }] });
+  // @ts-expect-error -- an unknown type
+  await relayOutbox({ ...outbox, read: () => [{ id: 1, value: { type: 'mial' } }] });
   await jobs.cancel(id);
   expectTypeOf(jobs).toExtend<Queue>();
 };

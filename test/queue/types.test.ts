@@ -1,17 +1,20 @@
-import { afterAll, beforeAll, expect, expectTypeOf, it } from 'vitest';
+import { afterAll, beforeAll, expect, expectTypeOf, it, vi } from 'vitest';
 import { z } from 'zod';
 import {
   type Conclave,
   connect,
+  type DeadLetter,
   type Delivery,
   type InferInput,
   type InferOutput,
   type InputOf,
   type JobEnd,
   type JobId,
+  type JobInfo,
   type NewJob,
   type OutputOf,
   type Queue,
+  type Schedule,
   type StandardSchema,
 } from '../../src/index.js';
 import { useVirtualClock } from '../support/virtual-clock.js';
@@ -171,4 +174,27 @@ void async function valueAndResultReachEveryMethod(): Promise<void> {
   expectTypeOf(mails).toExtend<Queue<Mail>>();
   expectTypeOf(mails).toExtend<Queue>();
   expectTypeOf(await conclave.queue('untyped').waitFor<number>('a')).toEqualTypeOf<JobEnd<number>>();
+};
+
+// This function is only compiled.
+void async function typedReadsKeepProgramsCompiling(job: JobInfo, letter: DeadLetter, schedule: Schedule) {
+  const schema = z.object({ width: z.number().default(1) });
+  const images: Queue<z.output<typeof schema>> = conclave.queue('images', { schema });
+  const mails = conclave.queue<Mail>('mails');
+  for (const queue of [images, mails]) {
+    expectTypeOf((await queue.jobs({ state: 'dead' })).jobs[0]!.diedAt).toEqualTypeOf<Date>();
+    await queue.jobs({ state: 'ready' });
+    await queue.get('a', { details: true });
+    await queue.deadLetters.get('a');
+    await queue.waitFor('a');
+    queue.events();
+  }
+
+  vi.spyOn(mails, 'get').mockResolvedValue(job);
+  vi.spyOn(mails, 'jobs').mockResolvedValue({ jobs: [job], next: undefined });
+  vi.spyOn(mails, 'schedule').mockResolvedValue(schedule);
+  vi.spyOn(mails.deadLetters, 'get').mockResolvedValue(letter);
+  for await (const event of mails.events({ id: 'a' }))
+    if (event.kind === 'state' && event.job?.state === 'ready')
+      expectTypeOf(event.job.value).toEqualTypeOf<Mail>();
 };

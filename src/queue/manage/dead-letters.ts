@@ -30,6 +30,7 @@ import type { JobTarget } from '../model/target.js';
 import { transition } from '../model/transition.js';
 import { type DeadLetter, type DeadLetterOf, letterIn } from '../read/dead-letter.js';
 import { checkGroupFilter, type GroupFilter } from '../read/group-filter.js';
+import type { Unchecked } from '../read/unchecked.js';
 import { lenientScope } from './lenient-scope.js';
 import type { GroupScope } from './limits.js';
 
@@ -73,7 +74,7 @@ export class DeadLetters<Value = unknown> {
    */
   list(options?: GroupFilter): AsyncGenerator<DeadLetterOf<Value>, void, undefined>;
   /** The signature without options, for use as a callback. @hidden */
-  list(): AsyncGenerator<DeadLetter, void, undefined>;
+  list(): AsyncGenerator<DeadLetterOf<Unchecked>, void, undefined>;
   async *list(options?: GroupFilter): AsyncGenerator<DeadLetter, void, undefined> {
     const filter = checkGroupFilter(options, this.#title('list'));
     for await (const page of this.#pages(filter)) yield* page.map(letterIn);
@@ -86,7 +87,7 @@ export class DeadLetters<Value = unknown> {
    */
   get(id: JobId, options?: AbortOptions): Promise<DeadLetterOf<Value> | undefined>;
   /** The signature without options, for use as a callback. @hidden */
-  get(id: string): Promise<DeadLetter | undefined>;
+  get(id: string): Promise<DeadLetterOf<Unchecked> | undefined>;
   async get(id: JobId, options?: AbortOptions): Promise<DeadLetter | undefined> {
     const { client, layout } = this.#context;
     client.closing.throwIfAborted();
