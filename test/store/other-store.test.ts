@@ -6,6 +6,9 @@ import { Engine } from '../../src/transport/memory/engine.js';
 import { MemoryTransport } from '../../src/transport/memory/transport.js';
 import { prefix, put } from '../../src/store/model/operations.js';
 import type { Calls, Method, Transport } from '../../src/store/transport.js';
+import { readHistory } from '../../src/queue/model/history.js';
+import { Queue } from '../../src/queue/queue.js';
+import { get } from '../../src/store/model/operations.js';
 import { ManualRuntime } from './manual-runtime.js';
 import { collectWarnings } from '../support/warnings.js';
 
@@ -112,6 +115,18 @@ describe('after etcd is re-created', () => {
       expect((await soon(stream.next())).value).toMatchObject({ kind: 'state', job: undefined });
     },
   );
+
+  it("a read of a job's history stops waiting for a revision of the old cluster", async () => {
+    const queue = conclave.queue('q');
+    await soon(queue.enqueue(1));
+    const { header } = await soon(conclave.store.get('k'));
+    await recreate();
+
+    const reads = [get('k', { revision: header.revision })];
+    expect(
+      await soon(readHistory(Queue.contextOf(queue), reads, new AbortController().signal)),
+    ).toBeUndefined();
+  });
 
   it("live configuration reflects the new cluster's data", async () => {
     const limit = conclave.config('limit', { fallback: 1 });

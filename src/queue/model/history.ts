@@ -85,7 +85,7 @@ export async function finishedAt(
 /**
  * Reads old revisions, and retries while etcd is unavailable.
  *
- * @returns undefined if a revision is compacted
+ * @returns undefined if a revision is compacted, or was lost because etcd was restored
  */
 export async function readHistory<const Ops extends readonly GetOp[]>(
   { client }: QueueContext,
@@ -93,17 +93,19 @@ export async function readHistory<const Ops extends readonly GetOp[]>(
   signal: AbortSignal,
 ): Promise<{ readonly [I in keyof Ops]: GetResult } | undefined> {
   const { runtime, store } = client;
+  const { generation } = store;
+  // Another endpoint may not have this revision yet.
+  const isLagging = (error: unknown): boolean =>
+    isConclaveError(error, 'FUTURE_REVISION') && store.generation === generation;
   try {
     const { results } = await retry(runtime, () => readTogether(store, reads, { signal }), {
       signal,
-      // Another endpoint may not have this revision yet.
-      shouldRetry: (error) =>
-        !signal.aborted && (isUnreachable(error) || isConclaveError(error, 'FUTURE_REVISION')),
+      shouldRetry: (error) => !signal.aborted && (isUnreachable(error) || isLagging(error)),
     });
     return results;
   } catch (error) {
     if (signal.aborted) throw signal.reason;
-    if (isConclaveError(error, 'COMPACTED')) return undefined;
+    if (isConclaveError(error, 'COMPACTED', 'FUTURE_REVISION')) return undefined;
     throw error;
   }
 }
