@@ -61,3 +61,9 @@ it('names only the current namespace if the user cannot read the others', async 
   vi.spyOn(conclave.store, 'get').mockRejectedValue(new AuthError('permission denied'));
   expect(await namespaceHint(conclave)).toBe(here);
 });
+
+it('finds a namespace that has only results of once', async () => {
+  await using conclave = await connectFresh();
+  await fill(conclave, ['shop/once/migration']);
+  expect(await namespaceHint(conclave)).toMatch(mentioning('shop', '--namespace'));
+});

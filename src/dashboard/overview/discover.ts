@@ -10,7 +10,7 @@ const keysPerRead = 200;
 /** The key prefixes of a namespace, in key order. */
 const folders = [
   ...['config', 'counter', 'cron', 'cyclic-barrier', 'delay', 'did', 'double-barrier'],
-  ...['election', 'gate', 'group', 'ids', 'latch', 'lock', 'outbox'],
+  ...['election', 'gate', 'group', 'ids', 'latch', 'lock', 'once', 'outbox'],
   ...['queue', 'rate', 'rw', 'semaphore', 'session', 'shards'],
 ];
 
