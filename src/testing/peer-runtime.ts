@@ -56,7 +56,7 @@ interface LiveTimer extends PendingTimer {
 export type Activity = 'running' | 'paused' | 'suspended' | 'crashed';
 
 /** November 14, 2023, an arbitrary fixed date. */
-const wallStart = 1_700_000_000_000;
+export const wallStart = 1_700_000_000_000;
 
 /** The Runtime of one simulated process, driven by the world's clock. */
 export class PeerRuntime implements Runtime {

@@ -16,7 +16,7 @@ import { findLeaks, type Leak, LeakError, longestLeaseMs } from './leaks.js';
 import { RevisionHistory } from './revision-history.js';
 import { checkMs } from './path.js';
 import { Peer } from './peer.js';
-import { PeerRuntime } from './peer-runtime.js';
+import { PeerRuntime, wallStart } from './peer-runtime.js';
 import { checkProbe, ProbeHooks } from './probe-hooks.js';
 import { Random } from './random.js';
 import { Trace } from './trace.js';
@@ -236,6 +236,11 @@ export class World extends Faults implements AsyncDisposable {
   /** Returns the virtual milliseconds since the world was opened. */
   now(): number {
     return this.#clock.now();
+  }
+
+  /** Returns the simulated time in milliseconds since the Unix epoch, as a client without clock faults sees it. */
+  wallNow(): number {
+    return wallStart + this.now();
   }
 
   /**

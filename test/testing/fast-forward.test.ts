@@ -15,7 +15,7 @@ it('runs a daily schedule on time, with few requests and timers', async () => {
   const queue = client.queue('reports');
   await world.run(queue.schedule('nightly', '0 3 * * *')); // the first use of the cron parser takes no time
   const starts: Date[] = [];
-  void queue.work(() => void starts.push(new Date(client.store.runtime.wallNow())));
+  void queue.work(() => void starts.push(new Date(world.wallNow())));
 
   await world.advance(dayMs);
 
