@@ -329,6 +329,7 @@ export abstract class Primitives {
    * @throws HoldLostError if the hold was lost before the result was stored, even if `fn` completed
    * @throws OutcomeUnknownError if `fn` completed but its result may not have been stored, for example because
    *   etcd is over quota
+   * @throws ResourceExhaustedError if etcd is over quota before `fn` ran
    * @throws AuthError, ClosedError, before or after `fn` ran
    * @throws WaitTimeoutError or the signal's reason, in which case this caller did not run `fn`
    * @throws AlreadyHeldError if called from a `fn` with the same name
@@ -348,8 +349,8 @@ export abstract class Primitives {
    * Deletes the result of `once`, so that the next call runs its function. It first waits for a run in
    * progress, so no call made afterward gets the result of a run that had already started.
    *
-   * @throws WaitTimeoutError, the signal's reason, SessionLostError, HoldLostError, UnavailableError or
-   *   ConflictError, in which case nothing was deleted
+   * @throws WaitTimeoutError, the signal's reason, SessionLostError, HoldLostError, UnavailableError,
+   *   ResourceExhaustedError or ConflictError, in which case nothing was deleted
    * @throws OutcomeUnknownError if the outcome could not be determined. It is safe to retry.
    * @throws AlreadyHeldError if called from a `fn` with the same name
    * @throws TypeError, RangeError for invalid arguments, before any I/O

@@ -74,7 +74,6 @@ import {
 } from './schedule/schedules.js';
 import { Search } from './model/search.js';
 import type { QueueContext } from './model/context.js';
-import type { Unchecked } from './read/unchecked.js';
 import { waitFor } from './read/wait-for.js';
 import { QueueMaintenance } from './maintenance/maintenance.js';
 import { StartToken } from './worker/start-token.js';
@@ -89,11 +88,6 @@ export interface NewJob<Input, Id extends JobId = string> extends EnqueueOptions
 /** A job passed to `enqueueFlow`. */
 export interface FlowJob<Input, Id extends JobId = string> extends FlowOptions<Id> {
   readonly value: Input;
-}
-
-/** No value has this type. Its name explains the compiler's error for a schedule that lacks a value. */
-interface ValueRequired {
-  readonly 'pass the value of the jobs as the third argument': never;
 }
 
 /** The object that serves the pending `receive` calls, by queue and options. */
@@ -463,10 +457,7 @@ export class Queue<T = unknown, Result = unknown> {
    *
    * @throws the same errors as with a value
    */
-  async schedule(
-    name: string,
-    when: null extends InputOf<T> ? Timing | string : ValueRequired,
-  ): Promise<Schedule<InputOf<T>>>;
+  async schedule(name: string, when: null extends InputOf<T> ? Timing | string : never): Promise<Schedule>;
   /**
    * Creates or updates a schedule, which enqueues a job at each occurrence until you call `unschedule`.
    * `when` is a cron expression in UTC, one with a time zone such as
@@ -490,14 +481,7 @@ export class Queue<T = unknown, Result = unknown> {
     when: Timing | string,
     value: InputOf<T>,
     options?: ScheduleOptions & AbortOptions,
-  ): Promise<Schedule<InputOf<T>>>;
-  /** The signature that TypeScript infers from. @hidden */
-  async schedule(
-    name: string,
-    when: Timing | string,
-    value: InputOf<T>,
-    options?: ScheduleOptions & AbortOptions,
-  ): Promise<Schedule<Unchecked>>;
+  ): Promise<Schedule>;
   async schedule(
     name: string,
     when: Timing | string,
@@ -524,12 +508,9 @@ export class Queue<T = unknown, Result = unknown> {
     set: string,
     schedules: readonly ScheduleEntry<InputOf<T>>[],
     options?: AbortOptions,
-  ): Promise<readonly Schedule<InputOf<T>>[]>;
+  ): Promise<readonly Schedule[]>;
   /** The signature without options, for use as a callback. @hidden */
-  scheduleAll(
-    set: string,
-    schedules: readonly NewSchedule<InputOf<T>>[],
-  ): Promise<readonly Schedule<Unchecked>[]>;
+  scheduleAll(set: string, schedules: readonly NewSchedule<InputOf<T>>[]): Promise<readonly Schedule[]>;
   async scheduleAll(
     set: string,
     schedules: readonly ScheduleEntry<InputOf<T>>[],
@@ -559,9 +540,9 @@ export class Queue<T = unknown, Result = unknown> {
    * @throws ConflictError if a newer version of Conclave wrote one of them
    * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
-  schedules(options?: AbortOptions): Promise<readonly Schedule<InputOf<T>>[]>;
+  schedules(options?: AbortOptions): Promise<readonly Schedule[]>;
   /** The signature without options, for use as a callback. @hidden */
-  schedules(): Promise<readonly Schedule<Unchecked>[]>;
+  schedules(): Promise<readonly Schedule[]>;
   async schedules(options?: AbortOptions): Promise<readonly Schedule[]> {
     return abortableRead(options, this.#title('schedules'), () => this.#schedules.list());
   }
@@ -640,6 +621,9 @@ export class Queue<T = unknown, Result = unknown> {
     );
   }
 
+  // The methods that read stored values have a type parameter `Value`, because TypeScript ignores those when it
+  // compares overloads. A queue whose schema has defaults therefore stays assignable to a queue of its output.
+
   /**
    * Returns the current state of a job, or its outcome and group if it has finished and they are still retained.
    * If the job has finished and its pending next run is not enqueued yet, returns that run as a `held` job.
@@ -648,14 +632,19 @@ export class Queue<T = unknown, Result = unknown> {
    * @throws ConflictError if a newer version of Conclave wrote the job
    * @throws UnavailableError, ClosedError, AuthError
    */
-  get(
+  get<Value extends InputOf<T> = InputOf<T>>(
     id: JobId,
     options?: AbortOptions & { readonly details?: false | undefined },
-  ): Promise<JobInfo<InputOf<T>> | FinishedJob<Result> | undefined>;
+  ): Promise<JobInfo<Value> | FinishedJob<Result> | undefined>;
   /** With `details`, a finished job also has its attempts, its times and, if it is dead, its value. */
-  get(id: JobId, options: GetJobOptions): Promise<DetailedJob<InputOf<T>, Result> | undefined>;
+  get<Value extends InputOf<T> = InputOf<T>>(
+    id: JobId,
+    options: GetJobOptions,
+  ): Promise<DetailedJob<Value, Result> | undefined>;
+  /** The signature that all queues share, for a call on a union of them. @hidden */
+  get(id: JobId, options?: GetJobOptions): Promise<DetailedJob | undefined>;
   /** The signature without options, for use as a callback. @hidden */
-  get(id: string): Promise<JobInfo<Unchecked> | FinishedJob<Unchecked> | undefined>;
+  get(id: string): Promise<JobInfo | FinishedJob | undefined>;
   async get(id: JobId, options?: GetJobOptions): Promise<JobInfo | JobEnd | undefined> {
     const what = this.#title('get');
     const { details = false } = options ?? {};
@@ -671,21 +660,19 @@ export class Queue<T = unknown, Result = unknown> {
    * @throws TypeError or RangeError for invalid options, before any I/O
    * @throws the same errors as `get`
    */
-  async jobs<State extends keyof JobsByState>(
+  async jobs<State extends keyof JobsByState, Value extends InputOf<T> = InputOf<T>>(
     options: JobsOptions<State> & AbortOptions & { readonly state: State },
-  ): Promise<JobPage<JobsByState<InputOf<T>, Result>[State]>>;
+  ): Promise<JobPage<JobsByState<Value, Result>[State]>>;
   /** Lists unfinished jobs one page at a time, in queue order. The default state is `ready`. */
-  async jobs(
+  async jobs<Value extends InputOf<T> = InputOf<T>>(
     options?: JobsOptions<JobInfo['state'] | 'waiting'> & AbortOptions,
-  ): Promise<JobPage<JobInfo<InputOf<T>>>>;
+  ): Promise<JobPage<JobInfo<Value>>>;
   /** The signature that all queues share, for a call on a union of them. @hidden */
   async jobs<State extends keyof JobsByState>(
     options: JobsOptions<State> & AbortOptions & { readonly state: State },
-  ): Promise<JobPage<JobsByState<Unchecked, Unchecked>[State]>>;
+  ): Promise<JobPage<JobsByState[State]>>;
   /** The signature that TypeScript infers from. @hidden */
-  async jobs(
-    options?: JobsOptions<JobInfo['state'] | 'waiting'> & AbortOptions,
-  ): Promise<JobPage<JobInfo<Unchecked>>>;
+  async jobs(options?: JobsOptions<JobInfo['state'] | 'waiting'> & AbortOptions): Promise<JobPage>;
   async jobs(options: JobsOptions<keyof JobsByState> & AbortOptions = {}): Promise<JobPage<unknown>> {
     this.#client.closing.throwIfAborted();
     const what = this.#title('jobs');
@@ -815,7 +802,6 @@ export class Queue<T = unknown, Result = unknown> {
    * @throws the signal's reason, ClosedError, AuthError
    * @throws ConflictError if a newer version of Conclave wrote the job
    */
-  // The type parameter has the effect of `Unchecked`, because TypeScript ignores it when it compares overloads.
   events<Value extends InputOf<T> = InputOf<T>>(
     options: JobStreamOptions,
   ): AsyncGenerator<JobStreamEvent<Value, Result>, void, undefined>;

@@ -14,7 +14,6 @@ import {
   type NewJob,
   type OutputOf,
   type Queue,
-  type Schedule,
   type StandardSchema,
 } from '../../src/index.js';
 import { useVirtualClock } from '../support/virtual-clock.js';
@@ -160,7 +159,6 @@ void async function valueAndResultReachEveryMethod(): Promise<void> {
   expectTypeOf((await queue.jobs({ state: 'completed' })).jobs[0]!.result).toEqualTypeOf<
     boolean | undefined
   >();
-  expectTypeOf((await queue.schedules())[0]!.value).toEqualTypeOf<string>();
   for await (const event of queue.events())
     if (event.kind === 'completed') expectTypeOf(event.result).toEqualTypeOf<boolean | undefined>();
   for await (const letter of queue.deadLetters.list()) {
@@ -177,7 +175,7 @@ void async function valueAndResultReachEveryMethod(): Promise<void> {
 };
 
 // This function is only compiled.
-void async function typedReadsKeepProgramsCompiling(job: JobInfo, letter: DeadLetter, schedule: Schedule) {
+void async function typedReadsKeepProgramsCompiling(job: JobInfo, letter: DeadLetter) {
   const schema = z.object({ width: z.number().default(1) });
   const images: Queue<z.output<typeof schema>> = conclave.queue('images', { schema });
   const mails = conclave.queue<Mail>('mails');
@@ -185,14 +183,14 @@ void async function typedReadsKeepProgramsCompiling(job: JobInfo, letter: DeadLe
     expectTypeOf((await queue.jobs({ state: 'dead' })).jobs[0]!.diedAt).toEqualTypeOf<Date>();
     await queue.jobs({ state: 'ready' });
     await queue.get('a', { details: true });
-    await queue.deadLetters.get('a');
+    await queue.deadLetters.get('a', {});
+    queue.deadLetters.list({});
     await queue.waitFor('a');
     queue.events();
   }
 
   vi.spyOn(mails, 'get').mockResolvedValue(job);
   vi.spyOn(mails, 'jobs').mockResolvedValue({ jobs: [job], next: undefined });
-  vi.spyOn(mails, 'schedule').mockResolvedValue(schedule);
   vi.spyOn(mails.deadLetters, 'get').mockResolvedValue(letter);
   for await (const event of mails.events({ id: 'a' }))
     if (event.kind === 'state' && event.job?.state === 'ready')

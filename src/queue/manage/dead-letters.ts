@@ -30,7 +30,6 @@ import type { JobTarget } from '../model/target.js';
 import { transition } from '../model/transition.js';
 import { type DeadLetter, type DeadLetterOf, letterIn } from '../read/dead-letter.js';
 import { checkGroupFilter, type GroupFilter } from '../read/group-filter.js';
-import type { Unchecked } from '../read/unchecked.js';
 import { lenientScope } from './lenient-scope.js';
 import type { GroupScope } from './limits.js';
 
@@ -56,7 +55,7 @@ const dependenciesPerRead = 40;
  * call them concurrently for the same job, one of them gets `true`. A delayed duplicate request has no
  * effect, because it compares the revision of the dead-letter job.
  */
-export class DeadLetters<Value = unknown> {
+export class DeadLetters<Input = unknown> {
   readonly #context: QueueContext;
   readonly #onGroup: (group: string) => void;
 
@@ -72,9 +71,13 @@ export class DeadLetters<Value = unknown> {
    *
    * @throws UnavailableError, ClosedError, AuthError
    */
-  list(options?: GroupFilter): AsyncGenerator<DeadLetterOf<Value>, void, undefined>;
+  list<Value extends Input = Input>(
+    options?: GroupFilter,
+  ): AsyncGenerator<DeadLetterOf<Value>, void, undefined>;
+  /** The signature that all queues share, for a call on a union of them. @hidden */
+  list(options?: GroupFilter): AsyncGenerator<DeadLetter, void, undefined>;
   /** The signature without options, for use as a callback. @hidden */
-  list(): AsyncGenerator<DeadLetterOf<Unchecked>, void, undefined>;
+  list(): AsyncGenerator<DeadLetter, void, undefined>;
   async *list(options?: GroupFilter): AsyncGenerator<DeadLetter, void, undefined> {
     const filter = checkGroupFilter(options, this.#title('list'));
     for await (const page of this.#pages(filter)) yield* page.map(letterIn);
@@ -85,9 +88,14 @@ export class DeadLetters<Value = unknown> {
    *
    * @throws the same errors as `list`; TypeError or RangeError for an invalid id
    */
-  get(id: JobId, options?: AbortOptions): Promise<DeadLetterOf<Value> | undefined>;
+  get<Value extends Input = Input>(
+    id: JobId,
+    options?: AbortOptions,
+  ): Promise<DeadLetterOf<Value> | undefined>;
+  /** The signature that all queues share, for a call on a union of them. @hidden */
+  get(id: JobId, options?: AbortOptions): Promise<DeadLetter | undefined>;
   /** The signature without options, for use as a callback. @hidden */
-  get(id: string): Promise<DeadLetterOf<Unchecked> | undefined>;
+  get(id: string): Promise<DeadLetter | undefined>;
   async get(id: JobId, options?: AbortOptions): Promise<DeadLetter | undefined> {
     const { client, layout } = this.#context;
     client.closing.throwIfAborted();

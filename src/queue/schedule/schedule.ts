@@ -53,13 +53,13 @@ export interface ScheduleRecord extends ScheduleDefinition {
 }
 
 /** A schedule, as returned by `Queue.schedules`. */
-export interface Schedule<Value = unknown> {
+export interface Schedule {
   readonly name: string;
   readonly cron: string | undefined;
   /** The time zone of `cron`, or `undefined` for an interval schedule. */
   readonly timeZone: string | undefined;
   readonly everyMs: number | undefined;
-  readonly value: Value;
+  readonly value: unknown;
   readonly catchUp: CatchUp;
   readonly overlap: Overlap;
   /** The set name passed to `scheduleAll`, or `undefined` if the schedule was created with `schedule`. */

@@ -52,7 +52,7 @@ export function libraryOf(version: string, usable: readonly Release[] = releases
     open: (transport, options) =>
       Conclave.over(withErrorsOf(release, withStandardSignals(transport)), options),
     // The oldest release has no outbox.
-    relayOutbox: (...args) => release.load('conclave/outbox').relayOutbox(...args),
+    relayOutbox: (options: unknown) => release.load('conclave/outbox').relayOutbox(options as never),
     isCurrent: false,
   };
 }
