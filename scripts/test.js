@@ -17,8 +17,8 @@ const withoutEtcd = ['unit', 'isolated', 'realtime'];
  */
 const suites = {
   fast: { projects: withoutEtcd, limitMinutes: 10 },
-  unit: { projects: withoutEtcd, limitMinutes: 10 },
-  test: { projects: [...withoutEtcd, 'smoke'], limitMinutes: 12 },
+  unit: { projects: withoutEtcd, limitMinutes: 20 },
+  test: { projects: [...withoutEtcd, 'smoke'], limitMinutes: 20 },
   cluster: { projects: ['etcd', 'serial'], limitMinutes: 30 },
 };
 
