@@ -70,7 +70,7 @@ const calls: Record<string, (client: Conclave, options: object, signal: AbortSig
   take: (c, o) => c.rateLimiter('a', { max: 1, perMs: 1_000 }).take(o),
   'config.set': (c, o) => c.config('a').set(1, o),
   config: (c, o) => c.config('a', o).ready(),
-  settings: (c, o) => c.settings('a', o as never).set('b', 1 as never),
+  settings: (c, o) => c.settings('a', o as never).set('b', 1),
   join: (c, o) => c.group('a').join('me', o),
   atomically: (c, o) => c.atomically((txn) => txn.put('a', 'b'), o),
   'store.put': (c, o) => c.store.put('a', 'b', o),

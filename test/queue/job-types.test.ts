@@ -20,6 +20,7 @@ const image = z.object({ width: z.string().transform(Number) });
 const types = {
   mail: jobType<{ to: string }, string>(),
   resize: jobType<typeof image, number>(image),
+  // eslint-disable-next-line @typescript-eslint/no-invalid-void-type -- it is a type argument
   sweep: jobType<object, void>(),
 };
 const handlers: JobHandlers<typeof types> = {
@@ -124,7 +125,7 @@ describe('a job of a type that the worker does not know', () => {
     const stop = new AbortController();
     let calls = 0;
     const old = (await world.client()).queue('jobs', { types: older });
-    const working = start(old, () => void calls++, stop.signal);
+    const working = start(old, () => void (calls += 1), stop.signal);
     const { id } = await world.run(jobs.enqueue({ type: 'resize', width: '20' }));
     await world.advance(200);
     expect(await world.run(jobs.get(id))).toMatchObject({ state: 'delayed', failures: 1 });
@@ -186,7 +187,7 @@ describe('invalid input is rejected before any I/O', () => {
 });
 
 // This function is only compiled.
-void async function compilerChecks(jobs: TypedQueue<typeof types>): Promise<void> {
+expectTypeOf(async function (jobs: TypedQueue<typeof types>): Promise<void> {
   // @ts-expect-error -- an unknown type
   await jobs.enqueue({ type: 'mial', to: 'ann' });
   // @ts-expect-error -- a field of another type
@@ -241,4 +242,4 @@ void async function compilerChecks(jobs: TypedQueue<typeof types>): Promise<void
   await relayOutbox({ ...outbox, read: () => [{ id: 1, value: { type: 'mial' } }] });
   await jobs.cancel(id);
   expectTypeOf(jobs).toExtend<Queue>();
-};
+}).toBeFunction();

@@ -139,9 +139,9 @@ it('a function can be generic over all queues', async () => {
 });
 
 // This function is only compiled.
-void async function valueAndResultReachEveryMethod(): Promise<void> {
+expectTypeOf(async function (): Promise<void> {
   const queue = conclave.queue<typeof lengths, boolean>('lengths', { schema: lengths });
-  const onError = (_: unknown, job?: Delivery<number, boolean>): void => void job;
+  const onError = (_: unknown, job?: Delivery<number, boolean>): unknown => job;
   await queue.work(({ value }) => value > 1, { onError });
   await queue.work(new URL('file:///handler.js'), { onError });
   await queue.workBatches(([first]) => first?.ack(true), { onError });
@@ -172,10 +172,10 @@ void async function valueAndResultReachEveryMethod(): Promise<void> {
   expectTypeOf(mails).toExtend<Queue<Mail>>();
   expectTypeOf(mails).toExtend<Queue>();
   expectTypeOf(await conclave.queue('untyped').waitFor<number>('a')).toEqualTypeOf<JobEnd<number>>();
-};
+}).toBeFunction();
 
 // This function is only compiled.
-void async function typedReadsKeepProgramsCompiling(job: JobInfo, letter: DeadLetter) {
+expectTypeOf(async function (job: JobInfo, letter: DeadLetter) {
   const schema = z.object({ width: z.number().default(1) });
   const images: Queue<z.output<typeof schema>> = conclave.queue('images', { schema });
   const mails = conclave.queue<Mail>('mails');
@@ -195,4 +195,4 @@ void async function typedReadsKeepProgramsCompiling(job: JobInfo, letter: DeadLe
   for await (const event of mails.events({ id: 'a' }))
     if (event.kind === 'state' && event.job?.state === 'ready')
       expectTypeOf(event.job.value).toEqualTypeOf<Mail>();
-};
+}).toBeFunction();

@@ -137,6 +137,6 @@ it('relayOutbox warns only if name is missing', async () => {
   await using shop = await Shop.open();
   await shop.relay();
   expect(warn).not.toHaveBeenCalled();
-  await shop.relay(() => ({ name: undefined as never }));
+  await shop.relay(() => ({ name: undefined }));
   expect(warn.mock.calls).toEqual([[expect.stringContaining('name: "mails"'), { type: 'ConclaveWarning' }]]);
 });
