@@ -100,6 +100,9 @@ export class PeerRuntime implements Runtime {
     return wallStart + this.#options.clock.now() * this.#rate + this.#jumpedMs;
   }
 
+  /** @internal */
+  setTimer(delayMs: number, callback: () => void, options?: TimerOptions): Timer;
+  setTimer(delayMs: number, callback: () => void): Timer;
   setTimer(delayMs: number, callback: () => void, options?: TimerOptions): Timer {
     const minMs = options?.isFaultCheck ? (this.#options.minFaultCheckMs ?? 0) : 0;
     const origin = this.#options.isTraced ? new Error('set here') : undefined;

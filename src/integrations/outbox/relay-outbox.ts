@@ -1,4 +1,3 @@
-import type { StandardSchema } from '../../base/schema.js';
 import type { CallMonitor } from '../../base/call-failures.js';
 import { ConflictError, isConclaveError } from '../../base/errors.js';
 import { weakMemo } from '../../base/weak-memo.js';
@@ -8,9 +7,7 @@ import { Election } from '../../election/election.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { handledOnClose } from '../../core/context/handled-on-close.js';
 import type { Hold } from '../../core/hold/hold.js';
-import type { JobInput, JobTypes } from '../../queue/model/job-types.js';
 import { Queue } from '../../queue/queue.js';
-import type { TypedQueue } from '../../queue/typed-queue.js';
 import { checkOutboxOptions, type OutboxId, type OutboxOptions } from './options.js';
 import { RowMismatchError } from './ownership.js';
 import { Relay } from './relay.js';
@@ -21,12 +18,6 @@ const pauseMs = 1_000;
 /** The names of the running relays. */
 const relayNamesOf = weakMemo<ClientContext, Set<string>>(() => new Set());
 
-/** Moves the rows of a table into a queue with job types. Otherwise it behaves like the next overload. */
-export function relayOutbox<Types extends JobTypes, Id extends OutboxId>(
-  options: Omit<OutboxOptions<StandardSchema<JobInput<Types>>, Id>, 'queue'> & {
-    readonly queue: TypedQueue<Types>;
-  },
-): Promise<void>;
 /**
  * Moves the rows of a table into a queue until `signal` aborts. Call it in every replica; the leader of the
  * election `outbox/<name>` does the work. After an error, the leader resigns, because another replica may be
@@ -47,7 +38,6 @@ export function relayOutbox<Types extends JobTypes, Id extends OutboxId>(
  *   is not awaited.
  * @throws AuthError; see also `onError`
  */
-export function relayOutbox<T, Id extends OutboxId>(options: OutboxOptions<T, Id>): Promise<void>;
 export function relayOutbox<T, Id extends OutboxId>(options: OutboxOptions<T, Id>): Promise<void> {
   const relaying = runRelay(options);
   // Invalid options must reject the promise, as `relaying` does, instead of throwing here.
