@@ -31,8 +31,7 @@ const program = `
 `;
 
 const handler = `export default (job) => {
-  console.log(JSON.stringify({ child: job }));
-  console.error(job);
+  console.error('child', job);
   JSON.parse(job.value);
 };`;
 
@@ -57,7 +56,7 @@ it('pino and console type-check, and log the failure of a child process without 
     ]),
   );
   expect(lines[0]).toMatchObject({ job: { id: 'a', attempt: 1 }, error: notFound, err: notFound });
-  expect(json).toContain('{"child":{"id":"a","attempt":1,');
+  expect(json).toMatch(/child \{\s+id: 'a',\s+attempt: 1,/);
   expect(text).toMatch(/conclave: job dead-lettered \{[^}]*id: 'a',[^}]*name: 'SyntaxError'/);
   expect(json + text).not.toContain('hunter2');
 });
