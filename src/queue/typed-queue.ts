@@ -29,6 +29,9 @@ export interface TypedQueue<Types extends JobTypes> extends Queue<
   StandardSchema<JobInput<Types>, JobOutput<Types>>,
   JobResult<Types>
 > {
+  /** Used only for type inference, by `relayOutbox`. @hidden */
+  readonly '~schema'?: StandardSchema<JobInput<Types>, JobOutput<Types>>;
+
   /** Adds a job like `Queue.enqueue`. The returned `id` carries the job's type to `waitFor`, `get` and `events`. */
   enqueue<Name extends JobTypeName<Types>>(
     value: { readonly type: Name } & JobInput<Types, Name>,

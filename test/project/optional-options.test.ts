@@ -7,7 +7,15 @@ import { membersOf, nodesIn, publicFunctions, publicTypes } from './public-types
 /** Types that applications pass back as they received them, or implement. They are not options. */
 const data = new Set([
   ...['GetOp', 'KeyRange', 'ValueIssue', 'JobType', 'TypedJobId', 'JobsByState', 'Calls'],
-  ...['Transport', 'StandardSchema', 'FoundationOptions', 'FailedAttempt', 'MemberStatus', 'StoreEvent'],
+  ...[
+    'InfersFrom',
+    'Transport',
+    'StandardSchema',
+    'FoundationOptions',
+    'FailedAttempt',
+    'MemberStatus',
+    'StoreEvent',
+  ],
 ]);
 
 /** A missing tenant id must never select the whole queue, so `group: undefined` is a `TypeError`. */

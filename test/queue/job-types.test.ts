@@ -237,9 +237,9 @@ expectTypeOf(async function (jobs: TypedQueue<typeof types>): Promise<void> {
   for await (const event of jobs.events({ id }))
     if (event.kind === 'completed') expectTypeOf(event.result).toEqualTypeOf<number | undefined>();
   const outbox = { queue: jobs, remove: () => {} };
-  await relayOutbox({ ...outbox, read: () => [{ id: 1, value: { type: 'resize', width: '20' } }] });
+  await relayOutbox({ ...outbox, read: () => [{ id: 1, value: { type: 'resize', width: '20' } as const }] });
   // @ts-expect-error -- an unknown type
-  await relayOutbox({ ...outbox, read: () => [{ id: 1, value: { type: 'mial' } }] });
+  await relayOutbox({ ...outbox, read: () => [{ id: 1, value: { type: 'mial' } as const }] });
   await jobs.cancel(id);
   expectTypeOf(jobs).toExtend<Queue>();
 }).toBeFunction();

@@ -18,6 +18,9 @@ const pauseMs = 1_000;
 /** The names of the running relays. */
 const relayNamesOf = weakMemo<ClientContext, Set<string>>(() => new Set());
 
+/** Infers `T` from a `TypedQueue`, whose methods alone would suggest the output of its schemas. */
+type InfersFrom<T> = Pick<Queue, 'cancel'> & { readonly '~schema'?: T };
+
 /**
  * Moves the rows of a table into a queue until `signal` aborts. Call it in every replica; the leader of the
  * election `outbox/<name>` does the work. After an error, the leader resigns, because another replica may be
@@ -38,7 +41,9 @@ const relayNamesOf = weakMemo<ClientContext, Set<string>>(() => new Set());
  *   is not awaited.
  * @throws AuthError; see also `onError`
  */
-export function relayOutbox<T, Id extends OutboxId>(options: OutboxOptions<T, Id>): Promise<void> {
+export function relayOutbox<T, Id extends OutboxId>(
+  options: { readonly queue: InfersFrom<T> } & OutboxOptions<T, Id>,
+): Promise<void> {
   const relaying = runRelay(options);
   // Invalid options must reject the promise, as `relaying` does, instead of throwing here.
   const queue = (options as Partial<typeof options> | undefined)?.queue;
