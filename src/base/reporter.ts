@@ -11,10 +11,13 @@ export type Listeners = {
  * process, while the listeners get only these.
  */
 export class Reporter {
+  /** Makes the listeners write what they have held back. The client calls it after it has closed. */
+  readonly flush: () => void;
   readonly #listeners: Listeners;
 
-  constructor(listeners: Listeners = {}) {
+  constructor(listeners: Listeners = {}, flush: () => void = () => {}) {
     this.#listeners = listeners;
+    this.flush = flush;
   }
 
   /** Publishes one event. `payload` is called only if the event has a subscriber or a listener. */

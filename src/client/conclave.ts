@@ -133,6 +133,7 @@ export class Conclave extends Primitives implements AsyncDisposable {
     return new Conclave(client, async () => {
       if (thread) await thread.close();
       await store.close();
+      reporter.flush();
       processKeepAlive?.cancel();
     });
   }

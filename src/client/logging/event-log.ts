@@ -16,21 +16,20 @@ export function reporterFor(logger: Logger | undefined, clock: Clock): Reporter 
   const names = Object.keys(log.rules) as EventName[];
   return new Reporter(
     Object.fromEntries(names.map((name) => [name, (event: never) => log.write(name, event)])),
+    () => log.throttle.flush(),
   );
 }
 
 /** Writes the events of one client to its logger. */
 class EventLog {
   readonly rules = logRules();
+  readonly throttle: Throttle;
   readonly #logger: Logger;
-  readonly #clock: Clock;
-  /** The throttle of each message that has a limit. */
-  readonly #throttles = new Map<string, Throttle>();
   readonly #loggedErrors = new WeakSet<object>();
 
   constructor(logger: Logger, clock: Clock) {
     this.#logger = logger;
-    this.#clock = clock;
+    this.throttle = new Throttle(clock);
   }
 
   write<Name extends EventName>(name: Name, event: DiagnosticEvents[Name]): void {
@@ -39,22 +38,22 @@ class EventLog {
     const error: unknown = Reflect.get(event, 'error');
     const isObject = typeof error === 'object' && error !== null;
     if (entry.mayRepeat && isObject && this.#loggedErrors.has(error)) return;
-    const suppressed = this.#admit(entry);
-    if (suppressed === undefined) return;
+    if (!this.#admit(name, entry)) return;
     if (isObject) this.#loggedErrors.add(error);
     const fields = {
       event: name,
+      ...entry.scope,
       ...entry.fields,
       ...(error !== undefined && { error: summarizeError(error) }),
-      ...(suppressed > 0 && { suppressed }),
     };
     writeLine(this.#logger, { ...entry, fields });
   }
 
-  #admit({ message, perMinute }: LogEntry): number | undefined {
-    if (perMinute === undefined) return 0;
-    const throttle = this.#throttles.get(message) ?? new Throttle(this.#clock, perMinute);
-    this.#throttles.set(message, throttle);
-    return throttle.admit();
+  #admit(event: EventName, { level, message, perMinute, scope }: LogEntry): boolean {
+    if (perMinute === undefined) return true;
+    return this.throttle.admit(JSON.stringify([message, scope]), perMinute, (suppressed) => {
+      const fields = { event, ...scope, suppressed };
+      writeLine(this.#logger, { level, message: `suppressed lines: ${message}`, fields });
+    });
   }
 }

@@ -5,6 +5,8 @@ import type { LogLine } from './logger.js';
 export interface LogEntry extends LogLine {
   /** The limit on lines with this message, which must then be a constant. @default Infinity */
   readonly perMinute?: number;
+  /** Further fields, whose values each have their own limit, so that one queue cannot hide the lines of another. */
+  readonly scope?: Record<string, string>;
   /** Drops the line if its error already has one, as when a worker also reports the error of a failed attempt. */
   readonly mayRepeat?: boolean;
 }
@@ -61,12 +63,24 @@ export function logRules(): LogRules {
       return { level: 'warn', message: 'configuration not updated', fields: { key }, perMinute: 10 };
     },
     'conclave:job-failed': ({ namespace, queueName: queue, id, attempt }) => {
-      const fields = { namespace, queue, id, attempt };
-      return { level: 'warn', message: 'job attempt failed', fields, perMinute: 200 };
+      const fields = { id, attempt };
+      return {
+        level: 'warn',
+        message: 'job attempt failed',
+        scope: { namespace, queue },
+        fields,
+        perMinute: 200,
+      };
     },
     'conclave:job-dead': ({ namespace, queueName: queue, id, reason, dependency }) => {
-      const fields = { namespace, queue, id, reason, ...(dependency !== undefined && { dependency }) };
-      return { level: 'error', message: 'job dead-lettered', fields, perMinute: 200 };
+      const fields = { id, reason, ...(dependency !== undefined && { dependency }) };
+      return {
+        level: 'error',
+        message: 'job dead-lettered',
+        scope: { namespace, queue },
+        fields,
+        perMinute: 200,
+      };
     },
     'conclave:shutdown': ({ namespace, state }) => {
       return { level: 'info', message: `shutdown ${state}`, fields: { namespace } };

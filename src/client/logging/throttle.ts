@@ -1,34 +1,46 @@
-import type { Clock } from '../../base/runtime.js';
+import type { Clock, Timer } from '../../base/runtime.js';
 
 const windowMs = 60_000;
 
-/** Limits how often something happens per minute, and counts what it suppresses. */
+interface Window {
+  count: number;
+  /** Reports the suppressed calls, and removes the window. */
+  readonly close: () => void;
+}
+
+/** Limits the calls per minute for each key. A key uses memory only for the minute after its first call. */
 export class Throttle {
   readonly #clock: Clock;
-  readonly #perMinute: number;
-  #startedAt = -Infinity;
-  #admitted = 0;
-  #suppressed = 0;
+  readonly #windows = new Map<string, Window>();
 
-  constructor(clock: Clock, perMinute: number) {
+  constructor(clock: Clock) {
     this.#clock = clock;
-    this.#perMinute = perMinute;
   }
 
-  /** @returns how many calls were suppressed since the last admitted call, or undefined to suppress this one */
-  admit(): number | undefined {
-    const now = this.#clock.now();
-    if (now - this.#startedAt >= windowMs) {
-      this.#startedAt = now;
-      this.#admitted = 0;
-    }
-    if (this.#admitted >= this.#perMinute) {
-      this.#suppressed++;
-      return undefined;
-    }
-    const suppressed = this.#suppressed;
-    this.#admitted++;
-    this.#suppressed = 0;
-    return suppressed;
+  /**
+   * Counts a call, and returns whether it is within the limit.
+   *
+   * @param onSuppressed of the first call in a minute is called at its end, if any calls exceeded the limit
+   */
+  admit(key: string, perMinute: number, onSuppressed: (count: number) => void): boolean {
+    const window = this.#windows.get(key) ?? this.#open(key, perMinute, onSuppressed);
+    return ++window.count <= perMinute;
+  }
+
+  /** Ends the minute of every key now. */
+  flush(): void {
+    for (const window of [...this.#windows.values()]) window.close();
+  }
+
+  #open(key: string, perMinute: number, onSuppressed: (count: number) => void): Window {
+    const close = (): void => {
+      timer.cancel();
+      this.#windows.delete(key);
+      if (window.count > perMinute) onSuppressed(window.count - perMinute);
+    };
+    const timer: Timer = this.#clock.setTimer(windowMs, close, { background: true });
+    const window = { count: 0, close };
+    this.#windows.set(key, window);
+    return window;
   }
 }

@@ -136,8 +136,55 @@ describe('what is logged', () => {
     await world.advance(120_000);
 
     expect(firstMinute.length).toBeLessThan(30);
-    expect(log.lines.length).toBeLessThanOrEqual(6);
-    expect(log.of('retry')[0]?.['suppressed']).toBeGreaterThan(0);
+    expect(log.lines.filter((line) => !('suppressed' in line)).length).toBeLessThanOrEqual(6);
+    expect(log.of('retry').find((line) => 'suppressed' in line)?.['suppressed']).toBeGreaterThan(0);
+  });
+});
+
+describe('a queue that exceeds the limit of lines', () => {
+  async function flood(world: World) {
+    const { client, log } = await logged(world);
+    const noisy = client.queue('noisy', { attempts: 1 });
+    await noisy.enqueueAll(Array.from({ length: 250 }, (_, value) => ({ value })));
+    void noisy.work(throwing(new Error('no')), { concurrency: 50, onError: () => {} });
+    await world.advance(5_000);
+    expect(log.of('job-dead')).toHaveLength(200);
+    log.lines.length = 0;
+    return { client, log };
+  }
+  const summary = {
+    level: 'error',
+    message: 'suppressed lines: job dead-lettered',
+    queue: 'noisy',
+    suppressed: 50,
+  };
+
+  it('does not hide the failures of another queue #logging-per-queue', async () => {
+    await using world = await World.open();
+    const { client, log } = await flood(world);
+    await failJob(world, client, throwing(new Error('no')));
+
+    expect(log.of('job-dead')).toMatchObject([{ queue: 'q', id: 'a' }]);
+  });
+
+  it('has its dropped lines counted once, at the end of the minute', async () => {
+    await using world = await World.open();
+    const { client, log } = await flood(world);
+    await world.advance(60_000);
+    expect(log.of('job-dead')).toMatchObject([summary]);
+
+    await client.queue('noisy', { attempts: 1 }).enqueue(1, { id: 'next' });
+    await world.advance(120_000);
+    await world.run(client.close());
+    expect(log.of('job-dead')).toMatchObject([summary, { id: 'next' }]);
+  });
+
+  it('has its dropped lines counted when the client closes #logging-flush', async () => {
+    await using world = await World.open();
+    const { client, log } = await flood(world);
+    await world.run(client.close());
+
+    expect(log.of('job-dead')).toMatchObject([summary]);
   });
 });
 

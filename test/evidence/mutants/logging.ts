@@ -48,9 +48,23 @@ export const loggingMutants: readonly Mutant[] = [
   {
     name: 'logging: an outage floods the log',
     file: 'src/client/logging/throttle.ts',
-    find: 'this.#admitted++;',
-    replace: '',
+    find: '++window.count <= perMinute',
+    replace: 'true',
     test: 'logging-4',
+  },
+  {
+    name: 'logging: a failing queue hides the failures of another',
+    file: 'src/client/logging/event-log.ts',
+    find: 'JSON.stringify([message, scope])',
+    replace: 'message',
+    test: 'logging-per-queue',
+  },
+  {
+    name: 'logging: a client closes without reporting its dropped lines',
+    file: 'src/client/conclave.ts',
+    find: 'reporter.flush();',
+    replace: '',
+    test: 'logging-flush',
   },
   {
     name: 'logging: a worker that lost its claim publishes the attempt that maintenance publishes too',
