@@ -152,6 +152,20 @@ describe('a job of a type that the worker does not know', () => {
     });
     expect(errors).toEqual(Array.from({ length: 3 }, () => expect.any(InvalidValueError) as unknown));
   });
+
+  it('fails if its type was declared after the worker started #late-type', async () => {
+    await using setup = await open();
+    const { world, conclave, jobs } = setup;
+    const growing = { ...older };
+    void conclave.queue('jobs', { types: growing }).work({ mail: handlers.mail }, { onError() {} });
+    Object.assign(growing, types);
+    const { id } = await world.run(jobs.enqueue({ type: 'sweep' }));
+
+    expect(await world.run(jobs.waitFor(id))).toMatchObject({
+      state: 'dead',
+      error: expect.stringContaining('job type "sweep" has no handler') as string,
+    });
+  });
 });
 
 describe('invalid input is rejected before any I/O', () => {

@@ -1,5 +1,6 @@
 import { isNativeError } from 'node:util/types';
 import { isConclaveError } from '../../base/errors.js';
+import { isUnknownJobType } from '../../queue/model/job-types.js';
 import { isFailJob } from '../../queue/worker/fail-job.js';
 
 /** The parts of an error that are logged. Its other fields and its causes often carry values or credentials. */
@@ -43,15 +44,10 @@ function summaryOf(error: Error): ErrorSummary {
 
 /** Recognizes the errors of schemas, parsers, assertions and Node's argument checks, which quote their input. */
 function quotesValue(error: Error): boolean {
+  // This rejection quotes only the names of job types, which an operator needs during a rolling deploy.
   if (isUnknownJobType(error)) return false;
   if ('issues' in error || /^(Syntax|Validation|Assertion)Error$/.test(error.name)) return true;
   return /^ERR_(INVALID_ARG|OUT_OF_RANGE)/.test(codeOf(error) ?? '');
-}
-
-/** This rejection quotes only the names of job types, which an operator needs during a rolling deploy. */
-function isUnknownJobType(error: Error): boolean {
-  if (!isConclaveError(error, 'INVALID_VALUE') || error.issues.length !== 1) return false;
-  return error.issues.some(({ message }) => message.startsWith('expected one of the job types '));
 }
 
 function chainOf(error: Error): readonly Error[] {

@@ -1,4 +1,5 @@
 import { didYouMean } from '../../base/did-you-mean.js';
+import { isConclaveError } from '../../base/errors.js';
 import type { JsonOnly } from '../../base/json.js';
 import {
   checkSchema,
@@ -99,8 +100,16 @@ function validateJob(
   return 'then' in result ? result.then((each) => withType(each, type)) : withType(result, type);
 }
 
+const expectedTypes = 'expected one of the job types';
+
+/** Recognizes the rejection of a value whose `type` is missing or not declared. */
+export function isUnknownJobType(error: unknown): boolean {
+  if (!isConclaveError(error, 'INVALID_VALUE') || error.issues.length !== 1) return false;
+  return error.issues.some(({ message }) => message.startsWith(expectedTypes));
+}
+
 function unknownType(type: unknown, names: readonly string[]): SchemaResult<unknown> {
-  const expected = `expected one of the job types ${names.join(', ')}`;
+  const expected = `${expectedTypes} ${names.join(', ')}`;
   const message =
     typeof type === 'string'
       ? `${expected}, got ${JSON.stringify(type)}${didYouMean(type, names)}`

@@ -33,7 +33,6 @@ export function toHandler(handler: unknown, types: JobTypes | undefined, what: s
   );
 }
 
-/** The queue's schema has already rejected the jobs of other types. */
 function dispatchByType(types: JobTypes, handlers: object, what: string): JobHandler {
   const byType = new Map<unknown, JobHandler>();
   const names = Object.keys(types);
@@ -45,5 +44,13 @@ function dispatchByType(types: JobTypes, handlers: object, what: string): JobHan
       );
     byType.set(name, handler.bind(handlers) as JobHandler);
   }
-  return (delivery) => byType.get((delivery.value as JobOutput<JobTypes>).type)?.(delivery);
+  return (delivery) => {
+    const { type } = delivery.value as JobOutput<JobTypes>;
+    const handler = byType.get(type);
+    if (handler) return handler(delivery);
+    // The queue's schema rejects every type that is not in `types`.
+    throw new TypeError(
+      `${what}: job type ${JSON.stringify(type)} has no handler, because it was added to types after the worker started. Declare all types first.`,
+    );
+  };
 }
