@@ -27,9 +27,15 @@ export async function compareOrRepeat(scenario, drivers, rounds) {
   const { durationMs, times } = scenario.task;
   const spreads = Object.values(first.results).map(({ rate, elapsedMs }) => (rate ?? elapsedMs)?.spread);
   if (!spreads.some((spread) => spread > maxSpread) || (durationMs ?? times) === undefined) return first;
-  const length = durationMs ? { durationMs: repeatFactor * durationMs } : { times: repeatFactor * times };
-  const longer = { ...scenario, task: { ...scenario.task, ...length } };
+  const peers = Object.entries(scenario.peers).map(([name, overrides]) => [name, lengthen(overrides)]);
+  const longer = { ...scenario, task: lengthen(scenario.task), peers: Object.fromEntries(peers) };
   return { ...(await compare(longer, drivers, rounds)), isRepeated: true };
+}
+
+/** A round finishes at the first of its two limits, so both must grow. */
+function lengthen(task) {
+  const limits = ['durationMs', 'times'].filter((name) => name in task);
+  return { ...task, ...Object.fromEntries(limits.map((name) => [name, repeatFactor * task[name]])) };
 }
 
 /**

@@ -24,8 +24,12 @@ export async function main(args) {
   let available = peers;
   for (const [name, shape] of shapes) {
     const results = await compare(shape, available, options);
-    for (const [peer, figures] of results) table.printRow(labelOf(name, peer), figures);
-    if (peers.includes('conclave') && results.get('conclave')?.faults !== 0) process.exitCode = 1;
+    for (const [peer, rounds] of results) {
+      table.printRow(labelOf(name, peer), { ...summarize(rounds, 'value'), faults: faultsOf(rounds) });
+      if (options.isReal && rounds.length > 1) table.printRow('  ± %', summarize(rounds, 'spread'));
+    }
+    if (peers.includes('conclave') && !(results.has('conclave') && faultsOf(results.get('conclave')) === 0))
+      process.exitCode = 1;
     available = [...results.keys()];
   }
 }
@@ -33,7 +37,7 @@ export async function main(args) {
 /**
  * Measures one shape. The peers alternate, so that background load affects them equally.
  *
- * @returns {Promise<Map<string, object>>} the figures of each peer that can run on this machine
+ * @returns {Promise<Map<string, object[]>>} the rounds of each peer that can run on this machine
  */
 async function compare(shape, peers, { rounds, isReal, isProduction }) {
   const measure = isReal ? measureReal : measureVirtual;
@@ -52,14 +56,16 @@ async function compare(shape, peers, { rounds, isReal, isProduction }) {
       }
     }
   }
-  return new Map([...measured].map(([peer, all]) => [peer, summarize(all)]));
+  return measured;
 }
 
-/** Returns the median of each figure, but the total of the faults, which a median could hide. */
-function summarize(rounds) {
-  const medianOf = (name) => median(rounds.map((figures) => figures[name])).value;
-  return {
-    ...Object.fromEntries(Object.keys(rounds[0]).map((name) => [name, medianOf(name)])),
-    faults: rounds.reduce((total, { faults }) => total + faults, 0),
-  };
+/** @param {'value' | 'spread'} part of the median of each figure */
+function summarize(rounds, part) {
+  const partOf = (name) => median(rounds.map((figures) => figures[name]))[part];
+  return Object.fromEntries(Object.keys(rounds[0]).map((name) => [name, partOf(name)]));
+}
+
+/** Returns the total, because a median could hide a fault. */
+function faultsOf(rounds) {
+  return rounds.reduce((total, { faults }) => total + faults, 0);
 }

@@ -39,6 +39,14 @@ it('the fleet benchmark runs on etcd, also with all releases on one queue, and o
   if (bullmq) expectMeasured(bullmq, ['cli ms']);
 });
 
+it('the fleet benchmark prints the spread below each row of real rounds', async () => {
+  const [row, spread, ...others] = await rowsOf(`${steady} --rounds 2 --real --peers conclave`);
+
+  expectMeasured(row, ['p50 ms']);
+  expect(spread?.['p50 ms']).toBeGreaterThanOrEqual(0);
+  expect(others).toEqual([]);
+});
+
 it('the fleet benchmark runs on three members with TLS and a role', async (context) => {
   if (!isBuilt('3.6')) context.skip('needs Go');
   const [row] = await rowsOf(`${steady} --production --peers conclave`);

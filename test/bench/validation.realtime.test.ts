@@ -217,3 +217,19 @@ it.each([
   expect(tasks).toHaveLength(rates.length);
   expect(Object.values(tasks.at(-1)!)).toEqual([length]);
 });
+
+it('a repeat raises both limits of a round, including those that a peer overrides', async () => {
+  const { compareOrRepeat } = await load<{
+    compareOrRepeat: (scenario: object, drivers: object, rounds: number) => Promise<Comparison>;
+  }>('comparison/rounds.js');
+  const tasks: object[] = [];
+  const writes = { measure: (each: object) => ({ rate: tasks.push(each) }) };
+
+  await compareOrRepeat(
+    { task: { times: 1, durationMs: 10 }, peers: { writes: { times: 5 } } },
+    { writes },
+    3,
+  );
+
+  expect(tasks.at(-1)).toEqual({ times: 20, durationMs: 40 });
+});
