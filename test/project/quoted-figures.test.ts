@@ -20,9 +20,12 @@ function cellsOf(table: string): string[] {
 }
 
 function measuredCells(name: string): string[] {
-  const [, rest = ''] = read('bench/results.md').split(`<!-- measured: ${name} -->`);
+  const [, rest = ''] = read('bench/results.md').split(new RegExp(`<!-- (?:measured|copied): ${name} -->`));
   return cellsOf(rest.slice(0, rest.indexOf('<!-- end -->')));
 }
+
+const isRatio = (cell: string): boolean => cell.includes(' / ratio: ');
+const numberIn = (cell = ''): number => parseFloat(cell.replace(/.*: /, '').replaceAll(',', ''));
 
 it.each(['README.md', 'docs/reference/performance.md'])(
   '%s quotes the figures of bench/results.md',
@@ -31,7 +34,13 @@ it.each(['README.md', 'docs/reference/performance.md'])(
     expect(quotes).not.toEqual([]);
     for (const [, names = '', table = ''] of quotes) {
       const measured = names.split(', ').flatMap(measuredCells);
-      expect(cellsOf(table).filter((cell) => !measured.includes(cell))).toEqual([]);
+      const cells = cellsOf(table);
+      expect(cells.filter((cell) => !isRatio(cell) && !measured.includes(cell))).toEqual([]);
+      // A ratio divides the two figures before it.
+      for (const [i, cell] of cells.entries()) {
+        const ratio = numberIn(cells[i - 2]) / numberIn(cells[i - 1]);
+        if (isRatio(cell)) expect(numberIn(cell), cell).toBe(Number(ratio.toPrecision(2)));
+      }
     }
   },
 );
