@@ -51,9 +51,10 @@ class EventLog {
 
   #admit(event: EventName, { level, message, perMinute, scope }: LogEntry): boolean {
     if (perMinute === undefined) return true;
-    return this.throttle.admit(JSON.stringify([message, scope]), perMinute, (suppressed) => {
+    const onSuppressed = (suppressed: number): void => {
       const fields = { event, ...scope, suppressed };
       writeLine(this.#logger, { level, message: `suppressed lines: ${message}`, fields });
-    });
+    };
+    return this.throttle.admit({ key: message, perMinute, source: JSON.stringify({ scope }), onSuppressed });
   }
 }

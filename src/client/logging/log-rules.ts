@@ -5,7 +5,7 @@ import type { LogLine } from './logger.js';
 export interface LogEntry extends LogLine {
   /** The limit on lines with this message, which must then be a constant. @default Infinity */
   readonly perMinute?: number;
-  /** Further fields, whose values each have their own limit, so that one queue cannot hide the lines of another. */
+  /** Further fields. Each scope gets one line per minute despite the limit, so that no queue hides another. */
   readonly scope?: Record<string, string>;
   /** Drops the line if its error already has one, as when a worker also reports the error of a failed attempt. */
   readonly mayRepeat?: boolean;

@@ -2,10 +2,20 @@ import type { Clock, Timer } from '../../base/runtime.js';
 
 const windowMs = 60_000;
 
+export interface ThrottledCall {
+  /** Calls with the same key share a limit. */
+  readonly key: string;
+  readonly perMinute: number;
+  /** The first call of each source in a minute is admitted even beyond the limit. */
+  readonly source: string;
+  /** Called once per source at the end of the minute, if any of its calls were not admitted. */
+  readonly onSuppressed: (count: number) => void;
+}
+
 interface Window {
   count: number;
-  /** Reports the suppressed calls, and removes the window. */
-  readonly close: () => void;
+  readonly sources: Map<string, { suppressed: number; readonly call: ThrottledCall }>;
+  readonly timer: Timer;
 }
 
 /** Limits the calls per minute for each key. A key uses memory only for the minute after its first call. */
@@ -17,30 +27,32 @@ export class Throttle {
     this.#clock = clock;
   }
 
-  /**
-   * Counts a call, and returns whether it is within the limit.
-   *
-   * @param onSuppressed of the first call in a minute is called at its end, if any calls exceeded the limit
-   */
-  admit(key: string, perMinute: number, onSuppressed: (count: number) => void): boolean {
-    const window = this.#windows.get(key) ?? this.#open(key, perMinute, onSuppressed);
-    return ++window.count <= perMinute;
+  /** Counts a call, and returns whether it is admitted. */
+  admit(call: ThrottledCall): boolean {
+    const window = this.#windows.get(call.key) ?? this.#open(call.key);
+    const isWithinLimit = ++window.count <= call.perMinute;
+    const source = window.sources.get(call.source);
+    if (!source) window.sources.set(call.source, { suppressed: 0, call });
+    if (!source || isWithinLimit) return true;
+    source.suppressed++;
+    return false;
   }
 
   /** Ends the minute of every key now. */
   flush(): void {
-    for (const window of [...this.#windows.values()]) window.close();
+    for (const [key, window] of [...this.#windows]) this.#close(key, window);
   }
 
-  #open(key: string, perMinute: number, onSuppressed: (count: number) => void): Window {
-    const close = (): void => {
-      timer.cancel();
-      this.#windows.delete(key);
-      if (window.count > perMinute) onSuppressed(window.count - perMinute);
-    };
-    const timer: Timer = this.#clock.setTimer(windowMs, close, { background: true });
-    const window = { count: 0, close };
+  #open(key: string): Window {
+    const timer = this.#clock.setTimer(windowMs, () => this.#close(key, window), { background: true });
+    const window: Window = { count: 0, sources: new Map(), timer };
     this.#windows.set(key, window);
     return window;
+  }
+
+  #close(key: string, { timer, sources }: Window): void {
+    timer.cancel();
+    this.#windows.delete(key);
+    for (const { suppressed, call } of sources.values()) if (suppressed > 0) call.onSuppressed(suppressed);
   }
 }

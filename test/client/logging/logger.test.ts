@@ -167,6 +167,25 @@ describe('a queue that exceeds the limit of lines', () => {
     expect(log.of('job-dead')).toMatchObject([{ queue: 'q', id: 'a' }]);
   });
 
+  it('leaves each other failing queue one line and its count #logging-shared-limit', async () => {
+    await using world = await World.open();
+    const { client, log } = await flood(world);
+    const tenants = Array.from({ length: 10 }, (_, i) => `tenant${i}`);
+    for (const name of tenants) {
+      const queue = client.queue(name, { attempts: 1 });
+      await queue.enqueueAll(Array.from({ length: 20 }, (_, value) => ({ value })));
+      void queue.work(throwing(new Error('no')), { concurrency: 20, onError: () => {} });
+      await world.advance(1_000);
+    }
+    await world.advance(60_000);
+
+    expect(log.of('job-dead').map((line) => [line['queue'], line['suppressed']])).toEqual([
+      ...tenants.map((name) => [name, undefined]),
+      ['noisy', 50],
+      ...tenants.map((name) => [name, 19]),
+    ]);
+  });
+
   it('has its dropped lines counted once, at the end of the minute', async () => {
     await using world = await World.open();
     const { client, log } = await flood(world);

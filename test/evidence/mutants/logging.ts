@@ -48,16 +48,23 @@ export const loggingMutants: readonly Mutant[] = [
   {
     name: 'logging: an outage floods the log',
     file: 'src/client/logging/throttle.ts',
-    find: '++window.count <= perMinute',
+    find: '++window.count <= call.perMinute',
     replace: 'true',
     test: 'logging-4',
   },
   {
     name: 'logging: a failing queue hides the failures of another',
     file: 'src/client/logging/event-log.ts',
-    find: 'JSON.stringify([message, scope])',
+    find: 'JSON.stringify({ scope })',
     replace: 'message',
     test: 'logging-per-queue',
+  },
+  {
+    name: 'logging: every failing queue adds a full limit of lines',
+    file: 'src/client/logging/event-log.ts',
+    find: 'key: message',
+    replace: 'key: JSON.stringify([message, scope])',
+    test: 'logging-shared-limit',
   },
   {
     name: 'logging: a client closes without reporting its dropped lines',
