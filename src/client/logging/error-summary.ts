@@ -1,5 +1,6 @@
 import { isNativeError } from 'node:util/types';
 import { isConclaveError } from '../../base/errors.js';
+import { failureText } from '../../queue/model/attempts.js';
 import { isUnknownJobType } from '../../queue/model/job-types.js';
 import { isFailJob } from '../../queue/worker/fail-job.js';
 
@@ -23,7 +24,7 @@ export function summarizeError(thrown: unknown): ErrorSummary {
     // The message of a `FailJob` is its reason as text, even if that is an object.
     const error = isError(thrown) && isFailJob(thrown) ? thrown.cause : thrown;
     if (isError(error)) return summaryOf(error);
-    return { name: typeof error, message: typeof error === 'string' ? sanitize(error) : withheld };
+    return { name: typeof error, message: isProse(error) ? sanitize(error) : withheld };
   } catch {
     return { name: typeof thrown, message: 'the thrown value cannot be read' };
   }
@@ -46,8 +47,20 @@ function summaryOf(error: Error): ErrorSummary {
 function quotesValue(error: Error): boolean {
   // This rejection quotes only the names of job types, which an operator needs during a rolling deploy.
   if (isUnknownJobType(error)) return false;
+  if (quotesCause(error)) return true;
   if ('issues' in error || /^(Syntax|Validation|Assertion)Error$/.test(error.name)) return true;
   return /^ERR_(INVALID_ARG|OUT_OF_RANGE)/.test(codeOf(error) ?? '');
+}
+
+/** Recognizes a message that contains a thrown object, as when one crashes a handler process. */
+function quotesCause({ message, cause }: Error): boolean {
+  if (cause === undefined || isError(cause) || isProse(cause)) return false;
+  return message.includes(failureText(cause));
+}
+
+/** Excludes serialized objects, because a handler process sends an object that it cannot clone as a string. */
+function isProse(value: unknown): value is string {
+  return typeof value === 'string' && !/^["[]|\{/.test(value);
 }
 
 function chainOf(error: Error): readonly Error[] {

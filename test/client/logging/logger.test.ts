@@ -244,6 +244,8 @@ describe('values and secrets', () => {
     'fields and causes': Object.assign(new Error('no', { cause: new Error(secret) }), { body: secret }),
     'an object': { message: secret },
     'a FailJob of an object': new FailJob({ secret }),
+    'an object as JSON': JSON.stringify({ secret }),
+    'a message that quotes an object': new Error(`crashed: {"secret":"${secret}"}`, { cause: { secret } }),
     'a password in a URL': new Error(`cannot reach postgres://ann:${secret}@db/shop`),
     'a token in a URL': `GET https://example.org/a?token=${secret} failed`,
     'a getter that throws': Object.defineProperty(new Error(), 'message', { get: throwing(secret) }),

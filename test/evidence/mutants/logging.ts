@@ -25,6 +25,20 @@ export const loggingMutants: readonly Mutant[] = [
     test: 'logging-2',
   },
   {
+    name: 'logging: an object that a handler process sent as a string is logged',
+    file: summary,
+    find: 'isProse(error) ?',
+    replace: "typeof error === 'string' ?",
+    test: 'logging-2',
+  },
+  {
+    name: 'logging: an object that crashed a handler process is logged',
+    file: summary,
+    find: 'if (quotesCause(error)) return true;',
+    replace: '',
+    test: 'logging-2',
+  },
+  {
     name: 'logging: the credentials in a URL are logged',
     file: summary,
     find: 'sanitize(error.message)',

@@ -7,6 +7,7 @@ import { Reporter } from '../../../src/base/reporter.js';
 import { systemRuntime } from '../../../src/base/runtime.js';
 import {
   connect,
+  type ConnectOptions,
   type Delivery,
   FailJob,
   prefix,
@@ -18,6 +19,7 @@ import {
 import { contentOf } from '../../../src/core/wait-queue/ticket-value.js';
 import { Pool } from '../../../src/queue/worker/processes/pool.js';
 import { VirtualClock } from '../../../src/testing/index.js';
+import { RecordingLogger } from '../../client/logging/recording-logger.js';
 import { programFolder } from '../../project/program.js';
 import { errorMatching } from '../../support/error-matching.js';
 import { isRunning, pollOptions, progressOf, untilGone } from './processes.js';
@@ -41,10 +43,14 @@ const pid = 'return process.pid';
 async function start(
   options: ProcessWorkOptions = {},
   module = moduleOf(interpreter),
-  { sessionTtlMs = 60_000, ...queueOptions }: QueueOptions & { sessionTtlMs?: number } = {},
+  {
+    sessionTtlMs = 60_000,
+    logger,
+    ...queueOptions
+  }: QueueOptions & Pick<ConnectOptions, 'sessionTtlMs' | 'logger'> = {},
 ) {
   const address = `memory:processes-${stores++}`;
-  const conclave = await connect({ endpoints: address, sessionTtlMs });
+  const conclave = await connect({ endpoints: address, sessionTtlMs, logger });
   const queue = conclave.queue('q', { attempts: 1, backoff: { minMs: 1 }, ...queueOptions });
   const stop = new AbortController();
   const errors: unknown[] = [];
@@ -73,6 +79,20 @@ async function start(
 }
 
 describe('a handler in a child process', () => {
+  it.each([
+    'throw { body: "hunter2", retry() {} }',
+    'await delivery.fail({ body: "hunter2", retry() {} })',
+    'await new Promise(() => setTimeout(() => { throw { body: "hunter2" } }))',
+    'await new Promise(() => setTimeout(() => { throw { body: "hunter2", retry() {} } }))',
+  ])('has its object stored, but not logged: %s', async (code) => {
+    const logger = new RecordingLogger();
+    const { run } = await start({}, undefined, { logger });
+
+    expect(await run(code)).toMatchObject({ error: expect.stringContaining('hunter2') as unknown });
+    await vi.waitUntil(() => logger.of('job-dead').length === 1, pollOptions);
+    expect(JSON.stringify(logger.lines)).not.toContain('hunter2');
+  });
+
   it("starts if the parent's ts-node belongs to a tool and cannot be resolved from the handler", async () => {
     const instance = Symbol.for('ts-node.register.instance');
     Reflect.set(process, instance, { options: {} });
