@@ -21,6 +21,15 @@ const deathPauseMs = 2_300;
 const lastJobsMs = 600_000;
 /** The number of clients per process, which is also the number of jobs that it can run concurrently. */
 const clientsPerProcess = 2;
+/**
+ * Before it serves, a member replays its log since the last snapshot and indexes all uncompacted history. That
+ * can take a minute on a busy machine. The retention is short, because a restart resets the compaction timer.
+ */
+const shortHistoryFlags = [
+  '--snapshot-count=5000',
+  '--auto-compaction-mode=periodic',
+  '--auto-compaction-retention=10s',
+];
 
 // guarantees.md: no-job-lost
 // guarantees.md: worker-crash
@@ -59,6 +68,7 @@ async function killConsumers(report: ScenarioReport, repetitions: number): Promi
       clientsPerProcess,
       ttlMs: 5_000,
       seed,
+      flags: shortHistoryFlags,
     },
   });
   const bodies = `${namespace}/queue/${queueName}/job/`;

@@ -1,4 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import { inspect } from 'node:util';
 import type { Violation } from '../../history/record.js';
 import { lacks } from '../rig/tools.js';
 import { scenarios } from './list.js';
@@ -68,7 +69,7 @@ async function runScenario(
   try {
     await endsWithin(limitMinutes[suite][size], scenario.run(report, repetitions));
   } catch (error) {
-    report.expect(false, error instanceof Error ? (error.stack ?? error.message) : String(error));
+    report.expect(false, inspect(error));
   }
   const seconds = Math.round((performance.now() - startedAt) / 100) / 10;
   return { name, passed: violations.length === 0, repetitions, figures, violations, seconds };
