@@ -281,10 +281,12 @@ export class Testbed implements FaultContext, AsyncDisposable {
   }
 }
 
-/** Whether a key is attached to a session. Job results and similar keys have their own leases. */
+/** Whether a key is attached to a session. Job results, their ages and similar keys have their own leases. */
 function isOfSession(key: string, lease: string): boolean {
   return (
-    key.startsWith(`${namespace}/`) && lease !== '0' && !/\/queue\/[^/]+\/(result|interrupted|id)\//.test(key)
+    key.startsWith(`${namespace}/`) &&
+    lease !== '0' &&
+    !/\/queue\/[^/]+\/((result|interrupted|id)\/|ages$)/.test(key)
   );
 }
 
