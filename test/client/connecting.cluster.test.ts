@@ -5,7 +5,7 @@ import { connect, type ConnectOptions } from '../../src/client/connect.js';
 import { figure, guardMs } from '../lock/fixture.js';
 import { Certificates } from '../support/rig/certificates.js';
 import { Cluster } from '../support/rig/cluster.js';
-import { freePorts } from '../support/rig/ports.js';
+import { refusingEndpoint } from '../support/rig/ports.js';
 import { Proxy } from '../support/rig/proxy.js';
 
 /** Returns the error that `connect` failed with, and how long that took. */
@@ -31,10 +31,10 @@ describe('connect without a reachable etcd', { timeout: guardMs }, () => {
   it.each(['nothing listens', 'nothing responds'])(
     '(%s) rejects with UNAVAILABLE and lists the endpoints',
     async (description) => {
-      const [port] = await freePorts(1);
-      await using proxy = await Proxy.start(`http://127.0.0.1:${port}`);
+      const refusing = await refusingEndpoint();
+      await using proxy = await Proxy.start(refusing);
       await proxy.set(description === 'nothing responds' ? 'silent' : 'refuse');
-      const endpoints = [proxy.endpoint, `http://127.0.0.1:${port}`];
+      const endpoints = [proxy.endpoint, refusing];
       const { error, afterMs } = await failure({ endpoints, dialTimeoutMs });
       figure(`unavailable since ${description}, dial timeout 1000 ms`, afterMs);
       expect(error).toMatchObject({ code: 'UNAVAILABLE' });
@@ -83,10 +83,10 @@ describe('connect without a reachable etcd', { timeout: guardMs }, () => {
   // upgrades.md: upgrades
   it('finds a live member listed after dead and unresponsive endpoints', async () => {
     await using cluster = await Cluster.start();
-    const [port] = await freePorts(1);
+    const refusing = await refusingEndpoint();
     await using silent = await Proxy.start(cluster.endpoints[0]!);
     await silent.set('silent');
-    const endpoints = [silent.endpoint, `http://127.0.0.1:${port}`, ...cluster.endpoints];
+    const endpoints = [silent.endpoint, refusing, ...cluster.endpoints];
     for (let i = 0; i < 3; i++) {
       const startedAt = performance.now();
       await using conclave = await connect({ endpoints });

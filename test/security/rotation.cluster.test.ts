@@ -8,7 +8,7 @@ import { EtcdConnection } from '../../src/transport/etcd/connection.js';
 import { loginRpc } from '../../src/transport/etcd/wire/rpcs.js';
 import { longRunningCalls, startCall } from '../operations/long-running-calls.js';
 import { Certificates, type Identity } from '../support/rig/certificates.js';
-import { freePorts } from '../support/rig/ports.js';
+import { refusingEndpoint } from '../support/rig/ports.js';
 import { Proxy } from '../support/rig/proxy.js';
 import { pollOptions } from '../support/rig/timeouts.js';
 import { collectWarnings } from '../support/warnings.js';
@@ -117,8 +117,7 @@ it('members with a bad certificate are avoided, and named in a warning', async (
 });
 
 it('a wrong CA fails the first connect, even while a member is down', async () => {
-  const [port] = await freePorts(1);
-  const endpoints = [await untrustedMember(), await untrustedMember(), `https://127.0.0.1:${port!}`];
+  const endpoints = [await untrustedMember(), await untrustedMember(), await refusingEndpoint('https')];
   await expect(etcd.connect({ endpoints, tls: tlsOf(), connectTimeoutMs: Infinity })).rejects.toThrow(
     /certificate not accepted \(TLS handshake with https:/,
   );

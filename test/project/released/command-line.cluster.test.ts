@@ -3,7 +3,7 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Cluster } from '../../support/rig/cluster.js';
-import { freePorts } from '../../support/rig/ports.js';
+import { refusingEndpoint } from '../../support/rig/ports.js';
 import { programFolder } from '../program.js';
 import { commandLines, record } from './command-lines.js';
 import { fieldsOf, missingFrom } from './fields.js';
@@ -32,7 +32,6 @@ let folder: string;
 let env: Record<string, string | undefined>;
 
 beforeAll(async () => {
-  const [port] = await freePorts(1);
   cluster = await Cluster.start();
   folder = programFolder((recording ?? current).folder);
   writeFileSync(join(folder, 'follow'), follow, { mode: 0o755 });
@@ -40,7 +39,7 @@ beforeAll(async () => {
     ...process.env,
     PATH: `${folder}:${process.env['PATH'] ?? ''}`,
     CONCLAVE_ENDPOINTS: cluster.endpoints.join(','),
-    NOBODY: `http://127.0.0.1:${port}`,
+    NOBODY: await refusingEndpoint(),
   };
 });
 afterAll(async () => {

@@ -1,4 +1,8 @@
-import { createServer, type AddressInfo } from 'node:net';
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+
+/** The sockets that reserve the ports of `refusingEndpoint`. */
+const reservations: Socket[] = [];
 
 /**
  * Returns ports that were free a moment ago. They are distinct, because all are bound at the same time.
@@ -11,10 +15,19 @@ export async function freePorts(count: number): Promise<number[]> {
   return ports;
 }
 
-/** Returns an endpoint on which nothing listens, so connections are refused. */
+/**
+ * Returns an endpoint that refuses connections until this process exits. Its port is bound to the client side
+ * of an idle connection, because the system would give a free port to the next server that a test starts.
+ */
 export async function refusingEndpoint(protocol: 'http' | 'https' = 'http'): Promise<string> {
-  const [port] = await freePorts(1);
-  return `${protocol}://127.0.0.1:${port}`;
+  const server = await listening();
+  const { address, port } = server.address() as AddressInfo;
+  const client = connect({ host: address, port, localAddress: address });
+  server.on('connection', (accepted) => reservations.push(accepted.unref()));
+  await Promise.all([once(server, 'connection'), once(client, 'connect')]);
+  server.close();
+  reservations.push(client.unref());
+  return `${protocol}://${address}:${client.localPort}`;
 }
 
 function listening(): Promise<ReturnType<typeof createServer>> {

@@ -9,7 +9,7 @@ import type { ClusterMember } from '../../../src/store/admin/admin-calls.js';
 import { Cluster } from '../../support/rig/cluster.js';
 import { Member } from '../../support/rig/member.js';
 import { pollOptions } from '../../support/rig/timeouts.js';
-import { freePorts } from '../../support/rig/ports.js';
+import { freePorts, refusingEndpoint } from '../../support/rig/ports.js';
 import { storeOn } from './admin-fixture.js';
 
 const unknownId = 42n;
@@ -102,20 +102,17 @@ describe('a sync', () => {
   });
 
   it('changes nothing when the advertised endpoints are unreachable', async () => {
-    const [port = 0] = await freePorts(1);
-    await using elsewhere = await Cluster.start({
-      flags: [`--advertise-client-urls=http://127.0.0.1:${port}`],
-    });
+    const refusing = await refusingEndpoint();
+    await using elsewhere = await Cluster.start({ flags: [`--advertise-client-urls=${refusing}`] });
     await using store = storeOn(elsewhere.endpoints);
     const { endpoints, ignored } = await store.cluster.sync();
     expect(endpoints).toEqual(elsewhere.endpoints);
-    expect(ignored).toEqual([{ endpoint: `http://127.0.0.1:${port}`, reason: 'no-answer' }]);
+    expect(ignored).toEqual([{ endpoint: refusing, reason: 'no-answer' }]);
     await store.put('k', 'v');
   });
 
   it('ignores endpoints that belong to another cluster or use another scheme', async () => {
-    const [port = 0] = await freePorts(1);
-    const tls = `https://127.0.0.1:${port}`;
+    const tls = await refusingEndpoint('https');
     await using misadvertised = await Cluster.start({
       flags: [`--advertise-client-urls=${endpoint},${tls}`],
     });

@@ -4,7 +4,7 @@ import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { expect, it } from 'vitest';
 
 import { connect, toText, UnavailableError } from '../../../../src/index.js';
-import { freePorts } from '../../../support/rig/ports.js';
+import { refusingEndpoint } from '../../../support/rig/ports.js';
 import type { Surface } from '../surface.js';
 
 export function connectRow(surface: Surface, isEtcd: boolean): void {
@@ -20,7 +20,7 @@ export function connectRow(surface: Surface, isEtcd: boolean): void {
   if (!isEtcd) return;
 
   it('accepts several endpoints and uses a reachable one', async () => {
-    const endpoints = [...surface.backend.endpoints, await closedPort()];
+    const endpoints = [...surface.backend.endpoints, await refusingEndpoint()];
     for (let client = 0; client < 4; client++) {
       await using conclave = await connect({ endpoints });
       expect(conclave.store.endpoints).toEqual(endpoints);
@@ -30,7 +30,7 @@ export function connectRow(surface: Surface, isEtcd: boolean): void {
 
   it('rejects after its dial timeout with an error that names the endpoints', async () => {
     await using silent = await silentServer();
-    const endpoints = [silent.endpoint, await closedPort()];
+    const endpoints = [silent.endpoint, await refusingEndpoint()];
     const error: unknown = await connect({ endpoints, dialTimeoutMs: 200 }).catch(
       (reason: unknown) => reason,
     );
@@ -48,11 +48,6 @@ export function connectRow(surface: Surface, isEtcd: boolean): void {
     expect((await concurrent).kvs.map(({ value }) => toText(value))).toEqual(['v']);
     await store.put(surface.at('k'), 'w');
   });
-}
-
-async function closedPort(): Promise<string> {
-  const [port] = await freePorts(1);
-  return `http://127.0.0.1:${port!}`;
 }
 
 /** Starts a server that accepts connections and never responds. */
