@@ -24,7 +24,8 @@ export function summarizeError(thrown: unknown): ErrorSummary {
     // The message of a `FailJob` is its reason as text, even if that is an object.
     const error = isError(thrown) && isFailJob(thrown) ? thrown.cause : thrown;
     if (isError(error)) return summaryOf(error);
-    return { name: typeof error, message: isProse(error) ? sanitize(error) : withheld };
+    const isMessage = typeof error === 'string' && !isSerialized(error);
+    return { name: typeof error, message: isMessage ? sanitize(error) : withheld };
   } catch {
     return { name: typeof thrown, message: 'the thrown value cannot be read' };
   }
@@ -54,13 +55,17 @@ function quotesValue(error: Error): boolean {
 
 /** Recognizes a message that contains a thrown object, as when one crashes a handler process. */
 function quotesCause({ message, cause }: Error): boolean {
-  if (cause === undefined || isError(cause) || isProse(cause)) return false;
-  return message.includes(failureText(cause));
+  const isObject =
+    typeof cause === 'string' ? isSerialized(cause) : typeof cause === 'object' && cause !== null;
+  return isObject && !isError(cause) && message.includes(failureText(cause));
 }
 
-/** Excludes serialized objects, because a handler process sends an object that it cannot clone as a string. */
-function isProse(value: unknown): value is string {
-  return typeof value === 'string' && !/^["[]|\{/.test(value);
+/**
+ * Recognizes the output of `JSON.stringify` and `inspect`, as which a handler process sends an object that it
+ * cannot clone. A leading `[tag] ` and a `{placeholder}` are not such output.
+ */
+function isSerialized(text: string): boolean {
+  return /^"|^\[(?![\w-]+\] )|\{[\s"]/.test(text);
 }
 
 function chainOf(error: Error): readonly Error[] {

@@ -245,6 +245,10 @@ describe('values and secrets', () => {
     'an object': { message: secret },
     'a FailJob of an object': new FailJob({ secret }),
     'an object as JSON': JSON.stringify({ secret }),
+    'an array as JSON': JSON.stringify([1, secret]),
+    'a string as JSON': JSON.stringify(secret),
+    'an inspected map': inspect(new Map([[1, secret]])),
+    'an inspected object on several lines': inspect({ secret }, { compact: false }),
     'a message that quotes an object': new Error(`crashed: {"secret":"${secret}"}`, { cause: { secret } }),
     'a password in a URL': new Error(`cannot reach postgres://ann:${secret}@db/shop`),
     'a token in a URL': `GET https://example.org/a?token=${secret} failed`,
@@ -259,6 +263,24 @@ describe('values and secrets', () => {
 
       expect(log.of('job-dead'), name).toHaveLength(1);
       expect(inspect(log.lines, { depth: null, showHidden: true }), name).not.toContain(secret);
+    }
+  });
+
+  it('are not suspected in an ordinary message #logging-kept', async () => {
+    for (const thrown of [
+      new Error('HTTP 404', { cause: 404 }),
+      new Error('the user is null', { cause: null }),
+      new Error('send failed: timeout', { cause: 'timeout' }),
+      new Error('send failed', { cause: { secret } }),
+      '[smtp] refused',
+      'no user {id}',
+    ]) {
+      await using world = await World.open();
+      const { client, log } = await logged(world);
+      await failJob(world, client, throwing(thrown));
+
+      const message = typeof thrown === 'string' ? thrown : thrown.message;
+      expect(log.of('job-dead')).toMatchObject([{ error: { message } }]);
     }
   });
 

@@ -27,9 +27,16 @@ export const loggingMutants: readonly Mutant[] = [
   {
     name: 'logging: an object that a handler process sent as a string is logged',
     file: summary,
-    find: 'isProse(error) ?',
-    replace: "typeof error === 'string' ?",
+    find: ' && !isSerialized(error)',
+    replace: '',
     test: 'logging-2',
+  },
+  {
+    name: 'logging: a message that contains its numeric cause is withheld',
+    file: summary,
+    find: "typeof cause === 'object' && cause !== null",
+    replace: 'cause !== undefined',
+    test: 'logging-kept',
   },
   {
     name: 'logging: an object that crashed a handler process is logged',
