@@ -47,6 +47,8 @@ async function callOnce(context: WorkloadContext, name: Name): Promise<void> {
     const token = Number(context.claim(name, hold).fencingToken);
     context.note('run started', name, { id, token });
     await context.pause(random.between(0, 200));
+    // From here on, `once` stores the result and releases, and no function is left to notify of a loss.
+    await context.call('end', name, { token }, () => Promise.resolve());
     if (random.next() < 0.2) throw failure;
     return token;
   };
@@ -61,7 +63,7 @@ function problemsOf({ entries, changes, namespace, lagMs = 0 }: Evidence, name: 
   const tokenIn = (state: State): number => numberOf(parseFacts(state.keys.get(key)?.value ?? ''), 'result');
   const holderIn = ({ keys }: State): number =>
     Math.min(...[...keys.values()].map(({ createRevision }) => createRevision));
-  const operations = operationsOf(entries).filter(({ on }) => on === name);
+  const operations = operationsOf(entries).filter(({ on, call }) => on === name && call !== 'end');
   const uncertainty = { readsStale: mayHaveReadStale(entries), lagMs };
   const problems: Violation[] = [];
   const report = (rule: string, what: string): number => problems.push({ rule, what: `${name}: ${what}` });

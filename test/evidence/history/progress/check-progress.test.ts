@@ -53,21 +53,21 @@ describe('checkProgress', () => {
   const working: ProgressEvent = { ...worker, at: 10, what: 'working', slots: 1, keepsJobsMs: 0 };
   const startAt = (at: number): ProgressEvent => ({ ...worker, at, what: 'handling', claims: ['other 1'] });
 
-  /** Checks a minute in which one job stays at `key`. */
-  function rulesBroken(key: string, ...events: readonly ProgressEvent[]): string[] {
-    const change: Change = {
-      at: 0,
-      revision: 1,
-      type: 'put',
-      key: `n/queue/q/${key}`,
-      value: '{"crashes":2}',
-      createRevision: 1,
-      version: 1,
-      lease: '0',
-    };
+  const putOf = (key: string, value: object, revision = 1): Change => ({
+    at: 0,
+    revision,
+    type: 'put',
+    key: `n/queue/q/${key}`,
+    value: JSON.stringify(value),
+    createRevision: revision,
+    version: 1,
+    lease: '0',
+  });
+
+  function checkMinute(changes: readonly Change[], events: readonly ProgressEvent[], limits = {}): string[] {
     const history = {
       events,
-      changes: [change],
+      changes,
       forcedIds: new Set<string>(),
       changedIds: new Set<string>(),
       namespace: 'n',
@@ -76,8 +76,19 @@ describe('checkProgress', () => {
       roundTripMs: 2,
       ttlMs: 10_000,
     };
-    return checkProgress(history, { name: 'q', groupConcurrency: 1, maxCrashes: 3 }).map(({ rule }) => rule);
+    const queue = { name: 'q', groupConcurrency: 1, maxCrashes: 3, ...limits };
+    return checkProgress(history, queue).map(({ rule }) => rule);
   }
+
+  /** Checks a minute in which one job stays at `key`. */
+  const rulesBroken = (key: string, ...events: readonly ProgressEvent[]): string[] =>
+    checkMinute([putOf(key, { crashes: 2 })], events);
+
+  const emptyPollAt = (at: number): ProgressEvent[] => [
+    { ...working, at },
+    { ...worker, at: at + 10, what: 'found nothing' },
+    { ...worker, at: at + 11, what: 'stopping' },
+  ];
 
   it.each(['ready/0/1-0/j', 'group/g/0/1-0/j', 'delayed/0000000000000005/j', 'held/j', 'active/j'])(
     'reports a job at %s only while a worker is free',
@@ -100,12 +111,22 @@ describe('checkProgress', () => {
   });
 
   it('reports an empty poll only if the job had been due for longer than the bound', () => {
-    const poll = [
-      { ...working, at: 500 },
-      { ...worker, at: 510, what: 'found nothing' },
-      { ...worker, at: 511, what: 'stopping' },
-    ] as const;
+    const poll = emptyPollAt(500);
     expect(rulesBroken('delayed/0000000000000005/j', ...poll)).toEqual(['poll']);
     expect(rulesBroken('delayed/00000000000001f0/j', ...poll)).toEqual([]);
+  });
+
+  it('excuses an empty poll only while its process observes the rate ticket of an exited process', () => {
+    const exit: ProgressEvent = { at: 1, client: 'exited', what: 'exit' };
+    const rulesWithTicketOf = (name: string, ...pollsAt: readonly number[]): string[] =>
+      checkMinute(
+        [putOf('ready/0/1-0/j', {}), putOf('rate/1-1', { holder: { name } }, 2)],
+        [exit, ...pollsAt.flatMap(emptyPollAt)],
+        { rate: { max: 4, perMs: 600 } },
+      );
+
+    expect(rulesWithTicketOf('exited', 5_000, 6_300)).toEqual([]);
+    expect(rulesWithTicketOf('exited', 5_000, 6_500)).toEqual(['poll']);
+    expect(rulesWithTicketOf('running', 5_000)).toEqual(['poll']);
   });
 });

@@ -88,6 +88,10 @@ function prefixOf({ namespace }: ProgressHistory, { name }: CheckedQueue): strin
   return `${namespace}/queue/${name}/`;
 }
 
+function holderOf({ value }: Change): string {
+  return (JSON.parse(value) as { readonly holder: { readonly name: string } }).holder.name;
+}
+
 class ProgressChecker {
   readonly violations = new Map<string, string>();
   readonly #history: ProgressHistory;
@@ -105,6 +109,11 @@ class ProgressChecker {
   readonly #claimed: string[] = [];
   #lastStartAt = 0;
   #tokenOwner: 'running' | 'exited' = 'running';
+  readonly #exited = new Set<string>();
+  /** The owner of each ticket of the queue's rate. */
+  readonly #rateTickets = new Map<string, string>();
+  /** When each process first wanted a job. It has observed no ticket before then. */
+  readonly #firstWorkAt = new Map<string, number>();
   #waits = new Map<string, Wait>();
   #recovery = { at: 0, from: 'no fault' };
   /** The time by which all processes have reconnected after the latest outage. */
@@ -126,10 +135,10 @@ class ProgressChecker {
     if (change.key === 'workers/limits' && change.type === 'put') this.#restartBufferedWaits();
     const claimed = change.version === 1 && /^active\/([^/]+)$/.exec(change.key)?.[1];
     if (claimed) this.#claimed.push(decodeURIComponent(claimed));
-    if (!change.key.startsWith('keepers/') || change.type !== 'put') return;
-    const { holder } = JSON.parse(change.value) as { readonly holder: { readonly name: string } };
-    if (this.#members.has(holder.name)) return;
-    this.#members.add(holder.name);
+    if (change.type !== 'put') return void this.#rateTickets.delete(change.key);
+    if (change.key.startsWith('rate/')) this.#rateTickets.set(change.key, holderOf(change));
+    if (!change.key.startsWith('keepers/') || this.#members.has(holderOf(change))) return;
+    this.#members.add(holderOf(change));
     // A new process does not know of an outage, and may recover jobs before their workers have reconnected.
     for (const member of this.#members) this.#suspects.markDown(member, this.#reconnectedAt);
   }
@@ -137,8 +146,10 @@ class ProgressChecker {
   applyEvent(event: ProgressEvent): void {
     if ('worker' in event) return this.#applyToWorker(event);
     const { at, client, what } = event;
-    if (what === 'exit' || what === 'crash')
+    if (what === 'exit' || what === 'crash') {
+      this.#exited.add(client);
       for (const [name, worker] of this.#workers) if (worker.client === client) this.#workers.delete(name);
+    }
     if (what !== 'exit' || this.#members.has(client)) this.#tokenOwner = 'exited';
     if (what === 'exit') return this.#suspects.markDown(client, this.#reconnectedAt);
     const recoveredAt = at + event.forMs + recoveryMs(what, this.#history);
@@ -167,13 +178,21 @@ class ProgressChecker {
   }
 
   /** A poll may miss a job that is on its way to the ready lanes, or to another worker. */
-  #checkEmptyPoll(name: string, calledAt: number): void {
+  #checkEmptyPoll(name: string, { client, freeSince: calledAt }: Worker): void {
     if (this.#freeWorkers().length > 1 || this.#lastStartAt > calledAt) return;
+    if (calledAt < this.#leftTokensReturnAt(client)) return;
     for (const [id, { since, excusedMs }] of this.#waits) {
       const isClaimed = this.#stored.unfinished.get(id)?.token !== undefined;
       if (!isClaimed && calledAt > this.#deadline(since) + excusedMs)
         this.#report('poll', id, `${name} found nothing at ${Math.round(calledAt)} ms`);
     }
+  }
+
+  /** A process must observe the ticket that another one left behind before it may use those tokens. */
+  #leftTokensReturnAt(client: string): number {
+    const isLeft = [...this.#rateTickets.values()].some((owner) => this.#exited.has(owner));
+    if (!isLeft) return -Infinity;
+    return this.#firstWorkAt.get(client)! + lateTokensMs(this.#limits.of(undefined).rate, 'exited');
   }
 
   /** Workers return the jobs that they have claimed in advance when the queue's limits change. */
@@ -232,6 +251,7 @@ class ProgressChecker {
     const worker = this.#workers.get(name);
     switch (event.what) {
       case 'working':
+        if (!this.#firstWorkAt.has(client)) this.#firstWorkAt.set(client, at);
         this.#workers.set(name, {
           client,
           keepsJobsMs: event.keepsJobsMs,
@@ -253,7 +273,7 @@ class ProgressChecker {
         if (worker && ++worker.freeSlots === 1) worker.freeSince = at;
         break;
       case 'found nothing':
-        if (worker) this.#checkEmptyPoll(name, worker.freeSince);
+        if (worker) this.#checkEmptyPoll(name, worker);
         break;
       case 'stopping':
         this.#workers.delete(name);
