@@ -1,8 +1,10 @@
 import { once } from 'node:events';
-import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import { type AddressInfo, connect, createServer } from 'node:net';
 
-/** The sockets that reserve the ports of `refusingEndpoint`. */
-const reservations: Socket[] = [];
+export interface Reservation {
+  readonly port: number;
+  release(): void;
+}
 
 /**
  * Returns ports that were free a moment ago. They are distinct, because all are bound at the same time.
@@ -16,18 +18,24 @@ export async function freePorts(count: number): Promise<number[]> {
 }
 
 /**
- * Returns an endpoint that refuses connections until this process exits. Its port is bound to the client side
- * of an idle connection, because the system would give a free port to the next server that a test starts.
+ * Returns a port that the system will not assign to another socket, because it is bound to the client side of
+ * an idle connection. It refuses connections unless a server listens on it by number.
  */
-export async function refusingEndpoint(protocol: 'http' | 'https' = 'http'): Promise<string> {
+export async function reservePort(): Promise<Reservation> {
   const server = await listening();
   const { address, port } = server.address() as AddressInfo;
   const client = connect({ host: address, port, localAddress: address });
-  server.on('connection', (accepted) => reservations.push(accepted.unref()));
+  server.on('connection', (accepted) => accepted.unref().resume());
   await Promise.all([once(server, 'connection'), once(client, 'connect')]);
   server.close();
-  reservations.push(client.unref());
-  return `${protocol}://${address}:${client.localPort}`;
+  client.unref();
+  return { port: client.localPort!, release: () => void client.destroy() };
+}
+
+/** Returns an endpoint that refuses connections. Its port stays reserved until this process exits. */
+export async function refusingEndpoint(protocol: 'http' | 'https' = 'http'): Promise<string> {
+  const { port } = await reservePort();
+  return `${protocol}://127.0.0.1:${port}`;
 }
 
 function listening(): Promise<ReturnType<typeof createServer>> {

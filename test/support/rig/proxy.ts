@@ -1,4 +1,5 @@
-import { createServer, connect, type AddressInfo, type Server, type Socket } from 'node:net';
+import { createServer, connect, type Server, type Socket } from 'node:net';
+import { type Reservation, reservePort } from './ports.js';
 
 /**
  * - `pass`: forwards data in both directions.
@@ -26,7 +27,8 @@ export class Proxy implements AsyncDisposable {
   /** The address of the proxy, with the scheme of the endpoint behind it. */
   readonly endpoint: string;
   readonly #target: URL;
-  readonly #port: number;
+  /** Keeps the port from other servers while the proxy does not listen. */
+  readonly #reservation: Reservation;
   readonly #pairs = new Set<Pair>();
   readonly #timers = new Set<NodeJS.Timeout>();
   #server: Server | undefined;
@@ -36,16 +38,17 @@ export class Proxy implements AsyncDisposable {
   /** Called with each chunk that a client sends, and the number of its connection, starting at 1. */
   onRequest: (connection: number, bytes: Buffer) => void = () => {};
 
-  private constructor(target: URL, server: Server) {
+  private constructor(target: URL, reservation: Reservation, server: Server) {
     this.#target = target;
     this.#server = server;
-    this.#port = (server.address() as AddressInfo).port;
-    this.endpoint = `${target.protocol}//127.0.0.1:${this.#port}`;
+    this.#reservation = reservation;
+    this.endpoint = `${target.protocol}//127.0.0.1:${reservation.port}`;
     server.on('connection', (socket) => this.#accept(socket));
   }
 
   static async start(endpoint: string): Promise<Proxy> {
-    return new Proxy(new URL(endpoint), await listen(0));
+    const reservation = await reservePort();
+    return new Proxy(new URL(endpoint), reservation, await listen(reservation.port));
   }
 
   get mode(): ProxyMode {
@@ -79,7 +82,9 @@ export class Proxy implements AsyncDisposable {
       this.cut();
       if (server) await new Promise((resolve) => server.close(resolve));
     } else if (!this.#server) {
-      this.#server = (await listen(this.#port)).on('connection', (socket) => this.#accept(socket));
+      this.#server = (await listen(this.#reservation.port)).on('connection', (socket) =>
+        this.#accept(socket),
+      );
     }
   }
 
@@ -91,6 +96,7 @@ export class Proxy implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.set('refuse');
     for (const timer of this.#timers) clearTimeout(timer);
+    this.#reservation.release();
   }
 
   #accept(client: Socket): void {
