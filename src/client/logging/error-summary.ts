@@ -50,14 +50,17 @@ function quotesValue(error: Error): boolean {
   if (isUnknownJobType(error)) return false;
   if (quotesCause(error)) return true;
   if ('issues' in error || /^(Syntax|Validation|Assertion)Error$/.test(error.name)) return true;
-  return /^ERR_(INVALID_ARG|OUT_OF_RANGE)/.test(codeOf(error) ?? '');
+  return /^ERR_(INVALID_ARG|OUT_OF_RANGE|UNHANDLED_ERROR)/.test(codeOf(error) ?? '');
 }
 
-/** Recognizes a message that contains a thrown object, as when one crashes a handler process. */
-function quotesCause({ message, cause }: Error): boolean {
+/** Recognizes a message that may contain the object that is its cause, as when one crashes a handler process. */
+function quotesCause(error: Error): boolean {
+  const { message, cause } = error;
   const isObject =
     typeof cause === 'string' ? isSerialized(cause) : typeof cause === 'object' && cause !== null;
-  return isObject && !isError(cause) && message.includes(failureText(cause));
+  if (!isObject || isError(cause)) return false;
+  // The message may format the object in another way, or predate the clone that changed it.
+  return isFailJob(error) || /[{[][\s"]/.test(message) || message.includes(failureText(cause));
 }
 
 /**

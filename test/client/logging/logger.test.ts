@@ -1,6 +1,7 @@
 import assert from 'node:assert';
 import { Console } from 'node:console';
 import { Writable } from 'node:stream';
+import { EventEmitter } from 'node:events';
 import { inspect } from 'node:util';
 import { describe, expect, it, vi } from 'vitest';
 import { logRules } from '../../../src/client/logging/log-rules.js';
@@ -234,6 +235,8 @@ describe('values and secrets', () => {
       return error;
     }
   };
+  const quoting = (cause: unknown, format: (value: unknown) => string): Error =>
+    new Error(`rejected: ${format(cause)}`, { cause });
   const parseError = caught(() => JSON.parse(secret));
   const thrownValues = {
     'a JSON error': parseError,
@@ -250,6 +253,10 @@ describe('values and secrets', () => {
     'an inspected map': inspect(new Map([[1, secret]])),
     'an inspected object on several lines': inspect({ secret }, { compact: false }),
     'a message that quotes an object': new Error(`crashed: {"secret":"${secret}"}`, { cause: { secret } }),
+    'a message that quotes a long object': quoting({ secret, padding: 'x'.repeat(1_000) }, JSON.stringify),
+    'a message that inspects an array': quoting([secret], inspect),
+    'a message that quotes a FailJob': quoting(new FailJob([1, secret]), String),
+    'an unhandled error event': caught(() => new EventEmitter().emit('error', { secret })),
     'a password in a URL': new Error(`cannot reach postgres://ann:${secret}@db/shop`),
     'a token in a URL': `GET https://example.org/a?token=${secret} failed`,
     'a getter that throws': Object.defineProperty(new Error(), 'message', { get: throwing(secret) }),
