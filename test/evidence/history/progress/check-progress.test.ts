@@ -117,16 +117,17 @@ describe('checkProgress', () => {
   });
 
   it('excuses an empty poll only while its process observes the rate ticket of an exited process', () => {
-    const exit: ProgressEvent = { at: 1, client: 'exited', what: 'exit' };
-    const rulesWithTicketOf = (name: string, ...pollsAt: readonly number[]): string[] =>
+    const crash: ProgressEvent = { at: 1, client: 'exited', what: 'crash', forMs: 0 };
+    const rulesWithTicketOf = (name: string, weight: number, ...pollsAt: readonly number[]): string[] =>
       checkMinute(
-        [putOf('ready/0/1-0/j', {}), putOf('rate/1-1', { holder: { name } }, 2)],
-        [exit, ...pollsAt.flatMap(emptyPollAt)],
+        [putOf('ready/0/1-0/j', {}), putOf('rate/1-1', { holder: { name }, weight }, 2)],
+        [crash, ...pollsAt.flatMap(emptyPollAt)],
         { rate: { max: 4, perMs: 600 } },
       );
 
-    expect(rulesWithTicketOf('exited', 5_000, 6_300)).toEqual([]);
-    expect(rulesWithTicketOf('exited', 5_000, 6_500)).toEqual(['poll']);
-    expect(rulesWithTicketOf('running', 5_000)).toEqual(['poll']);
+    expect(rulesWithTicketOf('exited', 4, 20_000, 21_300)).toEqual([]);
+    expect(rulesWithTicketOf('exited', 4, 20_000, 21_500)).toEqual(['poll']);
+    expect(rulesWithTicketOf('exited', 3, 20_000)).toEqual(['poll']);
+    expect(rulesWithTicketOf('running', 4, 20_000)).toEqual(['poll']);
   });
 });

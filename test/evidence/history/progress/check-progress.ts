@@ -11,6 +11,7 @@ import {
   type Timing,
 } from './bounds.js';
 import { CurrentLimits } from './current-limits.js';
+import { LeftTickets } from './left-tickets.js';
 import { mayStart, type QueueView } from './may-start.js';
 import { type StoredJob, StoredQueue } from './stored-queue.js';
 import { isOrphan, Suspects } from './suspects.js';
@@ -47,6 +48,8 @@ export interface CheckedQueue extends Defaults {
 interface Worker {
   readonly client: string;
   readonly keepsJobsMs: number;
+  /** Whether the tickets of exited processes could exhaust the rate when the worker started. */
+  readonly mayLackTokens: boolean;
   freeSlots: number;
   freeSince: number;
 }
@@ -88,10 +91,6 @@ function prefixOf({ namespace }: ProgressHistory, { name }: CheckedQueue): strin
   return `${namespace}/queue/${name}/`;
 }
 
-function holderOf({ value }: Change): string {
-  return (JSON.parse(value) as { readonly holder: { readonly name: string } }).holder.name;
-}
-
 class ProgressChecker {
   readonly violations = new Map<string, string>();
   readonly #history: ProgressHistory;
@@ -109,11 +108,7 @@ class ProgressChecker {
   readonly #claimed: string[] = [];
   #lastStartAt = 0;
   #tokenOwner: 'running' | 'exited' = 'running';
-  readonly #exited = new Set<string>();
-  /** The owner of each ticket of the queue's rate. */
-  readonly #rateTickets = new Map<string, string>();
-  /** When each process first wanted a job. It has observed no ticket before then. */
-  readonly #firstWorkAt = new Map<string, number>();
+  readonly #leftTickets = new LeftTickets();
   #waits = new Map<string, Wait>();
   #recovery = { at: 0, from: 'no fault' };
   /** The time by which all processes have reconnected after the latest outage. */
@@ -132,13 +127,14 @@ class ProgressChecker {
   applyChange(change: Change): void {
     this.#stored.apply(change);
     this.#limits.advanceTo(change.revision);
+    this.#leftTickets.apply(change);
     if (change.key === 'workers/limits' && change.type === 'put') this.#restartBufferedWaits();
     const claimed = change.version === 1 && /^active\/([^/]+)$/.exec(change.key)?.[1];
     if (claimed) this.#claimed.push(decodeURIComponent(claimed));
-    if (change.type !== 'put') return void this.#rateTickets.delete(change.key);
-    if (change.key.startsWith('rate/')) this.#rateTickets.set(change.key, holderOf(change));
-    if (!change.key.startsWith('keepers/') || this.#members.has(holderOf(change))) return;
-    this.#members.add(holderOf(change));
+    if (!change.key.startsWith('keepers/') || change.type !== 'put') return;
+    const { holder } = JSON.parse(change.value) as { readonly holder: { readonly name: string } };
+    if (this.#members.has(holder.name)) return;
+    this.#members.add(holder.name);
     // A new process does not know of an outage, and may recover jobs before their workers have reconnected.
     for (const member of this.#members) this.#suspects.markDown(member, this.#reconnectedAt);
   }
@@ -147,7 +143,7 @@ class ProgressChecker {
     if ('worker' in event) return this.#applyToWorker(event);
     const { at, client, what } = event;
     if (what === 'exit' || what === 'crash') {
-      this.#exited.add(client);
+      this.#leftTickets.markExited(client);
       for (const [name, worker] of this.#workers) if (worker.client === client) this.#workers.delete(name);
     }
     if (what !== 'exit' || this.#members.has(client)) this.#tokenOwner = 'exited';
@@ -178,21 +174,13 @@ class ProgressChecker {
   }
 
   /** A poll may miss a job that is on its way to the ready lanes, or to another worker. */
-  #checkEmptyPoll(name: string, { client, freeSince: calledAt }: Worker): void {
+  #checkEmptyPoll(name: string, calledAt: number): void {
     if (this.#freeWorkers().length > 1 || this.#lastStartAt > calledAt) return;
-    if (calledAt < this.#leftTokensReturnAt(client)) return;
     for (const [id, { since, excusedMs }] of this.#waits) {
       const isClaimed = this.#stored.unfinished.get(id)?.token !== undefined;
       if (!isClaimed && calledAt > this.#deadline(since) + excusedMs)
         this.#report('poll', id, `${name} found nothing at ${Math.round(calledAt)} ms`);
     }
-  }
-
-  /** A process must observe the ticket that another one left behind before it may use those tokens. */
-  #leftTokensReturnAt(client: string): number {
-    const isLeft = [...this.#rateTickets.values()].some((owner) => this.#exited.has(owner));
-    if (!isLeft) return -Infinity;
-    return this.#firstWorkAt.get(client)! + lateTokensMs(this.#limits.of(undefined).rate, 'exited');
   }
 
   /** Workers return the jobs that they have claimed in advance when the queue's limits change. */
@@ -251,10 +239,14 @@ class ProgressChecker {
     const worker = this.#workers.get(name);
     switch (event.what) {
       case 'working':
-        if (!this.#firstWorkAt.has(client)) this.#firstWorkAt.set(client, at);
         this.#workers.set(name, {
           client,
           keepsJobsMs: event.keepsJobsMs,
+          mayLackTokens: this.#leftTickets.observe(
+            client,
+            this.#limits.of(undefined),
+            this.#history.wallStart + at,
+          ),
           freeSlots: event.slots,
           freeSince: at,
         });
@@ -273,7 +265,7 @@ class ProgressChecker {
         if (worker && ++worker.freeSlots === 1) worker.freeSince = at;
         break;
       case 'found nothing':
-        if (worker) this.#checkEmptyPoll(name, worker);
+        if (worker && !worker.mayLackTokens) this.#checkEmptyPoll(name, worker.freeSince);
         break;
       case 'stopping':
         this.#workers.delete(name);
