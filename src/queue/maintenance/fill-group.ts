@@ -1,8 +1,7 @@
 import { toText } from '../../base/bytes.js';
 import { compare, get, prefix, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
-import { readInBatches, readTogether } from '../../store/read/read-together.js';
-import { maxBatchOps } from '../../store/request/txn-limit.js';
+import { readInBatches } from '../../store/read/read-together.js';
 import {
   type GroupLimitState,
   groupLimitStateIn,
@@ -26,9 +25,10 @@ import { combineMoves, type Move, noMove, packed } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { readFloors } from '../model/floors.js';
 import { ifReadable } from '../model/if-readable.js';
-import { runningAt, type WaitingLocation } from '../model/location.js';
+import type { WaitingLocation } from '../model/location.js';
 import { Search, type WaitingJob } from '../model/search.js';
 import { transition } from '../model/transition.js';
+import { optionsOfWorkers } from './options-of-workers.js';
 
 /** The maximum number of jobs that one transaction moves. */
 const maxMoved = 16;
@@ -228,20 +228,4 @@ export class GroupFill {
     const then = packed(move.then, store.txnLimit.scale(4 * maxMoved));
     return (await store.commit(txn({ if: move.if, then }), { timeoutMs })).succeeded;
   }
-}
-
-/** Returns the most permissive options that the workers of these jobs recorded, or undefined if none is running. */
-export async function optionsOfWorkers(
-  { client, layout }: QueueContext,
-  ids: readonly string[],
-  signal: AbortSignal,
-): Promise<Omit<GroupDefaults, 'groupRate'> | undefined> {
-  const reads = ids.slice(0, maxBatchOps).flatMap((id) => ifReadable(() => get(layout.activeOf(id))) ?? []);
-  const { results } = await readTogether(client.store, reads, { signal });
-  const runs = results.flatMap(({ kvs }) =>
-    kvs.map((kv) => ifReadable(() => runningAt(kv, undefined))?.record),
-  );
-  const groupConcurrency = Math.max(0, ...runs.map((run) => run?.groupConcurrency ?? 0));
-  if (groupConcurrency === 0) return undefined;
-  return { groupConcurrency, strictGroupOrder: runs.every((run) => run?.strictGroupOrder) };
 }

@@ -12,7 +12,8 @@ import { countOf, type GroupLimitState, groupLimitStateIn } from '../limits/grou
 import { type GroupDefaults, groupLimitsOf } from '../limits/limits.js';
 import { Search } from '../model/search.js';
 import type { QueueContext } from '../model/context.js';
-import { type FillRequest, GroupFill, optionsOfWorkers } from './fill-group.js';
+import { type FillRequest, GroupFill } from './fill-group.js';
+import { optionsOfWorkers } from './options-of-workers.js';
 
 /** The groups of one queue that a client is filling. `Queue` objects that count the same slots share a key. */
 interface PendingFills {

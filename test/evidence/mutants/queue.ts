@@ -1049,6 +1049,20 @@ export const queueMutants: readonly Mutant[] = [
     test: 'fill-for-producer',
   },
   {
+    name: 'queue: a producer ignores a busy worker while the slot holder is delayed',
+    file: 'src/queue/maintenance/options-of-workers.ts',
+    find: '...busy.kvs.map(recordedIn), ',
+    replace: '',
+    test: 'fill-beside-delayed',
+  },
+  {
+    name: 'queue: a producer ignores an idle worker while the slot holder is delayed',
+    file: 'src/queue/maintenance/options-of-workers.ts',
+    find: ', ...idle.kvs.map(workerProfileIn)',
+    replace: '',
+    test: 'fill-beside-delayed',
+  },
+  {
     name: 'queue: a poll misses the jobs that its own process unblocked',
     file: 'src/queue/maintenance/catch-up.ts',
     find: 'this.#hasWritten = true;',

@@ -152,3 +152,34 @@ describe('maintenance fills a slot within seconds', () => {
     expect(await isWatchingAfter(130_000)).toBe(false);
   });
 });
+
+it.each(['idle', 'busy'])(
+  'a producer fills the slot beside a job that is delayed after crashes, for a worker that is %s #fill-beside-delayed',
+  async (state) => {
+    await using world = await World.open({ trace: false });
+    const options = { groupConcurrency: 2 };
+    const producer = (await world.client()).queue('q');
+    await producer.enqueue('poison', { group: 'g' });
+    for (let crashes = 0; crashes < 2; crashes++) {
+      const crashing = await world.client();
+      await world.run(crashing.queue('q', options).receive());
+      world.crash(crashing);
+    }
+    const worker = await world.client();
+    const started: unknown[] = [];
+    void worker.queue('q', options).work(({ value }) => {
+      started.push(value);
+      return value === 'slow' ? world.sleep(worker, 1_000) : undefined;
+    });
+    while ((await producer.inspect()).delayed === 0) await world.advance(50);
+    if (state === 'busy') await producer.enqueue('slow');
+    await world.advance(50);
+
+    await producer.enqueue('next', { group: 'g' });
+    await world.advance(50);
+
+    expect(await producer.inspect()).toMatchObject({ delayed: 1, grouped: 0 });
+    expect(started).toEqual([state === 'idle' ? 'next' : 'slow']);
+    await world.advance(1_000);
+  },
+);
