@@ -59,8 +59,8 @@ function quotesCause(error: Error): boolean {
   const isObject =
     typeof cause === 'string' ? isSerialized(cause) : typeof cause === 'object' && cause !== null;
   if (!isObject || isError(cause)) return false;
-  // The message may format the object in another way, or predate the clone that changed it.
-  return isFailJob(error) || /[{[][\s"]/.test(message) || message.includes(failureText(cause));
+  // The message may format the object in another way, truncate it, or predate the clone that changed it.
+  return isFailJob(error) || /[{[][\s"]/.test(message) || message.includes(failureText(cause).slice(0, 20));
 }
 
 /**

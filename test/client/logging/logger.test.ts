@@ -254,6 +254,7 @@ describe('values and secrets', () => {
     'an inspected object on several lines': inspect({ secret }, { compact: false }),
     'a message that quotes an object': new Error(`crashed: {"secret":"${secret}"}`, { cause: { secret } }),
     'a message that quotes a long object': quoting({ secret, padding: 'x'.repeat(1_000) }, JSON.stringify),
+    'a message that quotes a long array': quoting([1, secret, 'x'.repeat(1_000)], JSON.stringify),
     'a message that inspects an array': quoting([secret], inspect),
     'a message that quotes a FailJob': quoting(new FailJob([1, secret]), String),
     'an unhandled error event': caught(() => new EventEmitter().emit('error', { secret })),
