@@ -1,16 +1,13 @@
 import { toText } from '../../base/bytes.js';
-import { get, prefix } from '../../store/model/operations.js';
-import type { KeyValue } from '../../store/model/results.js';
+import { get } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { maxBatchOps } from '../../store/request/txn-limit.js';
 import type { GroupDefaults } from '../limits/limits.js';
 import type { QueueContext } from '../model/context.js';
 import { ifReadable } from '../model/if-readable.js';
-import { runningAt } from '../model/location.js';
-import { workerProfileIn } from '../model/worker-profile.js';
+import { delayIn, runningAt } from '../model/location.js';
 
 type GroupOptions = Omit<GroupDefaults, 'groupRate'>;
-type Recorded = { readonly [Name in keyof GroupOptions]?: GroupOptions[Name] | undefined } | undefined;
 
 /**
  * Returns the most permissive options that the workers of these slot holders recorded, or undefined if there
@@ -22,36 +19,29 @@ export async function optionsOfWorkers(
   signal: AbortSignal,
 ): Promise<GroupOptions | undefined> {
   const { client, layout } = context;
-  const reads = holders
-    .slice(0, maxBatchOps / 2)
-    .flatMap((id) => ifReadable(() => [get(layout.activeOf(id)), get(layout.placeOf(id))]) ?? []);
-  const { results } = await readTogether(client.store, reads, { signal });
-  const kvs = results.flatMap(({ kvs }) => kvs);
-  const running = kvs.filter(({ key }) => toText(key).startsWith(layout.active));
-  if (running.length > 0) return mostPermissive(running.map(recordedIn));
-  const isDelayed = kvs.some(({ value }) => toText(value).startsWith(layout.delayed));
-  return isDelayed ? optionsOfAnyWorker(context, signal) : undefined;
+  const keys = [
+    ...holders.flatMap((id) => ifReadable(() => layout.activeOf(id)) ?? []),
+    ...holders.slice(0, 1).flatMap((id) => ifReadable(() => layout.placeOf(id)) ?? []),
+  ];
+  const reads = keys.slice(0, maxBatchOps).map((key) => get(key));
+  const kvs = (await readTogether(client.store, reads, { signal })).results.flatMap((result) => result.kvs);
+  const runs = kvs
+    .filter(({ key }) => toText(key).startsWith(layout.active))
+    .map((kv) => ifReadable(() => runningAt(kv, undefined))?.record);
+  const groupConcurrency = Math.max(0, ...runs.map((run) => run?.groupConcurrency ?? 0));
+  if (groupConcurrency > 0)
+    return { groupConcurrency, strictGroupOrder: runs.every((run) => run?.strictGroupOrder) };
+  const delayedKey = kvs.map(({ value }) => toText(value)).find((key) => key.startsWith(layout.delayed));
+  return delayedKey === undefined ? undefined : optionsOfDelayed(context, delayedKey, signal);
 }
 
-/** Reads one busy worker and one idle worker, for a group whose slot holder has no worker while it is delayed. */
-async function optionsOfAnyWorker(
+/** Reads the options of a job that keeps its slot while it is delayed after a crash. */
+async function optionsOfDelayed(
   { client, layout }: QueueContext,
+  key: string,
   signal: AbortSignal,
 ): Promise<GroupOptions | undefined> {
-  const reads = [
-    get(prefix(layout.active), { limit: 1 }),
-    get(prefix(layout.waiting), { limit: 1 }),
-  ] as const;
-  const [busy, idle] = (await readTogether(client.store, reads, { signal })).results;
-  return mostPermissive([...busy.kvs.map(recordedIn), ...idle.kvs.map(workerProfileIn)]);
-}
-
-function recordedIn(active: KeyValue): Recorded {
-  return ifReadable(() => runningAt(active, undefined))?.record;
-}
-
-function mostPermissive(recorded: readonly Recorded[]): GroupOptions | undefined {
-  const groupConcurrency = Math.max(0, ...recorded.map((each) => each?.groupConcurrency ?? 0));
-  if (groupConcurrency === 0) return undefined;
-  return { groupConcurrency, strictGroupOrder: recorded.every((each) => each?.strictGroupOrder) };
+  const [kv] = (await client.store.get(key, { signal })).kvs;
+  const groupConcurrency = kv && delayIn(layout, kv)?.groupConcurrency;
+  return groupConcurrency === undefined ? undefined : { groupConcurrency, strictGroupOrder: false };
 }

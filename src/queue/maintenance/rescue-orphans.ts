@@ -99,7 +99,7 @@ function moveOf(
 ): PlannedMove {
   const { layout } = context;
   const { id, body, record, routing } = from;
-  const { holder } = record;
+  const { holder, groupConcurrency } = record;
   const at = context.client.runtime.wallNow();
   const text = `its worker ${holder ? `${holder.name} ` : ''}was lost`;
   const build: PlannedMove['build'] = (position) => {
@@ -107,7 +107,9 @@ function moveOf(
     if (from.cancelRevision)
       return transition(layout, { cause: 'stop', from, to: { kind: 'cancelled', at, lease } });
     const waiting: JobTarget =
-      delayMs > 0 ? { kind: 'delayed', runAt: at + delayMs, keepsSlot: true } : { kind: 'lane', position };
+      delayMs > 0
+        ? { kind: 'delayed', runAt: at + delayMs, keepsSlot: true, groupConcurrency }
+        : { kind: 'lane', position };
     return transition(layout, {
       cause: 'crash',
       from,

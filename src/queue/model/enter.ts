@@ -175,7 +175,8 @@ class Mover {
     return { states: ['grouped'], key, if: floor === undefined ? [] : [lane.isAbove(floor + 1n)], then };
   }
 
-  toDelayed({ runAt, delayMs = Infinity, keepsSlot, index: given }: DelayedTarget): Placement {
+  toDelayed(to: DelayedTarget): Placement {
+    const { runAt, delayMs = Infinity, keepsSlot, index: given } = to;
     const { from } = this.#job;
     const key = this.#layout.delayedAt(runAt, this.#id);
     const { priority, group } = this.#routing;
@@ -183,13 +184,14 @@ class Mover {
     // A job that kept its slot only because of a crash must not block its group for a delay of the caller's choice.
     const isKept = from.state === 'delayed' && (runAt === from.runAt || from.record.losses?.at === undefined);
     const slot = keepsSlot || isKept ? this.#slot : undefined;
+    const groupConcurrency = to.groupConcurrency ?? (isKept ? from.record.delay?.groupConcurrency : 1) ?? 1;
     const delay: DelayRecord = {
       until: this.#layout.dueIn(key),
       priority,
       ...(delayMs !== Infinity && { ms: delayMs }),
       ...(index && { index }),
       ...(group !== undefined && { group }),
-      ...(slot !== undefined && { slot }),
+      ...(slot !== undefined && { slot, ...(groupConcurrency > 1 && { groupConcurrency }) }),
     };
     const then = [...this.#store(key, { ...this.#record(), delay }), ...this.#freeSlotUnless(slot)];
     return { states: ['delayed'], key, if: [], then };

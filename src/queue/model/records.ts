@@ -141,6 +141,8 @@ export interface DelayRecord {
    * slot only while the slot's value is the job's id.
    */
   readonly slot?: number;
+  /** The option of the job's last worker, by which producers fill the group's other slots. Absent if it is 1. */
+  readonly groupConcurrency?: number;
 }
 
 /** What a running job's record also contains: its worker, and the worker's queue options. */

@@ -46,6 +46,8 @@ export interface DelayedTarget {
   readonly index?: number | undefined;
   /** The job keeps its group slot, so that later jobs of the group cannot overtake it. */
   readonly keepsSlot?: boolean;
+  /** The option of the worker that the job comes from. It is stored if the job keeps its slot. */
+  readonly groupConcurrency?: number | undefined;
 }
 
 export interface HeldTarget {

@@ -14,7 +14,7 @@ import { transition } from '../model/transition.js';
 export async function deferSuspect(
   { client: { store }, layout }: QueueContext,
   job: WaitingJob,
-  due: Pick<DelayedTarget, 'runAt' | 'delayMs'>,
+  due: Pick<DelayedTarget, 'runAt' | 'delayMs' | 'groupConcurrency'>,
 ): Promise<WaitingJob | undefined> {
   const { id, record } = job;
   let from = locationIn(job);

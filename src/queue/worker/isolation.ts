@@ -2,6 +2,7 @@ import { weakMemo } from '../../base/weak-memo.js';
 import type { Store } from '../../store/store.js';
 import type { QueueContext } from '../model/context.js';
 import { isSuspect, sinceCrashMs, suspectMs } from '../model/crashes.js';
+import type { CheckedQueueOptions } from '../model/options.js';
 import type { WaitingJob } from '../model/search.js';
 import { deferSuspect } from './defer-suspect.js';
 
@@ -16,6 +17,8 @@ const reservationMs = exclusiveMs + deferMs;
 
 /** How long suspects start back to back, so that short ones do not each wait for the running jobs. */
 const turnMs = 5_000;
+
+type IsolationOptions = Pick<CheckedQueueOptions, 'maxCrashes' | 'groupConcurrency'>;
 
 /** A job that is running, or a claim that is in flight. */
 interface Run {
@@ -39,15 +42,15 @@ const processOf = weakMemo<Store, Process>(() => ({ runs: new Set() }));
  */
 export class Isolation {
   readonly #context: QueueContext;
-  readonly #maxCrashes: number;
+  readonly #options: IsolationOptions;
   readonly #process: Process;
   /** Between these times, only other jobs start. They get as much time as suspects have taken from them. */
   #yieldsFrom = -Infinity;
   #yieldsUntil = -Infinity;
 
-  constructor(context: QueueContext, maxCrashes: number) {
+  constructor(context: QueueContext, options: IsolationOptions) {
     this.#context = context;
-    this.#maxCrashes = maxCrashes;
+    this.#options = options;
     this.#process = processOf(context.client.store);
   }
 
@@ -71,6 +74,7 @@ export class Isolation {
   async defer(jobs: readonly WaitingJob[]): Promise<void> {
     const { client, layout } = this.#context;
     const { runtime } = client;
+    const { groupConcurrency } = this.#options;
     const now = runtime.wallNow();
     const deferOne = async (ready: WaitingJob, index: number): Promise<void> => {
       const waitedMs = Math.min(sinceCrashMs(ready.record, now), suspectMs);
@@ -78,7 +82,7 @@ export class Isolation {
       const delayMs = Math.ceil(runtime.random() * Math.max(deferMs, waitedMs / 10));
       // A correction for clock skew would move the job, so a reservation has a fixed time.
       const due = reserves ? { runAt: now + reservationMs } : { runAt: now + delayMs, delayMs };
-      const job = await deferSuspect(this.#context, ready, due);
+      const job = await deferSuspect(this.#context, ready, { ...due, groupConcurrency });
       if (job && reserves && this.#takesSuspect())
         this.#process.reserved = { queue: layout.prefix, job, since: runtime.now() };
     };
@@ -142,7 +146,7 @@ export class Isolation {
 
   #isSuspect({ record }: Pick<WaitingJob, 'record'>): boolean {
     const { runtime } = this.#context.client;
-    return record.crashes > 0 && isSuspect(record, this.#maxCrashes, runtime.wallNow());
+    return record.crashes > 0 && isSuspect(record, this.#options.maxCrashes, runtime.wallNow());
   }
 
   #now(): number {

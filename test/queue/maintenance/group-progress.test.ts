@@ -153,33 +153,62 @@ describe('maintenance fills a slot within seconds', () => {
   });
 });
 
-it.each(['idle', 'busy'])(
-  'a producer fills the slot beside a job that is delayed after crashes, for a worker that is %s #fill-beside-delayed',
-  async (state) => {
-    await using world = await World.open({ trace: false });
-    const options = { groupConcurrency: 2 };
-    const producer = (await world.client()).queue('q');
-    await producer.enqueue('poison', { group: 'g' });
+describe('while a delayed job keeps its slot, a producer with the default options', () => {
+  const options = { groupConcurrency: 2 };
+
+  /** Returns the producer's queue when the group's first job has crashed twice and is delayed. */
+  async function afterTwoCrashes(world: World): Promise<Queue> {
+    const producer = (await startMaintainer(world)).queue('q');
+    await producer.enqueue('poison', { id: 'poison', group: 'g' });
     for (let crashes = 0; crashes < 2; crashes++) {
       const crashing = await world.client();
       await world.run(crashing.queue('q', options).receive());
       world.crash(crashing);
     }
-    const worker = await world.client();
-    const started: unknown[] = [];
-    void worker.queue('q', options).work(({ value }) => {
-      started.push(value);
-      return value === 'slow' ? world.sleep(worker, 1_000) : undefined;
-    });
-    while ((await producer.inspect()).delayed === 0) await world.advance(50);
-    if (state === 'busy') await producer.enqueue('slow');
-    await world.advance(50);
+    while ((await producer.get('poison'))?.state !== 'delayed') await world.advance(50);
+    return producer;
+  }
 
+  async function countsAfterNextJob(world: World, producer: Queue): Promise<unknown> {
     await producer.enqueue('next', { group: 'g' });
     await world.advance(50);
+    return producer.inspect();
+  }
 
-    expect(await producer.inspect()).toMatchObject({ delayed: 1, grouped: 0 });
-    expect(started).toEqual([state === 'idle' ? 'next' : 'slow']);
-    await world.advance(1_000);
-  },
-);
+  it('fills the other slot after a crash #fill-beside-delayed', async () => {
+    await using world = await World.open({ trace: false });
+    const producer = await afterTwoCrashes(world);
+
+    expect(await countsAfterNextJob(world, producer)).toMatchObject({ ready: 1, grouped: 0 });
+  });
+
+  it('fills the other slot beside a deferred suspect #fill-beside-suspect', async () => {
+    await using world = await World.open({ trace: false });
+    const producer = await afterTwoCrashes(world);
+    const worker = await world.client();
+    await producer.enqueue('running');
+    const hasRun: unknown[] = [];
+    const handler = ({ value }: { value: unknown }): Promise<void> | void =>
+      value === 'running' ? world.sleep(worker, 55_000) : void hasRun.push(value);
+    void worker.queue('q', options).work(handler, { concurrency: 2 });
+    await world.advance(45_000); // the delay after the crash has ended, but not the isolation
+
+    await countsAfterNextJob(world, producer);
+
+    expect(hasRun).toEqual(['next']);
+    await world.advance(10_000);
+  });
+
+  it("keeps the order of a strict worker's retry, whatever other workers allow", async () => {
+    await using world = await World.open({ trace: false });
+    const producer = (await world.client()).queue('q');
+    await producer.enqueue('first', { group: 'g' });
+    const strict = (await world.client()).queue('q', { strictGroupOrder: true });
+    await (await strict.receive()).retry({ delayMs: 60_000 });
+    await producer.enqueue('running');
+    const running = await (await world.client()).queue('q', options).receive();
+
+    expect(await countsAfterNextJob(world, producer)).toMatchObject({ ready: 0, grouped: 1 });
+    await running.ack();
+  });
+});
