@@ -10,8 +10,8 @@ const isOther = process.env.INSTANCE !== undefined;
 
 const conclave = await connect({ endpoints: target.split(','), sessionTtlMs });
 const service = conclave.group('service');
-if (isOther)
-  await service.join(process.env.INSTANCE, { id: 'other' }); // Stays registered until it is killed.
+// The other instance stays registered until it is killed.
+if (isOther) await service.join(process.env.INSTANCE, { id: 'other' });
 else await main();
 
 async function main() {

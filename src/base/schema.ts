@@ -17,7 +17,8 @@ export interface StandardSchema<Input = unknown, Output = Input> {
 
 /** The result of a schema's `validate`: either the value, possibly transformed, or a list of issues. */
 export type SchemaResult<Output> =
-  { readonly value: Output; readonly issues?: undefined } | { readonly issues: readonly SchemaIssue[] };
+  | { readonly value: Output; readonly issues?: undefined }
+  | { readonly issues: readonly SchemaIssue[] };
 
 export interface SchemaIssue {
   readonly message: string;

@@ -66,11 +66,11 @@ it('an unresolved type parameter is accepted', async () => {
 });
 
 it('code that uses a non-JSON type still compiles and runs', async () => {
-  /* eslint-disable @typescript-eslint/no-deprecated -- this is what it says of them */
+  /* oxlint-disable typescript/no-deprecated -- this is what it says of them */
   const dates = conclave.queue<Date>('dates');
   const config = conclave.config('date', { fallback: { at: new Date(0) } });
   expectTypeOf(conclave.settings<Date>('dates').current).toEqualTypeOf<ReadonlyMap<string, Date>>();
-  /* eslint-enable @typescript-eslint/no-deprecated */
+  /* oxlint-enable typescript/no-deprecated */
   expectTypeOf(config.current.at).toEqualTypeOf<Date>();
   await dates.enqueue(new Date(0));
   expect((await dates.receive()).value).toBe('1970-01-01T00:00:00.000Z');

@@ -110,7 +110,7 @@ describe('a Standard Schema library', () => {
     name: v.string(),
     tries: v.optional(v.pipe(v.string(), v.transform(Number)), '3'),
   });
-  const laterZod = zod.refine(async ({ name }) => name !== 'taken', { path: ['name'], message: 'is taken' });
+  const laterZod = zod.refine(async ({ name }) => name !== 'taken', { path: ['name'], error: 'is taken' });
   const laterValibot = v.pipeAsync(
     valibot,
     v.forwardAsync(

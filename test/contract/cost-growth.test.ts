@@ -176,7 +176,7 @@ const rows: Readonly<Record<string, Row>> = {
 
 /** Stops counting a queue's search for jobs and workers, which takes far more jobs to reach its bound. */
 function ignoreDispatch(): void {
-  // eslint-disable-next-line @typescript-eslint/unbound-method
+  // oxlint-disable-next-line typescript/unbound-method
   const { pairs } = Mvcc.prototype;
   Mvcc.prototype.pairs = function (range, at) {
     const { keysWalked } = this;

@@ -38,7 +38,8 @@ export async function untilWaiting(mutex: Mutex, waiters: number): Promise<Mutex
 
 /** The result of a settled promise. */
 export type Outcome<T> =
-  { readonly value: T; readonly error?: undefined } | { readonly value?: undefined; readonly error: unknown };
+  | { readonly value: T; readonly error?: undefined }
+  | { readonly value?: undefined; readonly error: unknown };
 
 export async function outcome<T>(promise: Promise<T>): Promise<Outcome<T>> {
   return promise.then(

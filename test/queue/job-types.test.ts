@@ -20,7 +20,7 @@ const image = z.object({ width: z.string().transform(Number) });
 const types = {
   mail: jobType<{ to: string }, string>(),
   resize: jobType<typeof image, number>(image),
-  // eslint-disable-next-line @typescript-eslint/no-invalid-void-type -- it is a type argument
+  // oxlint-disable-next-line typescript/no-invalid-void-type -- it is a type argument
   sweep: jobType<object, void>(),
 };
 const handlers: JobHandlers<typeof types> = {
@@ -246,7 +246,7 @@ expectTypeOf(async function (jobs: TypedQueue<typeof types>): Promise<void> {
   if (detailed?.state === 'dead' && detailed.reason === 'failed')
     expectTypeOf(detailed.value?.width).toEqualTypeOf<string | undefined>();
   expectTypeOf(await jobs.waitFor<'mail'>('welcome/42')).toEqualTypeOf<JobEnd<string>>();
-  // eslint-disable-next-line @typescript-eslint/no-invalid-void-type -- the result of `sweep`
+  // oxlint-disable-next-line typescript/no-invalid-void-type -- the result of `sweep`
   expectTypeOf(await jobs.waitFor('welcome/42')).toEqualTypeOf<JobEnd<string | number | void>>();
   for await (const event of jobs.events({ id }))
     if (event.kind === 'completed') expectTypeOf(event.result).toEqualTypeOf<number | undefined>();

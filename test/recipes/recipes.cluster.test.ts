@@ -38,154 +38,142 @@ async function serve(listener: RequestListener): Promise<{ readonly url: string;
 
 // The groups run sequentially, because two cores can start only a few programs concurrently.
 describe('while processes start, pause and crash', () => {
-  it.concurrent(
-    'cron: one of three replicas processes each occurrence, even after one is killed',
-    async () => {
-      const each = { "'0 3 * * *'": "'* * * * * *'" }; // every second
-      const replicas = [1, 2, 3].map(() => programs.start('cron', {}, each));
-      const occurrences = (): string[] =>
-        replicas.flatMap(({ stdout }) => [...stdout.matchAll(/^invoices@(\S+Z)/gm)].map(([, at]) => at!));
-      const chores = conclave.queue('chores');
-      await until(async () => (await chores.inspect()).workers === 3, 'all three have started');
-      await until(() => occurrences().length >= 2, 'two occurrences have run');
+  it.concurrent('cron: one of three replicas processes each occurrence, even after one is killed', async () => {
+    const each = { "'0 3 * * *'": "'* * * * * *'" }; // every second
+    const replicas = [1, 2, 3].map(() => programs.start('cron', {}, each));
+    const occurrences = (): string[] =>
+      replicas.flatMap(({ stdout }) => [...stdout.matchAll(/^invoices@(\S+Z)/gm)].map(([, at]) => at!));
+    const chores = conclave.queue('chores');
+    await until(async () => (await chores.inspect()).workers === 3, 'all three have started');
+    await until(() => occurrences().length >= 2, 'two occurrences have run');
 
-      // Kill it between jobs, because a job that was printed but not yet acknowledged would correctly run
-      // again.
-      await chores.pause();
-      await until(async () => (await chores.inspect()).running.length === 0, 'none is running');
-      const [first, ...others] = replicas.sort((a, b) => b.stdout.length - a.stdout.length);
-      first!.child.kill('SIGKILL');
-      await first!.ended;
-      await revokeSessions(conclave, first!);
-      const before = occurrences().length;
-      await chores.resume();
-      await until(() => occurrences().length >= before + 2, 'the others continue');
+    // Kill it between jobs, because a job that was printed but not yet acknowledged would correctly run
+    // again.
+    await chores.pause();
+    await until(async () => (await chores.inspect()).running.length === 0, 'none is running');
+    const [first, ...others] = replicas.sort((a, b) => b.stdout.length - a.stdout.length);
+    first!.child.kill('SIGKILL');
+    await first!.ended;
+    await revokeSessions(conclave, first!);
+    const before = occurrences().length;
+    await chores.resume();
+    await until(() => occurrences().length >= before + 2, 'the others continue');
 
-      expect(occurrences()).toEqual([...new Set(occurrences())]);
-      for (const { child } of others) child.kill('SIGTERM');
-      for (const { ended } of others) expect(await ended).toMatchObject({ status: 0, stderr: '' });
-    },
-  );
+    expect(occurrences()).toEqual([...new Set(occurrences())]);
+    for (const { child } of others) child.kill('SIGTERM');
+    for (const { ended } of others) expect(await ended).toMatchObject({ status: 0, stderr: '' });
+  });
 
-  it.concurrent(
-    'polling leader: a new leader continues where the paused one left off, and the old one stops when it resumes',
-    async () => {
-      const articles: { readonly id: number; readonly title: string }[] = [{ id: 1, title: 'one' }];
-      const cursors = new Set<number>();
-      const feed = await serve(({ url }, response) => {
-        const after = Number(url?.split('after=')[1]);
-        cursors.add(after);
-        response.end(JSON.stringify(articles.filter(({ id }) => id > after)));
-      });
-      const paused = programs.start('polling-leader', { FEED_URL: feed.url }, withTtl(10_000));
-      await paused.printed('1: one\n');
-      const other = programs.start('polling-leader', { FEED_URL: feed.url });
-      await vi.waitFor(
-        async () => expect(await conclave.election('feed').candidates()).toHaveLength(2),
-        pollOptions,
-      );
-      await until(() => cursors.has(1), 'it has committed what it has printed');
+  it.concurrent('polling leader: a new leader continues where the paused one left off, and the old one stops when it resumes', async () => {
+    const articles: { readonly id: number; readonly title: string }[] = [{ id: 1, title: 'one' }];
+    const cursors = new Set<number>();
+    const feed = await serve(({ url }, response) => {
+      const after = Number(url?.split('after=')[1]);
+      cursors.add(after);
+      response.end(JSON.stringify(articles.filter(({ id }) => id > after)));
+    });
+    const paused = programs.start('polling-leader', { FEED_URL: feed.url }, withTtl(10_000));
+    await paused.printed('1: one\n');
+    const other = programs.start('polling-leader', { FEED_URL: feed.url });
+    await vi.waitFor(
+      async () => expect(await conclave.election('feed').candidates()).toHaveLength(2),
+      pollOptions,
+    );
+    await until(() => cursors.has(1), 'it has committed what it has printed');
 
-      // Add items only after the leader has been replaced, because it may have a request in flight.
-      await once(feed.server, 'request'); // a pause just before a request would leave the leader with a closed socket
-      paused.child.kill('SIGSTOP');
-      await until(async () => (await conclave.election('feed').candidates()).length === 1, 'it is out');
-      articles.push({ id: 2, title: 'two' });
-      await other.printed('2: two\n');
-      paused.child.kill('SIGCONT');
-      await vi.waitFor(
-        async () => expect(await conclave.election('feed').candidates()).toHaveLength(2),
-        pollOptions,
-      );
-      articles.push({ id: 3, title: 'three' });
-      await other.printed('3: three\n');
-      other.child.kill('SIGTERM');
-      await other.ended;
-      articles.push({ id: 4, title: 'four' });
-      await paused.printed('4: four\n');
-      paused.child.kill('SIGTERM');
+    // Add items only after the leader has been replaced, because it may have a request in flight.
+    await once(feed.server, 'request'); // a pause just before a request would leave the leader with a closed socket
+    paused.child.kill('SIGSTOP');
+    await until(async () => (await conclave.election('feed').candidates()).length === 1, 'it is out');
+    articles.push({ id: 2, title: 'two' });
+    await other.printed('2: two\n');
+    paused.child.kill('SIGCONT');
+    await vi.waitFor(
+      async () => expect(await conclave.election('feed').candidates()).toHaveLength(2),
+      pollOptions,
+    );
+    articles.push({ id: 3, title: 'three' });
+    await other.printed('3: three\n');
+    other.child.kill('SIGTERM');
+    await other.ended;
+    articles.push({ id: 4, title: 'four' });
+    await paused.printed('4: four\n');
+    paused.child.kill('SIGTERM');
 
-      expect(await other.ended).toMatchObject({ status: 0, stdout: '2: two\n3: three\n', stderr: '' });
-      expect(await paused.ended).toMatchObject({ status: 0, stdout: '1: one\n4: four\n', stderr: '' });
-      feed.server.close();
-    },
-  );
+    expect(await other.ended).toMatchObject({ status: 0, stdout: '2: two\n3: three\n', stderr: '' });
+    expect(await paused.ended).toMatchObject({ status: 0, stdout: '1: one\n4: four\n', stderr: '' });
+    feed.server.close();
+  });
 
-  it.concurrent(
-    'jobs: mails are eventually sent despite failures, hangs and crashes, and dead-letter jobs are reported',
-    async () => {
-      const tries = new Map<string, number>();
-      const sent = new Set<string>();
-      let isFixed = false;
-      const service = await serve((request, response) => {
-        const to = String(request.headers['idempotency-key']).replace('welcome/', '');
-        const attempt = (tries.get(to) ?? 0) + 1;
-        tries.set(to, attempt);
-        if (to === 'bob' && !isFixed) return void response.writeHead(422).end('no such address');
-        if (to === 'busy' && attempt === 1) return void response.writeHead(503).end();
-        if (attempt === 1 && (to === 'slow' || to === 'dying')) return; // never responds
-        sent.add(to);
-        response.end();
-      });
-      const mails = conclave.queue<{ readonly to: string }>('mails');
-      const quickly = { 'timeoutMs: 30_000': 'timeoutMs: 2_000', 'every(60_000': 'every(100' };
-      const start = () => programs.start('jobs', { MAIL_URL: service.url }, quickly);
-      const [first, second] = [start(), start()];
-      await mails.enqueueAll(['busy', 'slow', 'bob'].map((to) => ({ value: { to }, id: `welcome/${to}` })));
-      await until(() => first.stderr.includes('conclave queue dead mails'), 'the failure is reported');
-      await vi.waitFor(
-        () => expect(first.stderr + second.stderr).toMatch(/welcome\/bob .*no such address/),
-        pollOptions,
-      );
+  it.concurrent('jobs: mails are eventually sent despite failures, hangs and crashes, and dead-letter jobs are reported', async () => {
+    const tries = new Map<string, number>();
+    const sent = new Set<string>();
+    let isFixed = false;
+    const service = await serve((request, response) => {
+      const to = String(request.headers['idempotency-key']).replace('welcome/', '');
+      const attempt = (tries.get(to) ?? 0) + 1;
+      tries.set(to, attempt);
+      if (to === 'bob' && !isFixed) return void response.writeHead(422).end('no such address');
+      if (to === 'busy' && attempt === 1) return void response.writeHead(503).end();
+      if (attempt === 1 && (to === 'slow' || to === 'dying')) return; // never responds
+      sent.add(to);
+      response.end();
+    });
+    const mails = conclave.queue<{ readonly to: string }>('mails');
+    const quickly = { 'timeoutMs: 30_000': 'timeoutMs: 2_000', 'every(60_000': 'every(100' };
+    const start = () => programs.start('jobs', { MAIL_URL: service.url }, quickly);
+    const [first, second] = [start(), start()];
+    await mails.enqueueAll(['busy', 'slow', 'bob'].map((to) => ({ value: { to }, id: `welcome/${to}` })));
+    await until(() => first.stderr.includes('conclave queue dead mails'), 'the failure is reported');
+    await vi.waitFor(
+      () => expect(first.stderr + second.stderr).toMatch(/welcome\/bob .*no such address/),
+      pollOptions,
+    );
 
-      await mails.enqueue({ to: 'dying' }, { id: 'welcome/dying' });
-      await until(() => tries.has('dying'), 'a worker has it');
-      const holder = (await mails.inspect()).running.find(({ id }) => id === 'welcome/dying')?.holder?.pid;
-      const [killed, left] = holder === first.child.pid ? [first, second] : [second, first];
-      killed.child.kill('SIGKILL');
-      await killed.ended;
-      await revokeSessions(conclave, killed);
-      isFixed = true;
-      await runSnippet(commandsOf('jobs'), new URL(endpoint).host);
+    await mails.enqueue({ to: 'dying' }, { id: 'welcome/dying' });
+    await until(() => tries.has('dying'), 'a worker has it');
+    const holder = (await mails.inspect()).running.find(({ id }) => id === 'welcome/dying')?.holder?.pid;
+    const [killed, left] = holder === first.child.pid ? [first, second] : [second, first];
+    killed.child.kill('SIGKILL');
+    await killed.ended;
+    await revokeSessions(conclave, killed);
+    isFixed = true;
+    await runSnippet(commandsOf('jobs'), new URL(endpoint).host);
 
-      await until(() => sent.size === 4, 'all mails are sent', 30_000);
-      expect([...sent].sort()).toEqual(['bob', 'busy', 'dying', 'slow']);
-      left.child.kill('SIGTERM');
-      expect((await left.ended).status).toBe(0);
-      service.server.closeAllConnections();
-      service.server.close();
-    },
-  );
+    await until(() => sent.size === 4, 'all mails are sent', 30_000);
+    expect([...sent].sort()).toEqual(['bob', 'busy', 'dying', 'slow']);
+    left.child.kill('SIGTERM');
+    expect((await left.ended).status).toBe(0);
+    service.server.closeAllConnections();
+    service.server.close();
+  });
 
-  it.concurrent(
-    'services: instances discover each other, stop calling one that shut down, and skip one that was killed',
-    async () => {
-      // A killed instance refuses connections immediately, so the timeout could only affect a live instance.
-      const longTimeout = { 'timeout(1_000)': 'timeout(30_000)' };
-      const served = await Promise.all([1, 2, 3].map(() => programs.serve('services', longTimeout)));
-      const instances = served.map(({ program }) => program);
-      const request = async (): Promise<string> => (await fetch(served[0]!.url)).text();
-      const pids = instances.map(({ child }) => child.pid);
-      const responders = new Set<string>();
-      await until(async () => {
-        responders.add(await request().catch(() => ''));
-        return pids.every((pid) => responders.has(`250 cents, from ${pid}`));
-      }, 'all three respond');
+  it.concurrent('services: instances discover each other, stop calling one that shut down, and skip one that was killed', async () => {
+    // A killed instance refuses connections immediately, so the timeout could only affect a live instance.
+    const longTimeout = { 'timeout(1_000)': 'timeout(30_000)' };
+    const served = await Promise.all([1, 2, 3].map(() => programs.serve('services', longTimeout)));
+    const instances = served.map(({ program }) => program);
+    const request = async (): Promise<string> => (await fetch(served[0]!.url)).text();
+    const pids = instances.map(({ child }) => child.pid);
+    const responders = new Set<string>();
+    await until(async () => {
+      responders.add(await request().catch(() => ''));
+      return pids.every((pid) => responders.has(`250 cents, from ${pid}`));
+    }, 'all three respond');
 
-      instances[2]!.child.kill('SIGKILL');
-      for (let turn = 0; turn < 10; turn++) expect(await request()).toMatch(/^250 cents, from \d+$/);
-      await revokeSessions(conclave, instances[2]!);
-      instances[1]!.child.kill('SIGTERM');
-      expect(await instances[1]!.ended).toMatchObject({ status: 0, stderr: '' });
-      await vi.waitFor(
-        async () => expect((await conclave.group('prices').members()).members).toHaveLength(1),
-        pollOptions,
-      );
-      expect(await request()).toBe(`250 cents, from ${pids[0]}`);
-      instances[0]!.child.kill('SIGTERM');
-      expect(await instances[0]!.ended).toMatchObject({ status: 0, stderr: '' });
-    },
-  );
+    instances[2]!.child.kill('SIGKILL');
+    for (let turn = 0; turn < 10; turn++) expect(await request()).toMatch(/^250 cents, from \d+$/);
+    await revokeSessions(conclave, instances[2]!);
+    instances[1]!.child.kill('SIGTERM');
+    expect(await instances[1]!.ended).toMatchObject({ status: 0, stderr: '' });
+    await vi.waitFor(
+      async () => expect((await conclave.group('prices').members()).members).toHaveLength(1),
+      pollOptions,
+    );
+    expect(await request()).toBe(`250 cents, from ${pids[0]}`);
+    instances[0]!.child.kill('SIGTERM');
+    expect(await instances[0]!.ended).toMatchObject({ status: 0, stderr: '' });
+  });
 });
 
 describe('a deploy lets a running request finish', () => {
@@ -256,65 +244,61 @@ describe('a deploy lets a running request finish', () => {
 });
 
 describe('while etcd is intermittently unavailable', () => {
-  it.concurrent(
-    'feature flags: a change reaches a running process, and an invalid value or an etcd outage changes nothing',
-    async ({ onTestFinished }) => {
-      await using own = await Cluster.start();
-      const others = new RecipePrograms({ endpoint: own.endpoints[0]! });
-      onTestFinished(() => others[Symbol.asyncDispose](), 30_000); // also runs if the test times out
-      const { program: shop, url } = await others.serve('feature-flags');
-      const shown = async (user: number): Promise<string> => (await fetch(`${url}/${user}`)).text();
-      const users = Array.from({ length: 50 }, (_, user) => user);
-      const newOnes = async (): Promise<number[]> => {
-        const pages = await Promise.all(users.map(shown));
-        return users.filter((user) => pages[user] === 'the new checkout');
-      };
-      expect(await newOnes()).toEqual([]);
+  it.concurrent('feature flags: a change reaches a running process, and an invalid value or an etcd outage changes nothing', async ({
+    onTestFinished,
+  }) => {
+    await using own = await Cluster.start();
+    const others = new RecipePrograms({ endpoint: own.endpoints[0]! });
+    onTestFinished(() => others[Symbol.asyncDispose](), 30_000); // also runs if the test times out
+    const { program: shop, url } = await others.serve('feature-flags');
+    const shown = async (user: number): Promise<string> => (await fetch(`${url}/${user}`)).text();
+    const users = Array.from({ length: 50 }, (_, user) => user);
+    const newOnes = async (): Promise<number[]> => {
+      const pages = await Promise.all(users.map(shown));
+      return users.filter((user) => pages[user] === 'the new checkout');
+    };
+    expect(await newOnes()).toEqual([]);
 
-      await runSnippet(commandsOf('feature-flags'), new URL(own.endpoints[0]!).host);
-      await vi.waitFor(async () => expect(await newOnes()).not.toEqual([]), pollOptions);
-      const some = await newOnes();
-      expect(some.length).toBeLessThan(15);
-      const env = { CONCLAVE_ENDPOINTS: own.endpoints[0] };
-      expect((await command(['kv', 'put', 'conclave/config/flags', '{ "new-checkout": '], env)).status).toBe(
-        0,
-      );
-      own.stop(0);
-      expect(await newOnes()).toEqual(some);
+    await runSnippet(commandsOf('feature-flags'), new URL(own.endpoints[0]!).host);
+    await vi.waitFor(async () => expect(await newOnes()).not.toEqual([]), pollOptions);
+    const some = await newOnes();
+    expect(some.length).toBeLessThan(15);
+    const env = { CONCLAVE_ENDPOINTS: own.endpoints[0] };
+    expect((await command(['kv', 'put', 'conclave/config/flags', '{ "new-checkout": '], env)).status).toBe(0);
+    own.stop(0);
+    expect(await newOnes()).toEqual(some);
 
-      own.cont(0);
-      shop.child.kill('SIGTERM');
-      expect(await shop.ended).toMatchObject({ status: 0, stderr: '' });
-    },
-  );
+    own.cont(0);
+    shop.child.kill('SIGTERM');
+    expect(await shop.ended).toMatchObject({ status: 0, stderr: '' });
+  });
 
-  it.concurrent(
-    'probes: liveness passes regardless of etcd, and readiness passes only while etcd responds',
-    async ({ onTestFinished }) => {
-      await using own = await Cluster.start();
-      const others = new RecipePrograms({ endpoint: own.endpoints[0]! });
-      onTestFinished(() => others[Symbol.asyncDispose](), 30_000); // also runs if the test times out
-      own.stop(0);
-      const { program: pod, url } = await others.serve('kubernetes-probes', {
-        'sleep(5_000)': delayEndedByStdin,
-      });
-      const probe = async (path: string): Promise<number> => (await fetch(`${url}/${path}`)).status;
-      expect(await probe('live')).toBe(200);
-      await vi.waitFor(async () => expect(await probe('ready')).toBe(503), pollOptions);
+  it.concurrent('probes: liveness passes regardless of etcd, and readiness passes only while etcd responds', async ({
+    onTestFinished,
+  }) => {
+    await using own = await Cluster.start();
+    const others = new RecipePrograms({ endpoint: own.endpoints[0]! });
+    onTestFinished(() => others[Symbol.asyncDispose](), 30_000); // also runs if the test times out
+    own.stop(0);
+    const { program: pod, url } = await others.serve('kubernetes-probes', {
+      'sleep(5_000)': delayEndedByStdin,
+    });
+    const probe = async (path: string): Promise<number> => (await fetch(`${url}/${path}`)).status;
+    expect(await probe('live')).toBe(200);
+    await vi.waitFor(async () => expect(await probe('ready')).toBe(503), pollOptions);
 
-      own.cont(0);
-      await vi.waitFor(async () => expect(await probe('ready')).toBe(200), pollOptions);
-      own.stop(0);
-      await vi.waitFor(async () => expect(await probe('ready')).toBe(503), pollOptions);
-      expect(await probe('live')).toBe(200);
+    own.cont(0);
+    await vi.waitFor(async () => expect(await probe('ready')).toBe(200), pollOptions);
+    own.stop(0);
+    await vi.waitFor(async () => expect(await probe('ready')).toBe(503), pollOptions);
+    expect(await probe('live')).toBe(200);
 
-      own.cont(0);
-      await vi.waitFor(async () => expect(await probe('ready')).toBe(200), pollOptions);
-      pod.child.kill('SIGTERM');
-      await vi.waitFor(async () => expect(await probe('ready')).toBe(503), pollOptions);
-      expect(await probe('orders')).toBe(200);
-      pod.feed('\n');
-      expect(await pod.ended).toMatchObject({ status: 0, stderr: '' });
-    },
-  );
+    own.cont(0);
+    await vi.waitFor(async () => expect(await probe('ready')).toBe(200), pollOptions);
+    pod.child.kill('SIGTERM');
+    await vi.waitFor(async () => expect(await probe('ready')).toBe(503), pollOptions);
+    expect(await probe('orders')).toBe(200);
+    pod.feed('\n');
+    expect(await pod.ended).toMatchObject({ status: 0, stderr: '' });
+  });
 });

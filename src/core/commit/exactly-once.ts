@@ -24,7 +24,8 @@ export interface ExactlyOnceParts extends Pick<SettledCommit<unknown>, 'waitsFor
  * reached if the conditions hold, and `Session.latestClaim`, whose revision needs a condition of its own.
  */
 export type ExactlyOnceRequest =
-  ExactlyOnceParts | ((reached: bigint, latest: Witness | undefined) => ExactlyOnceParts);
+  | ExactlyOnceParts
+  | ((reached: bigint, latest: Witness | undefined) => ExactlyOnceParts);
 
 export type ExactlyOnceResult =
   | {

@@ -1,4 +1,4 @@
-/* eslint-disable @typescript-eslint/no-extraneous-class -- Nest identifies a module by its class */
+/* oxlint-disable typescript/no-extraneous-class -- Nest identifies a module by its class */
 import { type DynamicModule, Inject } from '@nestjs/common';
 import { HttpAdapterHost, ModulesContainer } from '@nestjs/core';
 import { checkOptions } from '../../base/wait.js';

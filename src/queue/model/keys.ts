@@ -11,7 +11,14 @@ const latestMs = 8.64e15;
 
 /** The role of a key that belongs to one job. */
 export type KeyRole =
-  WaitingState | 'running' | 'claim' | 'body' | 'dead' | 'result' | 'cancel' | 'cancelled';
+  | WaitingState
+  | 'running'
+  | 'claim'
+  | 'body'
+  | 'dead'
+  | 'result'
+  | 'cancel'
+  | 'cancelled';
 
 const roles: ReadonlyMap<string, KeyRole> = new Map([
   ['job', 'body'],

@@ -71,7 +71,8 @@ export interface RunningLocation extends Unfinished {
   readonly record: JobRecord & Partial<JobRun>;
   /** Undefined if the worker was lost. `kv` is set if the claim was read from etcd. */
   readonly claim:
-    { readonly key: string; readonly createRevision: bigint; readonly kv?: KeyValue } | undefined;
+    | { readonly key: string; readonly createRevision: bigint; readonly kv?: KeyValue }
+    | undefined;
   /** The create revision of the cancel marker, or 0 for none, if a transition must compare it. */
   readonly cancelRevision?: bigint | undefined;
   /** The job is known to have no `placeOf` key, so finishing it need not delete one. */

@@ -4,7 +4,13 @@ import type { SlotAdmission, DeadReason, Dependency, JobRun } from './records.js
 
 /** Where a transition takes a job. Times are wall-clock milliseconds since the Unix epoch. */
 export type JobTarget =
-  LaneTarget | FrontTarget | GroupFrontTarget | DelayedTarget | HeldTarget | RunningTarget | FinalTarget;
+  | LaneTarget
+  | FrontTarget
+  | GroupFrontTarget
+  | DelayedTarget
+  | HeldTarget
+  | RunningTarget
+  | FinalTarget;
 
 /**
  * The back of the job's lane: `grouped` if the job needs a group slot, and otherwise `ready`. A job that is

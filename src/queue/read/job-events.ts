@@ -61,7 +61,9 @@ export type JobEvent<Result = unknown> = { readonly id: string } & (
 
 /** A change to a queue or to one of its jobs. */
 export type QueueChange<Result = unknown> =
-  JobEvent<Result> | { readonly kind: 'paused' } | { readonly kind: 'resumed' };
+  | JobEvent<Result>
+  | { readonly kind: 'paused' }
+  | { readonly kind: 'resumed' };
 
 type EventOf<Kind extends JobEvent['kind']> = Extract<JobEvent, { readonly kind: Kind }>;
 

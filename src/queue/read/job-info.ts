@@ -47,7 +47,8 @@ export interface JobInfo<Value = unknown> {
   readonly running: RunningJob | undefined;
   /** The run that `replace` requested while this job was running. It is enqueued when this job finishes. */
   readonly nextRun?:
-    Pick<JobInfo<Value>, 'value' | 'priority' | 'group' | 'enqueuedAt' | 'runAt'> | undefined;
+    | Pick<JobInfo<Value>, 'value' | 'priority' | 'group' | 'enqueuedAt' | 'runAt'>
+    | undefined;
 }
 
 /** A job that a worker has claimed. */
@@ -97,7 +98,8 @@ export interface FinishedJobDetails {
 
 /** A job as `Queue.get` returns it with `details`. */
 export type DetailedJob<Value = unknown, Result = unknown> =
-  JobInfo<Value> | (FinishedJob<Result> & FinishedJobDetails & (Partial<Readable<Value>> | Unreadable));
+  | JobInfo<Value>
+  | (FinishedJob<Result> & FinishedJobDetails & (Partial<Readable<Value>> | Unreadable));
 
 export interface GetJobOptions extends AbortOptions {
   /** Adds the `FinishedJobDetails` to a finished job. @default false */

@@ -41,7 +41,8 @@ export interface IntervalTiming {
 
 /** A validated timing, in the form in which it is stored. */
 export type CheckedTiming =
-  { readonly cron: string; readonly timeZone: string } | { readonly everyMs: number };
+  | { readonly cron: string; readonly timeZone: string }
+  | { readonly everyMs: number };
 
 /** The occurrences of a schedule, as wall-clock times in milliseconds since the Unix epoch. */
 export interface Calendar {

@@ -5,7 +5,7 @@ import type { Delivery } from './delivery.js';
  * What a handler may return: the job's result, or nothing, as it does after it has settled the job with `ack`,
  * `retry` or `postpone`.
  */
-// eslint-disable-next-line @typescript-eslint/no-invalid-void-type -- `undefined` would reject `return job.retry()`
+// oxlint-disable-next-line typescript/no-invalid-void-type -- `undefined` would reject `return job.retry()`
 export type HandlerResult<Result> = Result | void | PromiseLike<Result | void>;
 
 /** The handler of `Queue.work`. Its return value is the job's result. */

@@ -130,7 +130,7 @@ export class GroupCommit {
     options: UnaryOptions,
     batching: GroupCommitOptions = {},
   ): Promise<Answer<TxnResult>> {
-    // eslint-disable-next-line @typescript-eslint/no-deprecated -- callers may use the names of 0.1
+    // oxlint-disable-next-line typescript/no-deprecated -- callers may use the names of 0.1
     const { exclusiveRanges = batching.apart ?? [], waitsForBatch = batching.withTurn, unordered } = batching;
     if (this.#transport.hasUser && !this.#nestedPermissions.areChecked(endpoint))
       return this.#sendAlone(endpoint, op, options);

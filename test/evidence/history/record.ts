@@ -12,7 +12,12 @@ import type { StoreEvent } from '../../../src/store/model/results.js';
 export type Entry = Invocation | Return | Note;
 
 export type Json =
-  null | boolean | number | string | readonly Json[] | { readonly [name: string]: Json | undefined };
+  | null
+  | boolean
+  | number
+  | string
+  | readonly Json[]
+  | { readonly [name: string]: Json | undefined };
 export type Facts = Readonly<Record<string, Json | undefined>>;
 
 /** The start of a call to the library. If no `Return` follows, the process was killed during the call. */

@@ -34,7 +34,7 @@ export function service(
 }
 
 export function moduleOf(metadata: Omit<DynamicModule, 'module'>): DynamicModule {
-  // eslint-disable-next-line @typescript-eslint/no-extraneous-class
+  // oxlint-disable-next-line typescript/no-extraneous-class
   return { module: class AppModule {}, ...metadata };
 }
 

@@ -598,8 +598,7 @@ function mistakes(): void {
     ['"nightly"', () => start(service([CronOnce('a', 'nightly')]))],
     [
       'application:',
-      () =>
-        fleet.start({ providers: [service([CronOnce('a', '@daily')])] }, { application: undefined as never }),
+      () => fleet.start({ providers: [service([CronOnce('a', '@daily')])] }, { application: undefined }),
     ],
     [
       'Orders.run',

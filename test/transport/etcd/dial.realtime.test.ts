@@ -96,7 +96,7 @@ describe('a request to another machine', () => {
 
   it('bypasses the proxy if the options disable it', async () => {
     const etcd3 = { hosts: 'http://etcd.invalid:2379', grpcOptions: { 'grpc.enable_http_proxy': 0 } };
-    await using client = new Client('http://etcd.invalid:2379', { endpoints: undefined as never, etcd3 });
+    await using client = new Client('http://etcd.invalid:2379', { endpoints: undefined, etcd3 });
     expect(await client.failure('get', get('k'))).toMatchObject({ neverSent: true });
     expect(received).toEqual([]);
   });

@@ -131,7 +131,7 @@ describe('the name in a TLS handshake', () => {
   async function clientOf(host: string, serverName: string | undefined): Promise<Client> {
     const { cert, key } = certificates.server;
     const server = createSecureServer({ cert, key }).on('stream', (stream) =>
-      rejectWith(String((stream.session?.socket as TLSSocket).servername))(stream),
+      rejectWith(String((stream.session!.socket as TLSSocket).servername))(stream),
     );
     servers.push(server);
     await once(server.listen(0, first), 'listening');

@@ -55,7 +55,7 @@ function client(
 ): Client {
   const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   return new Client(endpoint, {
-    endpoints: undefined as never,
+    endpoints: undefined,
     etcd3: { hosts: endpoint, grpcOptions },
     ...more,
   });

@@ -48,7 +48,7 @@ describe('with TLS', () => {
       privateKey: bytes(ours.client.key),
     };
     await using client = new Client(endpoint, {
-      endpoints: undefined as never,
+      endpoints: undefined,
       etcd3: { hosts: endpoint, credentials },
     });
     expect(await client.call('get', get('k'))).toMatchObject({ count: 0 });

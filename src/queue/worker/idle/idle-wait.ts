@@ -20,7 +20,8 @@ const maxStallMs = 1_000;
 interface StallCheck {
   readonly timer: Timer;
   readonly earlier:
-    { readonly revision: bigint; readonly firstJob: string; readonly index: number | undefined } | undefined;
+    | { readonly revision: bigint; readonly firstJob: string; readonly index: number | undefined }
+    | undefined;
   isDue: boolean;
 }
 

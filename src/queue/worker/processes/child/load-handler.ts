@@ -30,7 +30,7 @@ async function load(url: string): Promise<unknown> {
   try {
     return await import(url);
   } catch (error) {
-    // eslint-disable-next-line @typescript-eslint/no-deprecated -- CommonJS hooks still register there
+    // oxlint-disable-next-line typescript/no-deprecated -- CommonJS hooks still register there
     const isHooked = Object.keys(createRequire(url).extensions).some(
       (each) => path.endsWith(each) && each !== '.js',
     );

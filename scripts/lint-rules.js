@@ -1,0 +1,36 @@
+// The project's own rules for Oxlint. .oxlintrc.json specifies the files to which each applies.
+
+/**
+ * Returns a rule that reports every node that matches a selector.
+ *
+ * @param {string} selector
+ * @param {string} message
+ */
+function forbid(selector, message) {
+  return {
+    /** @param {{ report(problem: { node: object, message: string }): void }} context */
+    create: (context) => ({ [selector]: (/** @type {object} */ node) => context.report({ node, message }) }),
+  };
+}
+
+export default {
+  meta: { name: 'conclave' },
+  rules: {
+    'no-top-level-await': forbid(
+      ':matches(AwaitExpression, ForOfStatement[await=true], VariableDeclaration[kind="await using"]):not(:function *)',
+      'Move this into a function: require() cannot load a module with a top-level await.',
+    ),
+    'named-exports': forbid(
+      'ExportAllDeclaration, ExportDefaultDeclaration, ExportSpecifier[exported.name="default"]',
+      'Export each name explicitly.',
+    ),
+    'no-definite-assignment': forbid(
+      'PropertyDefinition[definite=true], VariableDeclarator[definite=true]',
+      'Initialize this, or add undefined to its type.',
+    ),
+    'use-when-aborted': forbid(
+      'MemberExpression[property.name="addEventListener"]',
+      'Use whenAborted, which adds one listener per signal. Each listener slows a shared signal.',
+    ),
+  },
+};
