@@ -1,4 +1,5 @@
-// Compiles `src` to `.modules` incrementally, and bundles that into `dist`. Does nothing if both are up to date.
+// Compiles `src` to `.modules`, and bundles that into `dist`. Does nothing if both are up to date. It does not check
+// types: `npm run check` does.
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -7,38 +8,27 @@ import { fileURLToPath } from 'node:url';
 
 process.chdir(fileURLToPath(new URL('..', import.meta.url)));
 
-const cache = '.cache/build';
-const statePath = `${cache}/state.json`;
+const stampPath = '.cache/build-stamp';
 const settings = ['package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.build.json'];
 const steps = ['bundle.js', 'build-page.js', 'build-handler-programs.js'];
 const scripts = ['build.js', ...steps].map((name) => `scripts/${name}`);
 const outputs = ['.modules', 'dist'];
 
-const sources = filesIn('src');
-const inputs = digest([...sources, ...settings.filter(existsSync), ...scripts]);
-/** @type {{ sources: string[], inputs: string, outputs: string } | undefined} */
-const last = existsSync(statePath) ? JSON.parse(readFileSync(statePath, 'utf8')) : undefined;
-// tsc neither restores an output that was changed nor removes the output of a deleted source.
-const isReusable = last?.outputs === digest(outputs.flatMap(filesIn)) && last.sources.every(existsSync);
+const inputs = digest([...filesIn('src'), ...settings.filter(existsSync), ...scripts]);
+const stamp = () => `${inputs} ${digest(outputs.flatMap(filesIn))}`;
 
-if (!isReusable || last.inputs !== inputs) {
-  if (!isReusable) for (const folder of [...outputs, cache]) rmSync(folder, { recursive: true, force: true });
-  const isBuilt = await compile();
-  // Saved after a failure too, so that fixing a type error does not cost a full build.
-  const state = { sources, inputs: isBuilt ? inputs : '', outputs: digest(outputs.flatMap(filesIn)) };
-  mkdirSync(cache, { recursive: true });
-  writeFileSync(statePath, JSON.stringify(state));
-  if (!isBuilt) process.exitCode = 1;
+if (!existsSync(stampPath) || readFileSync(stampPath, 'utf8') !== stamp()) {
+  for (const folder of outputs) rmSync(folder, { recursive: true, force: true });
+  compile();
+  for (const step of steps) await import(`./${step}`);
+  mkdirSync('.cache', { recursive: true });
+  writeFileSync(stampPath, stamp());
 }
 
-/** @returns {Promise<boolean>} false if tsc reported errors */
-async function compile() {
-  const tsc = fileURLToPath(import.meta.resolve('typescript/bin/tsc'));
-  const args = ['-p', 'tsconfig.build.json', '--incremental', '--tsBuildInfoFile', `${cache}/tsc.json`];
-  if (spawnSync(process.execPath, [tsc, ...args], { stdio: 'inherit' }).status !== 0) return false;
-  rmSync('dist', { recursive: true, force: true });
-  for (const step of steps) await import(`./${step}`);
-  return true;
+function compile() {
+  const tsc = fileURLToPath(new URL('bin/tsc', import.meta.resolve('typescript-native/package.json')));
+  const args = [tsc, '-p', 'tsconfig.build.json', '--noCheck'];
+  if (spawnSync(process.execPath, args, { stdio: 'inherit' }).status !== 0) process.exit(1);
 }
 
 /** @param {string} folder */

@@ -5,12 +5,12 @@ import { execSync } from 'node:child_process';
 import { existsSync, realpathSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
-const buildTools = ['typescript', 'rolldown', 'esbuild'];
+const buildTools = ['typescript', 'typescript-native', 'rolldown', 'esbuild'];
 
 process.chdir(fileURLToPath(new URL('..', import.meta.url)));
-if (!existsSync('dist/index.js')) build();
+if (!existsSync('dist/index.js')) await build();
 
-function build() {
+async function build() {
   if (!buildTools.every(isInstalled)) {
     if (!isInstalledByPath())
       return console.log(
@@ -19,7 +19,7 @@ function build() {
     // npm only links to the clone, and installs none of its dependencies.
     npm('ci --include=dev --ignore-scripts --no-audit --no-fund');
   }
-  npm('run --silent build');
+  await import('./build.js');
 }
 
 /** Returns whether npm is installing the clone into another project, or globally. */

@@ -24,8 +24,7 @@ const execArgv = [
   new URL('mutate.js', import.meta.url).href,
 ];
 /** This file runs in compiled form, under `.evidence` in the checkout. */
-const compiled = new URL('../../../', import.meta.url);
-const checkout = new URL('../', compiled);
+const checkout = new URL('../../../../', import.meta.url);
 /** Only guards against a mutant that loops without advancing virtual time. */
 const timeoutMs = 1_800_000;
 
@@ -53,7 +52,7 @@ function compile(edits: readonly Edit[]): MutatedModules {
   const tsconfigRaw = { compilerOptions: { verbatimModuleSyntax: true } };
   return Object.fromEntries(
     [...sources].map(([file, source]) => [
-      new URL(file.replace(/\.ts$/, '.js'), compiled).href,
+      new URL(file.replace(/^src(.*)\.ts$/, '.modules$1.js'), checkout).href,
       transformSync(source, { loader: 'ts', target: 'es2022', tsconfigRaw }).code,
     ]),
   );

@@ -4,7 +4,7 @@ export interface Token {
   readonly text: string;
   readonly start: number;
   readonly end: number;
-  /** Marks punctuation that Prettier adds or removes when it rewraps. If the source omits it, `start` equals `end`. */
+  /** Marks punctuation that the formatter adds or removes when it rewraps. If the source omits it, `start` equals `end`. */
   readonly isOptional?: boolean;
   /** The expression that an optional parenthesis encloses. */
   readonly wraps?: ts.Node;
