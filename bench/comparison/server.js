@@ -4,10 +4,11 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chownSync, existsSync, mkdtempSync, readFileSync } from 'node:fs';
-import { connect, createServer } from 'node:net';
+import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { reservePorts } from '../../examples/demo/ports.js';
 
 /** Unlike /tmp, this folder outlives a reboot, so it is on a disk. */
 export const diskFolder = '/var/tmp';
@@ -48,7 +49,7 @@ export class Server {
   static async start(program, options) {
     const { scheme, flags, prepare, account = {}, stopSignal = 'KILL', isReady = () => true } = options;
     const server = new Server();
-    const [port, spare] = options.ports ?? (await freePorts(2));
+    const [port, spare] = options.ports ?? (await reservePorts(2));
     server.#program = program;
     server.address = `${scheme}://127.0.0.1:${port}`;
     server.#metricsAddress = options.metricsAddress ?? server.address;
@@ -164,15 +165,6 @@ function ticks(pid) {
   } catch {
     return [0, 0]; // The process has just exited.
   }
-}
-
-/** Keeps all ports open until each has been assigned, so that they are distinct. */
-export async function freePorts(count) {
-  const probes = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'));
-  await Promise.all(probes.map((probe) => once(probe, 'listening')));
-  const ports = probes.map((probe) => probe.address().port);
-  await Promise.all(probes.map((probe) => once(probe.close(), 'close')));
-  return ports;
 }
 
 async function waitUntil(timeoutMs, isTrue) {

@@ -1,7 +1,8 @@
 // A cluster of three etcd members with default timeouts, and the faults that one of them can suffer.
 import { setTimeout as delay } from 'node:timers/promises';
 import { find } from '../comparison/cache.js';
-import { freePorts, Server } from '../comparison/server.js';
+import { reservePorts } from '../../examples/demo/ports.js';
+import { Server } from '../comparison/server.js';
 import { now } from '../coordination/clock.js';
 import { PeerNetwork } from './peer-network.js';
 
@@ -70,7 +71,7 @@ export class Cluster {
   }
 
   async #startMembers() {
-    const free = await freePorts(9);
+    const free = await reservePorts(9);
     const ports = [0, 1, 2].map((index) => free.slice(3 * index, 3 * index + 3));
     const url = (port) => `http://127.0.0.1:${port}`;
     const peers = ports.map(([, , advertisedPort], index) => `m${index}=${url(advertisedPort)}`);

@@ -8,7 +8,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { isBuilt, pathOf } from '../../scripts/etcd-versions.js';
 import { find, MissingDependencyError } from '../comparison/cache.js';
-import { freePorts, Server } from '../comparison/server.js';
+import { reservePorts } from '../../examples/demo/ports.js';
+import { Server } from '../comparison/server.js';
 
 const issueCertificates = fileURLToPath(new URL('../../deploy/certificates.sh', import.meta.url));
 /** This series checks the permissions of all keys on a lease, which Debian's etcd does not. */
@@ -98,7 +99,7 @@ export class Cluster {
   }
 
   async #startMembers() {
-    const free = await freePorts(4 * names.length);
+    const free = await reservePorts(4 * names.length);
     const url = (port) => `https://127.0.0.1:${port}`;
     const portsOf = (index) => free.slice(4 * index, 4 * index + 4);
     const peers = names.map((name, index) => `${name}=${url(portsOf(index)[1])}`);

@@ -2,9 +2,9 @@
 import { spawn } from 'node:child_process';
 import { accessSync, constants, mkdtempSync, rmSync } from 'node:fs';
 import { once } from 'node:events';
-import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
+import { reservePorts } from './ports.js';
 
 /** @returns the path of `etcd`, if it is on the PATH */
 export function findEtcd() {
@@ -29,7 +29,7 @@ export class Etcd {
 
   /** Resolves when the process has been spawned. etcd accepts requests a moment later. */
   async start(program) {
-    const [client, peer] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
+    const [client, peer] = (await reservePorts(2)).map((port) => `http://127.0.0.1:${port}`);
     const flags = [
       `--data-dir=${this.#folder}`,
       `--listen-client-urls=${client}`,
@@ -59,13 +59,4 @@ export class Etcd {
     this.#guard?.kill('SIGKILL');
     rmSync(this.#folder, { recursive: true, force: true, maxRetries: 5 });
   }
-}
-
-/** Keeps all ports open until each has been assigned, so that they are distinct. */
-async function freePorts(count) {
-  const probes = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'));
-  await Promise.all(probes.map((probe) => once(probe, 'listening')));
-  const ports = probes.map((probe) => probe.address().port);
-  await Promise.all(probes.map((probe) => once(probe.close(), 'close')));
-  return ports;
 }

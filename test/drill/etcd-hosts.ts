@@ -1,7 +1,7 @@
 import { pathOf } from '../../scripts/etcd-versions.js';
 import { services } from '../deploy/compose.js';
 import { Member } from '../support/rig/member.js';
-import { freePorts } from '../support/rig/ports.js';
+import { reservePorts } from '../support/rig/ports.js';
 import type { Operator, Variables } from './operator.js';
 
 export const quotaBytes = 32_000_000;
@@ -19,7 +19,7 @@ export interface EtcdHost {
 /** Configures the members of deploy/compose.yaml for loopback ports and a small quota, without starting them. */
 export async function etcdHosts(operator: Operator): Promise<EtcdHost[]> {
   const names = Object.keys(services);
-  const ports = await freePorts(names.length * 4);
+  const ports = await reservePorts(names.length * 4);
   const nextUrl = (scheme = 'https'): string => `${scheme}://127.0.0.1:${ports.pop()!}`;
   const peers = names.map((name) => ({ name, peerUrl: nextUrl() }));
   const initialCluster = peers.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(',');

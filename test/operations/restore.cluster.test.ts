@@ -9,7 +9,7 @@ import { type Conclave, connect, type Hold } from '../../src/index.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { programOf, selectVersions, skipWithout } from '../support/rig/etcd-version.js';
 import { Member } from '../support/rig/member.js';
-import { freePorts } from '../support/rig/ports.js';
+import { reservePorts } from '../support/rig/ports.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'conclave-restore-'));
 const snapshot = join(folder, 'snapshot.db');
@@ -38,7 +38,10 @@ async function restored(
   work: (conclave: Conclave) => Promise<void>,
 ): Promise<void> {
   const data = join(folder, version, 'member');
-  const [client, peer] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`) as [string, string];
+  const [client, peer] = (await reservePorts(2)).map((port) => `http://127.0.0.1:${port}`) as [
+    string,
+    string,
+  ];
   const identity = ['--name=m', `--initial-cluster=m=${peer}`, `--initial-advertise-peer-urls=${peer}`];
   const restore = ['snapshot', 'restore', snapshot, `--data-dir=${data}`, ...identity, ...flags];
   const etcdctl = version === 'installed' ? 'etcdctl' : pathOf(version, 'etcdctl');

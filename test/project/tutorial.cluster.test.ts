@@ -4,7 +4,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { conclave, ConclaveProgram } from '../cli/conclave-program.js';
 import { eventually } from '../support/eventually.js';
 import { Cluster } from '../support/rig/cluster.js';
-import { freePorts } from '../support/rig/ports.js';
+import { reservePorts } from '../support/rig/ports.js';
 import { programFolder, root } from './program.js';
 import { checkOutput } from './snippet-runner.js';
 import { snippetsOf } from './snippets.js';
@@ -17,7 +17,7 @@ const snippets = snippetsOf(file, page);
 async function followTutorial(startEtcd: () => Promise<string>): Promise<void> {
   const folder = programFolder();
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  const [storagePort] = await freePorts(1);
+  const [storagePort] = await reservePorts(1);
   const programs = new Map<string, ConclaveProgram>();
   const printed = (name: string, output: string): Promise<void> =>
     eventually(() => checkOutput({ file, line: 0, output }, programs.get(name)!.stdout), 30_000);

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vit
 import { connect, get, prefix, put } from '../../src/index.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { lacks, programOf, skipWithout } from '../support/rig/etcd-version.js';
-import { freePorts } from '../support/rig/ports.js';
+import { reservePorts } from '../support/rig/ports.js';
 
 const version = '3.7';
 const quotaBytes = 64 * 2 ** 20;
@@ -65,7 +65,7 @@ it("a long transaction is limited to the user's role, even where etcd does not c
 });
 
 it("behind etcd's gRPC proxy, each watch receives its own events", async () => {
-  const address = `127.0.0.1:${(await freePorts(1))[0]}`;
+  const address = `127.0.0.1:${(await reservePorts(1))[0]}`;
   const directory = await mkdtemp(join(tmpdir(), 'conclave-proxy-'));
   const flags = [`--endpoints=${endpoints.join()}`, `--listen-addr=${address}`, `--data-dir=${directory}`];
   const proxy = spawn(

@@ -9,7 +9,7 @@ import type { Certificates } from './certificates.js';
 import { type EtcdVersion, programOf } from './etcd-version.js';
 import { Member } from './member.js';
 import { guardMs } from './timeouts.js';
-import { freePorts } from './ports.js';
+import { reservePorts } from './ports.js';
 import { checkServing } from './serving.js';
 
 const run = promisify(execFile);
@@ -95,23 +95,18 @@ export class Cluster implements AsyncDisposable {
     process.once('exit', this.#onExit);
   }
 
-  /**
-   * Resolves when every member serves linearizable reads. Retries on new ports if another process takes a
-   * port first.
-   */
+  /** Resolves when every member serves linearizable reads. */
   static async start(options: ClusterOptions = {}): Promise<Cluster> {
-    for (let attempt = 1; ; attempt++) {
-      const ports = options.placement ? [] : await freePorts((options.members ?? 1) * 2);
-      const cluster = new Cluster(options, mkdtempSync(join(tmpdir(), 'conclave-etcd-')), ports);
-      try {
-        for (const member of cluster.#members) member.start();
-        await cluster.healthy();
-        if (options.rootPassword !== undefined) await cluster.#enableAuth(options.rootPassword);
-        return cluster;
-      } catch (error) {
-        await cluster[Symbol.asyncDispose]();
-        if (attempt === 3 || !(error instanceof MemberExitedError)) throw error;
-      }
+    const ports = options.placement ? [] : await reservePorts((options.members ?? 1) * 2);
+    const cluster = new Cluster(options, mkdtempSync(join(tmpdir(), 'conclave-etcd-')), ports);
+    try {
+      for (const member of cluster.#members) member.start();
+      await cluster.healthy();
+      if (options.rootPassword !== undefined) await cluster.#enableAuth(options.rootPassword);
+      return cluster;
+    } catch (error) {
+      await cluster[Symbol.asyncDispose]();
+      throw error;
     }
   }
 

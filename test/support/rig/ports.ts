@@ -6,15 +6,9 @@ export interface Reservation {
   release(): void;
 }
 
-/**
- * Returns ports that were free a moment ago. They are distinct, because all are bound at the same time.
- * Callers must still handle a port that has since been taken.
- */
-export async function freePorts(count: number): Promise<number[]> {
-  const servers = await Promise.all(Array.from({ length: count }, () => listening()));
-  const ports = servers.map((server) => (server.address() as AddressInfo).port);
-  await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));
-  return ports;
+/** Returns ports for servers that start later. They stay reserved until this process exits, so also across restarts. */
+export function reservePorts(count: number): Promise<number[]> {
+  return Promise.all(Array.from({ length: count }, async () => (await reservePort()).port));
 }
 
 /**

@@ -9,7 +9,7 @@ import type { ClusterMember } from '../../../src/store/admin/admin-calls.js';
 import { Cluster } from '../../support/rig/cluster.js';
 import { Member } from '../../support/rig/member.js';
 import { pollOptions } from '../../support/rig/timeouts.js';
-import { freePorts, refusingEndpoint } from '../../support/rig/ports.js';
+import { reservePorts, refusingEndpoint } from '../../support/rig/ports.js';
 import { storeOn } from './admin-fixture.js';
 
 const unknownId = 42n;
@@ -28,7 +28,7 @@ describe('a learner', () => {
     await using growing = await Cluster.start();
     const [first] = growing.endpoints;
     await using store = storeOn(growing.endpoints);
-    const [client = 0, peer = 0] = await freePorts(2);
+    const [client = 0, peer = 0] = await reservePorts(2);
     const peerUrl = `http://127.0.0.1:${peer}`;
     const { members: before } = await store.cluster.list();
     expect(before).toMatchObject([{ name: 'm0', clientUrls: [first], isLearner: false }]);
@@ -72,7 +72,7 @@ describe('a member', () => {
   // lose quorum. A learner is not suitable either, because etcd 3.4 lists an updated learner as a voter.
   it('can have its peer URLs updated', async () => {
     await using store = storeOn(cluster.endpoints);
-    const [elsewhere = 0] = await freePorts(1);
+    const [elsewhere = 0] = await reservePorts(1);
     const [{ id, peerUrls }] = (await store.cluster.list()).members as [ClusterMember];
     const both = [...peerUrls, `http://127.0.0.1:${elsewhere}`];
     expect((await store.cluster.update(id, both)).members).toMatchObject([{ peerUrls: both }]);

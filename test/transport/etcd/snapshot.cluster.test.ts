@@ -12,7 +12,7 @@ import type { SnapshotProgress } from '../../../src/store/admin/snapshot.js';
 import { Cluster } from '../../support/rig/cluster.js';
 import { Member } from '../../support/rig/member.js';
 import { pollOptions } from '../../support/rig/timeouts.js';
-import { freePorts } from '../../support/rig/ports.js';
+import { reservePorts } from '../../support/rig/ports.js';
 import { Proxy } from '../../support/rig/proxy.js';
 import { storeOn } from './admin-fixture.js';
 
@@ -154,7 +154,7 @@ describe('with authentication', () => {
 
 /** Starts a single-member cluster restored from the snapshot file. */
 async function restore(file: string): Promise<{ readonly endpoint: string } & AsyncDisposable> {
-  const [client = 0, peer = 0] = await freePorts(2);
+  const [client = 0, peer = 0] = await reservePorts(2);
   const endpoint = `http://127.0.0.1:${client}`;
   const peerUrl = `http://127.0.0.1:${peer}`;
   const data = join(directory, 'restored');

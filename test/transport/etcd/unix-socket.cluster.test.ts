@@ -7,7 +7,7 @@ import { Certificates } from '../../support/rig/certificates.js';
 import { programOf } from '../../support/rig/etcd-version.js';
 import { Member } from '../../support/rig/member.js';
 import { pollOptions } from '../../support/rig/timeouts.js';
-import { freePorts } from '../../support/rig/ports.js';
+import { reservePorts } from '../../support/rig/ports.js';
 
 let directory: string;
 let certificates: Certificates;
@@ -15,7 +15,7 @@ const members: Member[] = [];
 
 /** Starts an etcd that listens on `address`, a socket file in `directory`. */
 async function start(address: string, flags: readonly string[] = []): Promise<void> {
-  const [port = 0] = await freePorts(1);
+  const [port = 0] = await reservePorts(1);
   const peer = `http://127.0.0.1:${port}`;
   const enter = ['sh', '-c', 'cd "$0" && exec "$@"', directory];
   const urls = [

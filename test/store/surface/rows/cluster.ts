@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 
 import { UnsupportedError } from '../../../../src/index.js';
-import { freePorts } from '../../../support/rig/ports.js';
+import { reservePorts } from '../../../support/rig/ports.js';
 import type { Surface } from '../surface.js';
 
 export function clusterRow(surface: Surface, isEtcd: boolean): void {
@@ -24,7 +24,7 @@ export function clusterRow(surface: Surface, isEtcd: boolean): void {
 
   it('adds, updates and removes a learner, and does not promote it before it has caught up', async () => {
     const { cluster } = surface.store;
-    const [one, other] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
+    const [one, other] = (await reservePorts(2)).map((port) => `http://127.0.0.1:${port}`);
     const { member, members } = await cluster.add([one!], { isLearner: true });
     expect(member).toMatchObject({ peerUrls: [one], isLearner: true });
     expect(members).toHaveLength(2);
