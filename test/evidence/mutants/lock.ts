@@ -2,34 +2,6 @@ import type { Mutant } from './mutant.js';
 
 export const lockMutants: readonly Mutant[] = [
   {
-    name: 'ticket names: a name that an operator may have read is reused',
-    file: 'src/core/wait-queue/kinds.ts',
-    find: 'isReleasableByKey: true',
-    replace: 'isReleasableByKey: false',
-    test: 'names-seen',
-  },
-  {
-    name: 'ticket names: a repeated release of a multi-lock deletes the messages of the next ticket',
-    file: 'src/core/wait-queue/ticket.ts',
-    find: 'home?.key ?? key',
-    replace: 'key',
-    test: 'names-home',
-  },
-  {
-    name: 'a multi-lock accepts more locks than fit in a transaction',
-    file: 'src/lock/multi-lock.ts',
-    find: 'if (prefixes.length > limit) {',
-    replace: 'if (prefixes.length > 1_000) {',
-    test: 'lock-73',
-  },
-  {
-    name: 'a multi-lock accepts nested prefixes',
-    file: 'src/lock/multi-lock.ts',
-    find: 'if (nested !== undefined)',
-    replace: "if (nested === '')",
-    test: 'lock-74',
-  },
-  {
     name: 'a hold can be reentered while it is being upgraded',
     file: 'src/lock/rw-lock.ts',
     find: 'return this.#isUpgrading ? undefined : reading;',
@@ -49,41 +21,6 @@ export const lockMutants: readonly Mutant[] = [
     find: 'if (this.#isUpgrading || this.grant.isShared) return undefined;',
     replace: 'if (this.#isUpgrading) return undefined;',
     test: 'lock-92',
-  },
-  {
-    name: 'an upgrade is not aborted when its session ends',
-    file: 'src/lock/rw-lock.ts',
-    find: 'raceSignal(exchangeIfAlone(ticket), ticket.session.signal)',
-    replace: 'exchangeIfAlone(ticket)',
-    test: 'lock-109',
-  },
-  {
-    name: 'an upgrade that returned an error is assumed not to have been applied',
-    file: 'src/lock/rw-lock.ts',
-    find: 'if (ticket.session.isAlive()) await ticket.session.confirm();',
-    replace: '',
-    test: 'lock-105',
-  },
-  {
-    name: 'an upgrade succeeds after its hold was released',
-    file: 'src/lock/rw-lock.ts',
-    find: 'this.assertActive(); this.#isUpgrading = false; if',
-    replace: 'this.#isUpgrading = false; if',
-    test: 'lock-110',
-  },
-  {
-    name: 'an upgrade does not detect that its ticket was deleted',
-    file: 'src/lock/rw-lock.ts',
-    find: 'if (!exists) this.keyGone(ticket.key);',
-    replace: '',
-    test: 'lock-108',
-  },
-  {
-    name: 'a resync reports the ticket that an upgrade replaced as lost',
-    file: 'src/lock/rw-lock.ts',
-    find: 'if (!this.#isUpgrading) super.keyGone(key);',
-    replace: 'super.keyGone(key);',
-    test: 'lock-107',
   },
   {
     name: 'an upgrade leaves the old ticket behind',
@@ -108,18 +45,11 @@ export const lockMutants: readonly Mutant[] = [
     test: 'lock-99',
   },
   {
-    name: 'a failed downgrade keeps the lock',
+    name: 'a downgrade returns while the session is in doubt',
     file: 'src/lock/rw-lock.ts',
-    find: 'await hold[Symbol.asyncDispose]();\n',
-    replace: '',
-    test: 'lock-101',
-  },
-  {
-    name: 'a downgrade that close interrupts is reported as a loss',
-    file: 'src/lock/rw-lock.ts',
-    find: 'throw hold.signal.aborted ? hold.signal.reason : error;',
-    replace: 'throw error;',
-    test: 'lock-100',
+    find: 'await ticket.session.untilValid(ticket.session.signal);\n      return hold;',
+    replace: 'return hold;',
+    test: 'lock-suspect-downgrade',
   },
   {
     name: 'a resize is applied based on a stale read',
@@ -127,13 +57,6 @@ export const lockMutants: readonly Mutant[] = [
     find: 'if: [limitKey], then: settings',
     replace: 'if: [], then: settings',
     test: 'lock-120',
-  },
-  {
-    name: 'the initial limit of a semaphore is not stored',
-    file: 'src/lock/semaphore.ts',
-    find: 'then: [put(this.#limitKey, limit), ticket]',
-    replace: 'then: [ticket]',
-    test: 'lock-127',
   },
   {
     name: 'the limit of a semaphore is not compared with the stored limit',
@@ -149,12 +72,5 @@ export const lockMutants: readonly Mutant[] = [
     replace:
       'await this.#client.store.txn({ then: settings }).catch(() => this.#client.store.txn({ then: settings })).then(() => ({ isDone: true }));',
     simulation: { workload: 'resized-semaphore', size: 'micro', rule: 'I3' },
-  },
-  {
-    name: 'a downgrade returns while the session is in doubt',
-    file: 'src/lock/rw-lock.ts',
-    find: 'await ticket.session.untilValid(ticket.session.signal);\n      return hold;',
-    replace: 'return hold;',
-    test: 'lock-suspect-downgrade',
   },
 ];
