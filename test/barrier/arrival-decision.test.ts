@@ -79,7 +79,7 @@ describe.each(networkFaults)('an arrival sent in a request %s', (_, inject) => {
 });
 
 describe.each(networkFaults)('a proposal %s', (_, inject) => {
-  it('trips its own round once and does not trip a later round #barrier-1', async () => {
+  it('trips its own round once and does not trip a later round', async () => {
     await using world = await World.open();
     const [a, b] = await two(world);
     const first = a.wait();
@@ -145,7 +145,7 @@ describe.each(networkFaults)('a withdrawal %s', (_, inject) => {
 
 describe('a round', () => {
   // guarantees.md: member-crash
-  it('breaks for all parties when one crashes, and the next round is unaffected #barrier-3', async () => {
+  it('breaks for all parties when one crashes, and the next round is unaffected', async () => {
     await using world = await World.open();
     world.allowKeys(cyclicAt('b'));
     const [a, b, c] = await three(world, 4);
@@ -169,7 +169,7 @@ describe('a round', () => {
   });
 
   // guarantees.md: barrier-agreement
-  it('trips even if the last party crashes before it proposes the outcome #barrier-4', async () => {
+  it('trips even if the last party crashes before it proposes the outcome', async () => {
     await using world = await World.open();
     const [a, b] = await two(world);
     const first = a.wait();
@@ -319,7 +319,7 @@ describe('a round', () => {
     await expectClean(world, [a, b]);
   });
 
-  it('continues when one of several parties in the same process aborts #barrier-9', async () => {
+  it('continues when one of several parties in the same process aborts', async () => {
     await using world = await World.open();
     const [a, b] = await two(world, 3);
     const stop = new AbortController();
@@ -343,7 +343,7 @@ describe('a round', () => {
     await expectClean(world, [b, c]);
   });
 
-  it('keeps waiting when a party closes its Conclave while its arrival is in flight #barrier-10', async () => {
+  it('keeps waiting when a party closes its Conclave while its arrival is in flight', async () => {
     await using world = await World.open();
     const [a, b, c] = await three(world);
     const first = watched(world, c.barrier.wait());
@@ -424,7 +424,7 @@ describe('a round', () => {
   });
 
   // guarantees.md: party-crash
-  it('leaves only a few keys regardless of how many rounds run #barrier-11', async () => {
+  it('leaves only a few keys regardless of how many rounds run', async () => {
     await using world = await World.open();
     const members = await three(world);
     let peak = 0;

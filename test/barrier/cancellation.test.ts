@@ -145,7 +145,7 @@ describe('a party that stops waiting to leave', () => {
     await world.run(Promise.all([leaving, mine.leave()]));
   });
 
-  it('completes the round if no other party has noticed that all have left #barrier-complete', async () => {
+  it('completes the round if no other party has noticed that all have left', async () => {
     await using world = await World.open();
     const { a, b, mine, theirs } = await inside(world);
     const leaving = theirs.leave();
@@ -155,7 +155,7 @@ describe('a party that stops waiting to leave', () => {
     await world.run(Promise.all([a.close(), mine.leave(), leaving]));
   });
 
-  it('deletes the outcome even if a party of the next round has arrived #barrier-leave-cleanup', async () => {
+  it('deletes the outcome even if a party of the next round has arrived', async () => {
     await using world = await World.open();
     const { a, b, mine, theirs } = await inside(world);
     const next = theirs
@@ -208,7 +208,7 @@ describe('a party that closes before it sees the round trip', () => {
   }
 
   // guarantees.md: barrier-close
-  it('runs its callback with an aborted signal, and close waits for it #barrier-15', async () => {
+  it('runs its callback with an aborted signal, and close waits for it', async () => {
     await using world = await World.open();
     const { a, running, leaving } = await tripUnseen(world, async ({ signal }, client) => {
       const reason: unknown = signal.reason;
@@ -233,7 +233,7 @@ describe('a party that closes before it sees the round trip', () => {
     expect(await world.run(leaving.promise)).toBeUndefined();
   });
 
-  it('does not start its callback after close has returned #barrier-after-close', async () => {
+  it('does not start its callback after close has returned', async () => {
     await using world = await World.open();
     const client = await opened(world, ttlMs);
     const own = await client.withSession();

@@ -115,7 +115,7 @@ export function cyclicBarrierContract(start: () => Promise<Backend>): void {
       expect(await outcome(Promise.all([waiting, other.wait()]))).toHaveLength(2);
     });
 
-    it('rejects a caller with a different number of parties, and continues the round #barrier-12', async () => {
+    it('rejects a caller with a different number of parties, and continues the round', async () => {
       const place = newPlace();
       const { one, other, untilArrived, untilGone } = at(2, place);
       const waiting = one.wait();

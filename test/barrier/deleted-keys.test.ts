@@ -67,7 +67,7 @@ describe('while one party is inside a double barrier and one is leaving, an oper
     expect(await keysBelow(world, doubleAt('b'))).toEqual([]);
   });
 
-  it('the outcome, and a new party still cannot enter #barrier-outcome-deleted', async () => {
+  it('the outcome, and a new party still cannot enter', async () => {
     await using world = await World.open();
     const { a, theirs } = await halfLeft(world);
 

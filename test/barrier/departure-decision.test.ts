@@ -158,7 +158,7 @@ describe('a round inside a double barrier', () => {
   });
 
   // guarantees.md: round-closed
-  it('aborts the signal of a party whose Conclave closes, and close waits for the callback #barrier-14', async () => {
+  it('aborts the signal of a party whose Conclave closes, and close waits for the callback', async () => {
     await using world = await World.open();
     const [a, b] = await members(world, 2);
     let finish = (): void => {};
@@ -199,7 +199,7 @@ describe('a round inside a double barrier', () => {
     await expectClean(world, all);
   });
 
-  it('treats a party that leaves while etcd is over quota as crashed #barrier-16', async () => {
+  it('treats a party that leaves while etcd is over quota as crashed', async () => {
     await using world = await World.open();
     const all = await inside(world, 2);
     const [a, b] = all as [(typeof all)[0], (typeof all)[0]];
@@ -215,7 +215,7 @@ describe('a round inside a double barrier', () => {
     await expectClean(world, all);
   });
 
-  it('rejects an extra party once all have arrived, even before it trips #barrier-17', async () => {
+  it('rejects an extra party once all have arrived, even before it trips', async () => {
     await using world = await World.open();
     const all = await members(world, 2);
     const [a, b] = all as [Member, Member];

@@ -97,7 +97,7 @@ describe.each(networkFaults)('a request %s', (_, inject) => {
 
 describe('a waiter at a gate', () => {
   // guarantees.md: gate-open
-  it('passes even if the gate was closed again before the waiter saw it open #barrier-21', async () => {
+  it('passes even if the gate was closed again before the waiter saw it open', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world), await opened(world)];
     await a.gate('g').close();
@@ -130,7 +130,7 @@ describe('a waiter at a gate', () => {
     await world.run(waiting.promise);
   });
 
-  it('needs no session, survives a session loss, and leaves no watch #barrier-22', async () => {
+  it('needs no session, survives a session loss, and leaves no watch', async () => {
     await using world = await World.open();
     const [a, b, c] = [await opened(world), await world.client(), await opened(world)];
     await a.gate('g').close();
@@ -204,7 +204,7 @@ describe('a waiter at a gate', () => {
 });
 
 describe('a gate', () => {
-  it('is independent of an election whose prefix equals its key #barrier-23', async () => {
+  it('is independent of an election whose prefix equals its key', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world), await opened(world)];
     await a.gate({ path: 'conclave/x/' }).close();
@@ -221,7 +221,7 @@ describe('a gate', () => {
     expect(waiting.isResolved).toBe(true);
   });
 
-  it('that is closed with whileAlive while its Conclave closes rejects with ClosedError #gate-closed-error', async () => {
+  it('that is closed with whileAlive while its Conclave closes rejects with ClosedError', async () => {
     await using world = await World.open();
     const a = await opened(world);
     world.delayRequest(a, { method: 'txn', where: writes('/gate/'), ms: 100, isSilent: true });
@@ -248,7 +248,7 @@ describe('a gate', () => {
     }
   });
 
-  it('with a path keeps the lease on its key while it is being opened #barrier-24', async () => {
+  it('with a path keeps the lease on its key while it is being opened', async () => {
     await using world = await World.open();
     const [a, c] = [await opened(world), await opened(world)];
     await a.gate({ path: gateKey }).close({ whileAlive: true });
@@ -314,7 +314,7 @@ describe('a latch', () => {
     await latch.reset();
   });
 
-  it('rejects a waiter on reset, even if the next latch already exists #barrier-26', async () => {
+  it('rejects a waiter on reset, even if the next latch already exists', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world), await opened(world)];
     const latch = a.latch('l', { count: 2 });

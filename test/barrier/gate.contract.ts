@@ -97,7 +97,7 @@ export function gateContract(start: () => Promise<Backend>): void {
     });
   });
 
-  it('opening by path writes the key again and then deletes it, because Go clients before 3.6 wait for both events #barrier-27', async () => {
+  it('opening by path writes the key again and then deletes it, because Go clients before 3.6 wait for both events', async () => {
     const path = `/go/${Math.floor(performance.now())}`;
     const gate = harness.one.gate({ path });
     await gate.close();

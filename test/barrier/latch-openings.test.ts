@@ -18,7 +18,7 @@ function putsIn(ops: readonly Op[]): readonly string[] {
 // guarantees.md: latch-open
 describe('a waiter at a latch that opens and is reset', () => {
   it.each([0, 1, 20])(
-    'passes if that happens between its read and its watch, after %i arrivals #latch-brief-opening',
+    'passes if that happens between its read and its watch, after %i arrivals',
     async (arrived) => {
       await using world = await World.open();
       const [a, b] = [await opened(world), await opened(world)];
@@ -57,7 +57,7 @@ describe('a waiter at a latch that opens and is reset', () => {
     await latch.reset();
   });
 
-  it('does not pass if that happened before its call #latch-earlier-opening', async () => {
+  it('does not pass if that happened before its call', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world), await opened(world)];
     const latch = a.latch('l', { count: 1 });
@@ -73,7 +73,7 @@ describe('a waiter at a latch that opens and is reset', () => {
     expect(early.isResolved).toBe(true);
   });
 
-  it('passes even if its read returns after the read of a later waiter #latch-slow-read', async () => {
+  it('passes even if its read returns after the read of a later waiter', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world), await opened(world)];
     const latch = a.latch('l', { count: 1 });
@@ -104,7 +104,7 @@ describe('a latch', () => {
     expect(await world.run(waiting, { limitMs: 1_000 })).toMatchObject({ code: 'CONFLICT' });
   });
 
-  it('is looked up once for arrivals through many objects #latch-shared-generation', async () => {
+  it('is looked up once for arrivals through many objects', async () => {
     await using world = await World.open();
     const a = await opened(world);
     const before = world.calls(a).length;
@@ -117,7 +117,7 @@ describe('a latch', () => {
     await a.latch('l', { count: 20 }).reset();
   });
 
-  it('starts from zero after an operator deletes its count #latch-count-deleted', async () => {
+  it('starts from zero after an operator deletes its count', async () => {
     await using world = await World.open();
     const latch = (await opened(world)).latch('l', { count: 3 });
     await arrive(latch, 0, 2);
@@ -135,7 +135,7 @@ describe('calls that are not awaited take effect in call order, even through dif
   const puts = ({ then }: RequestTo<'txn'>): boolean =>
     putsIn(then).some((key) => /\/(gate|latch|semaphore)\//.test(key));
 
-  it('at a gate #gate-call-order', async () => {
+  it('at a gate', async () => {
     await using world = await World.open();
     const a = await opened(world);
     world.delayRequest(a, { method: 'txn', where: puts, ms: 100, isSilent: true });
@@ -147,7 +147,7 @@ describe('calls that are not awaited take effect in call order, even through dif
     expect(await keysBelow(world, 'conclave/gate/')).toEqual([]);
   });
 
-  it('at a semaphore #resize-call-order', async () => {
+  it('at a semaphore', async () => {
     await using world = await World.open();
     world.allowKeys('conclave/semaphore/');
     const a = await opened(world);
@@ -158,7 +158,7 @@ describe('calls that are not awaited take effect in call order, even through dif
     expect(await a.semaphore('s').inspect()).toMatchObject({ limit: 1 });
   });
 
-  it('at a latch #latch-call-order', async () => {
+  it('at a latch', async () => {
     await using world = await World.open();
     const a = await opened(world);
     const latch = (): Latch => a.latch('l', { count: 3 });
@@ -172,7 +172,7 @@ describe('calls that are not awaited take effect in call order, even through dif
     await latch().reset();
   });
 
-  it('so that a read sees an earlier reset #latch-read-order', async () => {
+  it('so that a read sees an earlier reset', async () => {
     await using world = await World.open();
     const latch = (await opened(world)).latch('l', { count: 1 });
     await latch.arrive();
@@ -185,7 +185,7 @@ describe('calls that are not awaited take effect in call order, even through dif
     expect(remaining).toBe(1);
   });
 
-  it('except that arrivals do not wait for each other #latch-concurrent-arrivals', async () => {
+  it('except that arrivals do not wait for each other', async () => {
     await using world = await World.open();
     const a = await opened(world);
     const latch = a.latch('l', { count: 20 });

@@ -99,7 +99,7 @@ describe('parties in a single process', () => {
         await sequentially(world, parties, (i) => entries[i]!.leave());
       },
     ],
-  ])('have a constant cost per party at %s #barrier-29', async (_, meet) => {
+  ])('have a constant cost per party at %s', async (_, meet) => {
     const count = 60;
 
     const { read, evaluated, scanned, requests } = await costOf(count, meet);
@@ -111,7 +111,7 @@ describe('parties in a single process', () => {
     expect(requests).toBeLessThanOrEqual(3 * count);
   });
 
-  it('send one proposal, even if it is slow and more parties arrive #barrier-30', async () => {
+  it('send one proposal, even if it is slow and more parties arrive', async () => {
     await using world = await World.open();
     const client = await opened(world, ttlMs);
     const other = await opened(world, ttlMs);
@@ -129,7 +129,7 @@ describe('parties in a single process', () => {
     await world.advance(2_000);
   });
 
-  it('learn of the outcome that they wrote even if their watch lags #barrier-lagging-watch', async () => {
+  it('learn of the outcome that they wrote even if their watch lags', async () => {
     await using world = await World.open();
     const client = await opened(world, ttlMs);
     const waiting = watched(
@@ -146,7 +146,7 @@ describe('parties in a single process', () => {
     expect(await last).toMatchObject({ index: 2 });
   });
 
-  it('ignore watch events that a response has overtaken #barrier-7', async () => {
+  it('ignore watch events that a response has overtaken', async () => {
     await using world = await World.open();
     const client = await opened(world, ttlMs);
     const other = await opened(world, ttlMs);
@@ -171,7 +171,7 @@ describe('parties in a single process', () => {
     expect(rounds).toMatchObject([{ index: 0 }, { index: 1 }, { index: 2 }]);
   });
 
-  it('leave a double barrier in a few requests #barrier-shared-requests', async () => {
+  it('leave a double barrier in a few requests', async () => {
     await using world = await World.open();
     const client = await opened(world, ttlMs);
     const parties = 50;
@@ -185,7 +185,7 @@ describe('parties in a single process', () => {
     expect(await keysBelow(world, doubleAt('b'))).toEqual([]);
   });
 
-  it('leave no keys behind if the first removal is delayed #barrier-last-removal', async () => {
+  it('leave no keys behind if the first removal is delayed', async () => {
     await using world = await World.open();
     const client = await opened(world, ttlMs);
     const waiting = all(3, () => client.cyclicBarrier('b', { parties: 4 }).wait());
@@ -201,7 +201,7 @@ describe('parties in a single process', () => {
     expect(await keysBelow(world, cyclicAt('b'))).toEqual([]);
   });
 
-  it('do not break a round for a crash that preceded them #barrier-unwitnessed', async () => {
+  it('do not break a round for a crash that preceded them', async () => {
     await using world = await World.open();
     const [client, crashed, other] = [
       await opened(world, ttlMs),
@@ -229,7 +229,7 @@ describe('parties in a single process', () => {
     expect(rounds).toMatchObject([{ index: 0 }, { index: 1 }, { index: 2 }]);
   });
 
-  it('send nothing more in an event loop turn that has taken too long #barrier-turns', async () => {
+  it('send nothing more in an event loop turn that has taken too long', async () => {
     await using world = await World.open();
     const client = await opened(world, ttlMs);
     const stop = { waiting: new AbortController(), leaving: new AbortController() };

@@ -15,7 +15,7 @@ describe.each(arrivals)('a %s barrier over quota', (kind, arriveAt) => {
     outcome(arriveAt(client, parties, options));
 
   // guarantees.md: barrier-outage
-  it('lets parties give up immediately, and their close does not break the round #barrier-quota', async () => {
+  it('lets parties give up immediately, and their close does not break the round', async () => {
     await using world = await World.open();
     const [a, b, c] = await clients(world);
     const stop = new AbortController();
@@ -57,7 +57,7 @@ describe.each(arrivals)('a %s barrier over quota', (kind, arriveAt) => {
     await world.run(Promise.all([waiting.promise, arrive(a, 2)]));
   });
 
-  it('can record a withdrawal from the first arrival on #barrier-first-arrival', async () => {
+  it('can record a withdrawal from the first arrival on', async () => {
     await using world = await World.open();
     const client = await opened(world, ttlMs);
     void arrive(client, 2);
@@ -67,7 +67,7 @@ describe.each(arrivals)('a %s barrier over quota', (kind, arriveAt) => {
     expect(withdrawal).toBe(ticket);
   });
 
-  it('detects crashes again once there is space #barrier-quota-crash', async () => {
+  it('detects crashes again once there is space', async () => {
     await using world = await World.open();
     const [a, b, c] = await clients(world);
     const [waiting] = [arrive(a, 4), arrive(b, 4), arrive(c, 4, { timeoutMs: 100 })];
@@ -82,7 +82,7 @@ describe.each(arrivals)('a %s barrier over quota', (kind, arriveAt) => {
     expect(await world.run(waiting)).toMatchObject({ code: 'BROKEN_BARRIER', party: 'client-2' });
   });
 
-  it('is not broken by the arrival that exceeds the quota #barrier-quota-arrival', async () => {
+  it('is not broken by the arrival that exceeds the quota', async () => {
     await using world = await World.open();
     const [a, b] = await clients(world);
     const waiting = arrive(a, 3);

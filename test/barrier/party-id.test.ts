@@ -54,7 +54,7 @@ describe.each(arrivals)('a party id at a %s barrier', (kind, arriveAt) => {
     expect(await keysBelow(world, `${start}in/`)).toHaveLength(1);
   });
 
-  it('does not replace a party whose round has tripped #barrier-id-tripped', async () => {
+  it('does not replace a party whose round has tripped', async () => {
     await using world = await World.open();
     const [a, b, c] = await clients(world);
     const first = arrive(a, 'a');
@@ -71,7 +71,7 @@ describe.each(arrivals)('a party id at a %s barrier', (kind, arriveAt) => {
     expect(await world.run(first)).toMatchObject({ index: 0 });
   });
 
-  it('costs no request, and leaves no key #barrier-id-cost', async () => {
+  it('costs no request, and leaves no key', async () => {
     const requestsWith = async (ids: readonly (string | undefined)[]): Promise<number> => {
       await using world = await World.open();
       const client = await opened(world, ttlMs);
@@ -101,7 +101,7 @@ describe.each(arrivals)('a party id at a %s barrier', (kind, arriveAt) => {
   });
 });
 
-it('an arrival with an id overtakes the removal of its previous ticket at no cost #barrier-id-next', async () => {
+it('an arrival with an id overtakes the removal of its previous ticket at no cost', async () => {
   await using world = await World.open();
   const client = await opened(world, ttlMs);
   const before = world.calls(client).length;

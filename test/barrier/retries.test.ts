@@ -108,7 +108,7 @@ describe.each(arrivals)('a retry at a %s barrier', (kind, arriveAt) => {
     await world.advance(2 * ttlMs);
   });
 
-  it('fences the lease extension that requested the ticket #barrier-retry-extension', async () => {
+  it('fences the lease extension that requested the ticket', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: ttlMs, keysPerLease: 1 });
     await client.mutex('fills the first lease').acquire();
@@ -128,7 +128,7 @@ describe.each(arrivals)('a retry at a %s barrier', (kind, arriveAt) => {
     }
   });
 
-  it('breaks no round, and leaves the locks of the lost session their margin #barrier-retry-margin', async () => {
+  it('breaks no round, and leaves the locks of the lost session their margin', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world, ttlMs), await opened(world, ttlMs)];
     await client.mutex('m').acquire();
@@ -144,7 +144,7 @@ describe.each(arrivals)('a retry at a %s barrier', (kind, arriveAt) => {
     await world.advance(ttlMs);
   });
 
-  it('keeps its record while the lease exists, and no longer #barrier-retry-records', async () => {
+  it('keeps its record while the lease exists, and no longer', async () => {
     for (const laterMs of [0, ttlMs]) {
       await using world = await World.open();
       const client = await opened(world, ttlMs);
@@ -158,7 +158,7 @@ describe.each(arrivals)('a retry at a %s barrier', (kind, arriveAt) => {
     }
   });
 
-  it('sends no extra request after a confirmed withdrawal #barrier-retry-cost', async () => {
+  it('sends no extra request after a confirmed withdrawal', async () => {
     await using world = await World.open();
     const client = await opened(world, ttlMs);
     await arrive(client, { timeoutMs: 0 });
@@ -171,7 +171,7 @@ describe.each(arrivals)('a retry at a %s barrier', (kind, arriveAt) => {
 describe('a double barrier', () => {
   const barrier = (client: Conclave, parties = 2) => client.doubleBarrier('b', { parties });
 
-  it('is not blocked by the ticket of its own rejected leave #barrier-retry-leave', async () => {
+  it('is not blocked by the ticket of its own rejected leave', async () => {
     await using world = await World.open();
     const client = await opened(world, ttlMs);
     const entry = await barrier(client, 1).enter({ id: 'a' });
@@ -185,7 +185,7 @@ describe('a double barrier', () => {
     await world.advance(ttlMs);
   });
 
-  it('keeps the ticket of a call that gives up after the trip #barrier-retry-tripped', async () => {
+  it('keeps the ticket of a call that gives up after the trip', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world, ttlMs), await opened(world, ttlMs)];
     const entering = barrier(client).enter({ timeoutMs: 100 });
@@ -235,7 +235,7 @@ describe('a double barrier', () => {
     await world.advance(ttlMs);
   });
 
-  it('enters and leaves with a session in doubt, even if the timeout passes #barrier-doubt-resolved', async () => {
+  it('enters and leaves with a session in doubt, even if the timeout passes', async () => {
     await using world = await World.open();
     const client = await opened(world, ttlMs);
     world.delayReply(client, { method: 'keepAlive', ms: 500 });

@@ -31,7 +31,7 @@ describe('a ticket with a reused name at a cyclic barrier', () => {
     expect(await keysIn(world, 'id')).toEqual(markers);
   });
 
-  it('is not removed in place of a rejected call that had the name #barrier-reuse-abandoned', async () => {
+  it('is not removed in place of a rejected call that had the name', async () => {
     await using world = await World.open();
     const [client, twin] = [await opened(world), await opened(world)];
     void arrive(twin, { id: 'a' }, 9);
@@ -53,7 +53,7 @@ describe('a ticket with a reused name at a cyclic barrier', () => {
     expect(await keysIn(world, 'in')).toHaveLength(3);
   });
 
-  it('is not removed if it is created during the search for the previous ticket #barrier-reuse-listing', async () => {
+  it('is not removed if it is created during the search for the previous ticket', async () => {
     await using world = await World.open();
     const [client, twin] = [await opened(world), await opened(world)];
     for (const id of ['a', 'b']) void arrive(twin, { id }, 9);

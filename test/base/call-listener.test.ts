@@ -4,7 +4,7 @@ import { whenAborted } from '../../src/base/when-aborted.js';
 
 afterEach(() => void vi.restoreAllMocks());
 
-it('a listener that throws skips no other listener, and its error is still reported #throwing-listener', () => {
+it('a listener that throws skips no other listener, and its error is still reported', () => {
   const reject = vi.spyOn(Promise, 'reject').mockResolvedValue(undefined);
   const error = new Error('from a listener');
   const [cancellation, controller] = [new Cancellation(), new AbortController()];

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { CallOrder } from '../../src/base/call-order.js';
 import { Cancellation } from '../../src/base/cancellation.js';
 
-it('runs the calls for one key in order, even if one fails and another aborts #call-order', async () => {
+it('runs the calls for one key in order, even if one fails and another aborts', async () => {
   const order = new CallOrder();
   const [never, aborting] = [new Cancellation(), new Cancellation()];
   const started: string[] = [];

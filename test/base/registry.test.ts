@@ -6,7 +6,7 @@ const stateOf = (registry: Registry<object>, name: string): Promise<object> =>
   registry.use(name, create, async (state) => state);
 
 describe('a registry', () => {
-  it('shares the state of a name until its last user ends, even with an error #registry-users', async () => {
+  it('shares the state of a name until its last user ends, even with an error', async () => {
     const registry = new Registry<object>();
     let fail: (error: Error) => void = () => {};
     const long = registry.use('a', create, () => new Promise((_, reject) => (fail = reject)));
@@ -17,7 +17,7 @@ describe('a registry', () => {
     expect(registry.size).toBe(0);
   });
 
-  it('keeps only the most recently used idle names, and every name in use #registry-idle', async () => {
+  it('keeps only the most recently used idle names, and every name in use', async () => {
     const registry = new Registry<object>({ maxIdle: 2 });
     const busy = await stateOf(registry, 'busy');
     void registry.use('busy', create, () => new Promise(() => {}));

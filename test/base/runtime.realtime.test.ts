@@ -64,7 +64,7 @@ it('a timeout can be canceled until it fires', async () => {
   expect(events).toEqual([]);
 });
 
-it('after a long event loop turn, 100 waiters resume per turn in FIFO order #base-1', async () => {
+it('after a long event loop turn, 100 waiters resume per turn in FIFO order', async () => {
   const untilLoopTurns = (): Promise<void> | undefined => systemRuntime.untilLoopTurns?.();
   await untilLoopTurns();
   stall(50);

@@ -84,7 +84,7 @@ it('reports connected: false after close, without sending a request', async () =
   expect(world.calls(client).length).toBe(before);
 });
 
-it('sends no request for a closed bound session, even if the store is still in use #hold-10', async () => {
+it('sends no request for a closed bound session, even if the store is still in use', async () => {
   await using world = await World.open();
   const client = await world.client();
   const bound = await client.withSession();

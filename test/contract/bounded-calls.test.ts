@@ -16,7 +16,5 @@ describe('calls that wait for each other', () => {
     checkOutage(method, { network: 'drops responses', session: 'expires' }, isFull ? count : 200),
   );
 
-  it.each(queuedMethods)('$name succeeds on a slow etcd #backlog-burst', (method) =>
-    checkBurst(method, count),
-  );
+  it.each(queuedMethods)('$name succeeds on a slow etcd', (method) => checkBurst(method, count));
 });

@@ -132,7 +132,7 @@ describe.each(writes)('an abort of %s', (_name, call) => {
   });
 });
 
-it('reports an unknown outcome if an abort leaves one of two holders unasked #abort-asking-several', async () => {
+it('reports an unknown outcome if an abort leaves one of two holders unasked', async () => {
   await using world = await World.open();
   const semaphore = (await world.client()).semaphore('s', { limit: 2 });
   const holds = await world.run(Promise.all([semaphore.acquire(), semaphore.acquire()]));
@@ -158,7 +158,7 @@ describe('an aborted addition', () => {
     return { client, counter, controller: new AbortController() };
   }
 
-  it('resolves if it was sent and applied #counter-abort-in-flight', async () => {
+  it('resolves if it was sent and applied', async () => {
     await using world = await World.open();
     const { counter, controller } = await slowCounter(world);
     const sent = counter.add(1, { signal: controller.signal });
@@ -197,7 +197,7 @@ describe('an aborted addition', () => {
     await world.advance(20_000);
   });
 
-  it('does not fail the additions that share its transaction #counter-shared-abort', async () => {
+  it('does not fail the additions that share its transaction', async () => {
     await using world = await World.open();
     const { counter, controller } = await slowCounter(world);
     await world.run((await world.client()).counter('n').set(100)); // forces a second attempt

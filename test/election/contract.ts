@@ -228,7 +228,7 @@ export function elections(start: () => Promise<Backend>): void {
     expect(leadership.isHeld()).toBe(true);
   });
 
-  it('an election by path stores the raw value, and any application can lead by writing there #election-2', async () => {
+  it('an election by path stores the raw value, and any application can lead by writing there', async () => {
     const path = `go/${randomUUID()}`;
     const election = one.conclave.election({ path });
     const leadership = await election.campaign('{"v":2}'); // any string, even one that resembles a newer ticket format
@@ -275,7 +275,7 @@ export function elections(start: () => Promise<Backend>): void {
     expect(await election.leader()).toBeUndefined();
   });
 
-  it('invalid arguments, aborted signals and a closed Conclave are rejected before any request #election-3', async () => {
+  it('invalid arguments, aborted signals and a closed Conclave are rejected before any request', async () => {
     const { conclave, transport } = countedClient(backend);
     for (const place of ['', { path: '' }, '\ud800', null, 5])
       expect(() => conclave.election(place as string)).toThrow(TypeError);

@@ -26,7 +26,7 @@ it('lead does not report a callback that rethrows the reason it was stopped with
 it.each([
   ['its confirmation', ['next']],
   ['its wait for the target', ['other', 'next']],
-])('a transfer under lead outlasts a long outage during %s #transfer-outage', async (_, waiting) => {
+])('a transfer under lead outlasts a long outage during %s', async (_, waiting) => {
   await using world = await World.open();
   const client = await world.client({ sessionTtlMs: 60_000 });
   const stop = new AbortController();
@@ -59,7 +59,7 @@ it.each([
 });
 
 // guarantees.md: observers-complete
-it('an observer reports a leader that came and went between two campaigns of its process #observe-short-term', async () => {
+it('an observer reports a leader that came and went between two campaigns of its process', async () => {
   await using world = await World.open();
   const [other, client] = [await world.client(), await world.client()];
   const observer = new Observer(client.election('e'));

@@ -91,7 +91,7 @@ describe('lead', () => {
     expect(work.most).toBe(1);
   });
 
-  it('pauses before every new campaign if its callback returns immediately #election-5', async () => {
+  it('pauses before every new campaign if its callback returns immediately', async () => {
     await using world = await World.open();
     const client = await world.client();
     const other = await world.client();
@@ -120,7 +120,7 @@ describe('lead', () => {
   });
 
   // guarantees.md: one-leader-callback
-  it('forwards the abort reason to its callback, and keeps leading until the callback finishes #election-6', async () => {
+  it('forwards the abort reason to its callback, and keeps leading until the callback finishes', async () => {
     await using world = await World.open();
     const client = await world.client();
     const other = await world.client();
@@ -165,7 +165,7 @@ describe('lead', () => {
   });
 
   // guarantees.md: one-leader-callback
-  it('resolves after drainTimeoutMs, and keeps the key until the callback finishes #election-7', async () => {
+  it('resolves after drainTimeoutMs, and keeps the key until the callback finishes', async () => {
     await using world = await World.open();
     const client = await world.client();
     const other = await world.client();
@@ -189,7 +189,7 @@ describe('lead', () => {
     await (await next).resign();
   });
 
-  it('resolves without sending a request if its signal is already aborted #election-8', async () => {
+  it('resolves without sending a request if its signal is already aborted', async () => {
     await using world = await World.open();
     const client = await world.client();
     const work = new Work(world);
@@ -237,7 +237,7 @@ describe('lead', () => {
     await expect(world.run(trying, { limitMs: 0 })).resolves.toBeUndefined();
   });
 
-  it('resolves if the abort coincides with the loss of its session #election-9', async () => {
+  it('resolves if the abort coincides with the loss of its session', async () => {
     await using world = await World.open();
     const client = await world.client();
     const own = await client.withSession();
@@ -286,7 +286,7 @@ describe('lead', () => {
     expect(await leading).toBe(error);
   });
 
-  it('passes errors to onError, and campaigns again with exponential backoff of up to a minute #election-10', async () => {
+  it('passes errors to onError, and campaigns again with exponential backoff of up to a minute', async () => {
     await using world = await World.open();
     const client = await world.client();
     const stop = new AbortController();
@@ -315,7 +315,7 @@ describe('lead', () => {
     });
   });
 
-  it('resets the backoff after its callback returns #election-11', async () => {
+  it('resets the backoff after its callback returns', async () => {
     await using world = await World.open();
     const client = await world.client();
     const stop = new AbortController();
@@ -337,7 +337,7 @@ describe('lead', () => {
     expect(delays[4]).toBeLessThanOrEqual(1_000);
   });
 
-  it('does not shorten a long pauseMs after an error #election-12', async () => {
+  it('does not shorten a long pauseMs after an error', async () => {
     await using world = await World.open();
     const client = await world.client();
     const stop = new AbortController();
@@ -406,7 +406,7 @@ describe('lead, when the leadership is lost,', () => {
     await leading;
   });
 
-  it('campaigns again promptly after every loss #election-13', async () => {
+  it('campaigns again promptly after every loss', async () => {
     await using world = await World.open();
     const client = await world.client();
     const work = new Work(world);
@@ -443,7 +443,7 @@ describe('lead, when the leadership is lost,', () => {
         { cause: (signal.reason as Error).cause },
       ),
   };
-  it.each(Object.entries(consequences))('does not report %s as an error #election-14', async (_, errorOf) => {
+  it.each(Object.entries(consequences))('does not report %s as an error', async (_, errorOf) => {
     await using world = await World.open();
     const client = await world.client();
     const work = new Work(world);
@@ -464,7 +464,7 @@ describe('lead, when the leadership is lost,', () => {
     expect(errors).toEqual([]);
   });
 
-  it('does not report a write that was rejected because the ticket was deleted #election-15', async () => {
+  it('does not report a write that was rejected because the ticket was deleted', async () => {
     await using world = await World.open();
     const client = await world.client();
     const errors: unknown[] = [];
@@ -488,7 +488,7 @@ describe('lead, when the leadership is lost,', () => {
     expect(errors).toEqual([]);
   });
 
-  it('still reports an unrelated error from its callback #election-16', async () => {
+  it('still reports an unrelated error from its callback', async () => {
     await using world = await World.open();
     const client = await world.client();
     const work = new Work(world);
@@ -502,7 +502,7 @@ describe('lead, when the leadership is lost,', () => {
     expect(await leading).toBe(error);
   });
 
-  it('reports the loss of another lock that its callback acquired #election-17', async () => {
+  it('reports the loss of another lock that its callback acquired', async () => {
     await using world = await World.open();
     const client = await world.client();
     for (const Kind of [HoldLostError, FencedOutError]) {
@@ -546,7 +546,7 @@ describe('lead, when the leadership is lost,', () => {
     await observer.stop();
   });
 
-  it('rejects with SessionLostError under withSession once its callback finishes #election-18', async () => {
+  it('rejects with SessionLostError under withSession once its callback finishes', async () => {
     await using world = await World.open();
     const client = await world.client();
     const own = await client.withSession();
@@ -564,7 +564,7 @@ describe('lead, when the leadership is lost,', () => {
     expect(work.held).toHaveLength(1);
   });
 
-  it('campaigns again if its ticket is deleted from the wait queue #election-19', async () => {
+  it('campaigns again if its ticket is deleted from the wait queue', async () => {
     await using world = await World.open();
     const [client, other] = [await world.client(), await world.client()];
     const leadership = await other.election('e').campaign('other');
@@ -585,7 +585,7 @@ describe('lead, when the leadership is lost,', () => {
     await leading;
   });
 
-  it('campaigns again once etcd is back under quota #election-20', async () => {
+  it('campaigns again once etcd is back under quota', async () => {
     await using world = await World.open();
     const client = await world.client();
     await (await client.mutex('warm-up').acquire()).release();
@@ -638,7 +638,7 @@ describe('lead, during shutdown,', () => {
     expect((await world.store.lease.list()).leases).toEqual([]);
   });
 
-  it('rejects after the drain timeout if its callback hangs, and leaves no timer #election-21', async () => {
+  it('rejects after the drain timeout if its callback hangs, and leaves no timer', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 5_000 });
     const work = new Work(world);
@@ -657,7 +657,7 @@ describe('lead, during shutdown,', () => {
     work.finish();
   });
 
-  it('makes close wait for a callback that has lost its leadership #election-22', async () => {
+  it('makes close wait for a callback that has lost its leadership', async () => {
     await using world = await World.open();
     const client = await world.client();
     const work = new Work(world);
@@ -674,7 +674,7 @@ describe('lead, during shutdown,', () => {
     expect(await leading).toBeInstanceOf(ClosedError);
   });
 
-  it('rejects with ClosedError immediately during the pause #election-23', async () => {
+  it('rejects with ClosedError immediately during the pause', async () => {
     await using world = await World.open();
     const client = await world.client();
     const leading = outcome(client.election('e').lead(() => {}, { pauseMs: 3_600_000 }));
@@ -716,7 +716,7 @@ describe('lead, during shutdown,', () => {
     }
   });
 
-  it('aborts every callback that started if its signal aborts at any point in a campaign #election-24', async () => {
+  it('aborts every callback that started if its signal aborts at any point in a campaign', async () => {
     for (let turns = 0; turns < 60; turns++) {
       await using world = await World.open();
       const client = await world.client();

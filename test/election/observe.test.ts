@@ -49,7 +49,7 @@ describe('observe', () => {
     await observer.stop();
   });
 
-  it('does not report the same leader and value again when a transfer is requested #election-25', async () => {
+  it('does not report the same leader and value again when a transfer is requested', async () => {
     await using world = await World.open();
     const [one, two] = [await world.client(), await world.client()];
     const leadership = await one.election('e').campaign('a');
@@ -88,7 +88,7 @@ describe('observe', () => {
   });
 
   // guarantees.md: observers-complete
-  it('misses no change between the initial read and the watch #election-26', async () => {
+  it('misses no change between the initial read and the watch', async () => {
     await using world = await World.open();
     const [one, two] = [await world.client(), await world.client()];
     const leadership = await one.election('e').campaign('a');
@@ -127,7 +127,7 @@ describe('observe', () => {
     await observer.stop();
   });
 
-  it('waits for etcd if it starts during an outage #election-27', async () => {
+  it('waits for etcd if it starts during an outage', async () => {
     await using world = await World.open();
     const [one, partitioned] = [await world.client(), await world.client()];
     await using leadership = await one.election('e').campaign('a');
@@ -369,7 +369,7 @@ describe('observe', () => {
     expect(await outcome(client.election('e').observe().next())).toBeInstanceOf(ClosedError);
   });
 
-  it('ends under withSession when that session is closed #election-29', async () => {
+  it('ends under withSession when that session is closed', async () => {
     await using world = await World.open();
     const client = await world.client();
     const own = await client.withSession();
@@ -382,7 +382,7 @@ describe('observe', () => {
     expect(world.watches(client)).toEqual([]);
   });
 
-  it('does not mistake a slow reader for a watch that dropped events #election-30', async () => {
+  it('does not mistake a slow reader for a watch that dropped events', async () => {
     await using world = await World.open();
     const [one, slow] = [await world.client({ sessionTtlMs: 600_000 }), await world.client()];
     const leadership = await one.election('e').campaign('0');

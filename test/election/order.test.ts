@@ -48,7 +48,7 @@ class Fixture {
 
 describe('candidates with equal priority', () => {
   // guarantees.md: candidate-order
-  it('keep their order and yield once each, even if later ones are faster #equals-yield-once', async () => {
+  it('keep their order and yield once each, even if later ones are faster', async () => {
     await using world = await World.open();
     const [fixture] = await Fixture.open(world);
     for (const n of [1, 2, 3, 4]) world.latency(await fixture.join(`w${n}`), { requestMs: 10 - 2 * n });
@@ -60,7 +60,7 @@ describe('candidates with equal priority', () => {
     expect(world.revision - before).toBe(6n); // a session, a ticket and four yields
   });
 
-  it('keep their order if one of them joined behind the higher priority #equals-keep-rank', async () => {
+  it('keep their order if one of them joined behind the higher priority', async () => {
     await using world = await World.open();
     const [fixture] = await Fixture.open(world);
     world.lagWatches(await fixture.join('early'), 1_000);
@@ -134,7 +134,7 @@ describe('a transfer', () => {
     expect(fixture.leaders).toEqual(['target', 'high']);
   });
 
-  it('accepts every key that its target has had #target-stays-addressable', async () => {
+  it('accepts every key that its target has had', async () => {
     for (const yields of [0, 1, 2]) {
       await using world = await World.open();
       const [fixture, leadership] = await Fixture.open(world);
@@ -154,7 +154,7 @@ describe('a transfer', () => {
   });
 
   // guarantees.md: atomic-transfer
-  it('that rejects does not change who leads next, even if the leader resigns immediately #rejected-transfer', async () => {
+  it('that rejects does not change who leads next, even if the leader resigns immediately', async () => {
     await using world = await World.open();
     const [fixture, leadership] = await Fixture.open(world);
     await fixture.join('first');
@@ -174,7 +174,7 @@ describe('a transfer', () => {
     expect(fixture.leaders).toEqual(['first', 'second', 'target']);
   });
 
-  it('resolves if it is aborted while the response to its confirmation is lost #confirmation-is-resolved', async () => {
+  it('resolves if it is aborted while the response to its confirmation is lost', async () => {
     await using world = await World.open();
     const [fixture, leadership] = await Fixture.open(world);
     await fixture.join('first');
@@ -223,7 +223,7 @@ describe('a transfer', () => {
     world.engine.noSpace = false;
   });
 
-  it('cannot be redirected once it has succeeded #one-successor', async () => {
+  it('cannot be redirected once it has succeeded', async () => {
     await using world = await World.open();
     const fixture = new Fixture(world, await world.client());
     const stop = new AbortController();
@@ -246,36 +246,33 @@ describe('a transfer', () => {
     expect(fixture.leaders).toEqual(['b', 'a']);
   });
 
-  it.for(['signal', 'close'])(
-    'succeeds in a callback that was stopped by %s #transfer-at-shutdown',
-    async (cause) => {
-      await using world = await World.open();
-      const fixture = new Fixture(world, await world.client());
-      const stop = new AbortController();
-      let isTransferred = false;
-      const work = async (leadership: Leadership): Promise<void> => {
-        while (!leadership.signal.aborted) await world.sleep(fixture.client, 10);
-        await leadership.transferTo(await fixture.keyOf('target'));
-        isTransferred = true;
-      };
-      const leading = outcome(fixture.election.lead(work, { signal: stop.signal }));
-      await world.settle();
-      await fixture.join('first');
-      await fixture.join('target');
+  it.for(['signal', 'close'])('succeeds in a callback that was stopped by %s', async (cause) => {
+    await using world = await World.open();
+    const fixture = new Fixture(world, await world.client());
+    const stop = new AbortController();
+    let isTransferred = false;
+    const work = async (leadership: Leadership): Promise<void> => {
+      while (!leadership.signal.aborted) await world.sleep(fixture.client, 10);
+      await leadership.transferTo(await fixture.keyOf('target'));
+      isTransferred = true;
+    };
+    const leading = outcome(fixture.election.lead(work, { signal: stop.signal }));
+    await world.settle();
+    await fixture.join('first');
+    await fixture.join('target');
 
-      if (cause === 'close') void fixture.client.close();
-      else stop.abort();
-      await world.run(leading);
-      await world.advance(100);
+    if (cause === 'close') void fixture.client.close();
+    else stop.abort();
+    await world.run(leading);
+    await world.advance(100);
 
-      expect(isTransferred).toBe(true);
-      expect(fixture.leaders).toEqual(['target', 'first']);
-    },
-  );
+    expect(isTransferred).toBe(true);
+    expect(fixture.leaders).toEqual(['target', 'first']);
+  });
 });
 
 describe('a value that is rejected', () => {
-  it('as too large causes no request #value-too-large', async () => {
+  it('as too large causes no request', async () => {
     await using world = await World.open();
     const [fixture, leadership] = await Fixture.open(world);
     const before = world.calls(fixture.client).length;
@@ -287,7 +284,7 @@ describe('a value that is rejected', () => {
     expect(world.calls(fixture.client)).toHaveLength(before);
   });
 
-  it('by etcd is not written by a later transfer #rejected-value-is-forgotten', async () => {
+  it('by etcd is not written by a later transfer', async () => {
     await using world = await World.open();
     const [fixture, leadership] = await Fixture.open(world);
     world.partition(await fixture.join('stalled'));

@@ -54,7 +54,7 @@ describe('priority', () => {
     await leadership.resign();
   });
 
-  it('requeues no ticket if all priorities are equal #election-31', async () => {
+  it('requeues no ticket if all priorities are equal', async () => {
     await using world = await World.open();
     const { clients } = await startCandidates(world, 5, 5, 5);
 
@@ -146,7 +146,7 @@ describe('priority', () => {
     expect(world.revision).toBe(before + 1n);
   });
 
-  it('is ignored in an election by path, where values are opaque #election-32', async () => {
+  it('is ignored in an election by path, where values are opaque', async () => {
     await using world = await World.open();
     const place = { path: 'go/e' };
     const [one, two, three] = [await world.client(), await world.client(), await world.client()];
@@ -165,7 +165,7 @@ describe('priority', () => {
   it.each([
     ['another application', 'not ours'],
     ['a newer version', '{"v":2,"transferTo":"x"}'],
-  ])('does not overtake a ticket written by %s #election-33', async (_, text) => {
+  ])('does not overtake a ticket written by %s', async (_, text) => {
     await using world = await World.open();
     const client = await world.client();
     world.engine.execute('put', put('conclave/election/e/0', text));
@@ -255,7 +255,7 @@ describe('a candidate that yields', () => {
     await (await next).resign();
   });
 
-  it('rejects and is not elected if its session is lost #election-34', async () => {
+  it('rejects and is not elected if its session is lost', async () => {
     await using world = await World.open();
     const { clients, leadership, waiting } = await startCandidates(world, 0);
     const low = clients[1] as Conclave;

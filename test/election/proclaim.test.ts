@@ -47,7 +47,7 @@ describe('proclaim', () => {
     await leadership.resign();
   });
 
-  it('is applied exactly once if its response is lost #election-35', async () => {
+  it('is applied exactly once if its response is lost', async () => {
     await using world = await World.open();
     const { client, leadership } = await leading(world);
     const fault = world.dropReply(client, rewrite);
@@ -133,7 +133,7 @@ describe('proclaim', () => {
     expect(await ticketsOf(world, 'e')).toEqual([]);
   });
 
-  it('applies values in call order, even if responses are delayed or lost #election-38', async () => {
+  it('applies values in call order, even if responses are delayed or lost', async () => {
     await using world = await World.open();
     const { client, leadership } = await leading(world);
     const observer = new Observer(client.election('e'));
@@ -152,7 +152,7 @@ describe('proclaim', () => {
   });
 
   // guarantees.md: election-quota
-  it('rejects while etcd is over quota, and the next call overwrites a value that was applied anyway #election-39', async () => {
+  it('rejects while etcd is over quota, and the next call overwrites a value that was applied anyway', async () => {
     await using world = await World.open();
     const { client, leadership } = await leading(world);
     world.delayRequest(client, { ...rewrite, ms: 5_000 });
@@ -183,7 +183,7 @@ describe('proclaim', () => {
     await leadership.resign();
   });
 
-  it('rejects with HoldLostError as soon as its session is lost #election-40', async () => {
+  it('rejects with HoldLostError as soon as its session is lost', async () => {
     await using world = await World.open();
     const { client, leadership } = await leading(world);
     world.partition(client);
@@ -208,7 +208,7 @@ describe('proclaim', () => {
     expect(await proclaiming).toBeInstanceOf(HoldLostError);
   });
 
-  it('detects a deleted ticket and reports the leadership as lost #election-41', async () => {
+  it('detects a deleted ticket and reports the leadership as lost', async () => {
     await using world = await World.open();
     const { leadership } = await leading(world);
     await world.store.remove(leadership.key);
@@ -220,7 +220,7 @@ describe('proclaim', () => {
     expect(await ticketsOf(world, 'e')).toEqual([]);
   });
 
-  it('sends no request if the leadership is released #election-42', async () => {
+  it('sends no request if the leadership is released', async () => {
     await using world = await World.open();
     const { client, leadership } = await leading(world);
     await leadership.resign();

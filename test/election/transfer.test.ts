@@ -51,7 +51,7 @@ async function transferTarget(world: World): Promise<string | undefined> {
 
 describe('transferTo', () => {
   // guarantees.md: atomic-transfer
-  it('passes the leadership to the target, and the other candidates yield once and stay behind it #election-43', async () => {
+  it('passes the leadership to the target, and the other candidates yield once and stay behind it', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
     const [b, c, d] = [await candidate(world, 'b'), await candidate(world, 'c'), await candidate(world, 'd')];
@@ -95,7 +95,7 @@ describe('transferTo', () => {
   });
 
   // guarantees.md: atomic-transfer
-  it('overrides the priorities of candidates before and behind the target #election-44', async () => {
+  it('overrides the priorities of candidates before and behind the target', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
     const high = await candidate(world, 'high', 9);
@@ -130,7 +130,7 @@ describe('transferTo', () => {
     b.stop.abort();
   });
 
-  it('rejects if the target leaves first, keeps the leadership and withdraws the transfer request #election-45', async () => {
+  it('rejects if the target leaves first, keeps the leadership and withdraws the transfer request', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
     const b = await candidate(world, 'b');
@@ -150,7 +150,7 @@ describe('transferTo', () => {
   });
 
   // guarantees.md: atomic-transfer
-  it('rejects on timeout or abort, keeps the leadership and withdraws the transfer request #election-46', async () => {
+  it('rejects on timeout or abort, keeps the leadership and withdraws the transfer request', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
     const b = await candidate(world, 'b');
@@ -177,7 +177,7 @@ describe('transferTo', () => {
     expect(await candidatesOf(world)).toEqual(['leader', 'b', 'c']);
   });
 
-  it('with a timeout of 0 succeeds if the target is next, and otherwise rejects immediately #election-47', async () => {
+  it('with a timeout of 0 succeeds if the target is next, and otherwise rejects immediately', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
     const b = await candidate(world, 'b');
@@ -193,7 +193,7 @@ describe('transferTo', () => {
     expect(leadership.isHeld()).toBe(false);
   });
 
-  it('rejects if the leader resigns during the transfer, without waiting for its watch #election-48', async () => {
+  it('rejects if the leader resigns during the transfer, without waiting for its watch', async () => {
     await using world = await World.open();
     const { client, leadership } = await leader(world);
     const partitioned = [await candidate(world, 'b'), await candidate(world, 'c')];
@@ -291,7 +291,7 @@ describe('transferTo', () => {
     expect((await b.elected).isHeld()).toBe(true);
   });
 
-  it('rejects with HoldLostError if the leader resigns or its ticket is deleted during the transfer #election-50', async () => {
+  it('rejects with HoldLostError if the leader resigns or its ticket is deleted during the transfer', async () => {
     for (const isRemoved of [false, true]) {
       await using world = await World.open();
       const { leadership } = await leader(world);
@@ -314,7 +314,7 @@ describe('transferTo', () => {
     }
   });
 
-  it('rejects with ClosedError on close, which releases the leadership #election-51', async () => {
+  it('rejects with ClosedError on close, which releases the leadership', async () => {
     await using world = await World.open();
     const { client, leadership } = await leader(world);
     const b = await candidate(world, 'b');
@@ -375,7 +375,7 @@ describe('transferTo', () => {
   });
 
   // guarantees.md: election-quota
-  it('withdraws the transfer request once etcd is back under quota #withdrawal-outlasts-quota', async () => {
+  it('withdraws the transfer request once etcd is back under quota', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
     world.partition((await candidate(world, 'b')).client);
@@ -392,7 +392,7 @@ describe('transferTo', () => {
     expect(await transferTarget(world)).toBeUndefined();
   });
 
-  it('starts the second of two transfers after the first has failed #election-52', async () => {
+  it('starts the second of two transfers after the first has failed', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
     const b = await candidate(world, 'b');
@@ -455,7 +455,7 @@ describe('a transfer request', () => {
   });
 
   // guarantees.md: atomic-transfer
-  it('does not fail over quota while its confirmation may still arrive #confirmation-outlasts-quota', async () => {
+  it('does not fail over quota while its confirmation may still arrive', async () => {
     await using world = await World.open();
     const { client, leadership } = await leader(world);
     await candidate(world, 'b');

@@ -83,7 +83,7 @@ describe('a task that stops waiting', () => {
     }
   });
 
-  it('does not pass on a deleted ticket, so the next task gets a new one #lock-8', async () => {
+  it('does not pass on a deleted ticket, so the next task gets a new one', async () => {
     await using world = await World.open();
     const [holder, client] = [await world.client(), await world.client()];
     const hold = await holder.mutex('m').acquire();
@@ -101,7 +101,7 @@ describe('a task that stops waiting', () => {
     expect(next.isHeld()).toBe(true);
   });
 
-  it('leaves the wait queue if it is the last local task, and a concurrent caller gets a new ticket #lock-9', async () => {
+  it('leaves the wait queue if it is the last local task, and a concurrent caller gets a new ticket', async () => {
     await using world = await World.open();
     const [holder, client] = [await world.client(), await world.client()];
     const hold = await holder.mutex('m').acquire();
@@ -155,7 +155,7 @@ it('a process whose tasks have short timeouts still gets a turn in every round',
 });
 
 // guarantees.md: lock-fifo
-it('a task without a ticket does not overtake earlier tasks when an even earlier one gives up #inherit-in-order', async () => {
+it('a task without a ticket does not overtake earlier tasks when an even earlier one gives up', async () => {
   await using world = await World.open();
   const semaphore = (await world.client()).semaphore('s', { limit: 1 });
   const hold = await semaphore.acquire();

@@ -23,7 +23,7 @@ const callbacks: Readonly<Record<string, (client: Conclave, work: () => Promise<
   };
 
 describe.each(Object.entries(callbacks))('%s', (_, runs) => {
-  it('can await close without waiting for itself #lock-1', async () => {
+  it('can await close without waiting for itself', async () => {
     await using world = await World.open();
     const client = await world.client();
     const startedAt = world.now();
@@ -81,7 +81,7 @@ describe('close inside a callback', () => {
     expect(seen).toEqual([true, [], []]);
   });
 
-  it('releases holds without a callback before it resolves #lock-2', async () => {
+  it('releases holds without a callback before it resolves', async () => {
     await using world = await World.open();
     const client = await world.client();
     await client.mutex('without').acquire();
@@ -99,7 +99,7 @@ describe('close inside a callback', () => {
     expect(waitedMs).toBeGreaterThanOrEqual(300);
   });
 
-  it('does not wait for other callbacks that also await close #lock-3', async () => {
+  it('does not wait for other callbacks that also await close', async () => {
     await using world = await World.open();
     const client = await world.client();
     const startedAt = world.now();
@@ -157,7 +157,7 @@ describe('close inside a callback', () => {
     await other;
   });
 
-  it('waits for the full shutdown if it closes a different Conclave #lock-4', async () => {
+  it('waits for the full shutdown if it closes a different Conclave', async () => {
     await using world = await World.open();
     const client = await world.client();
     const other = await world.client();

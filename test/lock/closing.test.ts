@@ -44,7 +44,7 @@ const operations: Readonly<Record<string, StartOperation>> = {
 };
 
 describe.each(Object.entries(operations))('close at any point during %s', (_, start) => {
-  it('aborts every granted hold and leaves no key #lock-5', async () => {
+  it('aborts every granted hold and leaves no key', async () => {
     for (let turns = 0, grants = 0; grants < enoughGrants; turns++) {
       expect(turns).toBeLessThan(200);
       await using world = await World.open();

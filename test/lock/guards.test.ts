@@ -57,7 +57,7 @@ describe.each(waits)('a waiter %s', (_, lockOf, keyPrefix) => {
     await outcome(hold.release());
   });
 
-  it('does not treat its watch as complete until that gap is filled #lock-12', async () => {
+  it('does not treat its watch as complete until that gap is filled', async () => {
     await using world = await World.open();
     const [holder, between, last] = [await world.client(), await world.client(), await world.client()];
     const hold = await lockOf(holder).acquire();
@@ -83,7 +83,7 @@ describe.each(waits)('a waiter %s', (_, lockOf, keyPrefix) => {
 });
 
 describe('ticket creation', () => {
-  it('finds the ticket that an earlier duplicate of the request created #lock-13', async () => {
+  it('finds the ticket that an earlier duplicate of the request created', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const { engine } = world;
@@ -104,7 +104,7 @@ describe('ticket creation', () => {
     expect(await ticketsOf(world, 'm')).toEqual([]);
   });
 
-  it('continues after a late duplicate request advances the epoch #lock-14', async () => {
+  it('continues after a late duplicate request advances the epoch', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 60_000 });
     await (await client.mutex('warm-up').acquire()).release();
@@ -140,7 +140,7 @@ describe('a handover within a process', () => {
     expect(await ticketsOf(world, 'm')).toEqual([]);
   });
 
-  it('reports a loss if the ticket was deleted, and the next task joins the wait queue #lock-16', async () => {
+  it('reports a loss if the ticket was deleted, and the next task joins the wait queue', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -171,7 +171,7 @@ describe('a handover within a process', () => {
     expect(await next).toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
   });
 
-  it('happens even if the lock is lost and never released #lock-17', async () => {
+  it('happens even if the lock is lost and never released', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 3_000 });
     const hold = await client.mutex('m').acquire();
@@ -199,7 +199,7 @@ describe('a hold', () => {
     expect((await world.store.get('data')).kvs).toEqual([]);
   });
 
-  it('commits even if the epoch of its session has advanced #lock-19', async () => {
+  it('commits even if the epoch of its session has advanced', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 60_000 });
     await using hold = await client.mutex('m').acquire();
@@ -226,7 +226,7 @@ describe('a hold', () => {
     await released;
   });
 
-  it('detects a revoked lease through its watch, even after a compaction #lock-21', async () => {
+  it('detects a revoked lease through its watch, even after a compaction', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -257,7 +257,7 @@ describe('a lost session', () => {
     expect(await ticketsOf(world, 'm')).toEqual([]);
   });
 
-  it('is closed with the client if it is still being opened #lock-23', async () => {
+  it('is closed with the client if it is still being opened', async () => {
     await using world = await World.open();
     const client = await world.client();
     world.delayReply(client, { method: 'leaseGrant', ms: 400 });
@@ -272,7 +272,7 @@ describe('a lost session', () => {
 });
 
 describe('inspect', () => {
-  it('rejects tickets from a newer version, and lists foreign tickets without a holder #lock-24', async () => {
+  it('rejects tickets from a newer version, and lists foreign tickets without a holder', async () => {
     await using world = await World.open();
     const client = await world.client();
     await world.store.put('conclave/lock/m/1-1', '');

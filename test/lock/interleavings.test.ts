@@ -80,7 +80,7 @@ describe('a waiter', () => {
   });
 
   // guarantees.md: network-partition
-  it('rejects at its own session deadline if etcd is unreachable #lock-26', async () => {
+  it('rejects at its own session deadline if etcd is unreachable', async () => {
     await using world = await World.open();
     const holder = await world.client({ sessionTtlMs: 60_000 });
     const partitioned = await world.client({ sessionTtlMs: 3_000 });
@@ -322,7 +322,7 @@ describe('a release', () => {
     world.engine.noSpace = false;
   });
 
-  it('creates no new ticket while etcd is over quota, and the next local task rejects #lock-35', async () => {
+  it('creates no new ticket while etcd is over quota, and the next local task rejects', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -339,7 +339,7 @@ describe('a release', () => {
   });
 
   // guarantees.md: force-release
-  it('reports a loss if the ticket was deleted #lock-36', async () => {
+  it('reports a loss if the ticket was deleted', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -511,7 +511,7 @@ describe('a holder', () => {
   // guarantees.md: etcd-leader-change
   // guarantees.md: force-release
   // versions.md: versions
-  it('detects a revoked lease through its watch, even if keep-alives still get responses #lock-44', async () => {
+  it('detects a revoked lease through its watch, even if keep-alives still get responses', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -524,7 +524,7 @@ describe('a holder', () => {
 
   // guarantees.md: force-release
   // versions.md: versions
-  it('detects a deleted ticket through the periodic resync #lock-45', async () => {
+  it('detects a deleted ticket through the periodic resync', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 3_000 });
     const hold = await client.mutex('m').acquire();
@@ -551,7 +551,7 @@ describe('a holder', () => {
 });
 
 describe('a session', () => {
-  it('is opened once for many concurrent first calls #lock-46', async () => {
+  it('is opened once for many concurrent first calls', async () => {
     await using world = await World.open();
     const client = await world.client();
 
@@ -565,7 +565,7 @@ describe('a session', () => {
     await Promise.all(holds.map((hold) => hold.release()));
   });
 
-  it('uses the same lease if the response to its grant was lost #lock-47', async () => {
+  it('uses the same lease if the response to its grant was lost', async () => {
     await using world = await World.open();
     const client = await world.client();
     world.dropReply(client, { method: 'leaseGrant', nth: 1 });
@@ -606,7 +606,7 @@ describe('a session', () => {
   });
 
   // guarantees.md: one-holder
-  it("does not let one task acquire another task's lock #lock-50", async () => {
+  it("does not let one task acquire another task's lock", async () => {
     await using world = await World.open();
     const client = await world.client();
     await using hold = await client.mutex('m').acquire();
@@ -616,7 +616,7 @@ describe('a session', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('stops renewing once it is closed #lock-51', async () => {
+  it('stops renewing once it is closed', async () => {
     await using world = await World.open();
     const client = await world.client();
     const own = await client.withSession({ ttlMs: 3_000 });
@@ -633,7 +633,7 @@ describe('a session', () => {
 });
 
 describe('run', () => {
-  it('rejects with the callback error, not the release error #lock-52', async () => {
+  it('rejects with the callback error, not the release error', async () => {
     await using world = await World.open();
     const client = await world.client();
     const failing = client.mutex('m').run(async (hold) => {

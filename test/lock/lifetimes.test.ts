@@ -86,7 +86,7 @@ describe('a wait', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('in the local queue aborts immediately and passes its turn on #lock-53', async () => {
+  it('in the local queue aborts immediately and passes its turn on', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -120,7 +120,7 @@ describe('a wait', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('that aborts during a local handover does not block other clients #lock-54', async () => {
+  it('that aborts during a local handover does not block other clients', async () => {
     await using world = await World.open();
     const client = await world.client();
     const other = await world.client();
@@ -197,7 +197,7 @@ describe('a call that does not wait', () => {
 });
 
 describe('close', () => {
-  it('rejects waiters and new calls #lock-55', async () => {
+  it('rejects waiters and new calls', async () => {
     await using world = await World.open();
     await using hold = await (await world.client()).mutex('m').acquire();
     const client = await world.client();
@@ -329,7 +329,7 @@ describe('close', () => {
 });
 
 describe('a session from withSession', () => {
-  it('is lost independently of the shared session #lock-59', async () => {
+  it('is lost independently of the shared session', async () => {
     await using world = await World.open();
     const client = await world.client();
     const own = await client.withSession({ ttlMs: 3_000 });

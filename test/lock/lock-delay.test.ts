@@ -77,7 +77,7 @@ describe('a lock delay', () => {
   it.each([
     ['another process', false],
     ['another task of this process', true],
-  ])('does not delay %s after a normal release #lock-61', async (_, isLocal) => {
+  ])('does not delay %s after a normal release', async (_, isLocal) => {
     await using world = await World.open();
     const client = await opened(world);
     const other = isLocal ? client : await opened(world);
@@ -203,7 +203,7 @@ describe('a lock delay', () => {
   });
 
   it.each(['a signal', 'close', 'the end of the session', 'a removal of the ticket'])(
-    'is interrupted by %s, leaving only the crash marker, which then expires #lock-64',
+    'is interrupted by %s, leaving only the crash marker, which then expires',
     async (cause) => {
       await using world = await World.open();
       const { key } = await crashed(world);
@@ -249,7 +249,7 @@ describe('a lock delay', () => {
     await (await next.promise).release();
   });
 
-  it('leaves no ticket or marker if etcd applies the request but responds with NOSPACE #lock-66', async () => {
+  it('leaves no ticket or marker if etcd applies the request but responds with NOSPACE', async () => {
     await using world = await World.open();
     const client = await opened(world);
     fullAfter(world, isTicketCreation);
@@ -262,7 +262,7 @@ describe('a lock delay', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('fails the wait and removes the ticket if the marker cannot be written over quota #lock-67', async () => {
+  it('fails the wait and removes the ticket if the marker cannot be written over quota', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
     const hold = await mutex(other).acquire();
@@ -311,7 +311,7 @@ describe('a lock delay that no caller waits out', () => {
 
   // guarantees.md: lock-delay
   it.each(Object.entries(attempts))(
-    'ends for processes that exit after one attempt with %s #delay-lease',
+    'ends for processes that exit after one attempt with %s',
     async (_, attempt) => {
       await using world = await World.open();
       await crashed(world);
@@ -326,7 +326,7 @@ describe('a lock delay that no caller waits out', () => {
     },
   );
 
-  it('does not start while the holder is alive #delay-live-holder', async () => {
+  it('does not start while the holder is alive', async () => {
     await using world = await World.open();
     const [holder, client] = [await opened(world), await opened(world)];
     const hold = await mutex(holder).acquire();

@@ -103,7 +103,7 @@ describe.each(networkFaults)('a multi-lock request %s', (_, inject) => {
 });
 
 describe('a multi-lock request', () => {
-  it('is not granted and leaves no ticket if one is deleted before the response arrives #lock-69', async () => {
+  it('is not granted and leaves no ticket if one is deleted before the response arrives', async () => {
     await using world = await World.open();
     const client = await opened(world, 60_000);
     world.repeatRequest(client, { method: 'txn', where: isTicketCreation, isSilent: true, ms: 20_000 });

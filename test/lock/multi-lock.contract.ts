@@ -143,7 +143,7 @@ export function multiLockContract(start: () => Promise<Backend>): void {
       );
     });
 
-    it('releases its remaining tickets and reports the loss #lock-72', async () => {
+    it('releases its remaining tickets and reports the loss', async () => {
       const [a, b, c] = [newPlace(), newPlace(), newPlace()];
       const hold = await harness.one.multiLock([a, b, c]).acquire();
       await harness.other.store.remove(hold.keys[0]!);
@@ -192,7 +192,7 @@ export function multiLockContract(start: () => Promise<Backend>): void {
     it.each([
       [60, {}],
       [30, { lockDelayMs: 20 }],
-    ])('accepts at most %i locks with the options %j #lock-73', async (max, options) => {
+    ])('accepts at most %i locks with the options %j', async (max, options) => {
       const many = Array.from({ length: max }, newPlace);
       const all = harness.one.multiLock(many, options);
       const blocker = await harness.other.mutex(many[max - 1]!).acquire();
@@ -214,7 +214,7 @@ export function multiLockContract(start: () => Promise<Backend>): void {
     });
   });
 
-  it('rejects an invalid or overlapping list of names #lock-74', () => {
+  it('rejects an invalid or overlapping list of names', () => {
     const of = (names: unknown) => (): unknown => harness.one.multiLock(names as Place[]);
     for (const bad of [[], 'a', null, undefined, 5, [''], [null], [{ path: '' }], ['a', '\ud800']])
       expect(of(bad)).toThrow(TypeError);

@@ -84,7 +84,7 @@ describe('ticket names', () => {
 });
 
 describe('a ticket with a reused name', () => {
-  it('keeps its release request if the release of another multi-lock is repeated #names-home', async () => {
+  it('keeps its release request if the release of another multi-lock is repeated', async () => {
     await using world = await World.open();
     const [client, requester] = [await opened(world), await opened(world)];
     await keyOf(client.multiLock(['a', 'busy']).acquire());
@@ -102,7 +102,7 @@ describe('a ticket with a reused name', () => {
     expect(next.isHeld()).toBe(true);
   });
 
-  it('ignores a late release request for the previous ticket #lock-76', async () => {
+  it('ignores a late release request for the previous ticket', async () => {
     await using world = await World.open();
     const [client, requester] = [await opened(world), await opened(world)];
     const first = await client.mutex('m').acquire();

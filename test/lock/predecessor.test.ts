@@ -170,7 +170,7 @@ it('waiting for 1,000 locks costs a few requests every 15 s', async () => {
   await world.run(Promise.all(holds.map((hold) => hold.release())));
 }, 60_000);
 
-it('a waiter postpones its check and its watch if the event loop turn is already long #waiter-long-turn', async () => {
+it('a waiter postpones its check and its watch if the event loop turn is already long', async () => {
   await using world = await World.open();
   const [holder, waiter] = [await opened(world), await opened(world)];
   const hold = await holder.mutex('m').acquire();

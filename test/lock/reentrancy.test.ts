@@ -27,7 +27,7 @@ const tickets = async (world: World): Promise<string[]> =>
   ).flatMap((waitQueue) => waitQueue.map(({ key }) => key));
 
 describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
-  it('is rejected immediately if it acquires the lock again, and creates no second ticket #lock-80', async () => {
+  it('is rejected immediately if it acquires the lock again, and creates no second ticket', async () => {
     await using world = await World.open();
     const client = await world.client();
     await lockOf(client).run(async (hold) => {
@@ -46,7 +46,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
     expect(await tickets(world)).toEqual([]);
   });
 
-  it('is recognized inside nested callbacks and after awaits #lock-81', async () => {
+  it('is recognized inside nested callbacks and after awaits', async () => {
     await using world = await World.open();
     const client = await world.client();
     await lockOf(client).run(async () => {
@@ -68,7 +68,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
     await own.close();
   });
 
-  it('does not affect another process #lock-82', async () => {
+  it('does not affect another process', async () => {
     await using world = await World.open();
     const [client, other] = [await world.client(), await world.client()];
     await client.mutex('elsewhere').run(async () => {
@@ -82,7 +82,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
     });
   });
 
-  it('waits normally after it has released the lock #lock-83', async () => {
+  it('waits normally after it has released the lock', async () => {
     await using world = await World.open();
     const client = await world.client();
     await lockOf(client).run(async (hold) => {
@@ -298,7 +298,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
       expect(again?.isResolved).toBe(true);
     });
 
-    it('leaves no ticket if it aborts while its session is in doubt #lock-87', async () => {
+    it('leaves no ticket if it aborts while its session is in doubt', async () => {
       await using world = await World.open();
       const client = await world.client({ sessionTtlMs: 9_000 });
       const lock = lockOf(client, true);
@@ -441,7 +441,7 @@ describe('nested acquisition', () => {
 });
 
 describe('a hold that is upgraded or downgraded inside its callback', () => {
-  it('can be reentered only in its new mode #lock-91', async () => {
+  it('can be reentered only in its new mode', async () => {
     await using world = await World.open();
     const client = await world.client();
     const lock = client.rwLock('l', { reentrant: true });

@@ -52,7 +52,7 @@ function after(where: (request: Txn) => boolean, matches: (request: Txn) => bool
 
 // guarantees.md: lost-response
 describe('a ticket creation without a response', () => {
-  it('is resolved even if its fence is shared with a denied call #denied-read-in-fence', async () => {
+  it('is resolved even if its fence is shared with a denied call', async () => {
     await using world = await World.open();
     const client = await opened(world);
     deny(world, touching(mutexPrefix('secret')));
@@ -71,7 +71,7 @@ describe('a ticket creation without a response', () => {
     await world.run(client.close(), { limitMs: 2_000 });
   });
 
-  it('leaves no ticket once etcd stops denying its wait queue #denied-find', async () => {
+  it('leaves no ticket once etcd stops denying its wait queue', async () => {
     await using world = await World.open();
     const client = await opened(world);
     world.dropReply(client, { method: 'txn', where: isTicketCreation });
@@ -121,7 +121,7 @@ describe('a ticket creation without a response', () => {
 
 // guarantees.md: lost-response
 describe('an exchange of tickets without a response', () => {
-  it('leaves no ticket if a handover was applied and its retry is denied #rejected-requeue', async () => {
+  it('leaves no ticket if a handover was applied and its retry is denied', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const mutex = client.mutex('m', { lockDelayMs: 60_000 });
@@ -142,7 +142,7 @@ describe('an exchange of tickets without a response', () => {
     expect(await world.run(mutex.run(() => 'free', { timeoutMs: 0 }))).toBe('free');
   });
 
-  it('leaves no ticket if a handover arrives after its retry was denied #late-requeue', async () => {
+  it('leaves no ticket if a handover arrives after its retry was denied', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const hold = await client.mutex('m').acquire();
@@ -165,7 +165,7 @@ describe('an exchange of tickets without a response', () => {
     expect(await ticketsOf(world, 'm')).toEqual([]);
   });
 
-  it('completes an upgrade once etcd stops denying its wait queue #denied-upgrade', async () => {
+  it('completes an upgrade once etcd stops denying its wait queue', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const reader = await client.rwLock('l').read.acquire();
@@ -182,7 +182,7 @@ describe('an exchange of tickets without a response', () => {
 });
 
 // guarantees.md: force-release
-it('a holder detects its deleted ticket even if the key of another hold is denied #denied-key-in-resync', async () => {
+it('a holder detects its deleted ticket even if the key of another hold is denied', async () => {
   await using world = await World.open();
   const client = await opened(world);
   const holds = await Promise.all(Array.from({ length: 120 }, (_, i) => client.mutex(`m${i}`).acquire()));
@@ -205,7 +205,7 @@ describe('the lock of a lost session', () => {
     }
   }
 
-  it('is freed soon after a long outage during which elections restarted the lease #revoke-after-outage', async () => {
+  it('is freed soon after a long outage during which elections restarted the lease', async () => {
     await using world = await World.open();
     const client = await opened(world, 30_000);
     await client.mutex('m').acquire();
@@ -219,7 +219,7 @@ describe('the lock of a lost session', () => {
     expect(await ticketsOf(world, 'm')).toEqual([]);
   });
 
-  it('is freed soon after etcd stops denying the revocation #revoke-after-denial', async () => {
+  it('is freed soon after etcd stops denying the revocation', async () => {
     await using world = await World.open();
     const client = await opened(world, 30_000);
     await client.mutex('m').acquire();
@@ -250,7 +250,7 @@ describe('the lock of a lost session', () => {
 });
 
 describe('the sweep for revived tickets leaves a ticket to its pending removal', () => {
-  it('after a creation, so that the delay marker is removed too #sweep-after-abandon', async () => {
+  it('after a creation, so that the delay marker is removed too', async () => {
     await using world = await World.open();
     const client = await opened(world);
     world.dropReply(client, { method: 'txn', where: isTicketCreation });

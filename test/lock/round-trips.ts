@@ -217,7 +217,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
       expect(tried?.isHeld() && hold.isHeld()).toBe(true);
     });
 
-    it('costs 1 and writes nothing if tryAcquire fails #lock-97', async () => {
+    it('costs 1 and writes nothing if tryAcquire fails', async () => {
       const name = randomUUID();
       await using hold = await other.conclave.rwLock(name).read.acquire();
       const before = await revision();
@@ -354,7 +354,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
   describe('with a lock delay', () => {
     const lockDelayMs = 60_000; // no test here may wait for this delay
 
-    it('acquire, tryAcquire and release of a free lock cost 1 each #lock-98', async () => {
+    it('acquire, tryAcquire and release of a free lock cost 1 each', async () => {
       const mutex = one.conclave.mutex(randomUUID(), { lockDelayMs });
       let hold: Hold | undefined;
       await once(one, async () => (hold = await mutex.acquire()));

@@ -141,7 +141,7 @@ describe('a downgrade', () => {
     await (await next).release();
   });
 
-  it('rejects with CLOSED if close interrupts it #lock-100', async () => {
+  it('rejects with CLOSED if close interrupts it', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const writer = await client.rwLock('l').write.acquire();
@@ -176,7 +176,7 @@ describe('a downgrade', () => {
     }
   });
 
-  it('releases the lock if etcd is over quota #lock-101', async () => {
+  it('releases the lock if etcd is over quota', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
     const writer = await client.rwLock('l').write.acquire();
@@ -330,7 +330,7 @@ describe('an upgrade', () => {
     await reader.release();
   });
 
-  it('continues after a late duplicate request advances the epoch #lock-104', async () => {
+  it('continues after a late duplicate request advances the epoch', async () => {
     await using world = await World.open();
     const client = await opened(world, 60_000);
     world.dropRequest(client, { method: 'txn', where: isTicketCreation });
@@ -343,7 +343,7 @@ describe('an upgrade', () => {
     expect(writer?.isHeld()).toBe(true);
   });
 
-  it('reports a loss if it exceeds the quota and its new ticket is then deleted #lock-105', async () => {
+  it('reports a loss if it exceeds the quota and its new ticket is then deleted', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
     const reader = await client.rwLock('l').read.acquire();
@@ -383,7 +383,7 @@ describe('an upgrade', () => {
     await writer?.release();
   });
 
-  it('is not reported as a loss by a resync that finds the old ticket gone #lock-107', async () => {
+  it('is not reported as a loss by a resync that finds the old ticket gone', async () => {
     await using world = await World.open();
     const client = await opened(world, 3_000);
     const reader = await client.rwLock('l').read.acquire();
@@ -399,7 +399,7 @@ describe('an upgrade', () => {
     await writer?.release();
   });
 
-  it('reports a loss if the ticket was deleted #lock-108', async () => {
+  it('reports a loss if the ticket was deleted', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const reader = await client.rwLock('l').read.acquire();
@@ -411,7 +411,7 @@ describe('an upgrade', () => {
     expect(await modes(world)).toEqual([]);
   });
 
-  it('reports a loss and leaves no ticket if the session ends while it is in flight #lock-109', async () => {
+  it('reports a loss and leaves no ticket if the session ends while it is in flight', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
     const reader = await client.rwLock('l').read.acquire();
@@ -445,7 +445,7 @@ describe('an upgrade', () => {
     await writer?.release();
   });
 
-  it('succeeds if its own write exceeds the quota #upgrade-exceeds-quota', async () => {
+  it('succeeds if its own write exceeds the quota', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const reader = await client.rwLock('l').read.acquire();
@@ -480,32 +480,29 @@ describe('a release during an upgrade', () => {
   it.each([
     ['that succeeds', false],
     ['that fails', true],
-  ])(
-    '%s removes the current ticket without reporting a loss, and ends the upgrade #lock-110',
-    async (_, isShared) => {
-      for (let atMs = 0; atMs <= 250; atMs += stepMs) {
-        await using world = await World.open();
-        const [client, other] = [await opened(world), await opened(world)];
-        const reader = await client.rwLock('l').read.acquire();
-        const second = isShared ? await other.rwLock('l').read.acquire() : undefined;
-        world.latency(client, { requestMs: 100, replyMs: 100 });
-        const upgrading = outcome(reader.tryUpgrade());
-        await world.advance(atMs);
-        const released = outcome(reader.release());
+  ])('%s removes the current ticket without reporting a loss, and ends the upgrade', async (_, isShared) => {
+    for (let atMs = 0; atMs <= 250; atMs += stepMs) {
+      await using world = await World.open();
+      const [client, other] = [await opened(world), await opened(world)];
+      const reader = await client.rwLock('l').read.acquire();
+      const second = isShared ? await other.rwLock('l').read.acquire() : undefined;
+      world.latency(client, { requestMs: 100, replyMs: 100 });
+      const upgrading = outcome(reader.tryUpgrade());
+      await world.advance(atMs);
+      const released = outcome(reader.release());
 
-        const [upgraded] = await world.run(Promise.all([upgrading, released]));
+      const [upgraded] = await world.run(Promise.all([upgrading, released]));
 
-        expect(await released).toBeUndefined();
-        const isDone = !isShared && atMs >= 200; // the upgrade had completed, so the release did nothing
-        if (isDone) expect((upgraded as WriteHold).isHeld()).toBe(true);
-        else if (atMs < 200) expect(upgraded).toMatchObject({ code: 'HOLD_LOST' });
-        const left = isDone ? ['write'] : [];
-        expect(await modes(world)).toEqual(isShared ? ['read'] : left);
-        if (isDone) await world.run((upgraded as WriteHold).release());
-        await second?.release();
-      }
-    },
-  );
+      expect(await released).toBeUndefined();
+      const isDone = !isShared && atMs >= 200; // the upgrade had completed, so the release did nothing
+      if (isDone) expect((upgraded as WriteHold).isHeld()).toBe(true);
+      else if (atMs < 200) expect(upgraded).toMatchObject({ code: 'HOLD_LOST' });
+      const left = isDone ? ['write'] : [];
+      expect(await modes(world)).toEqual(isShared ? ['read'] : left);
+      if (isDone) await world.run((upgraded as WriteHold).release());
+      await second?.release();
+    }
+  });
 
   it('whose response is lost leaves no ticket', async () => {
     await using world = await World.open();
@@ -575,7 +572,7 @@ describe.each(Object.entries(changes))('close at any point during %s', (name, st
 });
 
 describe('an aborted callback', () => {
-  it('also sees the abort on the new hold if an upgrade was in flight #lock-112', async () => {
+  it('also sees the abort on the new hold if an upgrade was in flight', async () => {
     await using world = await World.open();
     const client = await opened(world);
     world.latency(client, { requestMs: 50, replyMs: 50 });

@@ -201,7 +201,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       expect(writer?.isHeld()).toBe(true);
     });
 
-    it('releases the upgraded or downgraded hold when run finishes #lock-117', async () => {
+    it('releases the upgraded or downgraded hold when run finishes', async () => {
       const { one, other, untilTickets } = at();
       await one.write.run(async (writer) => {
         const reader = await writer.downgrade();
@@ -233,7 +233,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
     });
 
     it.each(['downgrade', 'tryUpgrade'] as const)(
-      'aborts the signal of the original hold when the hold from %s is lost #lock-118',
+      'aborts the signal of the original hold when the hold from %s is lost',
       async (change) => {
         const { one } = at();
         const first = change === 'downgrade' ? await one.write.acquire() : await one.read.acquire();

@@ -266,7 +266,7 @@ describe('a resize', () => {
     expect(await outcome(client.semaphore('s').resize(6))).toMatchObject({ code: 'CLOSED' });
   });
 
-  it('is applied once for each of many concurrent calls #lock-121', async () => {
+  it('is applied once for each of many concurrent calls', async () => {
     await using world = await World.open();
     const clients = [await opened(world), await opened(world), await opened(world)];
     await Promise.all(
@@ -391,7 +391,7 @@ describe('a waiter for permits', () => {
 
 describe('permits while etcd is over quota', () => {
   it.each([{ limit: 2 }, {}])(
-    'cannot be acquired (%j), and the attempt leaves no ticket #lock-123',
+    'cannot be acquired (%j), and the attempt leaves no ticket',
     async (options) => {
       await using world = await World.open();
       const client = await opened(world);

@@ -40,7 +40,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       waiters: waiters.map((each) => each.permits),
     });
 
-    it('grants permits up to its limit #lock-125', async () => {
+    it('grants permits up to its limit', async () => {
       const { one, other, untilTickets } = at({ limit: 3 });
       const held = [await one.acquire(), await other.acquire(), await one.acquire()];
       expect(await one.tryAcquire()).toBeUndefined();
@@ -110,7 +110,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       for (const hold of holds) await hold.release();
     });
 
-    it('stores the limit for clients that omit it, even while no permit is held #lock-127', async () => {
+    it('stores the limit for clients that omit it, even while no permit is held', async () => {
       const place = newPlace();
       await (await harness.one.semaphore(place, { limit: 2 }).acquire()).release();
       const { one, other } = at({}, place);
@@ -138,7 +138,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       },
     );
 
-    it('rejects tryAcquire with a mismatched limit even if no permit is free #lock-129', async () => {
+    it('rejects tryAcquire with a mismatched limit even if no permit is free', async () => {
       const place = newPlace();
       await using hold = await harness.one.semaphore(place, { limit: 1 }).acquire();
 
@@ -181,7 +181,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       expect(await one.inspect()).toMatchObject({ limit: 2, used: 2, isOverLimit: false });
     });
 
-    it('keeps existing holds when the limit is lowered, reports isOverLimit, and waits for enough releases #lock-130', async () => {
+    it('keeps existing holds when the limit is lowered, reports isOverLimit, and waits for enough releases', async () => {
       const place = newPlace();
       const owner = harness.one.semaphore(place, { limit: 3 });
       const held = [await owner.acquire(), await owner.acquire(), await owner.acquire()];
@@ -206,7 +206,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       await (await waiting).release();
     });
 
-    it('rejects a waiter that needs more than a lowered limit, and later waiters continue #lock-131', async () => {
+    it('rejects a waiter that needs more than a lowered limit, and later waiters continue', async () => {
       const place = newPlace();
       const hold = await harness.one.semaphore(place, { limit: 3 }).acquire();
       const { one, other, untilTickets } = at({}, place);

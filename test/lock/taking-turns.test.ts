@@ -41,7 +41,7 @@ describe('8 processes that take turns on a lock', () => {
     return (sent[8 * (4 + rounds)]! - sent[8 * 4]!) / (8 * rounds);
   }
 
-  it('send 3 requests per hand-over #turns-three-requests', async () => {
+  it('send 3 requests per hand-over', async () => {
     expect(await requestsPerHandOver(1)).toBe(3);
   });
 
@@ -87,7 +87,7 @@ describe('a waiter that reuses the watch on its predecessor', () => {
     return { holder, waiter, hold, dropEventsOf: (key) => void dropped.add(key) };
   }
 
-  it('ignores the deletion of an earlier ticket with the same key #turns-reused-name', async () => {
+  it('ignores the deletion of an earlier ticket with the same key', async () => {
     await using world = await World.open();
     const { holder, waiter, hold } = await secondTurn(world);
     world.lagWatches(waiter, 50);
@@ -178,7 +178,7 @@ describe('a waiter that reuses the watch on its predecessor', () => {
     await outcome(hold.release());
   });
 
-  it('immediately notices a forceRelease that overtakes the response to its take #turns-forced', async () => {
+  it('immediately notices a forceRelease that overtakes the response to its take', async () => {
     await using world = await World.open();
     const { holder, waiter, hold } = await secondTurn(world);
     world.delayReply(waiter, { method: 'txn', where: isTicketCreation, ms: 50 });
@@ -194,7 +194,7 @@ describe('a waiter that reuses the watch on its predecessor', () => {
     await hold.release();
   });
 
-  it('closes the watch after a second without use, and only counts the tickets again #turns-idle', async () => {
+  it('closes the watch after a second without use, and only counts the tickets again', async () => {
     await using world = await World.open();
     const { waiter, hold } = await secondTurn(world);
     await hold.release();
@@ -208,7 +208,7 @@ describe('a waiter that reuses the watch on its predecessor', () => {
   });
 });
 
-it('creating a ticket sorts the wait queue only if it had at most 64 tickets #turns-long-queue', async () => {
+it('creating a ticket sorts the wait queue only if it had at most 64 tickets', async () => {
   expect(await sortsAfterWaitingAmong(64)).toBe(true);
   expect(await sortsAfterWaitingAmong(65)).toBe(false);
 });

@@ -16,7 +16,7 @@ const locks = {
 // guarantees.md: taken-needs-evidence
 describe.each(Object.entries(locks))('tryAcquire of a %s', (_, lockOf) => {
   it.each(['tryAcquire', 'acquire', 'release'] as const)(
-    'reports an outage in time while a local %s is pending #try-reports-outage',
+    'reports an outage in time while a local %s is pending',
     async (pending) => {
       await using world = await World.open();
       const client = await world.client({ sessionTtlMs });
@@ -35,7 +35,7 @@ describe.each(Object.entries(locks))('tryAcquire of a %s', (_, lockOf) => {
     },
   );
 
-  it('grants exactly one of many concurrent attempts #try-one-winner', async () => {
+  it('grants exactly one of many concurrent attempts', async () => {
     await using world = await World.open();
     const lock = lockOf(await world.client());
 
@@ -54,7 +54,7 @@ describe('tryAcquire of a mutex', () => {
     return { client, other, hold, mutex: client.mutex('m', options) };
   }
 
-  it('needs two round trips for any number of concurrent attempts #try-shares-result', async () => {
+  it('needs two round trips for any number of concurrent attempts', async () => {
     await using world = await World.open();
     const { mutex } = await heldElsewhere(world);
 
@@ -64,7 +64,7 @@ describe('tryAcquire of a mutex', () => {
     expect(world.now()).toBe(200);
   });
 
-  it('does not rely on what etcd read before the call #try-stale-result', async () => {
+  it('does not rely on what etcd read before the call', async () => {
     await using world = await World.open();
     const { mutex, hold } = await heldElsewhere(world);
     const first = mutex.tryAcquire();
@@ -75,7 +75,7 @@ describe('tryAcquire of a mutex', () => {
     expect(await first).toBeUndefined();
   });
 
-  it('does not wait for a local task that is waiting out a lock delay #try-during-delay', async () => {
+  it('does not wait for a local task that is waiting out a lock delay', async () => {
     await using world = await World.open();
     const { mutex, other } = await heldElsewhere(world, { lockDelayMs: 30_000 });
     await world.expireSession(other);
@@ -86,7 +86,7 @@ describe('tryAcquire of a mutex', () => {
   });
 });
 
-it('tryTake reports an outage while a local take is pending #try-take-outage', async () => {
+it('tryTake reports an outage while a local take is pending', async () => {
   await using world = await World.open();
   const client = await world.client({ sessionTtlMs });
   const limiter = client.rateLimiter('r', { max: 10, perMs: 1_000 });

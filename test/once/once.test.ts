@@ -87,7 +87,7 @@ describe('races', () => {
     expect(await keysIn(world, 'once')).toEqual([]);
   });
 
-  it('reports a lost session to the runner, and does not rerun its function #once-no-rerun', async () => {
+  it('reports a lost session to the runner, and does not rerun its function', async () => {
     await using world = await World.open();
     const client = await world.client();
     const work = vi.fn(async () => {
@@ -156,7 +156,7 @@ describe('races', () => {
     expect(await client.once('x', mustNotRun)).toBe(1);
   });
 
-  it('returns a stored result even if the hold is lost before the release #once-late-loss', async () => {
+  it('returns a stored result even if the hold is lost before the release', async () => {
     await using world = await World.open();
     const client = await world.client();
     const run = await startRun(client);
@@ -185,7 +185,7 @@ describe('races', () => {
     expect(await world.run(client.once('x', () => 'new'))).toBe('new');
   });
 
-  it('does not share a read that was sent before a reset #once-fresh-read', async () => {
+  it('does not share a read that was sent before a reset', async () => {
     await using world = await World.open();
     const [client, other] = [await world.client(), await world.client()];
     await other.once('x', () => 'old');
@@ -199,7 +199,7 @@ describe('races', () => {
     expect(await world.run(Promise.all([early, late]))).toEqual(['old', 'new']);
   });
 
-  it('does not pass a result to a caller that found it expired #once-since', async () => {
+  it('does not pass a result to a caller that found it expired', async () => {
     await using world = await World.open();
     const client = await world.client();
     const run = await startRun(client, { keepMs: 0 });
@@ -212,7 +212,7 @@ describe('races', () => {
     expect(await world.run(Promise.all([run.outcome, late]))).toEqual(['old', 'new']);
   });
 
-  it('keeps waiting under a new session #once-requeue', async () => {
+  it('keeps waiting under a new session', async () => {
     await using world = await World.open();
     const run = await startRun(await world.client());
     const waiter = await world.client({ sessionTtlMs: 3_000 });
@@ -227,7 +227,7 @@ describe('races', () => {
     expect(await world.run(waiting)).toBe('second');
   });
 
-  it('stores the result under a new lease if the first is gone #once-new-lease', async () => {
+  it('stores the result under a new lease if the first is gone', async () => {
     await using world = await World.open();
     const client = await world.client();
     const run = await startRun(client, { keepMs: 0 });
@@ -278,7 +278,7 @@ describe('results', () => {
   });
 
   // guarantees.md: once-marker
-  it('stores a completion marker for a result that is not JSON or is too large #once-marker', async () => {
+  it('stores a completion marker for a result that is not JSON or is too large', async () => {
     await using world = await World.open({ trace: false });
     const [client, later] = [await world.client(), await world.client()];
     const cyclic: unknown[] = [];
@@ -322,7 +322,7 @@ describe('keepMs', () => {
     expect(await keysIn(world, 'once')).toEqual([]);
   });
 
-  it('leaves no lease behind when a result is reset #once-reset-lease', async () => {
+  it('leaves no lease behind when a result is reset', async () => {
     await using world = await World.open();
     const client = await world.client();
     await client.once('x', () => 1, { keepMs: 86_400_000 });
@@ -332,7 +332,7 @@ describe('keepMs', () => {
     expect(world.engine.execute('leaseList', {}).leases).toHaveLength(1); // the session
   });
 
-  it("does not revoke the lease of another application's value #once-foreign-lease", async () => {
+  it("does not revoke the lease of another application's value", async () => {
     await using world = await World.open();
     const { id: lease } = await world.store.lease.grant({ ttlSeconds: 60 });
     await world.store.put(key, 'text', { lease });
@@ -343,7 +343,7 @@ describe('keepMs', () => {
     await world.store.lease.revoke(lease);
   });
 
-  it('with 0, serves only the waiters, whatever the clocks show #once-keep-zero', async () => {
+  it('with 0, serves only the waiters, whatever the clocks show', async () => {
     await using world = await World.open();
     const [fast, slow] = [await world.client(), await world.client()];
     world.jumpWall(fast, 60_000);
@@ -435,7 +435,7 @@ describe('callers in one process', () => {
 });
 
 describe('after the function has completed', () => {
-  it('waits out an outage that the session survives #once-outage', async () => {
+  it('waits out an outage that the session survives', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 60_000 });
     const run = await startRun(client);
@@ -473,7 +473,7 @@ describe('after the function has completed', () => {
     expect(await keysIn(world, 'lock')).toEqual([]);
   });
 
-  it('stores a marker if etcd has a lower size limit #once-request-limit', async () => {
+  it('stores a marker if etcd has a lower size limit', async () => {
     await using world = await World.open();
     const { transport, runtime } = world.peer();
     await using client = Conclave.over(transport, { runtime });
@@ -508,7 +508,7 @@ describe('closing', () => {
     expect(await (await world.client()).once('x', mustNotRun)).toBe(1);
   });
 
-  it('rejects a waiter whose only session is lost #once-one-session', async () => {
+  it('rejects a waiter whose only session is lost', async () => {
     await using world = await World.open();
     const run = await startRun(await world.client());
     const client = await (await world.client()).withSession();
@@ -524,7 +524,7 @@ describe('closing', () => {
 
 describe('cost', () => {
   // guarantees.md: once-together
-  it('serves 300 callers in three processes together, with at most 20 writes #once-stampede', async () => {
+  it('serves 300 callers in three processes together, with at most 20 writes', async () => {
     await using world = await World.open({ trace: false });
     const clients = [await world.client(), await world.client(), await world.client()];
     for (const client of clients) world.latency(client, { requestMs: 5, replyMs: 5 });
@@ -543,7 +543,7 @@ describe('cost', () => {
     expect(new Set(returnedAt.slice(0, -1)).size).toBe(1); // the runner returns after its release
   });
 
-  it('serves the waiters in the process of the runner while its watch lags #once-publish', async () => {
+  it('serves the waiters in the process of the runner while its watch lags', async () => {
     await using world = await World.open({ trace: false });
     const client = await world.client();
     const run = await startRun(client);
@@ -569,7 +569,7 @@ describe('cost', () => {
     expect(world.calls(client).slice(before)).toMatchObject([{ method: 'get' }]);
   });
 
-  it('keeps no watch or listener after its calls #once-cleanup', async () => {
+  it('keeps no watch or listener after its calls', async () => {
     await using world = await World.open();
     const client = await world.client();
     await client.mutex('opens the session').run(() => {});

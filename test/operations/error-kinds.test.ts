@@ -97,41 +97,35 @@ describe.each(Object.entries(longRunningCalls))('%s', (name, { kind, trigger }) 
     return { ...opened, call, repair, progressWithin };
   }
 
-  it.each(Object.entries(endpointFaults))(
-    'uses another member if %s #endpoint-at-fault',
-    async (_, fault) => {
-      await using t = await duringFault(fault);
-      expect(await t.progressWithin(2_000)).toBeGreaterThan(0);
-      expect(t.call).toMatchObject({ ended: undefined, reported: [] });
-      expect(await t.failures()).toBeUndefined();
-    },
-  );
+  it.each(Object.entries(endpointFaults))('uses another member if %s', async (_, fault) => {
+    await using t = await duringFault(fault);
+    expect(await t.progressWithin(2_000)).toBeGreaterThan(0);
+    expect(t.call).toMatchObject({ ended: undefined, reported: [] });
+    expect(await t.failures()).toBeUndefined();
+  });
 
   // `join` returns once, so it rejects like any other call. Only the membership is long-running.
   describe.each(kind === 'member' ? (['before'] as const) : (['before', 'during'] as const))(
     'started %s the fault',
     (start) => {
-      it.each(Object.entries({ ...lateRotations, ...outages }))(
-        'retries if %s #may-pass',
-        async (title, fault) => {
-          await using t = await duringFault(fault, start);
-          await t.progressWithin(45_000);
-          expect(t.call.ended).toBeUndefined();
-          if (title in lateRotations) {
-            expect(await t.failures()).toContainEqual(
-              expect.objectContaining({ state: 'retrying', code: 'AUTH' }),
-            );
-            expect(t.call.reported).toMatchObject(kind === 'loop' ? [{ code: 'AUTH' }] : []);
-          }
+      it.each(Object.entries({ ...lateRotations, ...outages }))('retries if %s', async (title, fault) => {
+        await using t = await duringFault(fault, start);
+        await t.progressWithin(45_000);
+        expect(t.call.ended).toBeUndefined();
+        if (title in lateRotations) {
+          expect(await t.failures()).toContainEqual(
+            expect.objectContaining({ state: 'retrying', code: 'AUTH' }),
+          );
+          expect(t.call.reported).toMatchObject(kind === 'loop' ? [{ code: 'AUTH' }] : []);
+        }
 
-          t.repair();
-          await t.world.advance(title in lateRotations ? 2_000 : 10_000);
-          expect(await t.progressWithin(2_000)).toBeGreaterThan(0);
-          await t.world.advance(5_000);
-          expect(await t.failures()).toBeUndefined();
-          expect(t.call.ended).toBeUndefined();
-        },
-      );
+        t.repair();
+        await t.world.advance(title in lateRotations ? 2_000 : 10_000);
+        expect(await t.progressWithin(2_000)).toBeGreaterThan(0);
+        await t.world.advance(5_000);
+        expect(await t.failures()).toBeUndefined();
+        expect(t.call.ended).toBeUndefined();
+      });
     },
   );
 
@@ -150,7 +144,7 @@ describe.each(Object.entries(longRunningCalls))('%s', (name, { kind, trigger }) 
     expect(t.call.ended).toBeUndefined();
   });
 
-  it.each(Object.entries(finalFaults))('ends if %s #final-error', async (_, fault) => {
+  it.each(Object.entries(finalFaults))('ends if %s', async (_, fault) => {
     await using t = await duringFault(fault);
     await t.progressWithin(45_000);
     expect(t.call.ended).toMatchObject({ code: 'AUTH' });
@@ -173,7 +167,7 @@ it.each(Object.entries(finalFaults))('configuration keeps retrying if %s', async
   expect(config.current).toBe('new');
 });
 
-it('a job that finishes during a late rotation is settled afterward, and runs once #settle-late', async () => {
+it('a job that finishes during a late rotation is settled afterward, and runs once', async () => {
   await using t = await openWorld();
   const handler = vi.fn(() => t.world.rotatePassword(t.client));
   const onError = vi.fn();
@@ -225,7 +219,7 @@ it('sessions that are lost to late rotations do not dead-letter a running job', 
   await t.world.run(t.client.close());
 });
 
-it('a leader without onError survives a late rotation that fails its callback #callback-late', async () => {
+it('a leader without onError survives a late rotation that fails its callback', async () => {
   await using t = await openWorld();
   let terms = 0;
   void t.client.election('e').lead(async () => {
@@ -258,7 +252,7 @@ describe('a callback that finishes during a late rotation', () => {
     semaphore: (client: Conclave) => client.semaphore('l', { limit: 1 }),
   };
 
-  it.each(Object.entries(locks))('of a %s returns its result #release-late', async (_, lockOf) => {
+  it.each(Object.entries(locks))('of a %s returns its result', async (_, lockOf) => {
     await using t = await openWorld();
     const running = lockOf(t.client).run(() => {
       t.world.rotatePassword(t.client);
@@ -311,7 +305,7 @@ describe('health().failures', () => {
     expect(await t.failures()).toBeUndefined();
   });
 
-  it('lists maintenance that fails beside a healthy worker, until it recovers #maintenance-fails', async () => {
+  it('lists maintenance that fails beside a healthy worker, until it recovers', async () => {
     await using t = await openWorld();
     t.world.deny(t.client, 'conclave/queue/q/schedule/');
     void t.client.queue('q').work(() => {});

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { World } from '../../src/testing/index.js';
 
 /** Covers the calls that accept a signal and run until it aborts. */
-it('one shutdown signal aborts any number of calls, and has a single listener #project-1', async () => {
+it('one shutdown signal aborts any number of calls, and has a single listener', async () => {
   await using world = await World.open();
   const client = await world.client();
   const other = await world.client();

@@ -105,7 +105,7 @@ describe.each(Object.entries(calls))('%s with a signal', (_, call) => {
     expect(getEventListeners(signal, 'abort')).toEqual([]);
   });
 
-  it('rejects with the reason only if it changed nothing #abort-changes-nothing', async () => {
+  it('rejects with the reason only if it changed nothing', async () => {
     let aborted = 0;
     for (let abortAt = 0, isSettled = false; !isSettled; abortAt += 10) {
       await using world = await World.open({ trace: false });
@@ -133,7 +133,7 @@ describe.each(Object.entries(calls))('%s with a signal', (_, call) => {
 });
 
 describe('an aborted enqueue', () => {
-  it('is omitted from a transaction that waits for a session, and the others are not #abort-shared', async () => {
+  it('is omitted from a transaction that waits for a session, and the others are not', async () => {
     await using world = await World.open();
     await (await world.client()).queue('q').enqueue(0); // the first transaction on a new queue is always rebuilt
     const client = await world.client();
@@ -150,7 +150,7 @@ describe('an aborted enqueue', () => {
     expect(await world.run(completeAll(queue, 3))).toEqual([0, 1, 3]);
   });
 
-  it('has an unknown outcome while its transaction is in flight, which still serves the others #abort-in-flight', async () => {
+  it('has an unknown outcome while its transaction is in flight, which still serves the others', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q');
@@ -167,7 +167,7 @@ describe('an aborted enqueue', () => {
     expect(await completeAll(queue, 3)).toEqual([0, 1, 2]);
   });
 
-  it('has an unknown outcome after the first of its transactions, and sends no more #abort-between-batches', async () => {
+  it('has an unknown outcome after the first of its transactions, and sends no more', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q', { maxSize: 1_000 });
@@ -189,30 +189,27 @@ describe('an aborted enqueue', () => {
   it.each([
     ['earlier', 0],
     ['later', 1],
-  ])(
-    'does not take the place of another replacement if it is the %s one #abort-coalescing',
-    async (_, at) => {
-      await using world = await World.open();
-      const queue = (await world.client()).queue('q');
-      const { signal, abort } = abortable();
+  ])('does not take the place of another replacement if it is the %s one', async (_, at) => {
+    await using world = await World.open();
+    const queue = (await world.client()).queue('q');
+    const { signal, abort } = abortable();
 
-      const replacing = [0, 1].map((i) =>
-        outcome(
-          queue.enqueue(i === at ? 'aborted' : 'kept', {
-            id: 'a',
-            replace: true,
-            ...(i === at && { signal }),
-          }),
-        ),
-      );
-      abort();
+    const replacing = [0, 1].map((i) =>
+      outcome(
+        queue.enqueue(i === at ? 'aborted' : 'kept', {
+          id: 'a',
+          replace: true,
+          ...(i === at && { signal }),
+        }),
+      ),
+    );
+    abort();
 
-      const results = await world.run(Promise.all(replacing));
-      expect(results[at]).toBe(reason);
-      expect(results[1 - at]).toEqual({ id: 'a', created: true });
-      expect(await completeAll(queue, 1)).toEqual(['kept']);
-    },
-  );
+    const results = await world.run(Promise.all(replacing));
+    expect(results[at]).toBe(reason);
+    expect(results[1 - at]).toEqual({ id: 'a', created: true });
+    expect(await completeAll(queue, 1)).toEqual(['kept']);
+  });
 });
 
 describe('an abort', () => {

@@ -44,7 +44,7 @@ describe('a numeric job id', () => {
     expect(await queue.get(2)).toMatchObject({ state: 'held', after: ['1', '3'] });
   });
 
-  it.each([1.5, NaN, 2 ** 53])('is rejected if it is %d #unsafe-job-id', async (id) => {
+  it.each([1.5, NaN, 2 ** 53])('is rejected if it is %d', async (id) => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
 

@@ -263,7 +263,7 @@ describe('the cost of queue operations', () => {
     for (const delivery of await Promise.all(receiving)) await delivery?.ack();
   });
 
-  it('a search scans at most twice as many jobs as it needs once it knows their density #queue-4', async () => {
+  it('a search scans at most twice as many jobs as it needs once it knows their density', async () => {
     await using world = await World.open();
     const client = await world.client();
     for (let i = 0; i < 200; i++) await client.queue('q').enqueue(i);
@@ -277,7 +277,7 @@ describe('the cost of queue operations', () => {
     expect(Math.max(...walked)).toBeLessThanOrEqual(2 * 4 + 1); // plus the floor of their lane
   });
 
-  it('a search stops scanning a backlog that arrived in a lane that it does not need #search-drift', async () => {
+  it('a search stops scanning a backlog that arrived in a lane that it does not need', async () => {
     await using world = await World.open({ trace: false });
     const client = await ready(world);
     const queue = client.queue('q');

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { runFleet } from '../support/fleet.js';
 
 // capacity.md: many-workers
-it('a fleet with idle workers starts 700 jobs per second promptly #fleet-steady', async () => {
+it('a fleet with idle workers starts 700 jobs per second promptly', async () => {
   const figures = await runFleet({ workers: 40, concurrency: 5, load: 0.7, warmUpMs: 400 });
 
   expect(figures.faults).toBe(0);
@@ -13,7 +13,7 @@ it('a fleet with idle workers starts 700 jobs per second promptly #fleet-steady'
   expect(figures.events).toBeLessThanOrEqual(10);
 });
 
-it('a backlog keeps the slots of near and far workers in use #fleet-backlog', async () => {
+it('a backlog keeps the slots of near and far workers in use', async () => {
   const figures = await runFleet({ jobs: 250 });
 
   expect(figures.faults).toBe(0);
@@ -29,14 +29,14 @@ it('a burst is spread over near and far workers', async () => {
   expect(figures.p99Ms).toBeLessThanOrEqual(200);
 });
 
-it('dead idle workers do not hold up the others while busy ones keep claiming #fleet-crash', async () => {
+it('dead idle workers do not hold up the others while busy ones keep claiming', async () => {
   const figures = await runFleet({ load: 0.3, crashed: 0.3, jobs: 300 });
 
   expect(figures.percentOfIdeal).toBeGreaterThanOrEqual(97);
   expect(figures.p99Ms).toBeLessThanOrEqual(500);
 });
 
-it('too many workers for their etcd do not reduce the throughput #fleet-overload', async () => {
+it('too many workers for their etcd do not reduce the throughput', async () => {
   const figures = await runFleet({ workers: 200, etcdMs: 0.3, warmUpMs: 1_500 });
 
   expect(figures.faults).toBe(0);

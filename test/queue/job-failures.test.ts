@@ -77,7 +77,7 @@ describe('each failed attempt and dead letter is published once', () => {
     expect(events).toEqual(failed);
   });
 
-  it('for a lost worker, which fails to store its own failure #job-failures-1', async () => {
+  it('for a lost worker, which fails to store its own failure', async () => {
     const events = recordEvents();
     await using world = await World.open();
     const { queue } = await openQueue(world, { maxCrashes: 2 });
@@ -149,7 +149,7 @@ it('only the timeout of an attempt has a jobId', async () => {
   expect(waitError).not.toHaveProperty('jobId');
 });
 
-it('a logged delivery has its id and attempt, but not its value #job-failures-2', async () => {
+it('a logged delivery has its id and attempt, but not its value', async () => {
   await using world = await World.open();
   const { queue } = await openQueue(world);
   await queue.enqueue('hunter2', { id: 'a' });

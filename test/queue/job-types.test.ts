@@ -97,7 +97,7 @@ describe('a queue with job types', () => {
     ['is asynchronous', z.object({ cents: z.number() }).refine(async () => true)],
     ['returns a class instance', z.unknown().transform(() => new Money())],
     ['overwrites the type', z.unknown().transform(() => ({ type: 'other', cents: 250 }))],
-  ])('keeps the type of a value whose schema %s #type-restored', async (_, schema) => {
+  ])('keeps the type of a value whose schema %s', async (_, schema) => {
     await using setup = await open();
     const { world, conclave } = setup;
     const jobs = conclave.queue('jobs', { types: { pay: jobType(schema) } });
@@ -137,7 +137,7 @@ describe('a job of a type that the worker does not know', () => {
     expect(calls).toBe(0);
   });
 
-  it('is reported for each attempt, and dead-lettered as unreadable after the last #unknown-type', async () => {
+  it('is reported for each attempt, and dead-lettered as unreadable after the last', async () => {
     await using setup = await open();
     const { world, conclave, jobs } = setup;
     const errors: unknown[] = [];
@@ -153,7 +153,7 @@ describe('a job of a type that the worker does not know', () => {
     expect(errors).toEqual(Array.from({ length: 3 }, () => expect.any(InvalidValueError) as unknown));
   });
 
-  it('fails if its type was declared after the worker started #late-type', async () => {
+  it('fails if its type was declared after the worker started', async () => {
     await using setup = await open();
     const { world, conclave, jobs } = setup;
     const growing = { ...older };

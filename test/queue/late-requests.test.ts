@@ -19,7 +19,7 @@ async function tickets(world: World): Promise<readonly KeyValue[]> {
   return (await world.store.get(prefix('conclave/queue/q/workers/t/'))).kvs;
 }
 
-it('an idle worker reuses the name of its ticket, however the wait ended #idle-names', async () => {
+it('an idle worker reuses the name of its ticket, however the wait ended', async () => {
   await using world = await World.open();
   const queue = (await world.client()).queue('q');
   const names = new Set<string>();

@@ -46,13 +46,12 @@ describe('concurrent calls on separate Queue objects', () => {
     expect(requests).toBeLessThan(calls);
   }
 
-  it('share the requests that enqueue jobs and fill their group #shared-promotion', () =>
+  it('share the requests that enqueue jobs and fill their group', () =>
     expectSameCost((queue) => queue.enqueue(1, { group: 'g' })));
 
-  it('share the requests that receive jobs #shared-receive', () =>
-    expectSameCost((queue) => queue.receive()));
+  it('share the requests that receive jobs', () => expectSameCost((queue) => queue.receive()));
 
-  it('each apply their own schema #shared-receive-schema', async () => {
+  it('each apply their own schema', async () => {
     await using world = await World.open();
     const client = await harness(world);
     await client.queue<number>('q').enqueue(1);
@@ -60,7 +59,7 @@ describe('concurrent calls on separate Queue objects', () => {
     expect((await world.run(Promise.all(receiving))).map(({ value }) => value)).toEqual(['a', 'b']);
   });
 
-  it('each apply their own options #shared-receive-options', async () => {
+  it('each apply their own options', async () => {
     await using world = await World.open();
     const client = await harness(world);
     await client.queue<number>('q').enqueueAll([{ value: 1 }, { value: 2 }]);
@@ -73,7 +72,7 @@ describe('concurrent calls on separate Queue objects', () => {
 });
 
 describe('calls that are not awaited', () => {
-  it('pause and resume a queue in call order #pause-order', async () => {
+  it('pause and resume a queue in call order', async () => {
     await using world = await World.open();
     const client = await harness(world);
     const queue = (): Queue<number> => client.queue<number>('q');
@@ -83,7 +82,7 @@ describe('calls that are not awaited', () => {
     expect(await queue().inspect()).toMatchObject({ isPaused: true });
   });
 
-  it('change a job in call order, even if validation ends in another order #change-order', async () => {
+  it('change a job in call order, even if validation ends in another order', async () => {
     await using world = await World.open();
     const client = await harness(world);
     let endValidation = (): void => {};
@@ -97,7 +96,7 @@ describe('calls that are not awaited', () => {
     expect(await client.queue('q').get('job')).toMatchObject({ value: 2 });
   });
 
-  it('enqueue Go-compatible items in call order, and only an invalid item fails #recipe-order', async () => {
+  it('enqueue Go-compatible items in call order, and only an invalid item fails', async () => {
     await using world = await World.open();
     const client = await harness(world);
     const queue = (): RecipeQueue => client.queue({ path: 'items' });
@@ -125,7 +124,7 @@ describe('calls that are not awaited', () => {
     world.heal(client);
   });
 
-  it('reject at close, even if a validation never settles #change-at-close', async () => {
+  it('reject at close, even if a validation never settles', async () => {
     await using world = await World.open();
     const client = await harness(world);
     const stuck = client.queue('q', { schema: schemaOf(() => new Promise(() => {})) });
@@ -136,7 +135,7 @@ describe('calls that are not awaited', () => {
     expect(errors).toMatchObject([{ code: 'CLOSED' }, { code: 'CLOSED' }]);
   });
 
-  it('create and delete a schedule in call order #schedule-order', async () => {
+  it('create and delete a schedule in call order', async () => {
     await using world = await World.open();
     const queue = (await harness(world)).queue<number>('q');
     const [, isDeleted] = await world.run(
@@ -145,7 +144,7 @@ describe('calls that are not awaited', () => {
     expect([isDeleted, await queue.schedules()]).toEqual([true, []]);
   });
 
-  it('replace a set of schedules in call order #schedule-set-order', async () => {
+  it('replace a set of schedules in call order', async () => {
     await using world = await World.open();
     const queue = (await harness(world)).queue<number>('q');
     const schedule = { name: 's', when: { everyMs: 60_000 }, value: 1 };

@@ -5,7 +5,7 @@ import { isCancelled } from './requests.js';
 import { completeNext } from './pair.js';
 
 // guarantees.md: queue-quota
-it('operations that only delete work while etcd is over quota, and workers resume afterward #queue-9', async () => {
+it('operations that only delete work while etcd is over quota, and workers resume afterward', async () => {
   await using world = await World.open();
   const [producer, worker] = [await world.client(), await world.client()];
   const queue = producer.queue('q');

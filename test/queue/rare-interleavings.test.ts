@@ -6,7 +6,7 @@ import { isClaim, isFill } from './requests.js';
 
 const atMaxRunning = errorMatching(WaitTimeoutError, /\b1 (running )?jobs?\b/);
 
-it('a job that is acknowledged after a cancel is reported as completed, even without a result or an explicit id #queue-completed-after-cancel', async () => {
+it('a job that is acknowledged after a cancel is reported as completed, even without a result or an explicit id', async () => {
   await using world = await World.open();
   const [producer, worker] = [await world.client(), await world.client()];
   const { id } = await producer.queue('q').enqueue('x');

@@ -9,29 +9,26 @@ it.each([
   ['one grouped job of the largest size', 1, 899_000, 1],
   ['large jobs', 4, 450_000, 1],
   ['jobs with the longest names', 80, 22_000, 500],
-])(
-  '%s fit in their requests, together or as concurrent calls #request-size',
-  async (_name, count, size, nameLength) => {
-    await using world = await World.open({ trace: false });
-    const client = await world.client();
-    const name = (n: number): string => text(nameLength) + String(n);
-    const jobs = Array.from({ length: count }, (_, n) => ({
-      id: name(n),
-      group: name(n),
-      value: text(size),
-    }));
-    const [together, concurrent] = [client.queue(name(0)), client.queue(name(1))];
+])('%s fit in their requests, together or as concurrent calls', async (_name, count, size, nameLength) => {
+  await using world = await World.open({ trace: false });
+  const client = await world.client();
+  const name = (n: number): string => text(nameLength) + String(n);
+  const jobs = Array.from({ length: count }, (_, n) => ({
+    id: name(n),
+    group: name(n),
+    value: text(size),
+  }));
+  const [together, concurrent] = [client.queue(name(0)), client.queue(name(1))];
 
-    await together.enqueueAll(jobs);
-    await Promise.all([
-      ...jobs.map(({ value, ...options }) => concurrent.enqueue(value, options)),
-      concurrent.enqueue(0),
-    ]);
+  await together.enqueueAll(jobs);
+  await Promise.all([
+    ...jobs.map(({ value, ...options }) => concurrent.enqueue(value, options)),
+    concurrent.enqueue(0),
+  ]);
 
-    expect(await together.inspect()).toMatchObject({ ready: count });
-    expect(await concurrent.inspect()).toMatchObject({ ready: count + 1 });
-  },
-);
+  expect(await together.inspect()).toMatchObject({ ready: count });
+  expect(await concurrent.inspect()).toMatchObject({ ready: count + 1 });
+});
 
 describe('an ack with 40 next jobs, each in a new group of a new queue,', () => {
   async function ackWith(world: World, sizes: { name: number; result: number; value: number }) {
@@ -50,7 +47,7 @@ describe('an ack with 40 next jobs, each in a new group of a new queue,', () => 
   }
 
   it.each([
-    ['short names #next-operations', { name: 1, result: 0, value: 0 }],
+    ['short names', { name: 1, result: 0, value: 0 }],
     ['the longest names', { name: 510, result: 0, value: 0 }],
     ['the longest names and a large result', { name: 510, result: 899_000, value: 2_000 }],
     ['the largest values and result', { name: 100, result: 899_000, value: 12_400 }],
@@ -60,7 +57,7 @@ describe('an ack with 40 next jobs, each in a new group of a new queue,', () => 
     expect(await ackWith(world, sizes)).toMatchObject({ error: undefined, enqueued: 40 });
   });
 
-  it('either succeeds or leaves the delivery unsettled, at every size around the limit #next-bytes', async () => {
+  it('either succeeds or leaves the delivery unsettled, at every size around the limit', async () => {
     const outcomes = new Set<number>();
     for (let value = 2_500; value <= 5_000; value += 250) {
       await using world = await World.open({ trace: false });
@@ -74,7 +71,7 @@ describe('an ack with 40 next jobs, each in a new group of a new queue,', () => 
   });
 });
 
-it('a step that would leave no room for the dead letter is rejected #step-budget', async () => {
+it('a step that would leave no room for the dead letter is rejected', async () => {
   await using world = await World.open({ trace: false });
   const queue = (await world.client()).queue('q');
   await queue.enqueue(text(700_000), { id: 'big' });
@@ -88,7 +85,7 @@ it('a step that would leave no room for the dead letter is rejected #step-budget
   expect(await (await queue.receive()).step('fits', () => '')).toHaveLength(799_000);
 });
 
-it('a job that an older release filled with steps is dead-lettered without them #dead-letter-fits', async () => {
+it('a job that an older release filled with steps is dead-lettered without them', async () => {
   await using world = await World.open({ trace: false });
   const queue = (await world.client()).queue('q');
   await queue.enqueue('value', { id: 'big' });
@@ -101,7 +98,7 @@ it('a job that an older release filled with steps is dead-lettered without them 
   expect(await queue.deadLetters.get('big')).toMatchObject({ value: 'value', error: 'no room' });
 });
 
-it('a settlement that etcd rejects gives up the claim, so that the job is recovered #claim-not-leaked', async () => {
+it('a settlement that etcd rejects gives up the claim, so that the job is recovered', async () => {
   await using world = await World.open({ trace: false });
   const queue = (await world.client()).queue('q', { maxCrashes: 2 });
   await queue.enqueue('value', { id: 'big' });
@@ -119,7 +116,7 @@ describe('50 calls get their jobs although one request cannot claim them all,', 
   const receiveAll = (world: World, queue: Queue): Promise<Delivery[]> =>
     world.run(Promise.all(jobs.map(() => queue.receive())));
 
-  it('because of their stored errors #claim-bytes', async () => {
+  it('because of their stored errors', async () => {
     await using world = await World.open({ trace: false });
     const queue = (await world.client()).queue('q', { attempts: 3 });
     const binary = '\0'.repeat(1_000);

@@ -85,7 +85,7 @@ describe('a claim', () => {
     expect(await queue.inspect()).toMatchObject({ ready: 10 });
   });
 
-  it('finds the jobs that a duplicate took, even if the first claim is gone #claim-duplicate', async () => {
+  it('finds the jobs that a duplicate took, even if the first claim is gone', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 60_000 });
     const queue = client.queue('q');
@@ -107,7 +107,7 @@ describe('a claim', () => {
     expect(deliveries.map(({ id }) => id)).toEqual([...ids(40).slice(1), 'job-0']);
   });
 
-  it('stops trying while the queue is paused #claim-paused', async () => {
+  it('stops trying while the queue is paused', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 60_000 });
     const queue = client.queue('q');
@@ -168,19 +168,16 @@ describe('settlements that are due together', () => {
     expect(await queue.inspect()).toMatchObject({ delayed: 9, running: [] });
   });
 
-  it.each(['dropReply', 'dropRequest'] as const)(
-    'all succeed after %s #settle-together-lost',
-    async (fault) => {
-      await using world = await World.open();
-      const [client, queue, deliveries] = await claimed(world, 10);
-      const armed = world[fault](client, { method: 'txn', where: isSettlement });
+  it.each(['dropReply', 'dropRequest'] as const)('all succeed after %s', async (fault) => {
+    await using world = await World.open();
+    const [client, queue, deliveries] = await claimed(world, 10);
+    const armed = world[fault](client, { method: 'txn', where: isSettlement });
 
-      await world.run(Promise.all(deliveries.map((job) => job.ack())));
+    await world.run(Promise.all(deliveries.map((job) => job.ack())));
 
-      expect(armed.hasFired).toBe(true);
-      expect(await queue.inspect()).toMatchObject({ ready: 0, running: [] });
-    },
-  );
+    expect(armed.hasFired).toBe(true);
+    expect(await queue.inspect()).toMatchObject({ ready: 0, running: [] });
+  });
 
   it('are not repeated by a late duplicate after the jobs were claimed again', async () => {
     await using world = await World.open();
@@ -227,7 +224,7 @@ describe('settlements that are due together', () => {
     ['was returned', {}, (job: Delivery) => job.release()],
     ['has a group', { group: 'g' }, undefined],
     ['was delayed', { delayMs: 10 }, undefined],
-  ])('leave no pointer behind for a job that %s #settle-pointer', async (_, options, first) => {
+  ])('leave no pointer behind for a job that %s', async (_, options, first) => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.enqueue('x', options);

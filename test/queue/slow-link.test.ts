@@ -47,7 +47,7 @@ async function filledQueue(world: World, value: string): Promise<Queue> {
 }
 
 describe('large values on a slow link', () => {
-  it('reach a worker in order, and only its first claim times out #slow-link-claim', async () => {
+  it('reach a worker in order, and only its first claim times out', async () => {
     await using world = await World.open({ trace: false });
     const queue = await filledQueue(world, large);
     await using slow = slowClient(world);
@@ -90,7 +90,7 @@ describe('large values on a slow link', () => {
     expect(await queue.inspect()).toMatchObject({ ready: 0, running: [] });
   });
 
-  it('can be listed, cleared, and listed as dead letters #slow-link-reads', async () => {
+  it('can be listed, cleared, and listed as dead letters', async () => {
     await using world = await World.open({ trace: false });
     const queue = await filledQueue(world, large);
     await using slow = slowClient(world);
@@ -112,7 +112,7 @@ describe('large values on a slow link', () => {
     ['results that share requests', (job: Delivery) => job.ack(large.slice(75_000))],
     ['steps', (job: Delivery) => job.step('s', () => large).then(() => {})],
     ['progress', (job: Delivery) => job.progress(large)],
-  ])('are written as %s without a timeout #slow-link-writes', async (_, handler) => {
+  ])('are written as %s without a timeout', async (_, handler) => {
     await using world = await World.open({ trace: false });
     const queue = await filledQueue(world, '');
     await using slow = slowClient(world, 550);

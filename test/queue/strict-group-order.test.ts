@@ -16,15 +16,12 @@ async function failFirst(world: World, strictGroupOrder = true): Promise<Queue> 
 it.each([
   [true, 'a'],
   [false, 'b'],
-])(
-  'with strictGroupOrder: %s, the job after a failure of a is %s #strict-group-order',
-  async (isStrict, next) => {
-    await using world = await World.open();
-    const queue = await failFirst(world, isStrict);
+])('with strictGroupOrder: %s, the job after a failure of a is %s', async (isStrict, next) => {
+  await using world = await World.open();
+  const queue = await failFirst(world, isStrict);
 
-    expect((await world.run(queue.receive(), { limitMs: 400_000 })).id).toBe(next);
-  },
-);
+  expect((await world.run(queue.receive(), { limitMs: 400_000 })).id).toBe(next);
+});
 
 it('a postponed job keeps its slot, and a dead-lettered job frees it', async () => {
   await using world = await World.open();

@@ -90,7 +90,7 @@ describe('a read', () => {
     },
   );
 
-  it('fails over from an unresponsive endpoint after 1.5 s #store-10', async () => {
+  it('fails over from an unresponsive endpoint after 1.5 s', async () => {
     const response = caller.call('get', get('k'));
     await runtime.advance(1_499);
     expect(contacted()).toEqual(['a']);
@@ -232,7 +232,7 @@ describe('an unreachable cluster', () => {
   });
 });
 
-it('a certificate that every endpoint rejects fails with AuthError after one attempt on each #each-once', async () => {
+it('a certificate that every endpoint rejects fails with AuthError after one attempt on each', async () => {
   for (let i = 0; i < 5; i++) endpoints.failed('c');
   transport.onCall = (call) => call.fail(neverSent('self-signed certificate'));
   const seen = watched(caller.call('get', get('k')));
@@ -294,7 +294,7 @@ describe('the signal of a call', () => {
     expect(contacted()).toEqual([]);
   });
 
-  it('prevents a mutation from being resent if it aborts just as the backoff ends #store-12', async () => {
+  it('prevents a mutation from being resent if it aborts just as the backoff ends', async () => {
     runtime.randomValue = 0.5;
     const abort = new AbortController();
     const call = watched(caller.call('put', put('k', 'v'), { signal: abort.signal }));

@@ -16,7 +16,7 @@ describe('endpoints', () => {
     expect(first).toEqual(['a', 'b', 'c']);
   });
 
-  it('skip a failed endpoint for longer after each consecutive failure, until it succeeds again #store-14', async () => {
+  it('skip a failed endpoint for longer after each consecutive failure, until it succeeds again', async () => {
     const runtime = new ManualRuntime();
     const endpoints = new Endpoints(runtime, ['a', 'b']);
     endpoints.failed('a');
@@ -57,7 +57,7 @@ describe('endpoints', () => {
     [['a'], ['a', 'a']],
     [['a', 'b'], []],
   ])(
-    'report the failure of a sole endpoint at most once every 2 s, even with successes in between: %j #store-15',
+    'report the failure of a sole endpoint at most once every 2 s, even with successes in between: %j',
     async (names, expected) => {
       const runtime = new ManualRuntime();
       const endpoints = new Endpoints(runtime, names);

@@ -48,7 +48,7 @@ async function waitMs(): Promise<number> {
   return endedAt - startedAt;
 }
 
-it('a write from an earlier term has an unknown outcome, and is not resent #failover-unknown', async () => {
+it('a write from an earlier term has an unknown outcome, and is not resent', async () => {
   members = { a: serves(3n) };
   expect(await waitMs()).toBe(250);
   expect(transport.calls.filter(({ request }) => request !== memberProbe)).toHaveLength(1);

@@ -121,7 +121,7 @@ describe('a new Raft term', () => {
 });
 
 describe("the application's own writes", () => {
-  it('are neither resent nor aborted when the client leaves their member after an election #failover-own-writes', async () => {
+  it('are neither resent nor aborted when the client leaves their member after an election', async () => {
     await using world = await World.open();
     const { client, sent } = await open(world);
     const hold = await client.mutex('held').acquire();

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { World } from '../../src/testing/index.js';
 
-it('a client keeps its locks when it is denied the renewal of another lease #store-16', async () => {
+it('a client keeps its locks when it is denied the renewal of another lease', async () => {
   await using world = await World.open();
   const client = await world.client({ sessionTtlMs: 2_000 });
   const hold = await client.mutex('m').acquire();

@@ -248,7 +248,7 @@ describe('an internal transaction', () => {
     { isChecked: true, requests: 1 },
     { isChecked: false, requests: 2 },
   ])(
-    'tests nested permissions once if etcd reports its version only to root: $isChecked #status-denied',
+    'tests nested permissions once if etcd reports its version only to root: $isChecked',
     async ({ isChecked, requests }) => {
       const denied = new TransportError('permission-denied', 'etcdserver: permission denied');
       Object.assign(transport, { hasUser: true });

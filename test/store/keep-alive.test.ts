@@ -225,7 +225,7 @@ describe('a stream', () => {
     [2_000, 500],
     [60_000, 10_000],
   ])(
-    'is replaced immediately on another endpoint if a lease of %d ms gets no response for %d ms #store-21',
+    'is replaced immediately on another endpoint if a lease of %d ms gets no response for %d ms',
     async (ttl, silence) => {
       runtime.randomValue = 0.999;
       transport.onReset = () => stream().end(); // as a real transport does
@@ -240,7 +240,7 @@ describe('a stream', () => {
     },
   );
 
-  it('stays open as long as responses keep arriving, however many renewals are pending #store-22', async () => {
+  it('stays open as long as responses keep arriving, however many renewals are pending', async () => {
     for (let id = 1n; id <= 100n; id++) keep(id, 3_000);
     await runtime.advance(1_000);
     for (const lease of stream().leases) {
@@ -282,7 +282,7 @@ describe('a stream', () => {
     expect(new Set(contacted()), 'the member is not penalized').toEqual(new Set(['a']));
   });
 
-  it('that keeps failing because two leases are denied is reopened with backoff #store-23', async () => {
+  it('that keeps failing because two leases are denied is reopened with backoff', async () => {
     const [one, two] = [keep(1n), keep(2n)];
     const rejection = new TransportError('permission-denied', 'etcdserver: permission denied');
     await runtime.advance(ttlMs / 3);
@@ -308,7 +308,7 @@ describe('a stream', () => {
     expect(stream().leases).toEqual([1n]);
   });
 
-  it('that fails is replaced immediately, then with backoff, and all leases are renewed again #store-24', async () => {
+  it('that fails is replaced immediately, then with backoff, and all leases are renewed again', async () => {
     runtime.randomValue = 0.5;
     const kept = keep(1n);
     kept.lease.renewNow();
@@ -341,7 +341,7 @@ describe('a stream', () => {
     expect(transport.keepAliveStreams.length).toBeLessThan(260);
   });
 
-  it('is ignored after it has been replaced #store-25', async () => {
+  it('is ignored after it has been replaced', async () => {
     const kept = keep(1n);
     kept.lease.renewNow();
     const old = stream();
@@ -391,7 +391,7 @@ describe('a stream', () => {
 });
 
 describe('a process that was paused', () => {
-  it('reads the responses buffered in the socket before it times out the stream #store-28', async () => {
+  it('reads the responses buffered in the socket before it times out the stream', async () => {
     const kept = keep(1n);
     await runtime.advance(2_000);
     runtime.stall(3_000);
@@ -444,7 +444,7 @@ it('renews 1,000 leases on one stream on schedule', async () => {
   expect(new Set(all.map((kept) => kept.checks)), 'each is visited once per renewal').toEqual(new Set([3]));
 });
 
-it('limits pending renewals when etcd is slow, and starves no lease #store-29', async () => {
+it('limits pending renewals when etcd is slow, and starves no lease', async () => {
   const all = Array.from({ length: 1_000 }, (_, i) => keep(BigInt(i + 1), 3_000));
   let responded = 0;
   await runtime.advance(1_000);

@@ -74,7 +74,7 @@ describe('a grant', () => {
     expect(transport.calls).toHaveLength(1);
   });
 
-  it('has an unknown outcome if it was sent once and no retry could be sent #store-30', async () => {
+  it('has an unknown outcome if it was sent once and no retry could be sent', async () => {
     const lease = store.lease.grant({ ttlSeconds: 5 });
     const ended = expect(lease).rejects.toBeInstanceOf(OutcomeUnknownError);
     runtime.randomValue = 0.5;
@@ -98,7 +98,7 @@ describe('a grant', () => {
     expect(runtime.pendingTimers, 'within its limit').toBe(0);
   });
 
-  it('fails if the lease expired before the grant was confirmed #store-31', async () => {
+  it('fails if the lease expired before the grant was confirmed', async () => {
     const lease = store.lease.grant({ ttlSeconds: 1 });
     last().fail(unavailable());
     await runtime.advance(0);

@@ -74,7 +74,7 @@ async function runMirror(
 
 describe('a mirror of a range', () => {
   // guarantees.md: election-compaction
-  it('restarts a lagging watch from its current revision and skips no state #store-32', async () => {
+  it('restarts a lagging watch from its current revision and skips no state', async () => {
     await using world = await World.open();
     async function* again(): AsyncGenerator<object> {
       await Promise.resolve();
@@ -100,7 +100,7 @@ describe('a mirror of a range', () => {
   });
 
   // guarantees.md: election-compaction
-  it('reloads the range if the watch events are inconsistent with a read #store-33', async () => {
+  it('reloads the range if the watch events are inconsistent with a read', async () => {
     await using world = await World.open();
     async function* first(_: bigint, signal: AbortSignal): AsyncGenerator<object> {
       yield putAt(10n); // omits the earlier deletion of the other key
@@ -114,7 +114,7 @@ describe('a mirror of a range', () => {
     expect(world.now()).toBe(30_000);
   });
 
-  it('moves its watch forward to a read that found no change, after many unrelated writes #store-34', async () => {
+  it('moves its watch forward to a read that found no change, after many unrelated writes', async () => {
     await using world = await World.open();
     const reads = [stateAt(5n, 5n), stateAt(10_004n, 5n), stateAt(10_005n, 5n)];
 
@@ -124,7 +124,7 @@ describe('a mirror of a range', () => {
   });
 
   it.each(['first', 'second'])(
-    'reports a key that was created and deleted around the %s resync, even after many unrelated writes #store-35',
+    'reports a key that was created and deleted around the %s resync, even after many unrelated writes',
     async (which) => {
       await using world = await World.open();
       const client = await world.client();

@@ -87,7 +87,7 @@ describe('after etcd is re-created', () => {
     { raftTerm: 2n, writes: 0 },
     { raftTerm: 7n, writes: 0 },
     { raftTerm: 2n, writes: 500 },
-  ])('a lock can be acquired and stays held: %o #store-36', async (recreated) => {
+  ])('a lock can be acquired and stays held: %o', async (recreated) => {
     const lost = await soon(conclave.mutex('m').acquire());
     await recreate(recreated);
     await runtime.advance(sessionTtlMs / 2); // the next renewal detects the change
@@ -146,7 +146,7 @@ describe('after etcd is re-created', () => {
   });
 
   it.each([0, 500])(
-    "live configuration reflects the new cluster's data, even at an identical mod revision %i revisions ago #store-37",
+    "live configuration reflects the new cluster's data, even at an identical mod revision %i revisions ago",
     async (writesSince) => {
       const limit = conclave.config('limit', { fallback: 1 });
       const limits = conclave.settings('limits');
@@ -198,7 +198,7 @@ describe('after etcd is re-created', () => {
     expect(await soon(counter.add(1n))).toBe(1n);
   });
 
-  it('a counter is not confused with a different value at the same revision #store-38', async () => {
+  it('a counter is not confused with a different value at the same revision', async () => {
     const counter = conclave.counter('c');
     await soon(counter.add(1n));
     const { kvs } = await conclave.store.get(prefix(''));
@@ -209,7 +209,7 @@ describe('after etcd is re-created', () => {
     expect(await soon(counter.add(1n))).toBe(41n);
   });
 
-  it('a worker finds jobs #store-39', async () => {
+  it('a worker finds jobs', async () => {
     const queue = conclave.queue<number>('jobs');
     const done: number[] = [];
     const stop = new AbortController();
@@ -226,7 +226,7 @@ describe('after etcd is re-created', () => {
   });
 
   it.each(['below', 'at', 'above'])(
-    'a waiter proceeds if the new revision is %s the old one #store-40',
+    'a waiter proceeds if the new revision is %s the old one',
     async (where) => {
       const gate = conclave.gate('g');
       await soon(gate.close());
@@ -257,7 +257,7 @@ describe("after etcd is restored quickly enough that the process's lease survive
     await soon(other.close());
   });
 
-  it("the process's writes are applied, starting with the first #store-42", async () => {
+  it("the process's writes are applied, starting with the first", async () => {
     const counter = conclave.counter('c');
     await soon(counter.add(1n));
     const snapshot = [...requests];

@@ -154,7 +154,7 @@ const unsent: readonly Row[] = [
 
 const check = (rows: readonly Row[], neverSent: boolean): void => {
   it.each(rows)(
-    '%s "%s" means %s: a read fails with %s, a mutation with %s #store-43',
+    '%s "%s" means %s: a read fails with %s, a mutation with %s',
     (status, detail, outcome, read, write) => {
       const error = new TransportError(status, detail, { neverSent });
       expect(outcomeOf(error)).toBe(outcome);
@@ -171,7 +171,7 @@ const check = (rows: readonly Row[], neverSent: boolean): void => {
 };
 
 describe('an error response from the server #store-44', () => check(sent, false));
-describe('a failure before the request was sent #store-45', () => check(unsent, true));
+describe('a failure before the request was sent', () => check(unsent, true));
 
 describe('a rejected certificate', () => {
   it.each([
@@ -194,7 +194,7 @@ describe('a rejected certificate', () => {
   });
 });
 
-describe('an etcd that is over quota #store-46', () => {
+describe('an etcd that is over quota', () => {
   const error = new TransportError('resource-exhausted', 'etcdserver: mvcc: database space exceeded');
 
   it("makes a mutation's outcome unknown, with the quota error as the cause", () => {
@@ -206,7 +206,7 @@ describe('an etcd that is over quota #store-46', () => {
   });
 });
 
-describe('an endpoint #store-47', () => {
+describe('an endpoint', () => {
   it.each<[TransportStatus, string, boolean]>([
     ['unavailable', 'connection lost', true],
     ['deadline-exceeded', 'no response', true],

@@ -5,7 +5,7 @@ import { Store } from '../../src/store/store.js';
 import { ManualRuntime, settled } from './manual-runtime.js';
 import { ScriptedTransport } from './scripted-transport.js';
 
-it('a backlog of reads is sent as one transaction per event loop turn, in FIFO order #store-48', async () => {
+it('a backlog of reads is sent as one transaction per event loop turn, in FIFO order', async () => {
   const turns: (() => void)[] = [];
   const runtime = Object.assign(new ManualRuntime(), {
     afterArrivals: (callback: () => void) => void turns.push(callback),

@@ -166,7 +166,7 @@ describe('when the member in use becomes a cluster of its own', () => {
     await expect(run(store.put('key', 'mine'))).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
   });
 
-  it('"lease not found" is believed only from the real cluster #stray-rejection', async () => {
+  it('"lease not found" is believed only from the real cluster', async () => {
     const { network, store } = await connected();
     real.execute('leaseGrant', { id: 7n, ttlSeconds: 60 });
     network.routeBehindProxy('a', stray);
@@ -175,7 +175,7 @@ describe('when the member in use becomes a cluster of its own', () => {
   });
 
   // guarantees.md: stray-member
-  it('holds and watches survive a short outage of the other members #stray-outage', async () => {
+  it('holds and watches survive a short outage of the other members', async () => {
     const { network, client, store } = await connected();
     const hold = await run(client.mutex('m').acquire());
     const watch = store.watch('key');
@@ -193,7 +193,7 @@ describe('when the member in use becomes a cluster of its own', () => {
     expect(warnings).toHaveLength(1);
   });
 
-  it('administration calls avoid it, except for its own status #stray-admin', async () => {
+  it('administration calls avoid it, except for its own status', async () => {
     const { network, store } = await connected();
     network.route('a', stray);
     await run(store.maintenance.disarm({ memberId: 1n, type: 'nospace' }));
@@ -202,14 +202,14 @@ describe('when the member in use becomes a cluster of its own', () => {
     expect((await run(store.maintenance.status({ endpoint: 'a' }))).header.clusterId).toBe(0xbbn);
   });
 
-  it('it provides no snapshot #stray-snapshot', async () => {
+  it('it provides no snapshot', async () => {
     const { network, store } = await connected();
     network.route('a', stray);
     const pieces = store.context.transport.admin!.snapshot('a', new AbortController().signal);
     await expect(run(pieces.next())).rejects.toMatchObject({ status: 'unavailable' });
   });
 
-  it('a keep-alive thread that can reach no other member does not report the lease as gone #stray-thread', async () => {
+  it('a keep-alive thread that can reach no other member does not report the lease as gone', async () => {
     const network = new Network(stray, down, down);
     const events: string[] = [];
     const client = Conclave.over(new Network(real, real, real), {
@@ -250,7 +250,7 @@ describe('a new cluster id', () => {
     },
   );
 
-  it('is kept after a late response of the former cluster #stray-late', async () => {
+  it('is kept after a late response of the former cluster', async () => {
     const { network, client, store } = await connected(1);
     network.delaysMs.set('a', 500);
     const late = store.get('key');
@@ -262,7 +262,7 @@ describe('a new cluster id', () => {
     expect(store.generation).toBe(1);
   });
 
-  it('is not followed from half of the endpoints #stray-half', async () => {
+  it('is not followed from half of the endpoints', async () => {
     const { network, client } = await connected(2);
     network.route('a', stray);
     expect(await clusterOf(client)).toBe(0xaan);
@@ -281,14 +281,14 @@ describe('a new cluster id', () => {
 });
 
 describe('at startup', () => {
-  it('the majority wins although the stray member responds first #stray-startup', async () => {
+  it('the majority wins although the stray member responds first', async () => {
     const network = new Network(stray, real, real);
     network.delaysMs.set('b', 1_000).set('c', 1_000);
     expect(await clusterOf(clientOf(network))).toBe(0xaan);
     expect(warnings).toHaveLength(1);
   });
 
-  it('a watch waits for the comparison too #stray-first-watch', async () => {
+  it('a watch waits for the comparison too', async () => {
     const network = new Network(stray, real, real);
     real.execute('put', put('other', ''));
     const { revision } = real.execute('put', put('key', 'real')).header;
@@ -306,7 +306,7 @@ describe('at startup', () => {
     expect(runtime.now() - startedAt).toBeLessThanOrEqual(maxMs);
   });
 
-  it('calls fail until a tie is resolved #stray-tie', async () => {
+  it('calls fail until a tie is resolved', async () => {
     const network = new Network(stray, real, down);
     const client = clientOf(network);
     await expect(clusterOf(client)).rejects.toThrow('a (bb), b (aa)');
@@ -315,27 +315,27 @@ describe('at startup', () => {
   });
 
   it.each(['unimplemented', 'unauthenticated', 'permission-denied'] as const)(
-    'a proxy that responds with %s is skipped #stray-proxy',
+    'a proxy that responds with %s is skipped',
     async (status) => {
       const proxy = new TransportError(status, 'the server is not etcd');
       expect(await clusterOf(clientOf(new Network(proxy, real)))).toBe(0xaan);
     },
   );
 
-  it('a learner is identified #stray-learner', async () => {
+  it('a learner is identified', async () => {
     const network = new Network(stray, real, real);
     network.learners.add('c');
     expect(await clusterOf(clientOf(network))).toBe(0xaan);
   });
 
-  it('a wrong password does not lead to the member that has no users #stray-password', async () => {
+  it('a wrong password does not lead to the member that has no users', async () => {
     const denied = neverSent('invalid user ID or password', 'invalid-argument');
     await expect(clusterOf(clientOf(new Network(stray, denied, denied)))).rejects.toMatchObject({
       code: 'AUTH',
     });
   });
 
-  it('a client that found only the stray member leaves it when the majority is back #stray-confirm', async () => {
+  it('a client that found only the stray member leaves it when the majority is back', async () => {
     const network = new Network(stray, down, down);
     const client = clientOf(network);
     const hold = await run(client.mutex('m').acquire());
@@ -358,7 +358,7 @@ describe('a provisional choice', () => {
     return { network, client, hold };
   }
 
-  it('is suspended by a late tie, with a neutral warning #stray-late-tie', async () => {
+  it('is suspended by a late tie, with a neutral warning', async () => {
     const { network, client, hold } = await lateTie();
     await expect(run(client.store.put('key', ''))).rejects.toSatisfy(hasConflictingClusters);
     expect(network.sent).not.toContain('a put');
@@ -371,7 +371,7 @@ describe('a provisional choice', () => {
     expect(await clusterOf(client)).toBe(0xaan);
   });
 
-  it('accepts no response during a tie, even to an earlier request #stray-tie-response', async () => {
+  it('accepts no response during a tie, even to an earlier request', async () => {
     const network = new Network(stray, real, down);
     network.connecting.add('b');
     network.delaysMs.set('b', 700);
@@ -381,7 +381,7 @@ describe('a provisional choice', () => {
     await expect(run(client.store.put('key', ''))).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
   });
 
-  it('resumes when the other cluster is gone, but does not move without a majority #stray-tie-ends', async () => {
+  it('resumes when the other cluster is gone, but does not move without a majority', async () => {
     const { network, client } = await lateTie();
     network.route('a', down);
     await expect(clusterOf(client)).rejects.toSatisfy(hasConflictingClusters);
@@ -390,7 +390,7 @@ describe('a provisional choice', () => {
     expect(await clusterOf(client)).toBe(0xbbn);
   });
 
-  it('is not made permanent by cluster.sync #stray-sync', async () => {
+  it('is not made permanent by cluster.sync', async () => {
     const network = new Network(stray, down, down);
     const client = clientOf(network);
     await run(client.store.cluster.sync());
@@ -410,7 +410,7 @@ describe('the comparison costs', () => {
     expect(sent).toEqual(['a txn', 'b txn', 'c txn', 'a get', 'a put']);
   });
 
-  it('nothing with a single endpoint #stray-single', async () => {
+  it('nothing with a single endpoint', async () => {
     const { network, store } = await connected(1);
     network.route('a', stray);
     await run(store.put('key', '', { lease: 7n })).catch(() => {});

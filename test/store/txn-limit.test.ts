@@ -43,7 +43,7 @@ async function userOf(world: World, version = '3.4.23'): Promise<Conclave> {
   return client;
 }
 
-it('keeps a top-level put when it nests puts, because older servers check only those #regrouped-quota', () => {
+it('keeps a top-level put when it nests puts, because older servers check only those', () => {
   const { op } = regroup(txn({ then: times(100, (i) => put(`k${i}`, '')) }));
   expect([...op.then, ...op.else].map(({ kind }) => kind)).toContain('put');
 });
@@ -55,7 +55,7 @@ it('does not lower the estimate for a transaction that exceeds the default limit
   expect(store.txnLimit.maxOps).toBe(128);
 });
 
-it("sends the application's write as it is, even if it exceeds the estimate #original-first", async () => {
+it("sends the application's write as it is, even if it exceeds the estimate", async () => {
   await using world = await worldWith(100);
   const { store } = await world.client();
   await store.txn({ then: times(120, (i) => get(`k${i}`)) });
@@ -72,7 +72,7 @@ describe('a user on an etcd that checks permissions only at the top level', () =
     ['a put', { then: [...others, put('secret', 'new')] }],
     ['a delete in the branch that does not run', { else: [...others, remove('secret')] }],
     ['a comparison', { if: [compare.value('secret', '=', 'old')], then: [...others, put('k', '')] }],
-  ])('cannot reach a forbidden key through nesting: %s #nested-denied', async (_, parts) => {
+  ])('cannot reach a forbidden key through nesting: %s', async (_, parts) => {
     await using world = await worldWith(64);
     await world.store.put('secret', 'old');
     const { store } = await userOf(world);

@@ -98,7 +98,7 @@ describe('a watch', () => {
     expect(watch('k').log).toEqual([]);
   });
 
-  it('resumes after the last event, not after a header or progress notification #store-49', async () => {
+  it('resumes after the last event, not after a header or progress notification', async () => {
     const { log } = watch('k');
     stream().created('k', 10n);
     stream().puts('k', 12n);
@@ -113,7 +113,7 @@ describe('a watch', () => {
     expect(contacted()).toEqual(['a', 'b', 'c']);
   });
 
-  it('without a start revision resumes after the revision at which it was created #store-50', async () => {
+  it('without a start revision resumes after the revision at which it was created', async () => {
     const { watch: opened } = watch('k');
     expect([startOf('k'), opened.nextRevision]).toEqual([0n, 0n]);
     await breakAndReconnect();
@@ -123,7 +123,7 @@ describe('a watch', () => {
     expect([startOf('k'), opened.nextRevision]).toEqual([11n, 11n]);
   });
 
-  it("with a start revision resumes there until an event arrives, regardless of the member's revision #store-51", async () => {
+  it("with a start revision resumes there until an event arrives, regardless of the member's revision", async () => {
     watch('k', 5n);
     stream().created('k', 10n);
     await breakAndReconnect();
@@ -150,14 +150,14 @@ describe('a watch', () => {
     expect(events).toHaveLength(200_000);
   });
 
-  it('delivers the revisions of one message separately #store-52', () => {
+  it('delivers the revisions of one message separately', () => {
     const { log } = watch('k');
     stream().created('k', 10n);
     stream().puts('k', 11n, 11n, 12n, 15n);
     expect(log).toEqual(['created 10', 11n, 12n, 15n]);
   });
 
-  it('drops duplicate events and events from before its start #store-53', async () => {
+  it('drops duplicate events and events from before its start', async () => {
     const { log } = watch('k');
     stream().created('k', 10n);
     stream().puts('k', 10n, 11n);
@@ -168,7 +168,7 @@ describe('a watch', () => {
     expect(log).toEqual(['created 10', 11n, 12n]);
   });
 
-  it('ignores messages from an old stream or for its old watch id #store-54', async () => {
+  it('ignores messages from an old stream or for its old watch id', async () => {
     const { log } = watch('k');
     const old = stream();
     old.created('k', 10n);
@@ -218,7 +218,7 @@ describe('a watch', () => {
     expect(other.log).toEqual(['ended']);
   });
 
-  it('that cancels itself in an event callback skips the rest of the message and keeps its next revision #store-55', () => {
+  it('that cancels itself in an event callback skips the rest of the message and keeps its next revision', () => {
     const seen = watch('k');
     stream().created('k', 10n);
     seen.onEvents = () => seen.watch.cancel();
@@ -330,7 +330,7 @@ describe('a stream', () => {
 describe('the heartbeat', () => {
   const heartbeats = (): number => stream().commands.filter(({ kind }) => kind === 'progress').length;
 
-  it('probes an idle stream once, and replaces it after two more seconds without a message #store-56', async () => {
+  it('probes an idle stream once, and replaces it after two more seconds without a message', async () => {
     watch('k');
     stream().created('k', 10n);
     await runtime.advance(999);
@@ -343,7 +343,7 @@ describe('the heartbeat', () => {
     expect([transport.resets, contacted()]).toEqual([['a'], ['a', 'b']]);
   });
 
-  it('replaces an unresponsive stream within 4 s of its last message, whenever that arrived #store-57', async () => {
+  it('replaces an unresponsive stream within 4 s of its last message, whenever that arrived', async () => {
     for (const quietMs of [1, 500, 999, 1_000, 1_500]) {
       const before = contacted().length;
       const { watch: opened } = watch('k');
@@ -408,7 +408,7 @@ describe('the heartbeat', () => {
       expect([toText(range.key), exclude, startRevision]).toEqual(['k', ['put', 'delete'], 0n]);
   });
 
-  it('probes again after a process pause before it times out the stream #store-58', async () => {
+  it('probes again after a process pause before it times out the stream', async () => {
     watch('k');
     stream().created('k', 10n);
     await runtime.advance(1_000);
@@ -420,7 +420,7 @@ describe('the heartbeat', () => {
     expect(transport.resets).toEqual([]);
   });
 
-  it('doubles its timeout after each unresponsive stream, and halves it after each message #store-59', async () => {
+  it('doubles its timeout after each unresponsive stream, and halves it after each message', async () => {
     const silentAfter = async (): Promise<number> => {
       const { length } = contacted();
       stream().created('k', 10n);
@@ -447,7 +447,7 @@ describe('the heartbeat', () => {
 });
 
 describe('a rejected watch creation', () => {
-  it('is retried once on a new stream in case the token expired, then fails only that watch with AuthError #store-60', async () => {
+  it('is retried once on a new stream in case the token expired, then fails only that watch with AuthError', async () => {
     const [bad, good] = [watch('secret'), watch('open')];
     stream().reject('etcdserver: permission denied');
     stream().created('open', 10n);
@@ -463,7 +463,7 @@ describe('a rejected watch creation', () => {
     expect(contacted()).toHaveLength(2);
   });
 
-  it('is attributed to the oldest pending creation, because etcd omits the watch id #store-61', async () => {
+  it('is attributed to the oldest pending creation, because etcd omits the watch id', async () => {
     const [one, two, three] = [watch('one'), watch('two'), watch('three')];
     const four = watch('four');
     two.watch.cancel();
@@ -688,7 +688,7 @@ describe('a watch that was idle while other keys were written', () => {
     ['3.5.8', 20_001n],
     ['3.6.0', 20_001n],
   ])(
-    'resumes from the reported progress only if etcd %s reports progress in order #store-62',
+    'resumes from the reported progress only if etcd %s reports progress in order',
     async (version, start) => {
       versionIs(version);
       watch('k');
@@ -710,7 +710,7 @@ describe('a watch that was idle while other keys were written', () => {
     expect(await startOf('k')).toBe(20_001n);
   });
 
-  it('keeps its start revision if the progress notification may predate its creation #store-63', async () => {
+  it('keeps its start revision if the progress notification may predate its creation', async () => {
     versionIs('3.6.0');
     watch('old');
     stream().created('old', 10n);
@@ -742,7 +742,7 @@ describe('a watch that was idle while other keys were written', () => {
   });
 });
 
-it('drops events outside the watched range, without skipping their revision #watch-range', () => {
+it('drops events outside the watched range, without skipping their revision', () => {
   const seen = watch('b');
   const keys: string[] = [];
   hub.open(
@@ -766,7 +766,7 @@ describe('with a server that assigns its own watch ids', () => {
     await runtime.advance(100);
   }
 
-  it('each watch receives its own events #server-watch-ids', async () => {
+  it('each watch receives its own events', async () => {
     const [a, b] = [watch('a'), watch('b')];
     await revealed();
     expect(stream().creates).toHaveLength(1);
@@ -803,7 +803,7 @@ describe('with a server that assigns its own watch ids', () => {
     expect(b.log).toEqual(['created 1']);
   });
 
-  it('a header that the server made up does not raise the known revision #made-up-header', async () => {
+  it('a header that the server made up does not raise the known revision', async () => {
     highWater.observe(header(7n));
     watch('a', 8n);
     await revealed();

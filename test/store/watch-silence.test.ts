@@ -42,7 +42,7 @@ it.each([
   },
 );
 
-it('the client does not leave a member because a watch waits for a future revision #store-64', async () => {
+it('the client does not leave a member because a watch waits for a future revision', async () => {
   await using world = await World.open();
   const client = await world.client();
   const watch = client.store.watch('app', { startRevision: world.revision + 1n });

@@ -357,7 +357,7 @@ describe('a renewal', () => {
     await end();
   });
 
-  it('served by a deposed leader keeps the same old term after another leader change #world-stale-term', async () => {
+  it('served by a deposed leader keeps the same old term after another leader change', async () => {
     const { peer, renew, inbox, end } = await renewing(world);
     const old = world.engine.raftTerm - 1n;
     world.staleTerms(peer);

@@ -125,7 +125,7 @@ describe('what is logged', () => {
     expect(processWarning).not.toHaveBeenCalled();
   });
 
-  it('is a few lines per minute in an outage, which count the rest #logging-4', async () => {
+  it('is a few lines per minute in an outage, which count the rest', async () => {
     await using world = await World.open({ members: 3 });
     const { client, log } = await logged(world);
     await Promise.all(Array.from({ length: 100 }, (_, i) => client.mutex(`m${i}`).acquire()));
@@ -160,7 +160,7 @@ describe('a queue that exceeds the limit of lines', () => {
     suppressed: 50,
   };
 
-  it('does not hide the failures of another queue #logging-per-queue', async () => {
+  it('does not hide the failures of another queue', async () => {
     await using world = await World.open();
     const { client, log } = await flood(world);
     await failJob(world, client, throwing(new Error('no')));
@@ -168,7 +168,7 @@ describe('a queue that exceeds the limit of lines', () => {
     expect(log.of('job-dead')).toMatchObject([{ queue: 'q', id: 'a' }]);
   });
 
-  it('leaves each other failing queue one line and its count #logging-shared-limit', async () => {
+  it('leaves each other failing queue one line and its count', async () => {
     await using world = await World.open();
     const { client, log } = await flood(world);
     const tenants = Array.from({ length: 10 }, (_, i) => `tenant${i}`);
@@ -199,7 +199,7 @@ describe('a queue that exceeds the limit of lines', () => {
     expect(log.of('job-dead')).toMatchObject([summary, { id: 'next' }]);
   });
 
-  it('has its dropped lines counted when the client closes #logging-flush', async () => {
+  it('has its dropped lines counted when the client closes', async () => {
     await using world = await World.open();
     const { client, log } = await flood(world);
     await world.run(client.close());
@@ -208,7 +208,7 @@ describe('a queue that exceeds the limit of lines', () => {
   });
 });
 
-it('gets the events and warnings of its client and its children only #logging-1', async () => {
+it('gets the events and warnings of its client and its children only', async () => {
   await using world = await World.open();
   const [one, two] = [await logged(world), await logged(world)];
   const session = await one.client.withSession();
@@ -263,7 +263,7 @@ describe('values and secrets', () => {
     'a getter that throws': Object.defineProperty(new Error(), 'message', { get: throwing(secret) }),
   };
 
-  it('are not logged, whatever a handler throws #logging-2', async () => {
+  it('are not logged, whatever a handler throws', async () => {
     for (const [name, thrown] of Object.entries(thrownValues)) {
       await using world = await World.open();
       const { client, log } = await logged(world);
@@ -274,7 +274,7 @@ describe('values and secrets', () => {
     }
   });
 
-  it('are not suspected in an ordinary message #logging-kept', async () => {
+  it('are not suspected in an ordinary message', async () => {
     for (const thrown of [
       new Error('HTTP 404', { cause: 404 }),
       new Error('the user is null', { cause: null }),
@@ -330,7 +330,7 @@ describe('values and secrets', () => {
   });
 });
 
-it('changes nothing if it throws or rejects #logging-3', async () => {
+it('changes nothing if it throws or rejects', async () => {
   for (const write of [throwing(new Error('disk full')), () => Promise.reject(new Error('disk full'))]) {
     await using world = await World.open();
     const client = await world.client({ logger: { info: write, warn: write, error: write } });

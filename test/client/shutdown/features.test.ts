@@ -49,7 +49,7 @@ describe.each(Object.entries(workers))('a worker (%s)', (_, start) => {
     expect(warnings).toEqual([]);
   });
 
-  it('reports a job that is lost during the drain #shutdown-lost-job', async () => {
+  it('reports a job that is lost during the drain', async () => {
     await using world = await World.open();
     const client = await world.client();
     await client.queue('q').enqueue(null);
@@ -156,7 +156,7 @@ describe('long-running calls', () => {
     return Promise.all(calls.map(outcomeOf));
   }
 
-  it.each([0, 25, 500])('resolve if the shutdown starts after %i ms #shutdown-starting', async (ms) => {
+  it.each([0, 25, 500])('resolve if the shutdown starts after %i ms', async (ms) => {
     await using world = await World.open();
     const client = await world.client();
     world.latency(client, { requestMs: 5, replyMs: 5 });
@@ -207,7 +207,7 @@ describe('a drain', () => {
     expect(log).toEqual(['first starts', 'first returns', 'second starts']);
   });
 
-  it('does not interrupt a callback that starts just as the last one ends #shutdown-next-callback', async () => {
+  it('does not interrupt a callback that starts just as the last one ends', async () => {
     await using world = await World.open();
     const client = await world.client();
     const log: string[] = [];
@@ -305,7 +305,7 @@ describe('a drain', () => {
     expect([client.stopping.aborted, hold.stopping.aborted, hold.isHeld()]).toEqual([false, false, true]);
   });
 
-  it("does not count an attempt that reacts to the stopping signal of the client's parent #shutdown-parent", async () => {
+  it("does not count an attempt that reacts to the stopping signal of the client's parent", async () => {
     await using world = await World.open();
     const [client, other] = [await world.client(), await world.client({ namespace: 'tenant' })];
     const queue = client.inNamespace('tenant').queue('q');
@@ -328,7 +328,7 @@ describe('onDrain', () => {
   };
 
   it.each(['another shutdown', 'a listener that closes'])(
-    'can use the client although %s came first #shutdown-joined',
+    'can use the client although %s came first',
     async (first) => {
       await using world = await World.open();
       const warnings = collectWarnings();
@@ -341,7 +341,7 @@ describe('onDrain', () => {
     },
   );
 
-  it('is awaited in full if one promise of its array rejects #shutdown-array', async () => {
+  it('is awaited in full if one promise of its array rejects', async () => {
     await using world = await World.open();
     const client = await world.client();
     const onDrain = () => [count(world, client)(), Promise.reject(new Error('flush failed'))];
@@ -350,7 +350,7 @@ describe('onDrain', () => {
     expect(await (await world.client()).counter('requests').get()).toMatchObject({ value: 1n });
   });
 
-  it('is awaited, and its error reported, if the client has already shut down #shutdown-late', async () => {
+  it('is awaited, and its error reported, if the client has already shut down', async () => {
     await using world = await World.open();
     const client = await world.client();
     await world.run(client.shutdown());
@@ -360,7 +360,7 @@ describe('onDrain', () => {
 });
 
 describe('without a shutdown', () => {
-  it('a callback does not start if the client closes right after the grant #close-after-grant', async () => {
+  it('a callback does not start if the client closes right after the grant', async () => {
     for (let turns = 0; turns < 20; turns++) {
       await using world = await World.open();
       const client = await world.client();
@@ -378,7 +378,7 @@ describe('without a shutdown', () => {
     }
   });
 
-  it('a stopped leader rejects with the ClosedError of another client #shutdown-other-client', async () => {
+  it('a stopped leader rejects with the ClosedError of another client', async () => {
     await using world = await World.open();
     const [client, closed] = [await world.client(), await world.client()];
     await closed.close();

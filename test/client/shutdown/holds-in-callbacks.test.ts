@@ -185,7 +185,7 @@ describe('close', () => {
     expect(world.now()).toBeGreaterThan(8_000);
   });
 
-  it('keeps a membership while it waits for callbacks #close-keeps-member', async () => {
+  it('keeps a membership while it waits for callbacks', async () => {
     await using world = await open();
     const [client, other] = [await world.client(), await world.client()];
     const member = await client.group('g').join('value', { id: 'one' });
@@ -223,7 +223,7 @@ describe('close', () => {
     },
   );
 
-  it('waits until a callback of another client has released its hold #close-foreign-owner', async () => {
+  it('waits until a callback of another client has released its hold', async () => {
     await using world = await open();
     const [client, locks] = [await world.client(), await world.client()];
     const running = client.mutex('outer').run(async () => {
@@ -243,7 +243,7 @@ describe('close', () => {
   });
 
   it.each(['open', 'closing'])(
-    'of a child completes immediately inside a callback of its %s parent #close-child-inside',
+    'of a child completes immediately inside a callback of its %s parent',
     async (state) => {
       await using world = await open();
       const client = await world.client();

@@ -93,10 +93,10 @@ describe.concurrent('the drain of a server', { timeout: 30_000 }, () => {
     await done;
   }
 
-  it('closes unused HTTP connections, and completes requests in every stage #drain-http', () =>
+  it('closes unused HTTP connections, and completes requests in every stage', () =>
     drainHttp1(http.createServer(echo)));
 
-  it('does the same for HTTPS, including unfinished handshakes #drain-https', () =>
+  it('does the same for HTTPS, including unfinished handshakes', () =>
     drainHttp1(https.createServer(identity, echo)));
 
   it('does the same for the HTTP/1 clients of an HTTP/2 server', () =>
@@ -120,12 +120,11 @@ describe.concurrent('the drain of a server', { timeout: 30_000 }, () => {
     await done;
   }
 
-  it('closes idle HTTP/2 sessions, and completes open streams #drain-http2', () =>
-    drainHttp2(http2.createServer(echo)));
+  it('closes idle HTTP/2 sessions, and completes open streams', () => drainHttp2(http2.createServer(echo)));
 
   it('does the same for HTTP/2 over TLS', () => drainHttp2(http2.createSecureServer(identity, echo)));
 
-  it('waits for a silent client of another protocol #drain-tcp', async () => {
+  it('waits for a silent client of another protocol', async () => {
     const [server, web] = [net.createServer((socket) => socket.pipe(socket)), http.createServer()];
     const silent = await (await listen(server)).open();
     const unused = await (await listen(web)).open();
@@ -135,7 +134,7 @@ describe.concurrent('the drain of a server', { timeout: 30_000 }, () => {
     await done;
   });
 
-  it('forgets connections that were sent to another process #drain-sent', async (test) => {
+  it('forgets connections that were sent to another process', async (test) => {
     const child = spawn(
       process.execPath,
       ['-e', "process.on('message', (_, socket) => socket.pipe(socket))"],

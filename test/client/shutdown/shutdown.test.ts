@@ -85,7 +85,7 @@ describe.each(Object.entries(loops))('%s', (name, start) => {
   });
 
   it.each(['signal', 'close', 'shutdown'] as const)(
-    'finishes with drain: true when stopped by %s #shutdown-drain',
+    'finishes with drain: true when stopped by %s',
     async (by) => {
       await using world = await World.open();
       const stop = new AbortController();
@@ -113,7 +113,7 @@ describe.each(Object.entries(loops))('%s', (name, start) => {
     expect(await outcome).toBe('resolved');
   });
 
-  it('is aborted at the timeout of the shutdown, even beyond its own default, with a warning #shutdown-timeout', async () => {
+  it('is aborted at the timeout of the shutdown, even beyond its own default, with a warning', async () => {
     await using world = await World.open();
     using warn = captureWarnings();
     const { client, log, outcome } = await midRequest(world, start, 60_000, { drain: true });
@@ -184,7 +184,7 @@ describe('a job in a drain', () => {
     return { errors, left: left.sort() };
   }
 
-  it('can still lock and enqueue, and no other job starts #shutdown-job', async () => {
+  it('can still lock and enqueue, and no other job starts', async () => {
     await using world = await World.open();
     const result = await drainWith(world, async ({ signal }, client) => {
       await request(world, client, 1_000, signal);
@@ -195,13 +195,13 @@ describe('a job in a drain', () => {
     expect(result).toEqual({ errors: [], left: ['second 1', 'third 1'] });
   });
 
-  it('returns to the queue without using an attempt if it stops because of stopping #shutdown-requeue', async () => {
+  it('returns to the queue without using an attempt if it stops because of stopping', async () => {
     await using world = await World.open();
     const result = await drainWith(world, ({ stopping }, client) => request(world, client, 5_000, stopping));
     expect(result).toEqual({ errors: [], left: ['first 1', 'second 1'] });
   });
 
-  it('uses an attempt and is reported if it fails for another reason #shutdown-failure', async () => {
+  it('uses an attempt and is reported if it fails for another reason', async () => {
     await using world = await World.open();
     const result = await drainWith(world, async (_, client) => {
       await world.sleep(client, 1_000);
@@ -232,7 +232,7 @@ describe('shutdown', () => {
     await expect(run(client, 'a')).rejects.toMatchObject({ code: 'CLOSED' });
   });
 
-  it('keeps the client usable until onDrain settles, even if close is called #shutdown-hook', async () => {
+  it('keeps the client usable until onDrain settles, even if close is called', async () => {
     await using world = await World.open();
     const client = await world.client();
     const onDrain = async () => {
@@ -262,7 +262,7 @@ describe('shutdown', () => {
     await expect(client.mutex('m').acquire()).rejects.toMatchObject({ code: 'CLOSED' });
   });
 
-  it('does not wait for memberships or holds without a callback #shutdown-idle', async () => {
+  it('does not wait for memberships or holds without a callback', async () => {
     await using world = await World.open();
     using warn = captureWarnings();
     const [client, other] = [await world.client(), await world.client()];
@@ -290,7 +290,7 @@ describe('shutdown', () => {
     expect(warn).not.toHaveBeenCalled();
   });
 
-  it('aborts stopping after an upgrade, but not after a release #shutdown-stopping', async () => {
+  it('aborts stopping after an upgrade, but not after a release', async () => {
     await using world = await World.open();
     const client = await world.client();
     const released = await client.mutex('m').run((hold) => hold.stopping);
@@ -315,7 +315,7 @@ describe('shutdown', () => {
 });
 
 describe('a worker without onError', () => {
-  it('warns about the first error, and then at most once per minute #shutdown-warning', async () => {
+  it('warns about the first error, and then at most once per minute', async () => {
     await using world = await World.open();
     using warn = captureWarnings();
     const queue = (await world.client()).queue('mails', { attempts: 1 });

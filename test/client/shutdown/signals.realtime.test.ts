@@ -192,7 +192,7 @@ describe('a signal during startup', { timeout: 60_000 }, () => {
   const register = `conclave.shutdownOnSignals({ afterClose: () => sleep(50).then(() => console.log('closed')) });`;
   const clean = { exit: 0, stdout: 'ready\nclosed\n', stderr: '' };
 
-  it('finishes afterClose if a top-level await is waiting #startup-closed', async () => {
+  it('finishes afterClose if a top-level await is waiting', async () => {
     expect(await runAndTerminate(prelude + register + migrate)).toEqual(clean);
   });
 
@@ -250,7 +250,7 @@ describe('a signal during startup', { timeout: 60_000 }, () => {
     expect(stderr).toContain('HoldLostError');
   });
 
-  it('still crashes on another error, even after a ClosedError #startup-other-error', async () => {
+  it('still crashes on another error, even after a ClosedError', async () => {
     for (const bug of ["throw new Error('a bug')", "sleep(1).then(() => { throw new Error('a bug'); })"]) {
       const { exit, stderr } = await runAndTerminate(
         `${prelude + register} try { ${migrate} } finally { ${bug} }`,

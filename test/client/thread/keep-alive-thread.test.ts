@@ -130,7 +130,7 @@ describe('a request whose response arrives after a stall', () => {
     hold = await client.mutex('m').acquire();
   });
 
-  it.each([4_990, 8_000])('of %i ms succeeds #session-8', async (stallMs) => {
+  it.each([4_990, 8_000])('of %i ms succeeds', async (stallMs) => {
     const write = (key: string): Promise<unknown> => hold.commit([put(key, '')]);
     await across(stallMs, () => Promise.all([write('k'), client.store.get('k')]));
     expect((await world.store.get('k')).kvs).toHaveLength(1);
@@ -215,7 +215,7 @@ describe('during a blocking computation, a holder', () => {
     expectLoss({ reason: 'revoked' });
   });
 
-  it('whose wall clock jumps is in doubt for one round trip #session-12', async () => {
+  it('whose wall clock jumps is in doubt for one round trip', async () => {
     world.jumpWall(client, 60_000);
     expect([hold.isHeld(), hold.signal.aborted]).toEqual([false, false]);
     await compute(1);
@@ -233,12 +233,12 @@ describe('during a blocking computation, a holder', () => {
     expect(await exists(hold)).toBe(true);
   });
 
-  it('immediately detects a revoked lease #session-13', async () => {
+  it('immediately detects a revoked lease', async () => {
     await world.expireSession(client);
     expectLoss({ reason: 'revoked' });
   });
 
-  it('immediately detects a release request and a force-release #session-14', async () => {
+  it('immediately detects a release request and a force-release', async () => {
     await rival.requestRelease('mutex', 'm');
     await world.settle();
     expect([hold.isHeld(), hold.releaseRequested.aborted]).toEqual([true, true]);
@@ -247,7 +247,7 @@ describe('during a blocking computation, a holder', () => {
     expectLoss({ reason: 'stuck' });
   });
 
-  it('detects a manually deleted ticket within 10 s #session-15', async () => {
+  it('detects a manually deleted ticket within 10 s', async () => {
     await world.store.remove(hold.key);
     await compute(10_000);
     expectLoss({ message: expect.stringContaining(hold.key) as string });
@@ -263,7 +263,7 @@ describe('during a blocking computation, a holder', () => {
 
 describe('the thread', () => {
   // guarantees.md: thread-restart
-  it('is replaced when it dies, and the replacement knows all sessions and tickets #session-16', async () => {
+  it('is replaced when it dies, and the replacement knows all sessions and tickets', async () => {
     world.killThread(client);
     await world.advance(200);
     await compute(10_000);
@@ -300,7 +300,7 @@ describe('the thread', () => {
     },
   );
 
-  it('does not renew for a callback that outlasts close #session-18', async () => {
+  it('does not renew for a callback that outlasts close', async () => {
     const own = await client.withSession();
     const running = own.mutex('n').run(() => world.sleep(client, 10_000));
     const failed = expect(running).rejects.toMatchObject({ code: 'HOLD_LOST' });

@@ -41,7 +41,7 @@ const calls: Record<string, (client: Conclave, options?: object) => Promise<void
 };
 
 describe.each(Object.entries(calls))('%s, not awaited', (_, start) => {
-  it('rejects with a handled ClosedError on close, whether starting, running or waiting #shutdown-1', async () => {
+  it('rejects with a handled ClosedError on close, whether starting, running or waiting', async () => {
     await using world = await World.open();
     const unhandled = recordUnhandled();
     const [active, standby] = [await world.client(), await world.client()];
@@ -72,7 +72,7 @@ describe.each(Object.entries(calls))('%s, not awaited', (_, start) => {
     await expect(call).rejects.toThrow(ClosedError);
   });
 
-  it('is handled if it starts during close, but not if it starts afterwards #shutdown-2', async () => {
+  it('is handled if it starts during close, but not if it starts afterwards', async () => {
     await using world = await World.open();
     const unhandled = recordUnhandled();
     const client = await world.client();
@@ -101,7 +101,7 @@ it('relayOutbox without options rejects, and does not throw', async () => {
   await expect(relayOutbox(undefined as never)).rejects.toThrow(TypeError);
 });
 
-it('an error that a callback throws during close stays unhandled #shutdown-3', async () => {
+it('an error that a callback throws during close stays unhandled', async () => {
   await using world = await World.open();
   const unhandled = recordUnhandled();
   const client = await world.client();
@@ -116,7 +116,7 @@ it('an error that a callback throws during close stays unhandled #shutdown-3', a
   expect(await unhandled()).toEqual([error]);
 });
 
-it('the ClosedError of another Conclave stays unhandled #shutdown-4', async () => {
+it('the ClosedError of another Conclave stays unhandled', async () => {
   await using world = await World.open();
   const unhandled = recordUnhandled();
   const [client, other] = [await world.client(), await world.client()];

@@ -31,7 +31,7 @@ const methods: Record<string, (client: Conclave, world: World) => Promise<[Hold,
 
 // guarantees.md: loss-is-final
 describe.each(Object.entries(methods))('%s while the session is in doubt', (_, prepare) => {
-  it('waits for a renewal, and then succeeds #doubt-resolved', async () => {
+  it('waits for a renewal, and then succeeds', async () => {
     await using world = await World.open();
     const client = await world.client();
     const [hold, call] = await prepare(client, world);

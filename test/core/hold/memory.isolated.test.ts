@@ -38,7 +38,7 @@ it('tasks that time out leak nothing while another task in the process holds the
   await Promise.all(holds.map((hold) => hold.release()));
 });
 
-it('calls that fail while etcd is unavailable leak nothing #hold-11', async () => {
+it('calls that fail while etcd is unavailable leak nothing', async () => {
   await using world = await World.open({ trace: false });
   const client = await world.client();
   world.partition(client);

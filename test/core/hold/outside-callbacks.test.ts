@@ -56,7 +56,7 @@ const signals: readonly (readonly [string, (own: SessionConclave) => Promise<Abo
 ];
 
 describe.each(signals)('a listener on the signal of %s', (_, signalOf, end) => {
-  it('runs outside any callback context, even if a callback caused the abort #hold-12', async () => {
+  it('runs outside any callback context, even if a callback caused the abort', async () => {
     await using world = await World.open();
     const [client, other] = [await world.client(), await world.client()];
     const lock = client.mutex('x', { reentrant: true });

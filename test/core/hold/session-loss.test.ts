@@ -51,7 +51,7 @@ describe.each(Object.keys(endings))('when a session ends because %s, HOLD_LOST i
   });
 });
 
-it('a step result is saved despite an etcd outage, as long as the job is still claimed #hold-26', async () => {
+it('a step result is saved despite an etcd outage, as long as the job is still claimed', async () => {
   await using world = await World.open();
   const client = await world.client({ sessionTtlMs: 30_000 });
   const queue = client.queue('q');

@@ -3,7 +3,7 @@ import { Conclave } from '../../../src/client/conclave.js';
 import { World } from '../../../src/testing/world.js';
 
 describe('the timeout of an ordered write', () => {
-  it('counts from the call, with 5 s more for the write in flight #write-backlog', async () => {
+  it('counts from the call, with 5 s more for the write in flight', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 60_000 });
     const set = (): Promise<unknown> =>
@@ -23,7 +23,7 @@ describe('the timeout of an ordered write', () => {
     ]);
   });
 
-  it('is exceeded by only 5 s after a slow write has raised the request timeout #backlog-grace', async () => {
+  it('is exceeded by only 5 s after a slow write has raised the request timeout', async () => {
     await using world = await World.open({ members: 1 });
     const client = await world.client({ sessionTtlMs: 60_000 });
     const set = (): Promise<bigint> => client.config('c').set(1, { force: true });
@@ -38,7 +38,7 @@ describe('the timeout of an ordered write', () => {
     expect(world.now() - calledAt).toBe(10_000);
   });
 
-  it('does not run during the callback of an update #backlog-callback', async () => {
+  it('does not run during the callback of an update', async () => {
     await using world = await World.open();
     const client = await world.client();
     const config = client.config<number>('c', { fallback: 0 });
@@ -47,7 +47,7 @@ describe('the timeout of an ordered write', () => {
     await expect(world.run(Promise.all([slowly(), slowly()]))).resolves.toHaveLength(2);
   });
 
-  it('does not run while a schema validates a job #backlog-schema', async () => {
+  it('does not run while a schema validates a job', async () => {
     await using world = await World.open();
     const client = await world.client();
     const validate = (value: unknown) => world.sleep(client, 8_000).then(() => ({ value }));
@@ -56,7 +56,7 @@ describe('the timeout of an ordered write', () => {
     expect(await world.run(queue.change('a', { value: 1 }))).toBe(false);
   });
 
-  it('does not run while the event loop is blocked #backlog-blocked', async () => {
+  it('does not run while the event loop is blocked', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 60_000 });
     const [jobs, items] = [client.queue('q'), client.queue({ path: 'go' })];
@@ -75,7 +75,7 @@ describe('the timeout of an ordered write', () => {
     expect((await world.run(burst)).filter(({ status }) => status === 'rejected')).toEqual([]);
   });
 
-  it('restarts at each schedule of a set #backlog-steps', async () => {
+  it('restarts at each schedule of a set', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue<number>('q');
@@ -91,7 +91,7 @@ describe('the timeout of an ordered write', () => {
     expect(await world.run(queue.schedules())).toEqual([]);
   });
 
-  it('expires one timeout after the last success if etcd fails during a burst #backlog-stall', async () => {
+  it('expires one timeout after the last success if etcd fails during a burst', async () => {
     await using world = await World.open();
     const client = await world.client();
     world.latency(client, { requestMs: 500 });
@@ -125,34 +125,29 @@ describe('run, if the session comes into doubt between the grant and the callbac
     return client;
   }
 
-  it.each(['timeoutMs', 'signal'])(
-    'rejects on its %s, and releases the lock #run-in-doubt',
-    async (limit) => {
-      await using world = await World.open();
-      const client = await clientInDoubt(world);
-      const controller = new AbortController();
-      const seen: unknown[] = [];
-      const options = limit === 'signal' ? { signal: controller.signal } : { timeoutMs: 1_000 };
-      client
-        .mutex('m')
-        .run(() => seen.push('called'), options)
-        .catch((error: unknown) => seen.push(error));
+  it.each(['timeoutMs', 'signal'])('rejects on its %s, and releases the lock', async (limit) => {
+    await using world = await World.open();
+    const client = await clientInDoubt(world);
+    const controller = new AbortController();
+    const seen: unknown[] = [];
+    const options = limit === 'signal' ? { signal: controller.signal } : { timeoutMs: 1_000 };
+    client
+      .mutex('m')
+      .run(() => seen.push('called'), options)
+      .catch((error: unknown) => seen.push(error));
 
-      await world.advance(1_000);
-      controller.abort('aborted');
-      await world.settle();
-      expect(seen).toMatchObject([
-        limit === 'signal' ? 'aborted' : { code: 'WAIT_TIMEOUT', waitedMs: 1_000 },
-      ]);
+    await world.advance(1_000);
+    controller.abort('aborted');
+    await world.settle();
+    expect(seen).toMatchObject([limit === 'signal' ? 'aborted' : { code: 'WAIT_TIMEOUT', waitedMs: 1_000 }]);
 
-      world.heal(client);
-      await world.advance(10_000);
-      expect(seen).toHaveLength(1);
-      expect(await world.run((await world.client()).mutex('m').tryAcquire())).toBeDefined();
-    },
-  );
+    world.heal(client);
+    await world.advance(10_000);
+    expect(seen).toHaveLength(1);
+    expect(await world.run((await world.client()).mutex('m').tryAcquire())).toBeDefined();
+  });
 
-  it('does not limit the callback #run-after-doubt', async () => {
+  it('does not limit the callback', async () => {
     await using world = await World.open();
     const client = await clientInDoubt(world);
     const running = client

@@ -27,7 +27,7 @@ describe('the epoch of a session', () => {
     });
   }
 
-  it('advances with each response and is not moved back by a late one #session-1', async () => {
+  it('advances with each response and is not moved back by a late one', async () => {
     const { guard, observe: learn } = bound(await epoch(() => {}));
     expect(learn(kv(5n, 9n))).toBe(true);
     expect(learn(kv(5n, 7n))).toBe(true);
@@ -47,7 +47,7 @@ function bound(epoch: Epoch): Pick<Epoch, 'guard' | 'observe'> {
 }
 
 describe('a deadline', () => {
-  it('is based on the most recently sent renewal, not on an older one that is confirmed late #session-3', async () => {
+  it('is based on the most recently sent renewal, not on an older one that is confirmed late', async () => {
     await using world = await World.open();
     const { runtime } = world.peer();
     const renewal = (sentAt: number): ConstructorParameters<typeof Deadline>[1] => ({

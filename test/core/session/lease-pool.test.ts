@@ -90,12 +90,12 @@ describe('the number of keys per lease', () => {
     expect((await keysPerLease()).length).toBeLessThanOrEqual(20);
   });
 
-  it('counts the locks that are already held, and each key of a multi-lock #pool-held', async () => {
+  it('counts the locks that are already held, and each key of a multi-lock', async () => {
     for (let i = 0; i < 5; i++) await client.multiLock([`a${i}`, `b${i}`]).acquire();
     expect(await keysPerLease()).toEqual([4, 4, 2]);
   });
 
-  it('does not count released locks #pool-released', async () => {
+  it('does not count released locks', async () => {
     for (let round = 0; round < 5; round++) for (const hold of await acquire(4)) await hold.release();
     expect(await leaseCount()).toBe(1);
   });
@@ -135,7 +135,7 @@ describe('the number of keys per lease', () => {
     expect((await world.store.get(prefix('conclave/session/'))).count).toBe(2 + 20);
   });
 
-  it('is not bounded under withSession, whose lease ID is public #pool-with-session', async () => {
+  it('is not bounded under withSession, whose lease ID is public', async () => {
     await using single = await client.withSession();
     const holds = await acquire(10, single);
     expect(await leaseOf(holds.at(-1))).toBe(single.leaseId);
@@ -242,7 +242,7 @@ describe('a session and its extensions', () => {
     expect(seen).toEqual({ isHeld: false, aborted: [true, true] });
   });
 
-  it('report the earliest deadline as their health #pool-health', async () => {
+  it('report the earliest deadline as their health', async () => {
     await fill();
     await world.advance(1_000);
     await client.mutex('m').acquire();
@@ -250,7 +250,7 @@ describe('a session and its extensions', () => {
     expect((await world.run(client.health())).sessionRemainingMs).toBe(4_800 - 1_500);
   });
 
-  it('are closed together, once the callbacks on all leases have returned #pool-close', async () => {
+  it('are closed together, once the callbacks on all leases have returned', async () => {
     const events = sessionEvents();
     await fill();
     const running = client.mutex('m').run(async ({ signal }) => {
@@ -291,7 +291,7 @@ describe('a session and its extensions', () => {
 });
 
 describe('an extension', () => {
-  it('is closed when it is unused, and only then #pool-retire', async () => {
+  it('is closed when it is unused, and only then', async () => {
     const events = sessionEvents();
     const holds = await acquire(12);
     const kept = holds.pop();
@@ -305,7 +305,7 @@ describe('an extension', () => {
     expect(events).toEqual(['opened']);
   });
 
-  it('is not closed while room on it is reserved #pool-reserved', async () => {
+  it('is not closed while room on it is reserved', async () => {
     const { runtime } = world.peer();
     const holder = { name: 'me', host: 'host', pid: 1, ns: 'conclave' };
     const settings = { runtime, namespace: 'conclave', ttlMs: 6_000, holder, keysPerLease: 1 };
@@ -329,7 +329,7 @@ describe('an extension', () => {
     world.engine.noSpace = false;
   });
 
-  it('does not end the session if it passed its deadline while it was being opened #pool-fresh', async () => {
+  it('does not end the session if it passed its deadline while it was being opened', async () => {
     const shortTtl = await world.client({ ...options, sessionTtlMs: 2_000 });
     const holds = await fill(shortTtl);
     world.delayReply(shortTtl, { method: 'txn', ms: 1_800 }); // the session key of the extension

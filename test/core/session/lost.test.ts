@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { Conclave } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 
-it('a lost session leaves no timer after close #session-22', async () => {
+it('a lost session leaves no timer after close', async () => {
   await using world = await World.open();
   const peer = world.peer();
   const { runtime, transport } = peer;

@@ -96,7 +96,7 @@ function waiting(wait: (signal: AbortSignal) => Promise<unknown>): Promise<Async
 }
 
 describe('after a restore that the session survives', () => {
-  it('a multi-lock is removed even if one of its mutexes is acquired again #revived-retired', async () => {
+  it('a multi-lock is removed even if one of its mutexes is acquired again', async () => {
     const both = await client.multiLock(['a', 'b']).acquire();
     await undo(() => both.release());
 
@@ -171,7 +171,7 @@ describe('after a restore that the session survives', () => {
     expect(tickets()).toEqual(kept);
   });
 
-  it('delay markers, gates and application keys stay, even if named after a ticket #revived-only', async () => {
+  it('delay markers, gates and application keys stay, even if named after a ticket', async () => {
     const session = await client.withSession();
     const hold = await session.mutex({ path: '/m' }, { lockDelayMs: 1_000 }).acquire();
     const name = ticketNameIn(hold.key);
@@ -249,7 +249,7 @@ describe('after a restore that the session survives', () => {
     expect((await client.mutex('m').acquire()).key).not.toBe(hold.key);
   });
 
-  it('a denied key does not delay the others #revived-denied', async () => {
+  it('a denied key does not delay the others', async () => {
     const hold = await client.multiLock(['a', 'b']).acquire();
     await undo(() => hold.release());
     beforeNext('get', () => {
@@ -261,7 +261,7 @@ describe('after a restore that the session survives', () => {
     expect(tickets()).toEqual([]);
   });
 
-  it('only the most recently used paths are remembered #revived-bounded', async () => {
+  it('only the most recently used paths are remembered', async () => {
     const old = await client.mutex({ path: '/old' }).acquire();
     const recent = await client.mutex({ path: '/recent' }).acquire();
     for (let i = 1; i < maxWaitQueues; i++) old.session.revived.recordLocation(`/${i}/ticket`);
@@ -287,7 +287,7 @@ describe('after a restore that the session survives', () => {
   );
 });
 
-it('the sweep costs one request per resync, and none before the first release #revived-cost', async () => {
+it('the sweep costs one request per resync, and none before the first release', async () => {
   await using world = await World.open();
   const idle = await world.client();
   const requestsPerMinute = async (): Promise<number> => {

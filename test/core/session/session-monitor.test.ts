@@ -56,7 +56,7 @@ it('a session whose watch was temporarily denied receives events immediately onc
   expect(hold.isHeld()).toBe(false);
 });
 
-it('a compaction that overlaps the periodic resync leaves one watch #one-session-watch', async () => {
+it('a compaction that overlaps the periodic resync leaves one watch', async () => {
   await using world = await World.open();
   const client = await world.client();
   const session = await client.withSession();

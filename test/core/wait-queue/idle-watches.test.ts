@@ -22,7 +22,7 @@ function cancel(watch: DeletionWatch, error: AuthError | CompactedError): void {
   watch.ended(error);
 }
 
-it('an idle watch is returned once, and only for its own key #idle-watch-key', async () => {
+it('an idle watch is returned once, and only for its own key', async () => {
   await using world = await World.open();
   const { client, open, idle } = await start(world);
   const watch = open('a/1');
@@ -37,7 +37,7 @@ it('an idle watch is returned once, and only for its own key #idle-watch-key', a
   watch.end();
 });
 
-it('a watch that fails before or while it is idle is not reused #idle-watch-failed', async () => {
+it('a watch that fails before or while it is idle is not reused', async () => {
   await using world = await World.open();
   const { open, idle } = await start(world);
   const [before, during] = [open('a/1'), open('a/2')];
@@ -50,7 +50,7 @@ it('a watch that fails before or while it is idle is not reused #idle-watch-fail
   expect(idle.has(waitQueue)).toBe(false);
 });
 
-it('an idle watch forgets the revisions of a replaced cluster #idle-watch-replaced', async () => {
+it('an idle watch forgets the revisions of a replaced cluster', async () => {
   await using world = await World.open();
   const { open, idle } = await start(world);
   const watch = open('a/1');
@@ -63,7 +63,7 @@ it('an idle watch forgets the revisions of a replaced cluster #idle-watch-replac
   expect(watch.changedAt).toBe(0n);
 });
 
-it('a client keeps 8 idle watches per wait queue, for 256 wait queues #idle-watch-limits', async () => {
+it('a client keeps 8 idle watches per wait queue, for 256 wait queues', async () => {
   await using world = await World.open({ trace: false });
   const { client, open, idle } = await start(world);
 

@@ -7,7 +7,7 @@ const count = 300;
 const numbers = Array.from({ length: count }, (_, i) => i);
 
 it.each(['mutex', 'rwLock'] as const)(
-  'a process that waits for hundreds of locks resyncs them in batches: %s #line-1',
+  'a process that waits for hundreds of locks resyncs them in batches: %s',
   async (kind) => {
     await using world = await World.open({ trace: false });
     const [holder, waiter] = [await opened(world, 60_000), await opened(world, 60_000)];

@@ -91,7 +91,7 @@ const workloads: Record<string, AddWaiters> = {
 };
 
 describe('the cost per participant in one process is constant', () => {
-  it.each(Object.entries(workloads))('for %s #line-linear', async (_, addWaiters) => {
+  it.each(Object.entries(workloads))('for %s', async (_, addWaiters) => {
     const [few, many] = [await costOf(50, addWaiters), await costOf(150, addWaiters)];
 
     expect(many.keys).toBeLessThanOrEqual(4 * few.keys);
@@ -100,7 +100,7 @@ describe('the cost per participant in one process is constant', () => {
 });
 
 describe('100 tickets for one wait queue', () => {
-  it('are created 32 at a time, in call order, except those whose calls abort #line-takes-in-flight', async () => {
+  it('are created 32 at a time, in call order, except those whose calls abort', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const observer = await world.client();
@@ -123,7 +123,7 @@ describe('100 tickets for one wait queue', () => {
 });
 
 describe('a ticket that leaves a long wait queue to the view', () => {
-  it('is rejected if the semaphore has another limit #line-shared-rejection', async () => {
+  it('is rejected if the semaphore has another limit', async () => {
     await using world = await World.open();
     world.allowKeys('conclave/semaphore/');
     const client = await opened(world);
@@ -141,7 +141,7 @@ describe('a ticket that leaves a long wait queue to the view', () => {
     await (await world.run(waiting)).release();
   });
 
-  it('is never used by tryAcquire, which cannot wait for the view #line-try-lists', async () => {
+  it('is never used by tryAcquire, which cannot wait for the view', async () => {
     await using world = await World.open();
     const { read } = (await opened(world)).rwLock('r');
     const holds = await world.run(Promise.all(times(20, () => read.acquire())));
@@ -182,7 +182,7 @@ describe('a view', () => {
     await waiting;
   });
 
-  it('reports the events that arrive together once #line-one-report', async () => {
+  it('reports the events that arrive together once', async () => {
     await using world = await World.open();
     const { store } = world;
     const turns: (() => void)[] = [];

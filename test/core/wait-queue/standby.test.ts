@@ -64,7 +64,7 @@ const isMarking = ({ then: [first] }: RequestTo<'txn'>): boolean =>
   first?.kind === 'txn' && first.then.some((op) => op.kind === 'put' && op.ignoreValue);
 
 describe('in a long wait queue', () => {
-  it('only the next waiters watch, and each release admits one immediately #standby-front', async () => {
+  it('only the next waiters watch, and each release admits one immediately', async () => {
     await using world = await World.open();
     const { waiters, release } = await addWaiters(world, 30);
 
@@ -76,7 +76,7 @@ describe('in a long wait queue', () => {
     }
   });
 
-  it('a downgrade admits more readers than one transaction can wake #standby-readers', async () => {
+  it('a downgrade admits more readers than one transaction can wake', async () => {
     await using world = await World.open({ trace: false });
     const writer = await (await opened(world)).rwLock('r').write.acquire();
     const readers = await join(world, 15, async (client) => {
@@ -93,7 +93,7 @@ describe('in a long wait queue', () => {
     world.mend();
   });
 
-  it('a new process wakes the waiters if all that watch have stalled #standby-stalled', async () => {
+  it('a new process wakes the waiters if all that watch have stalled', async () => {
     await using world = await World.open();
     const { waiters, release } = await addWaiters(world, 30);
     await release(1);
@@ -106,7 +106,7 @@ describe('in a long wait queue', () => {
     world.mend();
   });
 
-  it.each([16, 30])('%i waiters bypass stalled ones within a second #standby-bypass', async (count) => {
+  it.each([16, 30])('%i waiters bypass stalled ones within a second', async (count) => {
     await using world = await World.open();
     const { waiters, release } = await addWaiters(world, count);
     await world.advance(2_000);
@@ -119,7 +119,7 @@ describe('in a long wait queue', () => {
     world.mend();
   });
 
-  it('the last waiter wakes those ahead when it is admitted first #standby-overtaken', async () => {
+  it('the last waiter wakes those ahead when it is admitted first', async () => {
     await using world = await World.open();
     const { waiters, release } = await addWaiters(world, 16);
     await world.advance(1_000);
@@ -135,7 +135,7 @@ describe('in a long wait queue', () => {
     world.mend();
   });
 
-  it('only the last few waiters check for stalls often #standby-idle', async () => {
+  it('only the last few waiters check for stalls often', async () => {
     await using world = await World.open();
     const { waiters } = await addWaiters(world, 40, 1);
     const reads = (): number =>
@@ -162,7 +162,7 @@ describe('a waiter on standby', () => {
     world.mend();
   });
 
-  it('is rejected as soon as the limit falls below its permits #standby-weight', async () => {
+  it('is rejected as soon as the limit falls below its permits', async () => {
     await using world = await World.open();
     const { semaphore } = await addWaiters(world, 13, 3);
     const [heavy] = await join(world, 1, permits(3));
@@ -172,7 +172,7 @@ describe('a waiter on standby', () => {
     expect(await world.run(outcome(heavy!.call.promise), { limitMs: 10 })).toBeInstanceOf(ConflictError);
   });
 
-  it('is rejected as soon as it is force-released #standby-forced', async () => {
+  it('is rejected as soon as it is force-released', async () => {
     await using world = await World.open();
     const { owner, waiters } = await addWaiters(world, 13, 1);
     const { key } = (await storedTickets(world, permitPrefix('s'))).at(-1)!;
@@ -196,7 +196,7 @@ describe('a waiter on standby', () => {
     expect(admitted(waiters.slice(14))).toBe(2);
   });
 
-  it('is admitted at the resync if no event arrives #standby-resync', async () => {
+  it('is admitted at the resync if no event arrives', async () => {
     await using world = await World.open();
     const { waiters, release } = await addWaiters(world, 13);
     const behind = await join(world, 30);
@@ -210,7 +210,7 @@ describe('a waiter on standby', () => {
     world.mend();
   });
 
-  it('keeps waiting after its watch is compacted #standby-compacted', async () => {
+  it('keeps waiting after its watch is compacted', async () => {
     await using world = await World.open();
     const { waiters, release } = await addWaiters(world, 13);
     world.compactUnderWatches(waiters[12]!.client);
@@ -221,7 +221,7 @@ describe('a waiter on standby', () => {
     expect(admitted(waiters)).toBe(13);
   });
 
-  it('notices a mark from before its watch started #standby-gap', async () => {
+  it('notices a mark from before its watch started', async () => {
     await using world = await World.open();
     const { semaphore } = await addWaiters(world, 12, 1);
     const slow = await join(world, 1, (client) => {
@@ -253,7 +253,7 @@ describe('a waiter on standby', () => {
 });
 
 describe('a waiter does not stand by', () => {
-  it('behind holders that exceed a lowered limit #standby-lowered', async () => {
+  it('behind holders that exceed a lowered limit', async () => {
     await using world = await World.open();
     const { semaphore, release } = await addWaiters(world, 0, 16);
     await release(16);
@@ -267,7 +267,7 @@ describe('a waiter does not stand by', () => {
     expect(admitted(late)).toBe(1);
   });
 
-  it.each([undefined, 'another'])('behind tickets with the rule %s #standby-peers', async (rule) => {
+  it.each([undefined, 'another'])('behind tickets with the rule %s', async (rule) => {
     await using world = await World.open();
     const { release } = await addWaiters(world, 0);
     await join(world, 13, async (client) => {
@@ -285,7 +285,7 @@ describe('a waiter does not stand by', () => {
     expect(admitted(late)).toBe(1);
   });
 
-  it('in a short wait queue, where no ticket is marked #standby-short', async () => {
+  it('in a short wait queue, where no ticket is marked', async () => {
     await using world = await World.open();
     const { waiters, release } = await addWaiters(world, 11);
     const before = waiters.map(({ client }) => world.calls(client).length);
@@ -298,21 +298,21 @@ describe('a waiter does not stand by', () => {
 });
 
 describe('a fleet', () => {
-  it('keeps the permits of a fast semaphore in use #standby-pace', async () => {
+  it('keeps the permits of a fast semaphore in use', async () => {
     const shape = { workers: 50, maxRunning: 0.3, handlerMs: 15, warmUpMs: 0, minMs: 200, jobs: 0 };
     const { percentOfIdeal } = await runFleet({ kind: 'semaphore', ...shape });
 
     expect(percentOfIdeal).toBeGreaterThan(65);
   });
 
-  it('with maxRunning is not notified of every permit #standby-permits', async () => {
+  it('with maxRunning is not notified of every permit', async () => {
     const { events, faults } = await runFleet({ workers: 30, maxRunning: 0.2, jobs: 30 });
 
     expect(events).toBeLessThanOrEqual(30);
     expect(faults).toBe(0);
   });
 
-  it('gets the rate of a limiter with few events #rate-saturated', async () => {
+  it('gets the rate of a limiter with few events', async () => {
     const shape = { workers: 25, rate: 0.1, warmUpMs: 2_500, minMs: 12_000, jobs: 0 };
     const { events, percentOfIdeal } = await runFleet({ kind: 'limiter', ...shape });
 

@@ -22,7 +22,7 @@ describe.each([
     stop: () => fixture.world.allow(fixture.viewer),
   },
 ])('a rejection by etcd ($reason)', ({ reason, start, stop }) => {
-  it('is reported with its reason until it is over #metrics-down', async () => {
+  it('is reported with its reason until it is over', async () => {
     await fixture.api.mutex('orders').acquire();
     const healthy = await scrapeAfter(0);
     expect(healthy).toContain('conclave_up 1');
@@ -35,7 +35,7 @@ describe.each([
     expect(await scrapeAfter(10_000)).toBe(healthy);
   });
 
-  it('is reported by the first scrape #metrics-never-fail', async () => {
+  it('is reported by the first scrape', async () => {
     start();
     expect(await scrapeAfter(0)).toContain('conclave_up 0');
     stop();
@@ -43,7 +43,7 @@ describe.each([
   });
 });
 
-it('recovers if a revoked role is granted again for only some namespaces #metrics-narrowed', async () => {
+it('recovers if a revoked role is granted again for only some namespaces', async () => {
   const { world, viewer } = fixture;
   await using overview = openOverview(viewer, { namespaces: ['a', 'b'] });
   const scrape = () => world.run(new Metrics(overview).text());

@@ -339,7 +339,7 @@ describe('an action on a job group', () => {
     ui = createUi(admin, { allowChanges: true, beforeChange: (action) => void seen.push(action) });
   });
 
-  it('is rejected before the hook if the group is empty, missing or without effect #ui-group-checked', async () => {
+  it('is rejected before the hook if the group is empty, missing or without effect', async () => {
     const invalid = [
       ...actions.flatMap((action) => ['', null, 7].map((group) => ({ ...action, group }))),
       { do: 'cancel', ...all },
@@ -353,7 +353,7 @@ describe('an action on a job group', () => {
     expect(seen).toEqual([]);
   });
 
-  it('reaches the hook with its group, and leaves other groups unchanged #ui-group-only', async () => {
+  it('reaches the hook with its group, and leaves other groups unchanged', async () => {
     const queue = shop.queue('mails');
     const fail = async (group: string): Promise<void> => {
       await queue.enqueue(1, { group, priority: 9 });

@@ -191,7 +191,7 @@ function draining(): void {
     'destroyed',
   ];
 
-  it('lets every kind of method finish before providers are destroyed, and starts no other job #nest-drain', async () => {
+  it('lets every kind of method finish before providers are destroyed, and starts no other job', async () => {
     const work = ({ stopping }: Hold): Promise<void> =>
       once(stopping, 'abort').then(() => fleet.pause(3_000));
     const { events, other } = await closeDuring(work, { drain: true, drainTimeoutMs: Infinity });
@@ -201,7 +201,7 @@ function draining(): void {
     expect(await other.queue('mails').receive({ timeoutMs: 0 })).toMatchObject({ value: 2, attempt: 1 });
   });
 
-  it('aborts and names every kind of method at the timeout, and waits for its cleanup #nest-drain-timeout', async () => {
+  it('aborts and names every kind of method at the timeout, and waits for its cleanup', async () => {
     const warnings = collectWarnings();
     const work = ({ signal }: Hold): Promise<void> => once(signal, 'abort').then(() => fleet.pause(100));
     const { events } = await closeDuring(work, { drain: true, drainTimeoutMs: 2_000 });
@@ -241,7 +241,7 @@ function draining(): void {
     expect(events).toEqual(['finished', 'destroyed', 'finished']);
   });
 
-  it("aborts a provider's own job at the timeout, before the provider is destroyed #nest-own-worker", async () => {
+  it("aborts a provider's own job at the timeout, before the provider is destroyed", async () => {
     const events: string[] = [];
     const send = async ({ signal }: Delivery): Promise<void> => {
       await once(signal, 'abort');
@@ -277,7 +277,7 @@ function draining(): void {
     expect(fleet.logged).toContainEqual(expect.stringMatching(mentioning('mails', 2_000)));
   });
 
-  it('does not abort short locked calls that keep arriving until the server closes #nest-steady-traffic', async () => {
+  it('does not abort short locked calls that keep arriving until the server closes', async () => {
     const Orders = service([Locked((id: number) => `orders/${id}`)], async () => {
       await fleet.pause(700);
       return currentHold().signal.aborted;

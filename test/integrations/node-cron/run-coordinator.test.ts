@@ -49,7 +49,7 @@ it('keeps working after a claim from a clock that is years ahead', async () => {
   expect((await a.runs('report')).map((run) => run.instant)).toEqual([1e8, 1, 0].map(instant));
 });
 
-it('keeps 100 keys and rejects an occurrence that is older than all of them #node-cron-2', async () => {
+it('keeps 100 keys and rejects an occurrence that is older than all of them', async () => {
   await using world = await World.open();
   const a = await replica(world, 'a');
   for (let second = 0; second < 105; second++) await a.shouldRun(key(second));
@@ -127,7 +127,7 @@ it('rejects invalid input before any I/O', async () => {
   expect(world.calls(a.client)).toEqual([]);
 });
 
-it('leaves occurrences to other replicas during a shutdown, which waits for a run that was being claimed #node-cron-drain', async () => {
+it('leaves occurrences to other replicas during a shutdown, which waits for a run that was being claimed', async () => {
   await using world = await World.open();
   const [a, b] = [await replica(world, 'a'), await replica(world, 'b')];
   expect(await b.shouldRun(key(0))).toBe(true);
@@ -155,7 +155,7 @@ it('names a run that outlasts the drain, and does not delay close()', async () =
   expect(warnings).toEqual([expect.stringContaining(key(1))]);
 });
 
-it('sees older claims after an operator has deleted a full log #node-cron-partial', async () => {
+it('sees older claims after an operator has deleted a full log', async () => {
   await using world = await World.open();
   const [a, b] = [await replica(world, 'a'), await replica(world, 'b')];
   for (let second = 1_000; second < 1_105; second++) await a.shouldRun(key(second));

@@ -23,7 +23,7 @@ describe('exactly-once relay', () => {
     expect([shop.rows, shop.errors]).toEqual([[], []]);
   });
 
-  it('removes the rows that a crashed leader enqueued, long after the queue has forgotten their jobs #outbox-1', async () => {
+  it('removes the rows that a crashed leader enqueued, long after the queue has forgotten their jobs', async () => {
     await using shop = await Shop.open();
     const { world } = shop;
     shop.rows = [
@@ -162,7 +162,7 @@ describe('the database', () => {
     expect([shop.rows, shop.errors]).toEqual([[], [expect.stringMatching(message)]]);
   });
 
-  it('does not flood the queue if remove removes nothing #outbox-4', async () => {
+  it('does not flood the queue if remove removes nothing', async () => {
     await using shop = await Shop.open();
     shop.insert(1);
     await shop.relay((client) => ({ remove: (_, signal) => shop.world.sleep(client, 100, { signal }) }));
@@ -170,7 +170,7 @@ describe('the database', () => {
     expect(shop.errors[0]).toMatch(/^ConflictError: .*\b1\b.*\bremove\b/);
   });
 
-  it('is only polled while the outbox is empty, with no writes to etcd #outbox-5', async () => {
+  it('is only polled while the outbox is empty, with no writes to etcd', async () => {
     await using shop = await Shop.open();
     shop.insert(1);
     shop.world.crash(await shop.relay());
@@ -186,7 +186,7 @@ describe('the database', () => {
 
 // guarantees.md: outbox-keeps-row
 describe('rows that the queue rejects', () => {
-  it('are reported once, do not block other rows, and are relayed once corrected #outbox-6', async () => {
+  it('are reported once, do not block other rows, and are relayed once corrected', async () => {
     await using shop = await Shop.open();
     shop.rows = [
       ...upTo(50).map((id) => ({ id, value: 'no number' })),

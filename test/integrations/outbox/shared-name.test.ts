@@ -34,7 +34,7 @@ describe('a relay that finds the checkpoint of another table', () => {
     ['value', { value: 'other' }],
     ['job id', { options: { id: 'other' } }],
     ['group', { options: { group: 'other' } }],
-  ])('stops and changes nothing if a row has another %s #outbox-shared-name', async (_, difference) => {
+  ])('stops and changes nothing if a row has another %s', async (_, difference) => {
     await using shop = await Shop.open();
     await crashAfterEnqueuing(shop, [
       { id: 1, value: 1 },
@@ -67,7 +67,7 @@ describe('a relay that finds the checkpoint of its own table', () => {
   it.each([
     ['valid', 0],
     ['rejected', undefined],
-  ])('does not enqueue a row again that many %s rows have overtaken #outbox-overtaken', async (_, value) => {
+  ])('does not enqueue a row again that many %s rows have overtaken', async (_, value) => {
     await using shop = await Shop.open();
     shop.insert(100);
     await crashAfterEnqueuing(shop, shop.rows);
@@ -88,7 +88,7 @@ describe('a relay that finds the checkpoint of its own table', () => {
     expect([await shop.sentAfter(1_000), shop.rows, shop.errors]).toEqual([[], [], []]);
   });
 
-  it('does not enqueue a row again that `read` hides for a while #outbox-hidden-row', async () => {
+  it('does not enqueue a row again that `read` hides for a while', async () => {
     await using shop = await Shop.open();
     await crashAfterEnqueuing(shop, [
       { id: 1, value: 1 },
@@ -113,7 +113,7 @@ describe('a relay that finds the checkpoint of its own table', () => {
     expect([await shop.sentAfter(1), shop.rows, shop.errors]).toEqual([[3], [], []]);
   });
 
-  it('keeps the checkpoint small through many leader changes during a backlog #outbox-bounded', async () => {
+  it('keeps the checkpoint small through many leader changes during a backlog', async () => {
     await using shop = await Shop.open();
     shop.insert(...range(1, 300));
     for (let leaders = 0; leaders < 6; leaders++) {

@@ -258,7 +258,7 @@ describe.each(releasesSince())('flow control and %s', (commit, release) => {
 describe.each(releasesSince('eed2243'))('the rate of a worker of %s', (commit) => {
   const rate = { max: 10, perMs: 5_000 };
 
-  it('shares the tokens of an equal stored rate #released-same-rate', async () => {
+  it('shares the tokens of an equal stored rate', async () => {
     await using fleet = await Deployment.open();
     const queue = fleet.client('current').queue('q');
     await fleet.world.run(queue.setLimits({ rate }));

@@ -12,7 +12,7 @@ it('workers and producers of all versions share one queue, and start each job on
   expect(figures.percentOfIdeal).toBeGreaterThan(95);
 });
 
-it('a half-upgraded fleet keeps up when idle workers die #mixed-crash', async () => {
+it('a half-upgraded fleet keeps up when idle workers die', async () => {
   const figures = await runFleet({ load: 0.3, crashed: 0.3, jobs: 150 }, 'conclave+5411ad2');
 
   expect(figures.percentOfIdeal).toBeGreaterThan(90);

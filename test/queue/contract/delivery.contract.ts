@@ -152,7 +152,7 @@ export function deliveryContract(harness: Harness): void {
     expect(delivery.isHeld()).toBe(true);
   });
 
-  it('aborts its signal if a progress report finds the claim deleted #queue-5', async () => {
+  it('aborts its signal if a progress report finds the claim deleted', async () => {
     const { one, other } = pairOn(harness);
     await one.enqueue('x');
     const lost = await other.receive();

@@ -37,7 +37,7 @@ describe('the transactions of a producer', () => {
       [40, 40, 50],
     ],
     ['plain jobs with a size limit', jobs(90), 1_000, [40, 40, 10]],
-  ])('carry %s #enqueue-capacity', async (_name, all, maxSize, sizes) => {
+  ])('carry %s', async (_name, all, maxSize, sizes) => {
     await using world = await World.open({ trace: false });
     const queue = (await world.client()).queue('q', { maxSize });
 
@@ -58,7 +58,7 @@ describe('the transactions of a producer', () => {
     expect(await completeAll(queue, 101)).toEqual([-1, ...values]);
   });
 
-  it('fit with 100 jobs of ten priorities, whether or not their lanes have floors #enqueue-depth', async () => {
+  it('fit with 100 jobs of ten priorities, whether or not their lanes have floors', async () => {
     await using world = await World.open({ trace: false });
     const queue = (await world.client()).queue('q');
 
@@ -179,7 +179,7 @@ describe('a producer that has conflicted with another', () => {
   });
 });
 
-it('a job that etcd rejects does not fail the other calls of its transaction #rejected-job-in-batch', async () => {
+it('a job that etcd rejects does not fail the other calls of its transaction', async () => {
   await using world = await World.open({ trace: false });
   const { engine } = world;
   const execute = engine.execute.bind(engine);

@@ -34,7 +34,7 @@ describe('during an outage', () => {
           { id: `${n}b`, value: n, after: [n] },
         ]),
     ],
-  ])('each %s ends in its own time #enqueue-outage', async (_name, call, maxSize) => {
+  ])('each %s ends in its own time', async (_name, call, maxSize) => {
     await using world = await World.open({ trace: false });
     const { client, queue } = await producer(world, maxSize);
     world.partition(client);
@@ -51,7 +51,7 @@ describe('during an outage', () => {
     await world.advance(10_000);
   });
 
-  it('a call that reports UnavailableError never stores its job #enqueue-outage-truth', async () => {
+  it('a call that reports UnavailableError never stores its job', async () => {
     await using world = await World.open({ trace: false });
     const { client, queue } = await producer(world);
     world.partition(client, { refuses: true });
@@ -71,7 +71,7 @@ describe('during an outage', () => {
     expect((await Promise.all(unsent.map((id) => queue.get(id)))).filter(Boolean)).toEqual([]);
   });
 
-  it('a burst succeeds if etcd returns in time, however long it then takes #enqueue-outage-ends', async () => {
+  it('a burst succeeds if etcd returns in time, however long it then takes', async () => {
     await using world = await World.open({ trace: false });
     const { client, queue } = await producer(world);
     world.partition(client, { refuses: true });
@@ -90,7 +90,7 @@ describe('during an outage', () => {
 });
 
 describe('concurrent calls with one id', () => {
-  it.each([Infinity, 3])('share a request, with a maxSize of %d #enqueue-duplicates', async (maxSize) => {
+  it.each([Infinity, 3])('share a request, with a maxSize of %d', async (maxSize) => {
     await using world = await World.open({ trace: false });
     const { client, queue } = await producer(world, maxSize);
     const before = world.calls(client).length;
@@ -124,7 +124,7 @@ describe('concurrent calls with one id', () => {
     expect(await queue.get('b')).toMatchObject({ value: 'kept' });
   });
 
-  it('reuse the id only if they ask to #enqueue-duplicates-reuse', async () => {
+  it('reuse the id only if they ask to', async () => {
     await using world = await World.open();
     const { queue } = await producer(world);
     await (await queue.receive()).ack();
@@ -167,7 +167,7 @@ describe('the error of a call that stored some jobs', () => {
     expect(storedIn(error)).toEqual(times(41, (n) => n > 0));
   });
 
-  it('omits only the job whose replacement failed #enqueue-partial-replace', async () => {
+  it('omits only the job whose replacement failed', async () => {
     await using world = await World.open();
     const { queue } = await producer(world);
     await world.store.put('conclave/queue/q/job/a', 'not a job');

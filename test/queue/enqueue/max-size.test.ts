@@ -70,7 +70,7 @@ it('a queue that is over its limit accepts calls that add no job', async () => {
   await expect(queue.enqueue(1)).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
 });
 
-it('concurrent calls keep the limits of their own Queue objects #own-max-size', async () => {
+it('concurrent calls keep the limits of their own Queue objects', async () => {
   await using world = await World.open();
   const client = await world.client();
   const [limited, unlimited] = [client.queue('q', { maxSize: 1 }), client.queue('q')];

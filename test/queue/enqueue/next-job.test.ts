@@ -73,7 +73,7 @@ describe('a next job', () => {
     expect(await queue.inspect()).toMatchObject({ ready: 0, running: [] });
   });
 
-  it('is not lost while etcd is over quota, because the previous job completes only once there is space #queue-14', async () => {
+  it('is not lost while etcd is over quota, because the previous job completes only once there is space', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q');

@@ -44,7 +44,7 @@ describe('the latest replace wins', () => {
     expect(started).toEqual(['v3']);
   });
 
-  it('among 200 concurrent calls, which are coalesced #replace-coalesced', async () => {
+  it('among 200 concurrent calls, which are coalesced', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q');
@@ -77,7 +77,7 @@ describe('the latest replace wins', () => {
     expect(await queue.get(id)).toMatchObject({ value: 2, state: 'delayed' });
   });
 
-  it('even if the schema validates an earlier call more slowly #replace-call-order', async () => {
+  it('even if the schema validates an earlier call more slowly', async () => {
     await using world = await World.open();
     const client = await world.client();
     const schema = z.number().refine((ms) => world.sleep(client, ms).then(() => true));
@@ -162,7 +162,7 @@ describe('a replaced job', () => {
     await delivery.retry({ error: 'the upload failed' });
   }
 
-  it('starts without steps, failures or backoff #replace-fresh', async () => {
+  it('starts without steps, failures or backoff', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await failAfterStep(queue);
@@ -245,7 +245,7 @@ describe('a replaced job', () => {
     expect(await world.run(queue.receive())).toMatchObject({ id, value: 1 });
   });
 
-  it('keeps its position, and does not fail a claim that is in flight #replace-keeps-record', async () => {
+  it('keeps its position, and does not fail a claim that is in flight', async () => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];
     const queue = producer.queue('q');
@@ -263,7 +263,7 @@ describe('a replaced job', () => {
     expect(claims).toHaveLength(1);
   });
 
-  it('gets its whole delay after the call has lost to another #replace-restarts-delay', async () => {
+  it('gets its whole delay after the call has lost to another', async () => {
     await using world = await World.open();
     const [slow, fast] = [await world.client(), await world.client()];
     const options = { ...latest, delayMs: 500 };
@@ -318,7 +318,7 @@ describe('maxWaitMs', () => {
     },
   );
 
-  it('holds even if the job is replaced faster than maintenance can start its next run #replace-starts-next-run', async () => {
+  it('holds even if the job is replaced faster than maintenance can start its next run', async () => {
     await using world = await World.open({ trace: false });
     const [producer, worker] = [await world.client(), await world.client()];
     const started = recordRuns(world, worker, 100);

@@ -164,7 +164,7 @@ describe.each(kinds)('%s', (_, of) => {
   });
 
   // guarantees.md: recipe-queue-once
-  it('keeps a consumer waiting after its watch falls behind a compaction #queue-25', async () => {
+  it('keeps a consumer waiting after its watch falls behind a compaction', async () => {
     await using world = await World.open();
     await using one = await simulatedClient(world, 60_000);
     await using other = await simulatedClient(world, 60_000);
@@ -229,7 +229,7 @@ describe.each(kinds)('%s', (_, of) => {
     expect(await waiting).toMatchObject({ code: 'CLOSED' });
   });
 
-  it('finds an item that the watch did not report #queue-26', async () => {
+  it('finds an item that the watch did not report', async () => {
     await using world = await World.open();
     await using one = await simulatedClient(world, 60_000);
     await using other = await simulatedClient(world, 60_000);
@@ -243,7 +243,7 @@ describe.each(kinds)('%s', (_, of) => {
     expect(world.now() - before).toBeLessThanOrEqual(15_000);
   });
 
-  it('finds an item that is enqueued between a read and the start of the watch #queue-27', async () => {
+  it('finds an item that is enqueued between a read and the start of the watch', async () => {
     await using world = await World.open();
     await using one = await simulatedClient(world, 60_000);
     await using other = await simulatedClient(world, 60_000);
@@ -303,7 +303,7 @@ describe.each(kinds)('%s', (_, of) => {
     expect(await dequeued).toBe('a');
   });
 
-  it('rejects pending and later calls after close #queue-28', async () => {
+  it('rejects pending and later calls after close', async () => {
     await using world = await World.open();
     await using one = await simulatedClient(world);
     const waiting = [outcome(of(one).dequeue()), outcome(of(one).dequeue())];
@@ -315,7 +315,7 @@ describe.each(kinds)('%s', (_, of) => {
   });
 
   // guarantees.md: recipe-queue-once
-  it('reads and attempts a claim once per item and process, however many consumers wait #queue-29', async () => {
+  it('reads and attempts a claim once per item and process, however many consumers wait', async () => {
     await using world = await World.open();
     await using one = await simulatedClient(world, 60_000);
     await using other = await simulatedClient(world, 60_000);
@@ -369,7 +369,7 @@ describe.each(kinds)('%s', (_, of) => {
   });
 
   describe('while etcd is over quota', () => {
-    it('can be emptied #queue-31', async () => {
+    it('can be emptied', async () => {
       await using world = await World.open();
       await using one = await simulatedClient(world, 60_000);
       await of(one).enqueue('a');
@@ -391,7 +391,7 @@ describe.each(kinds)('%s', (_, of) => {
       expect(toText(await of(one).dequeue())).toBe('a');
     });
 
-    it('reports an unknown outcome for an item that disappears while it is being dequeued #queue-32', async () => {
+    it('reports an unknown outcome for an item that disappears while it is being dequeued', async () => {
       await using world = await World.open();
       await using one = await simulatedClient(world, 60_000);
       await of(one).enqueue('a');
@@ -515,7 +515,7 @@ describe('before any request', () => {
   });
 });
 
-it('losing a dedicated session rejects the calls that wait in it #queue-36', async () => {
+it('losing a dedicated session rejects the calls that wait in it', async () => {
   await using world = await World.open();
   await using one = await simulatedClient(world);
   const { client: context, session } = await one.context.withSession(3_000);

@@ -100,7 +100,7 @@ export function recipes(start: () => Promise<Backend>): void {
       expect(await one.keysBelow(path)).toEqual([]);
     });
 
-    it('with a backlog is drained in order by two consumers at two requests per item, despite other writes and deletes #queue-37', async () => {
+    it('with a backlog is drained in order by two consumers at two requests per item, despite other writes and deletes', async () => {
       const put60 = Array.from({ length: 60 }, (_, i) => put(`${path}/${99 - i}`, String(i)));
       for (const each of put60) await one.store.do(each);
       const [queue, others] = [one.queue(path), other.queue(path)];
@@ -208,7 +208,7 @@ export function recipes(start: () => Promise<Backend>): void {
       });
     });
 
-    it('that aborts cancels its watch and dequeues nothing #queue-38', async () => {
+    it('that aborts cancels its watch and dequeues nothing', async () => {
       const caller = new AbortController();
       const reason = new Error('enough');
       const before = recording.watchesCreated;

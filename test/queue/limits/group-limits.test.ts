@@ -9,7 +9,7 @@ describe("a group's rate", () => {
     [5, 1],
     [5, 8],
     [120, 8],
-  ])('is %i per second across workers, at a concurrency of %i #group-rate', async (max, groupConcurrency) => {
+  ])('is %i per second across workers, at a concurrency of %i', async (max, groupConcurrency) => {
     await using t = await Tenants.open();
     for (let i = 0; i < 3; i++) await t.worker({ groupRate: perSecond(max), groupConcurrency });
     await t.enqueue(5 * max, 'a');
@@ -55,7 +55,7 @@ describe("a group's rate", () => {
   });
 
   // guarantees.md: limits-clock-skew
-  it.each([-120_000, 120_000])('holds if the keeper is off by %i ms #group-rate-skew', async (ms) => {
+  it.each([-120_000, 120_000])('holds if the keeper is off by %i ms', async (ms) => {
     await using t = await Tenants.open();
     t.world.jumpWall(await t.worker({ groupRate: perSecond(2) }), ms);
     await t.worker({ groupRate: perSecond(2) });
@@ -128,7 +128,7 @@ describe("a group's rate", () => {
     expect(await t.storedKeys()).toEqual(['floor/ready/0', ...(options.groupRate ? ['workers/limits'] : [])]);
   });
 
-  it('applies to a job that keeps its slot for another attempt #rate-of-returned', async () => {
+  it('applies to a job that keeps its slot for another attempt', async () => {
     await using t = await Tenants.open();
     await t.queue.setLimits({ group: 'a', rate: perSecond(1) });
     await t.enqueue(2, 'a');
@@ -141,7 +141,7 @@ describe("a group's rate", () => {
     expect(t.world.now() - releasedAt).toBeGreaterThanOrEqual(1_000);
   });
 
-  it('is not used up by expired or canceled jobs #expired-refund', async () => {
+  it('is not used up by expired or canceled jobs', async () => {
     await using t = await Tenants.open();
     await t.queue.setLimits({ group: 'a', rate: perHour(1) });
     await t.queue.enqueue('canceled', { id: 'c', group: 'a' });
@@ -152,7 +152,7 @@ describe("a group's rate", () => {
     expect(t.values).toEqual([0]);
   });
 
-  it('applies to scripts that poll and exit #poll-keeps-limits', async () => {
+  it('applies to scripts that poll and exit', async () => {
     await using t = await Tenants.open();
     await t.queue.setLimits({ group: 'a', rate: perHour(1) });
     await t.enqueue(3, 'a');
@@ -200,7 +200,7 @@ describe("a group's concurrency", () => {
     expect(Math.max(...t.starts.slice(40).map(({ running }) => running))).toBe(2);
   });
 
-  it('keeps the order of jobs that yield their slots repeatedly #yield-order', async () => {
+  it('keeps the order of jobs that yield their slots repeatedly', async () => {
     await using t = await Tenants.open();
     await t.enqueue(50, 'a');
     for (const concurrency of [40, 3, 20, 1, 5, 1]) {
@@ -252,7 +252,7 @@ it.each([
   },
 );
 
-it('an idle worker ends the first pause of a queue on time #limits-announced', async () => {
+it('an idle worker ends the first pause of a queue on time', async () => {
   await using t = await Tenants.open();
   await t.worker();
   await t.queue.pause({ group: 'a', forMs: 500 });
@@ -261,7 +261,7 @@ it('an idle worker ends the first pause of a queue on time #limits-announced', a
   expect(t.values).toEqual([0]);
 });
 
-it('the keeper fills a group whose resuming process is lost #keeper-refills', async () => {
+it('the keeper fills a group whose resuming process is lost', async () => {
   await using t = await Tenants.open();
   await t.queue.pause({ group: 'a' });
   await t.enqueue(1, 'a');
@@ -273,21 +273,18 @@ it('the keeper fills a group whose resuming process is lost #keeper-refills', as
 });
 
 describe('a job of higher priority', () => {
-  it.each([1, 3])(
-    'takes one of %i slots from a job that has not started #slot-overtaken',
-    async (groupConcurrency) => {
-      await using t = await Tenants.open();
-      await t.queue.enqueue('other');
-      await t.operator
-        .queue('q', { groupConcurrency })
-        .enqueueAll(upTo(5).map((value) => ({ value, group: 'a' })));
-      await t.world.settle();
-      await t.queue.enqueue('urgent', { group: 'a', priority: 9 });
-      await t.world.settle();
-      await t.worker({ groupConcurrency }, { concurrency: 1 });
-      expect(t.values).toEqual(['urgent', 'other', ...upTo(5)]);
-    },
-  );
+  it.each([1, 3])('takes one of %i slots from a job that has not started', async (groupConcurrency) => {
+    await using t = await Tenants.open();
+    await t.queue.enqueue('other');
+    await t.operator
+      .queue('q', { groupConcurrency })
+      .enqueueAll(upTo(5).map((value) => ({ value, group: 'a' })));
+    await t.world.settle();
+    await t.queue.enqueue('urgent', { group: 'a', priority: 9 });
+    await t.world.settle();
+    await t.worker({ groupConcurrency }, { concurrency: 1 });
+    expect(t.values).toEqual(['urgent', 'other', ...upTo(5)]);
+  });
 
   it('takes the slot of a job whose priority is lowered', async () => {
     await using t = await Tenants.open();
@@ -313,7 +310,7 @@ describe('a job of higher priority', () => {
     expect(t.values).toEqual(['urgent', 'first', 'lowered']);
   });
 
-  it('does not overtake a job that has started #started-keeps-slot', async () => {
+  it('does not overtake a job that has started', async () => {
     await using t = await Tenants.open();
     await t.enqueue(1, 'a');
     await (await t.queue.receive()).retry({ delayMs: 0 });

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { perSecond, Tenants } from './tenants.js';
 
 it.each([1_020, 1_050, 1_080, 1_110, 1_140])(
-  'a job that finishes after %i ms, while the keeper returns its token, is followed promptly #token-races-slot',
+  'a job that finishes after %i ms, while the keeper returns its token, is followed promptly',
   async (jobMs) => {
     await using tenants = await Tenants.open();
     const { world, starts } = tenants;
@@ -19,7 +19,7 @@ it.each([1_020, 1_050, 1_080, 1_110, 1_140])(
   },
 );
 
-it('a retry waits for the long jobs of an override that was removed #limits-outlast-slots', async () => {
+it('a retry waits for the long jobs of an override that was removed', async () => {
   await using tenants = await Tenants.open();
   const { world, queue } = tenants;
   await world.run(queue.setLimits({ group: 'a', concurrency: 2 }));

@@ -4,7 +4,7 @@ import { perHour, perSecond, Tenants } from './tenants.js';
 const yearly = { everyMs: 365 * 86_400_000 };
 
 it.each([{}, { groupRate: perHour(10) }])(
-  'a deploy to %j frees groups, even if a producer runs maintenance #rate-obsolete',
+  'a deploy to %j frees groups, even if a producer runs maintenance',
   async (options) => {
     await using t = await Tenants.open();
     await t.queue.schedule('s', yearly);
@@ -21,7 +21,7 @@ it.each([{}, { groupRate: perHour(10) }])(
 );
 
 it.each([{}, { groupRate: perSecond(10) }])(
-  'a worker keeps to its rate if the keeper has %j #keeper-of-other-rate',
+  'a worker keeps to its rate if the keeper has %j',
   async (options) => {
     await using t = await Tenants.open();
     await t.queue.pause({ group: 'other' });
@@ -73,7 +73,7 @@ it.each([null, 4])(
   },
 );
 
-it('starts count while their workers are offline, and are deleted after their window #rate-offline', async () => {
+it('starts count while their workers are offline, and are deleted after their window', async () => {
   await using t = await Tenants.open();
   await t.queue.pause({ group: 'other' });
   await expect(t.world.run(t.queue.receive({ timeoutMs: 100 }))).rejects.toThrow();
@@ -100,7 +100,7 @@ it.each([
   { overrides: { revision: 'x' } },
   { overrides: 1 },
   { rate: 1 },
-])('a job runs although its admission has %j #damaged-admission', async (damage) => {
+])('a job runs although its admission has %j', async (damage) => {
   await using t = await Tenants.open();
   await t.enqueue(1, 'a');
   const key = `conclave/queue/q/${(await t.storedKeys()).find((each) => each.startsWith('ready/'))!}`;

@@ -7,27 +7,24 @@ describe.each([
   ['group', { group: 'a' }],
 ] as const)('a pause of the %s', (pause, scope) => {
   // guarantees.md: limits-clock-skew
-  it.each([0, -120_000, 120_000])(
-    'ends on time despite an election and a skew of %i ms #pause-on-time',
-    async (skewMs) => {
-      await using t = await Tenants.open();
-      t.world.jumpWall(await t.worker(), skewMs);
-      await t.world.advance(10_000);
-      for (const started of [0, 1]) {
-        await t.queue.pause({ ...scope, forMs: 5_300 });
-        await t.enqueue(1, 'a');
-        await t.world.advance(3_000);
-        t.world.leaderChange();
-        await t.world.advance(2_299);
-        expect(t.starts).toHaveLength(started);
-        await t.world.advance(50);
-        expect(t.starts).toHaveLength(started + 1);
-      }
-    },
-  );
+  it.each([0, -120_000, 120_000])('ends on time despite an election and a skew of %i ms', async (skewMs) => {
+    await using t = await Tenants.open();
+    t.world.jumpWall(await t.worker(), skewMs);
+    await t.world.advance(10_000);
+    for (const started of [0, 1]) {
+      await t.queue.pause({ ...scope, forMs: 5_300 });
+      await t.enqueue(1, 'a');
+      await t.world.advance(3_000);
+      t.world.leaderChange();
+      await t.world.advance(2_299);
+      expect(t.starts).toHaveLength(started);
+      await t.world.advance(50);
+      expect(t.starts).toHaveLength(started + 1);
+    }
+  });
 
   // guarantees.md: timed-pause-ends
-  it('ends without any worker #pause-lease', async () => {
+  it('ends without any worker', async () => {
     await using t = await Tenants.open();
     await t.queue.pause({ ...scope, forMs: 60_000 });
     await t.world.advance(60_000);
@@ -42,25 +39,22 @@ describe.each([
     [60_000, 1_000],
     [1_000, Infinity],
     [Infinity, 1_000],
-  ])(
-    'for %d ms and a postponement by %d ms last for the longer time #longer-pause-wins',
-    async (forMs, delayMs) => {
-      await using t = await Tenants.open();
-      await t.enqueue(2, 'a');
-      const job = await t.queue.receive();
-      await t.queue.pause({ ...scope, forMs });
-      await job.postpone({ delayMs, pause });
-      await t.worker();
+  ])('for %d ms and a postponement by %d ms last for the longer time', async (forMs, delayMs) => {
+    await using t = await Tenants.open();
+    await t.enqueue(2, 'a');
+    const job = await t.queue.receive();
+    await t.queue.pause({ ...scope, forMs });
+    await job.postpone({ delayMs, pause });
+    await t.worker();
 
-      await t.world.advance(59_800);
-      expect(t.values).toEqual([]);
-      await t.world.advance(200);
-      expect(t.values.includes(1)).toBe(forMs + delayMs < Infinity);
-      await t.queue.resume(scope);
-      await t.world.advance(50);
-      expect(t.values).toContain(1);
-    },
-  );
+    await t.world.advance(59_800);
+    expect(t.values).toEqual([]);
+    await t.world.advance(200);
+    expect(t.values.includes(1)).toBe(forMs + delayMs < Infinity);
+    await t.queue.resume(scope);
+    await t.world.advance(50);
+    expect(t.values).toContain(1);
+  });
 
   it('is not stored by a worker that has lost its job', async () => {
     await using t = await Tenants.open();
@@ -93,23 +87,20 @@ describe.each([
     expect(await queue.limits(scope)).toEqual({});
   });
 
-  it.each([false, true])(
-    'holds back a batch that is filling (other limits: %s) #pause-covers-batch',
-    async (hasLimits) => {
-      await using t = await Tenants.open();
-      if (hasLimits) await t.queue.pause({ group: 'other' });
-      const groups: unknown[] = [];
-      void t.queue.workBatches((jobs) => void groups.push(...jobs.map(({ group }) => group)), {
-        maxWaitMs: 1_000,
-      });
-      await t.enqueue(1, 'a');
-      await t.enqueue(1, 'b');
-      await t.world.advance(500);
-      await t.queue.pause(scope);
-      await t.world.advance(3_000);
-      expect(groups).toEqual(pause === 'group' ? ['b'] : []);
-    },
-  );
+  it.each([false, true])('holds back a batch that is filling (other limits: %s)', async (hasLimits) => {
+    await using t = await Tenants.open();
+    if (hasLimits) await t.queue.pause({ group: 'other' });
+    const groups: unknown[] = [];
+    void t.queue.workBatches((jobs) => void groups.push(...jobs.map(({ group }) => group)), {
+      maxWaitMs: 1_000,
+    });
+    await t.enqueue(1, 'a');
+    await t.enqueue(1, 'b');
+    await t.world.advance(500);
+    await t.queue.pause(scope);
+    await t.world.advance(3_000);
+    expect(groups).toEqual(pause === 'group' ? ['b'] : []);
+  });
 });
 
 it('an invalid pause leaves the job unsettled', async () => {

@@ -5,7 +5,7 @@ import { perHour, perSecond, Tenants, upTo } from './tenants.js';
 
 // guarantees.md: limits-at-claim
 describe("a queue's stored concurrency", () => {
-  it('counts the jobs that were running before it #unpermitted-jobs', async () => {
+  it('counts the jobs that were running before it', async () => {
     await using t = await Tenants.open();
     await t.enqueue(20);
     await t.worker({}, { concurrency: 2, jobMs: 5_000 });
@@ -20,7 +20,7 @@ describe("a queue's stored concurrency", () => {
     expect(t.starts.slice(12).map(({ running }) => running)).toContain(3);
   });
 
-  it('replaces maxRunning in workers that wait for a permit, until it is removed #permits-follow-limits', async () => {
+  it('replaces maxRunning in workers that wait for a permit, until it is removed', async () => {
     await using t = await Tenants.open();
     await t.enqueue(8);
     for (let i = 0; i < 2; i++) await t.worker({ maxRunning: 1 }, { jobMs: 1_000 });
@@ -52,7 +52,7 @@ describe("a queue's stored concurrency", () => {
 });
 
 describe("a queue's stored rate", () => {
-  it('replaces the rate of workers that wait for a token #tokens-follow-limits', async () => {
+  it('replaces the rate of workers that wait for a token', async () => {
     await using t = await Tenants.open();
     await t.enqueue(20);
     await t.worker({}, { rate: perHour(2) });
@@ -83,7 +83,7 @@ it.each([{ concurrency: 2 }, { rate: perHour(2) }])('%j applies to polls', async
   await expect(poll()).rejects.toThrow(/2 jobs are already running|rate limit is exhausted/);
 });
 
-it('a worker stops prefetching under a stored limit, and resumes after it #limits-stop-prefetch', async () => {
+it('a worker stops prefetching under a stored limit, and resumes after it', async () => {
   await using t = await Tenants.open();
   const claimed = async () => (await t.queue.inspect()).running.length;
   await t.enqueue(150);

@@ -8,7 +8,7 @@ import { ManualRuntime } from '../../store/manual-runtime.js';
 
 const minute = 60_000;
 
-it('if etcd is wiped during a sweep, new results do not inherit the ages of old revisions #expiry-9', async () => {
+it('if etcd is wiped during a sweep, new results do not inherit the ages of old revisions', async () => {
   const runtime = new ManualRuntime();
   const [old, wiped] = [new Engine({ runtime }), new Engine({ runtime })];
   for (let i = 0; i < 100; i++) old.execute('put', put('other', ''));

@@ -49,7 +49,7 @@ async function expectOnTime(world: World, path: string, step?: (minutes: number)
   expect(minutes).toBeLessThanOrEqual(latest);
 }
 
-it('a result expires on time despite elections, frees its id and leaves no lease #expiry-1', async () => {
+it('a result expires on time despite elections, frees its id and leaves no lease', async () => {
   await using world = await World.open({ trace: false });
   const client = await startWorker(world);
   await client.queue('q').enqueue(null, { id: 'a' });
@@ -63,7 +63,7 @@ it('a result expires on time despite elections, frees its id and leaves no lease
   expect(await client.queue('q').enqueue(null, { id: 'a' })).toMatchObject({ created: true });
 });
 
-it('a later outcome does not expire with an earlier one, while the clock jumps #expiry-2', async () => {
+it('a later outcome does not expire with an earlier one, while the clock jumps', async () => {
   await using world = await World.open({ trace: false });
   await complete(world, await world.client());
   const client = await startWorker(world);
@@ -75,7 +75,7 @@ it('a later outcome does not expire with an earlier one, while the clock jumps #
   await expectOnTime(world, 'cancelled/', (minutes) => world.jumpWall(client, minutes % 3 ? year : -year));
 });
 
-it('workers that live for a second, each with a wrong clock, expire a result on time #expiry-3', async () => {
+it('workers that live for a second, each with a wrong clock, expire a result on time', async () => {
   await using world = await World.open({ trace: false });
   await complete(world, await world.client());
 
@@ -84,7 +84,7 @@ it('workers that live for a second, each with a wrong clock, expire a result on 
   });
 });
 
-it('a result expires on time if etcd elects a leader every minute #expiry-4', async () => {
+it('a result expires on time if etcd elects a leader every minute', async () => {
   await using world = await World.open({ trace: false });
   await complete(world, await world.client());
   await startWorker(world);
@@ -92,7 +92,7 @@ it('a result expires on time if etcd elects a leader every minute #expiry-4', as
   await expectOnTime(world, 'result/', () => world.leaderChange());
 });
 
-it('a result keeps the keepMs of its writer if maintenance has a shorter one #expiry-5', async () => {
+it('a result keeps the keepMs of its writer if maintenance has a shorter one', async () => {
   await using world = await World.open({ trace: false });
   await complete(world, await world.client());
   await startWorker(world, { ownKeepMs: minute });
@@ -109,7 +109,7 @@ it.each(releasesSince())('a result that %s wrote expires on time', async (_, rel
   await expectOnTime(world, 'result/');
 });
 
-it('ages that were copied from another cluster are ignored #expiry-6', async () => {
+it('ages that were copied from another cluster are ignored', async () => {
   await using world = await World.open({ trace: false });
   await complete(world, await world.client());
   await world.store.put(`${start}ages`, JSON.stringify({ v: 1, ages: [[1e9, year]], term: 1, longestMs: 0 }));
@@ -118,7 +118,7 @@ it('ages that were copied from another cluster are ignored #expiry-6', async () 
   await expectOnTime(world, 'result/');
 });
 
-it('a queue writes its ages every five minutes, and lists its results once per election #expiry-7', async () => {
+it('a queue writes its ages every five minutes, and lists its results once per election', async () => {
   await using world = await World.open({ trace: false });
   await complete(world, await world.client());
   const workers = [await startWorker(world), await startWorker(world)];
@@ -139,7 +139,7 @@ it('a queue writes its ages every five minutes, and lists its results once per e
   expect([await count(world, 'result/'), listings()]).toEqual([0, 1]);
 });
 
-it('with the default keepMs, nothing is written until an election, and a result still expires on time #expiry-8', async () => {
+it('with the default keepMs, nothing is written until an election, and a result still expires on time', async () => {
   await using world = await World.open({ trace: false });
   const client = await startWorker(world, { ownKeepMs: 60 * minute });
   await client.queue('q').enqueue(null, { id: 'a' });

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { World } from '../../../src/testing/index.js';
 import { isRelease } from '../requests.js';
 
-it('the ack of a dependency waits for space, so its flow survives a compaction #flow-over-quota', async () => {
+it('the ack of a dependency waits for space, so its flow survives a compaction', async () => {
   await using world = await World.open();
   const queue = (await world.client()).queue('q');
   await queue.enqueueFlow([
@@ -46,7 +46,7 @@ it.each([
   expect(await world.run(queue.waitFor('ship'))).toMatchObject({ state: 'dead' });
 });
 
-it('the ack of the next run of a dependency also waits for space #next-run-over-quota', async () => {
+it('the ack of the next run of a dependency also waits for space', async () => {
   await using world = await World.open();
   const queue = (await world.client()).queue('q');
   await queue.enqueueFlow([
@@ -66,7 +66,7 @@ it('the ack of the next run of a dependency also waits for space #next-run-over-
   expect((await world.run(queue.receive())).id).toBe('ship');
 });
 
-it('a retried dependent waits for the pending next run of its dependency #retry-after-next-run', async () => {
+it('a retried dependent waits for the pending next run of its dependency', async () => {
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q');

@@ -19,7 +19,7 @@ async function startMaintainer(world: World): Promise<Conclave> {
 }
 
 describe('the process that frees a slot fills it', () => {
-  it.each(['close', 'shutdown'] as const)('if its handler returns during %s #fill-on-close', async (end) => {
+  it.each(['close', 'shutdown'] as const)('if its handler returns during %s', async (end) => {
     await using world = await World.open();
     const [queue, worker] = [(await world.client()).queue('q'), await world.client()];
     await pairs(queue);
@@ -53,7 +53,7 @@ describe('the process that frees a slot fills it', () => {
     expect([lost.hasFired, ready + dead]).toEqual([true, 2]);
   });
 
-  it('once etcd has space again, and until then retries only one group #fill-retries-shared', async () => {
+  it('once etcd has space again, and until then retries only one group', async () => {
     await using world = await World.open({ trace: false });
     const client = await world.client();
     const queue = client.queue('q');
@@ -73,7 +73,7 @@ describe('the process that frees a slot fills it', () => {
   });
 });
 
-it('close does not wait for a fill while etcd is over quota #fill-over-quota', async () => {
+it('close does not wait for a fill while etcd is over quota', async () => {
   await using world = await World.open();
   const client = await world.client();
   await pairs(client.queue('q'));
@@ -88,7 +88,7 @@ it('close does not wait for a fill while etcd is over quota #fill-over-quota', a
 });
 
 describe('maintenance fills a slot within seconds', () => {
-  it.each([1, 30])('if a worker crashes after it has freed %d #fill-after-crash', async (groups) => {
+  it.each([1, 30])('if a worker crashes after it has freed %d', async (groups) => {
     await using world = await World.open({ trace: false });
     const queue = (await startMaintainer(world)).queue('q');
     const worker = await world.client();
@@ -104,7 +104,7 @@ describe('maintenance fills a slot within seconds', () => {
     expect(await queue.inspect()).toMatchObject({ ready: groups });
   });
 
-  it('if a producer crashes after its enqueue, up to the limit of the workers #fill-for-producer', async () => {
+  it('if a producer crashes after its enqueue, up to the limit of the workers', async () => {
     await using world = await World.open();
     const queue = (await startMaintainer(world)).queue('q');
     const [worker, producer] = [await world.client(), await world.client()];
@@ -120,7 +120,7 @@ describe('maintenance fills a slot within seconds', () => {
     expect(await queue.inspect()).toMatchObject({ ready: 1 });
   });
 
-  it('in a group that appeared while the last one was being removed #fill-new-group', async () => {
+  it('in a group that appeared while the last one was being removed', async () => {
     await using world = await World.open({ trace: false });
     const [maintainer, script] = [await startMaintainer(world), await world.client()];
     const queue = script.queue('q');
@@ -175,14 +175,14 @@ describe('while a delayed job keeps its slot, a producer with the default option
     return producer.inspect();
   }
 
-  it('fills the other slot after a crash #fill-beside-delayed', async () => {
+  it('fills the other slot after a crash', async () => {
     await using world = await World.open({ trace: false });
     const producer = await afterTwoCrashes(world);
 
     expect(await countsAfterNextJob(world, producer)).toMatchObject({ ready: 1, grouped: 0 });
   });
 
-  it('fills the other slot beside a deferred suspect #fill-beside-suspect', async () => {
+  it('fills the other slot beside a deferred suspect', async () => {
     await using world = await World.open({ trace: false });
     const producer = await afterTwoCrashes(world);
     const worker = await world.client();

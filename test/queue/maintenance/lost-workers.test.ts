@@ -32,7 +32,7 @@ describe('a loss does not count as a crash', () => {
     }
   });
 
-  it('in an outage during which a keep-alive thread covers for a blocked event loop #exempt-thread', async () => {
+  it('in an outage during which a keep-alive thread covers for a blocked event loop', async () => {
     await using world = await World.open({ trace: false });
     const client = await world.client({ keepAlive: 'thread' });
     const queue = client.queue('q', { maxCrashes: 1 });
@@ -50,7 +50,7 @@ describe('a loss does not count as a crash', () => {
     expect(seen).toEqual(['a', 'a']);
   });
 
-  it('if the worker returns from a partition after its job was recovered #exempt-late', async () => {
+  it('if the worker returns from a partition after its job was recovered', async () => {
     await using world = await World.open({ trace: false });
     const [maintainer, worker] = [await world.client(), await world.client()];
     const queue = maintainer.queue('q');
@@ -68,7 +68,7 @@ describe('a loss does not count as a crash', () => {
     expect(await queue.get('a')).toMatchObject({ state: 'ready', crashes: 4 });
   });
 
-  it('in a shutdown that the handler outlasts, which keeps the claim for the TTL #exempt-shutdown', async () => {
+  it('in a shutdown that the handler outlasts, which keeps the claim for the TTL', async () => {
     await using world = await World.open({ trace: false });
     const queue = (await world.client()).queue('q');
     await queue.enqueue(null, { id: 'a' });
@@ -88,7 +88,7 @@ describe('a loss does not count as a crash', () => {
     await (await world.run(queue.receive())).ack();
   });
 
-  it.each(['postpone', 'retry'] as const)('after the job has run until %s #crash-reset', async (settle) => {
+  it.each(['postpone', 'retry'] as const)('after the job has run until %s', async (settle) => {
     await using world = await World.open({ trace: false });
     const queue = (await world.client()).queue('q');
     await queue.enqueue(null, { id: 'a', attempts: 10 });
@@ -104,7 +104,7 @@ describe('a loss does not count as a crash', () => {
 
 describe('a job is dead-lettered', () => {
   it.each([{}, { keepAlive: 'thread', maxStallMs: 20_000 }] as const)(
-    'if it blocks the event loop every time, with %j #exempt-stall',
+    'if it blocks the event loop every time, with %j',
     async (options) => {
       await using world = await World.open({ trace: false });
       const worker = await world.client(options);
@@ -128,7 +128,7 @@ describe('a job is dead-lettered', () => {
     },
   );
 
-  it('if it makes its process shut down every time #exempt-limit', async () => {
+  it('if it makes its process shut down every time', async () => {
     await using world = await World.open({ trace: false });
     const queue = (await world.client()).queue('q');
     await queue.enqueue(null, { id: 'a' });
@@ -167,7 +167,7 @@ describe('a job is dead-lettered', () => {
 
 describe('behind a backlog', () => {
   it.each([20, 2_000])(
-    'the jobs of a lost worker restart first, in order, with jobs of %i ms #crash-front',
+    'the jobs of a lost worker restart first, in order, with jobs of %i ms',
     async (ms) => {
       await using world = await World.open({ trace: false });
       await crashWith(world, ['c', 'b', 'a']);
@@ -183,7 +183,7 @@ describe('behind a backlog', () => {
     },
   );
 
-  it('a job that crashes again restarts after one to two more TTLs #crash-backoff', async () => {
+  it('a job that crashes again restarts after one to two more TTLs', async () => {
     await using world = await World.open({ trace: false });
     await crashWith(world, ['a']);
     await crashWith(world, ['a']);

@@ -59,7 +59,7 @@ describe('one bad job', () => {
     await world.store.remove(prefix(`${base}active/`));
   });
 
-  it('does not keep other dependents from being released #queue-bad-job', async () => {
+  it('does not keep other dependents from being released', async () => {
     await using world = await World.open({ trace: false });
     const { queue } = await start(world);
     await queue.enqueueFlow([
@@ -232,27 +232,24 @@ describe('a dependency that is enqueued again', () => {
     { id: 'c', value: 0, after: ['a', 'b'] },
   ];
 
-  it.each([2, 100])(
-    'after it was noted blocks a job with %d dependencies #queue-rerun-noted',
-    async (size) => {
-      await using world = await World.open({ trace: false });
-      const { queue } = await start(world);
-      const after = ids(size);
-      await queue.enqueueFlow([...after.map((id) => ({ id, value: 0 })), { id: 'c', value: 0, after }]);
-      const first = await queue.receive();
-      for (let i = 1; i < size; i++) await (await queue.receive()).ack();
-      await world.settle();
-      await queue.enqueue(1, { id: after.at(-1)!, reuseId: true });
+  it.each([2, 100])('after it was noted blocks a job with %d dependencies', async (size) => {
+    await using world = await World.open({ trace: false });
+    const { queue } = await start(world);
+    const after = ids(size);
+    await queue.enqueueFlow([...after.map((id) => ({ id, value: 0 })), { id: 'c', value: 0, after }]);
+    const first = await queue.receive();
+    for (let i = 1; i < size; i++) await (await queue.receive()).ack();
+    await world.settle();
+    await queue.enqueue(1, { id: after.at(-1)!, reuseId: true });
 
-      await first.ack();
-      await world.advance(1_000);
+    await first.ack();
+    await world.advance(1_000);
 
-      expect(await queue.inspect()).toMatchObject({ held: 1, ready: 1 });
-      expect(await count(world, 'ended/')).toBe(size - 1);
-      await (await queue.receive()).ack();
-      expect((await world.run(queue.receive())).id).toBe('c');
-    },
-  );
+    expect(await queue.inspect()).toMatchObject({ held: 1, ready: 1 });
+    expect(await count(world, 'ended/')).toBe(size - 1);
+    await (await queue.receive()).ack();
+    expect((await world.run(queue.receive())).id).toBe('c');
+  });
 
   it('just before the release blocks its dependent #queue-rerun-race', async () => {
     await using world = await World.open({ trace: false });
@@ -293,7 +290,7 @@ describe('a dependency that is enqueued again', () => {
   });
 });
 
-it('a retried dependent waits for the dead letter that failed it, and fails on a later one #queue-fails-after', async () => {
+it('a retried dependent waits for the dead letter that failed it, and fails on a later one', async () => {
   await using world = await World.open({ trace: false });
   const { queue } = await start(world);
   await queue.enqueueFlow(pairs(1));
@@ -330,7 +327,7 @@ it('a dependent is released within a minute if etcd drops the event that its dep
 
 describe('the slot of a delayed job', () => {
   it.each([
-    ['is kept while its record names it #queue-delayed-slot', { slot: 0 }, 1],
+    ['is kept while its record names it', { slot: 0 }, 1],
     ['is freed otherwise', {}, 0],
   ])('%s', async (_, kept, slots) => {
     await using world = await World.open({ trace: false });
@@ -349,7 +346,7 @@ describe('the slot of a delayed job', () => {
   });
 });
 
-it('a lost slot is freed even if the number of keys stays the same #slot-rotation', async () => {
+it('a lost slot is freed even if the number of keys stays the same', async () => {
   await using world = await World.open({ trace: false });
   const { queue } = await start(world);
   const groups = Array.from({ length: 25 }, (_, i) => `g${i}`);

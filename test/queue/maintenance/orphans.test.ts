@@ -59,7 +59,7 @@ async function expectReady(world: World, queue: Queue, ready: number, withinMs =
   expect(await queue.inspect()).toMatchObject({ ready });
 }
 
-it('maintenance receives no more events for 500 jobs than for 150 #orphans-events', async () => {
+it('maintenance receives no more events for 500 jobs than for 150', async () => {
   await using world = await World.open({ trace: false });
   const { queue, watches, scans } = await start(world);
   await runJobs(queue, 150);
@@ -126,7 +126,7 @@ describe.each([
 });
 
 describe('on a busy queue', () => {
-  it('a force-released job is recovered immediately #orphans-forced', async () => {
+  it('a force-released job is recovered immediately', async () => {
     await using world = await World.open({ trace: false });
     const { queue } = await start(world);
     await runJobs(queue);
@@ -137,7 +137,7 @@ describe('on a busy queue', () => {
     await expectReady(world, queue, 1);
   });
 
-  it('a job is recovered if its worker is lost between other jobs #orphans-replay', async () => {
+  it('a job is recovered if its worker is lost between other jobs', async () => {
     await using world = await World.open({ trace: false });
     const { maintainer, queue, scans } = await start(world);
     const claims = [await claim(world, queue), await claim(world, queue), await claim(world, queue)];
@@ -154,7 +154,7 @@ describe('on a busy queue', () => {
     expect(scans()).toBe(1);
   });
 
-  it('a job is recovered if its worker is lost while maintenance changes its watch #orphans-switch', async () => {
+  it('a job is recovered if its worker is lost while maintenance changes its watch', async () => {
     await using world = await World.open({ trace: false });
     const { maintainer, queue } = await start(world);
     const { worker } = await claim(world, queue);
@@ -166,7 +166,7 @@ describe('on a busy queue', () => {
     await expectReady(world, queue, 1, 3_000);
   });
 
-  it('sessions that end together are covered by one replay #orphans-together', async () => {
+  it('sessions that end together are covered by one replay', async () => {
     await using world = await World.open({ trace: false });
     const { maintainer, queue } = await start(world);
     const claims = [];
@@ -194,7 +194,7 @@ describe('on a busy queue', () => {
     await expectReady(world, queue, 1, 3_000);
   });
 
-  it('a claim that is deleted without a notice is found within a minute #orphans-resync', async () => {
+  it('a claim that is deleted without a notice is found within a minute', async () => {
     await using world = await World.open({ trace: false });
     const { queue } = await start(world);
     await runJobs(queue);
@@ -205,7 +205,7 @@ describe('on a busy queue', () => {
     await expectReady(world, queue, 1, 60_000);
   });
 
-  it('such a claim is found immediately once the queue is quiet again #orphans-quiet-again', async () => {
+  it('such a claim is found immediately once the queue is quiet again', async () => {
     await using world = await World.open({ trace: false });
     const { queue } = await start(world);
     await runJobs(queue);

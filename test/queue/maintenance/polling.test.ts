@@ -69,7 +69,7 @@ describe.each<[string, Omit<QueueOptions, 'schema'>, typeof slowKeeperIn?]>([
   ['with maxRunning', { maxRunning: 1 }],
   ['while another process is starting the maintenance', {}, slowKeeperIn],
 ])('a script that polls %s', (_, options, startOther) => {
-  it.each(backlogs)('finds %s #poll-catches-up', async (_, fill, values) => {
+  it.each(backlogs)('finds %s', async (_, fill, values) => {
     await using world = await World.open({ trace: false });
     const producer = await scriptIn(world);
     await world.run(fill(producer.queue('q')));
@@ -104,7 +104,7 @@ it('a poll returns the first overdue job without waiting for the promotion of al
 });
 
 // guarantees.md: clock-skew
-it('a script whose clock is ahead does not start jobs early #poll-clock', async () => {
+it('a script whose clock is ahead does not start jobs early', async () => {
   await using world = await World.open();
   const queue = (await world.client()).queue('q');
   await queue.schedule('s', { everyMs: 60_000 }, 1);
@@ -116,7 +116,7 @@ it('a script whose clock is ahead does not start jobs early #poll-clock', async 
 });
 
 // guarantees.md: clock-skew
-it('a poll does not start a job whose due time maintenance has yet to correct #poll-skewed-job', async () => {
+it('a poll does not start a job whose due time maintenance has yet to correct', async () => {
   await using world = await World.open();
   await slowKeeperIn(world);
   const behind = await world.client();
@@ -127,7 +127,7 @@ it('a poll does not start a job whose due time maintenance has yet to correct #p
   world.mend();
 });
 
-it('a poll does not fail a dependent for lack of an outcome that maintenance knows #poll-outcome', async () => {
+it('a poll does not fail a dependent for lack of an outcome that maintenance knows', async () => {
   await using world = await World.open();
   const maintainer = await world.client();
   const queue = maintainer.queue('q');
@@ -166,7 +166,7 @@ it('a repeated empty poll costs one request, whatever is waiting', async () => {
   expect(world.calls(client).length - before).toBe(1);
 });
 
-it('a settlement makes a poll read many held jobs and groups only until the first empty result #poll-after-settlement', async () => {
+it('a settlement makes a poll read many held jobs and groups only until the first empty result', async () => {
   await using world = await World.open();
   const [maintainer, client] = [await world.client(), await world.client()];
   const [producer, queue] = [maintainer.queue('q'), client.queue('q')];

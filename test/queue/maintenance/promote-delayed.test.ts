@@ -50,7 +50,7 @@ describe.each([
 });
 
 // guarantees.md: clock-skew
-it('jobs from a process whose clock is behind keep their delay, even if they arrive in quick succession #queue-17', async () => {
+it('jobs from a process whose clock is behind keep their delay, even if they arrive in quick succession', async () => {
   await using world = await World.open();
   const [maintainer, producer] = [await world.client(), await world.client()];
   await maintainer.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x'); // runs the queue's maintenance
@@ -120,7 +120,7 @@ it('a delay is correct despite clock skew, even if the request that corrects it 
 describe('jobs with one due time keep their enqueue order', () => {
   const upTo = (length: number): number[] => Array.from({ length }, (_, n) => n);
 
-  it('across producers, batches and changes #due-ties', async () => {
+  it('across producers, batches and changes', async () => {
     await using world = await World.open();
     const [one, other] = [(await world.client()).queue('q'), (await world.client()).queue('q')];
     const options = (n: number) => ({ id: 9 - n, delayMs: 1_000, group: 'g' });
@@ -134,7 +134,7 @@ describe('jobs with one due time keep their enqueue order', () => {
   it.each([
     ['across the pages of a scan', 1_020, 0],
     ['when their clock skew is corrected', 50, 300_000],
-  ])('%s #due-ties-paged', async (_, count, skewMs) => {
+  ])('%s', async (_, count, skewMs) => {
     await using world = await World.open({ trace: false });
     const [worker, producer] = [await world.client(), await world.client()];
     const started: unknown[] = [];
@@ -153,7 +153,7 @@ describe('jobs with one due time keep their enqueue order', () => {
 
 describe.each([300_000, -300_000])('just before a skew of %i ms is corrected', (byMs) => {
   it.each<[string, (queue: Queue) => Promise<unknown>, number]>([
-    ['a new value keeps the delay #skew-after-change', (queue) => queue.change('a', { value: 1 }), 20_000],
+    ['a new value keeps the delay', (queue) => queue.change('a', { value: 1 }), 20_000],
     ['a new priority keeps the delay', (queue) => queue.change('a', { priority: 1 }), 20_000],
     ['a replacement keeps the delay', (queue) => queue.enqueue(1, { id: 'a', replace: true }), 20_000],
     ['a new delay applies', (queue) => queue.change('a', { delayMs: 40_000 }), 40_000],
@@ -182,7 +182,7 @@ describe('a stall of the process that runs maintenance', () => {
     [4_000, 3_000],
     [4_000, 10_000],
     [90_000, 60_000],
-  ])('of %d ms does not restart a delay of %d ms #stall-keeps-delay', async (stallMs, delayMs) => {
+  ])('of %d ms does not restart a delay of %d ms', async (stallMs, delayMs) => {
     await using world = await World.open({ trace: false });
     const maintainer = await world.client({ keepAlive: 'thread' });
     const receiving = maintainer.queue('q').receive();
@@ -198,7 +198,7 @@ describe('a stall of the process that runs maintenance', () => {
     expect(world.now() - startedAt).toBeCloseTo(Math.max(stallMs, delayMs), -3);
   });
 
-  it('does not hide the skew of a later job #stall-forgotten', async () => {
+  it('does not hide the skew of a later job', async () => {
     await using world = await World.open({ trace: false });
     const [maintainer, behind] = [await world.client({ keepAlive: 'thread' }), await world.client()];
     const receiving = maintainer.queue('q').receive();

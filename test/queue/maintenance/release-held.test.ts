@@ -64,7 +64,7 @@ async function expectDone(world: World, worker: Conclave, done: readonly string[
 }
 
 // guarantees.md: job-dependencies
-it('dependent jobs start regardless of when the maintenance process crashes #queue-39', async () => {
+it('dependent jobs start regardless of when the maintenance process crashes', async () => {
   let steps = 0;
   for (let nth = 1; nth <= steps + 1; nth++) {
     await using world = await World.open({ seed: nth, trace: false });
@@ -225,7 +225,7 @@ it('a held job that another client or a newer version overwrote does not block o
   expect(await queue.inspect()).toMatchObject({ held: 1, ready: 0 });
 });
 
-it('a completed dependency stays satisfied if its outcome expires before the other dependencies finish #queue-41', async () => {
+it('a completed dependency stays satisfied if its outcome expires before the other dependencies finish', async () => {
   await using world = await World.open();
   const { maintainer, worker } = await opened(world);
   const queue = worker.queue('q', { keepMs: 10_000 });
@@ -245,7 +245,7 @@ it('a completed dependency stays satisfied if its outcome expires before the oth
   expect((await world.run(queue.receive(), limit)).value).toBe('c');
 });
 
-it('the dependency notes of a canceled job do not apply to a later job with the same id #queue-42', async () => {
+it('the dependency notes of a canceled job do not apply to a later job with the same id', async () => {
   await using world = await World.open();
   const { maintainer, worker } = await opened(world);
   const queue = worker.queue('q');

@@ -29,7 +29,7 @@ describe('a job that is canceled while it waits', () => {
     expect(await queue.enqueue('third', { id: 'job' })).toMatchObject({ created: false });
   });
 
-  it('is forgotten together with the next job that uses its id #queue-1', async () => {
+  it('is forgotten together with the next job that uses its id', async () => {
     await using world = await World.open();
     const client = await world.client();
     await client.queue('q').enqueue('x', { id: 'job' });
@@ -40,7 +40,7 @@ describe('a job that is canceled while it waits', () => {
     await expect(queue.waitFor('job')).rejects.toMatchObject({ code: 'NOT_FOUND' });
   });
 
-  it('needs no lease of its own, even if each call creates a new queue object #queue-2', async () => {
+  it('needs no lease of its own, even if each call creates a new queue object', async () => {
     await using world = await World.open();
     const client = await world.client();
     await client.queue('q').enqueue('x', { id: 'first' });

@@ -196,7 +196,7 @@ describe('clearing one group', () => {
   });
 
   it.each(['ready', 'grouped', 'delayed', 'next run'])(
-    'spares a job that moves to another group: %s #group-clear-moved',
+    'spares a job that moves to another group: %s',
     (state) =>
       atEachRequest(async (world, queue, race) => {
         const job = { id: 'job', replace: true, group: 'a', ...(state === 'delayed' && { delayMs: hourMs }) };
@@ -213,59 +213,52 @@ describe('clearing one group', () => {
       }),
   );
 
-  it.each([{ group: 'a' }, {}])(
-    'removes a job that a pause takes out of its slot: %j #group-clear-paused',
-    (scope) =>
-      atEachRequest(async (_, queue, race) => {
-        await queue.enqueue(0, { id: 'job', group: 'a' });
+  it.each([{ group: 'a' }, {}])('removes a job that a pause takes out of its slot: %j', (scope) =>
+    atEachRequest(async (_, queue, race) => {
+      await queue.enqueue(0, { id: 'job', group: 'a' });
 
-        await race(
-          (slow) => slow.clear(scope),
-          () => queue.pause({ group: 'a' }),
-        );
+      await race(
+        (slow) => slow.clear(scope),
+        () => queue.pause({ group: 'a' }),
+      );
 
-        expect(await queue.get('job')).toBeUndefined();
-      }),
+      expect(await queue.get('job')).toBeUndefined();
+    }),
   );
 });
 
 describe('the dead letters of one group', () => {
-  it.each(['retryAll', 'dropAll'] as const)(
-    'are the only ones that list and %s include #group-dead',
-    async (method) => {
-      await using world = await World.open();
-      const queue = await twoGroups(world);
-      const letters = [];
-      for await (const letter of queue.deadLetters.list({ group: 'a' })) letters.push(letter);
+  it.each(['retryAll', 'dropAll'] as const)('are the only ones that list and %s include', async (method) => {
+    await using world = await World.open();
+    const queue = await twoGroups(world);
+    const letters = [];
+    for await (const letter of queue.deadLetters.list({ group: 'a' })) letters.push(letter);
 
-      expect(letters).toMatchObject([{ id: 'a dead', group: 'a' }]);
-      expect(await queue.deadLetters[method]({ group: 'c' })).toBe(0);
-      expect(await queue.deadLetters[method]({ group: 'a' })).toBe(1);
-      expect((await queue.jobs({ state: 'dead' })).jobs).toMatchObject([{ id: 'a/b dead' }]);
-    },
-  );
+    expect(letters).toMatchObject([{ id: 'a dead', group: 'a' }]);
+    expect(await queue.deadLetters[method]({ group: 'c' })).toBe(0);
+    expect(await queue.deadLetters[method]({ group: 'a' })).toBe(1);
+    expect((await queue.jobs({ state: 'dead' })).jobs).toMatchObject([{ id: 'a/b dead' }]);
+  });
 
-  it.each(['retryAll', 'dropAll'] as const)(
-    'exclude an id that another group reuses during %s #group-dead-reused',
-    (method) =>
-      atEachRequest(async (world, queue, race) => {
-        const fail = async (group: string): Promise<void> => {
-          await queue.enqueue(0, { id: 'job', replace: true, group });
-          await (await queue.receive()).fail('no');
-        };
-        await world.run(fail('a'));
+  it.each(['retryAll', 'dropAll'] as const)('exclude an id that another group reuses during %s', (method) =>
+    atEachRequest(async (world, queue, race) => {
+      const fail = async (group: string): Promise<void> => {
+        await queue.enqueue(0, { id: 'job', replace: true, group });
+        await (await queue.receive()).fail('no');
+      };
+      await world.run(fail('a'));
 
-        await race(
-          (slow) => slow.deadLetters[method]({ group: 'a' }),
-          () => fail('b'),
-        );
+      await race(
+        (slow) => slow.deadLetters[method]({ group: 'a' }),
+        () => fail('b'),
+      );
 
-        expect(await queue.get('job')).toMatchObject({ state: 'dead', group: 'b' });
-      }),
+      expect(await queue.get('job')).toMatchObject({ state: 'dead', group: 'b' });
+    }),
   );
 });
 
-it('rejects a missing or misspelled group in a change, before any I/O #group-mistake', async () => {
+it('rejects a missing or misspelled group in a change, before any I/O', async () => {
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q');

@@ -49,7 +49,7 @@ describe('the failed attempts of a job', () => {
     expect(await queue.deadLetters.get('a')).toMatchObject({ attempts: 4, errors });
   });
 
-  it('are limited to a few kilobytes by keeping only the first and the latest #queue-7', async () => {
+  it('are limited to a few kilobytes by keeping only the first and the latest', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { attempts, backoff });
     await queue.enqueue('x', { id: 'short' });

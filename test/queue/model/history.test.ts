@@ -3,7 +3,7 @@ import { deletionOf } from '../../../src/queue/model/history.js';
 import { Queue } from '../../../src/queue/queue.js';
 import { World } from '../../../src/testing/index.js';
 
-it('the deletion of a key is found even if the key was created again #deletion-before-reuse', async () => {
+it('the deletion of a key is found even if the key was created again', async () => {
   await using world = await World.open();
   const context = Queue.contextOf((await world.client()).queue('q'));
   const from = (await world.store.put('key', 'first')).header.revision;

@@ -287,7 +287,7 @@ describe('queue events', () => {
     expect(events.last('missed')).toEqual({ kind: 'missed', revision });
   });
 
-  it('do not report a compaction that removed no events of the queue #queue-6', async () => {
+  it('do not report a compaction that removed no events of the queue', async () => {
     await using world = await World.open();
     const [client, observer] = [await world.client(), await world.client()];
     await using events = new Reader(observer);

@@ -50,23 +50,20 @@ describe('jobs', () => {
     for (const delivery of running) await delivery.ack();
   });
 
-  it.each([false, true])(
-    'reads a page at one revision (compacted: %s) #queue-list-snapshot',
-    async (isCompacted) => {
-      await using world = await World.open();
-      const [reader, worker] = [await world.client(), await world.client()];
-      await worker.queue('q').enqueue('value', { id: 'a', delayMs: 60_000 });
-      world.latency(reader, { replyMs: 100 });
+  it.each([false, true])('reads a page at one revision (compacted: %s)', async (isCompacted) => {
+    await using world = await World.open();
+    const [reader, worker] = [await world.client(), await world.client()];
+    await worker.queue('q').enqueue('value', { id: 'a', delayMs: 60_000 });
+    world.latency(reader, { replyMs: 100 });
 
-      const page = reader.queue('q').jobs({ state: 'delayed' });
-      await world.advance(50);
-      await worker.queue('q').cancel('a');
-      if (isCompacted) world.compact();
+    const page = reader.queue('q').jobs({ state: 'delayed' });
+    await world.advance(50);
+    await worker.queue('q').cancel('a');
+    if (isCompacted) world.compact();
 
-      expect((await world.run(page)).jobs).toMatchObject(isCompacted ? [] : [{ id: 'a', value: 'value' }]);
-      world.mend();
-    },
-  );
+    expect((await world.run(page)).jobs).toMatchObject(isCompacted ? [] : [{ id: 'a', value: 'value' }]);
+    world.mend();
+  });
 
   it.each(['ready', 'delayed', 'running', 'dead'] as const)(
     'rejects an invalid group before any I/O: %s',

@@ -63,7 +63,7 @@ describe('a pending next run', () => {
     },
   );
 
-  it('is reported as cancelled if it is dropped, even if the current run completes #queue-wait-dropped', async () => {
+  it('is reported as cancelled if it is dropped, even if the current run completes', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     const delivery = await replaceWhileRunning(queue);

@@ -115,7 +115,7 @@ describe('waitFor', () => {
     await expect(queue.waitFor('')).rejects.toThrow(TypeError);
   });
 
-  it('retains the outcome and the id for keepMs #queue-49', async () => {
+  it('retains the outcome and the id for keepMs', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { keepMs: 60_000 });
     await queue.enqueue('x', job);
@@ -223,7 +223,7 @@ describe('waitFor', () => {
     expect(await world.run(waiting)).toMatchObject({ code: 'NOT_FOUND' });
   });
 
-  it('does not report an outcome when another client deletes the body of a running job #queue-50', async () => {
+  it('does not report an outcome when another client deletes the body of a running job', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.enqueue('x', job);
@@ -276,7 +276,7 @@ describe('waitFor', () => {
   });
 
   // guarantees.md: proven-job-outcome
-  it('reports a cancel that waited for space, despite a partition and a compaction #queue-cancel-over-quota', async () => {
+  it('reports a cancel that waited for space, despite a partition and a compaction', async () => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];
     const queue = producer.queue('q');
@@ -328,7 +328,7 @@ describe('waitFor', () => {
   });
 
   // guarantees.md: proven-job-outcome
-  it('finds an outcome in the history if the watch missed it, even with keepMs 0 #queue-51', async () => {
+  it('finds an outcome in the history if the watch missed it, even with keepMs 0', async () => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];
     const queue = worker.queue('q', { keepMs: 0 });

@@ -243,7 +243,7 @@ describe('the events of one job', () => {
       world.mend();
     });
 
-    it('repeat the state if the dead job is retried first #job-events-retried', async () => {
+    it('repeat the state if the dead job is retried first', async () => {
       await using world = await World.open();
       const { queue, events, ended } = await open(world);
       expect(await queue.deadLetters.retry('x')).toBe(true);
@@ -272,7 +272,7 @@ describe('the events of one job', () => {
   });
 
   // guarantees.md: event-order
-  it('repeat the state only if a compaction removed some of them #job-events-compacted', async () => {
+  it('repeat the state only if a compaction removed some of them', async () => {
     await using world = await World.open();
     const [queue, viewer] = [(await world.client()).queue('q'), await world.client()];
     await enqueue(queue);
@@ -296,7 +296,7 @@ describe('the events of one job', () => {
     ]);
   });
 
-  it('repeat the state if a move is compacted while they are not read #job-events-unread', async () => {
+  it('repeat the state if a move is compacted while they are not read', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q', { keepMs: 0 });
@@ -326,7 +326,7 @@ describe('the events of one job', () => {
     expect(events).toMatchObject([{ job: { state: 'ready' } }, { kind: 'state', job: undefined }]);
   });
 
-  it('cost one watch of one key, nothing for other jobs, and one transfer of the value #job-events-cost', async () => {
+  it('cost one watch of one key, nothing for other jobs, and one transfer of the value', async () => {
     await using world = await World.open();
     const [queue, viewer] = [(await world.client()).queue('q'), await world.client()];
     const value = 'v'.repeat(100_000);

@@ -588,7 +588,7 @@ describe('schedules that are due together', () => {
     return client;
   }
 
-  it('fire in batches, and none counts as missed because the others took long #schedules-late', async () => {
+  it('fire in batches, and none counts as missed because the others took long', async () => {
     await using world = await World.open({ trace: false });
     const client = await scheduleMany(world, 100);
     world.latency(client, { requestMs: 100 });
@@ -612,7 +612,7 @@ describe('schedules that are due together', () => {
     expect((await waiting(world)).map((id) => id[0]).join('')).toBe('012345689');
   });
 
-  it('fire although one of them is invalid #schedules-invalid', async () => {
+  it('fire although one of them is invalid', async () => {
     await using world = await World.open({ trace: false });
     await scheduleMany(world, 10);
     const [kv] = (await world.store.get('conclave/queue/q/schedule/7')).kvs;

@@ -28,7 +28,7 @@ async function contextsIn(loop: Loop): Promise<readonly unknown[]> {
 
 const clean = Array.from({ length: 6 }, () => 'caller');
 
-it('each job handler starts in the context of the work call #work-context', async () => {
+it('each job handler starts in the context of the work call', async () => {
   expect(
     await contextsIn((client, handler, onError) => client.queue('q').work(handler, { onError })),
   ).toEqual(clean);
@@ -40,7 +40,7 @@ it('each batch handler starts in the context of the workBatches call', async () 
   expect(await contextsIn(loop)).toEqual(clean);
 });
 
-it('each lead callback starts in the context of the lead call #lead-context', async () => {
+it('each lead callback starts in the context of the lead call', async () => {
   expect(await contextsIn((client, work, onError) => client.election('e').lead(work, { onError }))).toEqual(
     clean,
   );

@@ -52,7 +52,7 @@ describe.each(Object.entries(consumers))('a validation that hangs in %s', (_, co
       { state: 'ready', failures: 0, crashes: 0 },
       '',
     ],
-  ])('is ended by %s #hung-schema', async (_, end, job, handled) => {
+  ])('is ended by %s', async (_, end, job, handled) => {
     await using world = await World.open();
     const fixture = await open(world, { timeoutMs: 5_000 });
     const stop = new AbortController();
@@ -67,7 +67,7 @@ describe.each(Object.entries(consumers))('a validation that hangs in %s', (_, co
 });
 
 describe('a validation that outlasts its call', () => {
-  it('keeps its job and permit for 10 s after receive has timed out #hung-schema-poll', async () => {
+  it('keeps its job and permit for 10 s after receive has timed out', async () => {
     await using world = await World.open();
     const { queue, producer } = await open(world, { maxRunning: 1 });
     void outcome(queue.receive({ timeoutMs: 100 }));
@@ -89,7 +89,7 @@ describe('a validation that outlasts its call', () => {
     expect(job.value).toBe('c');
   });
 
-  it('still times out while its batch worker is busy #hung-schema-busy', async () => {
+  it('still times out while its batch worker is busy', async () => {
     await using world = await World.open();
     const { client, queue, producer } = await open(world, { timeoutMs: 3_000 });
     void queue.workBatches(() => world.sleep(client, 500), { onError, maxBatchSize: 2 });

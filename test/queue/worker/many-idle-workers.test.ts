@@ -125,7 +125,7 @@ it(
 );
 
 describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
-  it('each job goes to the longest-waiting worker without delay #idle-turns', async () => {
+  it('each job goes to the longest-waiting worker without delay', async () => {
     await using world = await World.open({ trace: false });
     const { started, enqueue } = await startWorkers(world, 40);
 
@@ -162,7 +162,7 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
   });
 
   it.each(['pause', 'partition'] as const)(
-    'a %s of the front and of every other worker delays jobs for about a second #idle-stall',
+    'a %s of the front and of every other worker delays jobs for about a second',
     async (fault) => {
       await using world = await World.open({ trace: false });
       const { workers, started, enqueue } = await startWorkers(world, 60);
@@ -180,7 +180,7 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
     },
   );
 
-  it('only the first worker and the backups watch the jobs, also after a stall #idle-watchers', async () => {
+  it('only the first worker and the backups watch the jobs, also after a stall', async () => {
     await using world = await World.open({ trace: false });
     const { workers, enqueue } = await startWorkers(world, 40);
     const watchers = (): number =>
@@ -198,34 +198,31 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
     expect(watchers()).toBe(6);
   });
 
-  it.each([1, 3, 7])(
-    'five stalled workers anywhere delay %i jobs for at most a second #idle-five-stalled',
-    async (jobs) => {
-      const random = new Random(jobs);
-      const anywhere = upTo(6).map(() => upTo(5).map(() => Math.floor(12 * random.next())));
-      for (const stalled of [
-        [0, 8, 9, 10, 11],
-        [0, 1, 2, 3, 4],
-        [1, 2, 3, 4, 5],
-        [1, 3, 5, 7, 9],
-        ...anywhere,
-      ]) {
-        await using world = await World.open({ trace: false });
-        const { workers, started, enqueue } = await startWorkers(world, 12);
-        for (const worker of workers) world.latency(worker, { requestMs: [0, 5], replyMs: [0, 5] });
-        await world.advance(1_000 * random.next());
-        for (const i of new Set(stalled)) world.pause(workers[i]!);
+  it.each([1, 3, 7])('five stalled workers anywhere delay %i jobs for at most a second', async (jobs) => {
+    const random = new Random(jobs);
+    const anywhere = upTo(6).map(() => upTo(5).map(() => Math.floor(12 * random.next())));
+    for (const stalled of [
+      [0, 8, 9, 10, 11],
+      [0, 1, 2, 3, 4],
+      [1, 2, 3, 4, 5],
+      [1, 3, 5, 7, 9],
+      ...anywhere,
+    ]) {
+      await using world = await World.open({ trace: false });
+      const { workers, started, enqueue } = await startWorkers(world, 12);
+      for (const worker of workers) world.latency(worker, { requestMs: [0, 5], replyMs: [0, 5] });
+      await world.advance(1_000 * random.next());
+      for (const i of new Set(stalled)) world.pause(workers[i]!);
 
-        await enqueue(jobs);
-        await world.advance(1_000);
+      await enqueue(jobs);
+      await world.advance(1_000);
 
-        expect(started, `stalled: ${stalled.join()}`).toHaveLength(jobs);
-        for (const i of new Set(stalled)) world.crash(workers[i]!);
-      }
-    },
-  );
+      expect(started, `stalled: ${stalled.join()}`).toHaveLength(jobs);
+      for (const i of new Set(stalled)) world.crash(workers[i]!);
+    }
+  });
 
-  it('a worker notices that its predecessor left before the watch started #idle-gap', async () => {
+  it('a worker notices that its predecessor left before the watch started', async () => {
     await using world = await World.open({ trace: false });
     const { enqueue } = await startWorkers(world, 1);
     const late = await world.client();
@@ -239,7 +236,7 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
     await (await world.run(receiving, { limitMs: 20 })).ack();
   });
 
-  it('the job of a woken worker that leaves goes to the next worker immediately #idle-woken-leaves', async () => {
+  it('the job of a woken worker that leaves goes to the next worker immediately', async () => {
     await using world = await World.open({ trace: false });
     const { workers, started, enqueue } = await startWorkers(world, 10);
     world.lagWatches(workers[1]!, 10_000);
@@ -253,7 +250,7 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
     expect(started).toHaveLength(3);
   });
 
-  it('the workers that become last watch for a stalled front #idle-back', async () => {
+  it('the workers that become last watch for a stalled front', async () => {
     await using world = await World.open({ trace: false });
     const { workers, started, enqueue } = await startWorkers(world, 40);
     await world.advance(1_000);
@@ -267,23 +264,20 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
     for (const worker of workers.slice(0, 12)) world.crash(worker);
   });
 
-  it.each([7, 9, 11])(
-    'the backup at position %i is replaced when it leaves #idle-replace-backup',
-    async (leaving) => {
-      await using world = await World.open({ trace: false });
-      const { workers, started, enqueue } = await startWorkers(world, 12);
-      await world.advance(1_000);
-      await workers[leaving]!.close();
-      for (const i of [0, 7, 8, 9, 10, 11]) if (i !== leaving) world.crash(workers[i]!);
+  it.each([7, 9, 11])('the backup at position %i is replaced when it leaves', async (leaving) => {
+    await using world = await World.open({ trace: false });
+    const { workers, started, enqueue } = await startWorkers(world, 12);
+    await world.advance(1_000);
+    await workers[leaving]!.close();
+    for (const i of [0, 7, 8, 9, 10, 11]) if (i !== leaving) world.crash(workers[i]!);
 
-      await enqueue(1);
-      await world.advance(510);
+    await enqueue(1);
+    await world.advance(510);
 
-      expect(started).toHaveLength(1);
-    },
-  );
+    expect(started).toHaveLength(1);
+  });
 
-  it('dead workers delay the jobs of a burst only once #idle-stall-once', async () => {
+  it('dead workers delay the jobs of a burst only once', async () => {
     await using world = await World.open({ trace: false });
     const { workers, enqueue } = await startWorkers(world, 20);
     const healthy = await world.client();
@@ -300,7 +294,7 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
     expect(kvs.filter(({ version }) => version === 3n)).toHaveLength(20);
   });
 
-  it('a backup sends no request for a job that is claimed promptly #idle-no-check', async () => {
+  it('a backup sends no request for a job that is claimed promptly', async () => {
     await using world = await World.open({ trace: false });
     const { workers, enqueue } = await startWorkers(world, 4);
     await world.advance(1_000);
@@ -312,7 +306,7 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
     expect(world.calls(workers[3]!)).toHaveLength(before);
   });
 
-  it('the only responsive worker finds a job at its next resync #idle-resync', async () => {
+  it('the only responsive worker finds a job at its next resync', async () => {
     await using world = await World.open({ trace: false });
     const { workers, started, enqueue } = await startWorkers(world, 30);
     const stalled = workers.filter((_, i) => i !== 15);
@@ -327,7 +321,7 @@ describe('in a long wait queue of idle workers', { timeout: 30_000 }, () => {
     for (const worker of stalled) world.crash(worker);
   });
 
-  it('a worker whose watch events are lost moves to the front at its next resync #idle-lost-events', async () => {
+  it('a worker whose watch events are lost moves to the front at its next resync', async () => {
     await using world = await World.open({ trace: false });
     const { workers, enqueue } = await startWorkers(world, 30);
     await enqueue(1);

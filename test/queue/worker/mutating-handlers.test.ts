@@ -4,7 +4,7 @@ import { World } from '../../../src/testing/index.js';
 import { isSettlement } from '../requests.js';
 
 describe('a handler that mutates', () => {
-  it('its value does not affect later attempts or the dead letter #value-copied', async () => {
+  it('its value does not affect later attempts or the dead letter', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue<{ to: unknown[] }>('q', { attempts: 2 });
     await queue.enqueue({ to: ['a', 'b'] }, { id: 'x' });
@@ -22,7 +22,7 @@ describe('a handler that mutates', () => {
     expect(await queue.deadLetters.get('x')).toMatchObject({ value: { to: ['a', 'b'] } });
   });
 
-  it('the result of a step does not affect what is stored #step-copied', async () => {
+  it('the result of a step does not affect what is stored', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.enqueue(0);
@@ -47,7 +47,7 @@ it('a schema that mutates its input does not affect what is enqueued', async () 
 });
 
 describe('an ack with next jobs that is not awaited', () => {
-  it('enqueues them when the handler returns first #ack-not-awaited', async () => {
+  it('enqueues them when the handler returns first', async () => {
     await using world = await World.open();
     const client = await world.client();
     const [orders, mails] = [client.queue('orders'), client.queue('mails')];
@@ -83,7 +83,7 @@ describe('an ack with next jobs that is not awaited', () => {
   });
 });
 
-it('a second ack resolves only if its next jobs were enqueued #ack-other-next', async () => {
+it('a second ack resolves only if its next jobs were enqueued', async () => {
   await using world = await World.open();
   const queue = (await world.client()).queue('q');
   await queue.enqueue(1);
@@ -112,14 +112,14 @@ describe('an ack whose request is lost while the job is force-released and compl
     return { acked };
   }
 
-  it('rejects with HoldLostError #ack-proven', async () => {
+  it('rejects with HoldLostError', async () => {
     await using world = await World.open();
     const { acked } = await loseAck(world);
 
     expect(await world.run(acked)).toMatchObject({ code: 'HOLD_LOST' });
   });
 
-  it('rejects with OutcomeUnknownError if the history is compacted #ack-unproven', async () => {
+  it('rejects with OutcomeUnknownError if the history is compacted', async () => {
     await using world = await World.open();
     const { acked } = await loseAck(world);
     world.compact();

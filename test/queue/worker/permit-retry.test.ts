@@ -3,7 +3,7 @@ import { QueueLayout } from '../../../src/queue/model/keys.js';
 import { prefix } from '../../../src/store/model/operations.js';
 import { World } from '../../../src/testing/index.js';
 
-it('a receive that waits for a permit continues in a new session after losing its own #queue-permit-retry', async () => {
+it('a receive that waits for a permit continues in a new session after losing its own', async () => {
   await using world = await World.open();
   const [busy, waiter] = [await world.client(), await world.client()];
   const options = { maxRunning: 1 };
@@ -22,7 +22,7 @@ it('a receive that waits for a permit continues in a new session after losing it
   expect(await world.run(waiting)).toMatchObject({ value: 2 });
 });
 
-it('continues to receive in a single session after its permit is deleted #permit-deleted', async () => {
+it('continues to receive in a single session after its permit is deleted', async () => {
   await using world = await World.open();
   world.allowKeys('conclave/queue/');
   const queue = (await (await world.client()).withSession()).queue<number>('q', { maxRunning: 1 });

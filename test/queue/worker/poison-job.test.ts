@@ -42,12 +42,12 @@ async function worldWith(ids: readonly string[]) {
 }
 
 describe('only a poison job is dead-lettered', () => {
-  it.each([2, 3, 5])('after %i crashes #poison-alone', async (maxCrashes) => {
+  it.each([2, 3, 5])('after %i crashes', async (maxCrashes) => {
     await using world = await worldWith(['a', 'b', 'poison', 'c', 'd']);
     expect(await runUntilEmpty(world, { maxCrashes })).toEqual({ crashes: maxCrashes, dead: ['poison'] });
   });
 
-  it('although a job of another queue shares its process #poison-queues', async () => {
+  it('although a job of another queue shares its process', async () => {
     await using world = await worldWith(['poison']);
     await (await world.client()).queue('other').enqueue(null, { id: 'healthy' });
     const outcome = await runUntilEmpty(world, { queues: ['q', 'other'], maxCrashes: 2 });
@@ -61,7 +61,7 @@ describe('only a poison job is dead-lettered', () => {
     expect(crashes).toBeLessThanOrEqual(6);
   });
 
-  it('if the suspects take too long to all run alone #poison-spared', async () => {
+  it('if the suspects take too long to all run alone', async () => {
     await using world = await worldWith([...named(4), 'poison']);
     const { crashes, dead } = await runUntilEmpty(world, { maxCrashes: 2, ms: 9 * minute });
     expect(dead).toEqual(['poison']);
@@ -103,7 +103,7 @@ describe('a suspect', () => {
     }
   }
 
-  it('is passed by later jobs while its process is busy #poison-pass', async () => {
+  it('is passed by later jobs while its process is busy', async () => {
     await using world = await World.open();
     await crashWith(world, ['suspect']);
     const client = await world.client();
@@ -119,20 +119,17 @@ describe('a suspect', () => {
     expect(startedAt['after']).toBeLessThan(10_100);
   });
 
-  it.each([{}, { maxRunning: 2 }])(
-    'runs alone in a process that is never idle, with %j #poison-drain',
-    async (options) => {
-      await using world = await World.open();
-      await crashWith(world, ['suspect']);
-      const { seen, startedAt } = await busyProcess(world, options);
+  it.each([{}, { maxRunning: 2 }])('runs alone in a process that is never idle, with %j', async (options) => {
+    await using world = await World.open();
+    await crashWith(world, ['suspect']);
+    const { seen, startedAt } = await busyProcess(world, options);
 
-      await world.advance(2 * minute);
+    await world.advance(2 * minute);
 
-      expect(seen.filter((ids) => ids.includes('suspect'))).toEqual(['suspect']);
-      expect(startedAt['suspect']).toBeLessThan(1.5 * minute);
-      expect(seen.at(-1)).toMatch(/^j\d+,j\d+$/);
-    },
-  );
+    expect(seen.filter((ids) => ids.includes('suspect'))).toEqual(['suspect']);
+    expect(startedAt['suspect']).toBeLessThan(1.5 * minute);
+    expect(seen.at(-1)).toMatch(/^j\d+,j\d+$/);
+  });
 
   it('holds up only the process that has reserved it', async () => {
     await using world = await World.open();
@@ -164,7 +161,7 @@ describe('a suspect', () => {
     expect(seen.at(-1)).toMatch(/^j\d+,j\d+$/);
   });
 
-  it('keeps its position in its group #poison-group', async () => {
+  it('keeps its position in its group', async () => {
     await using world = await World.open();
     await crashWith(world, ['suspect'], { group: 'g' });
     const { queue, startedAt } = await busyProcess(world);
@@ -175,7 +172,7 @@ describe('a suspect', () => {
     expect(startedAt['next']).toBeGreaterThanOrEqual(startedAt['suspect']! + 7_000);
   });
 
-  it('lets its group continue if an operator delays it #poison-change', async () => {
+  it('lets its group continue if an operator delays it', async () => {
     await using world = await World.open();
     await crashWith(world, ['suspect'], { group: 'g' });
     const { queue, startedAt } = await busyProcess(world);
@@ -188,7 +185,7 @@ describe('a suspect', () => {
     expect(startedAt).toHaveProperty('next');
   });
 
-  it('runs alone in time if an older release recovered it #poison-older', async () => {
+  it('runs alone in time if an older release recovered it', async () => {
     await using world = await World.open();
     const { queue, seen } = await busyProcess(world);
     await queue.pause();
@@ -230,7 +227,7 @@ describe('a suspect', () => {
     expect([one.seen, other.seen]).toEqual([['before'], ['suspect']]);
   });
 
-  it('leaves the other permits to other processes #poison-permit', async () => {
+  it('leaves the other permits to other processes', async () => {
     await using world = await World.open();
     await crashWith(world, ['suspect']);
     const [busy, idle] = [await world.client(), await world.client()];
@@ -246,7 +243,7 @@ describe('a suspect', () => {
     expect([one.seen, other.seen]).toEqual([['suspect'], ['after']]);
   });
 
-  it('that waits for another job of its queue is delayed by a minute #poison-deadlock', async () => {
+  it('that waits for another job of its queue is delayed by a minute', async () => {
     await using world = await World.open();
     await crashWith(world, ['parent']);
     const queue = (await world.client()).queue('q', strict);
@@ -277,7 +274,7 @@ describe('a suspect', () => {
     expect(seen).toEqual(['fresh']);
   });
 
-  it('starts its batch without waiting for it to fill #poison-batch', async () => {
+  it('starts its batch without waiting for it to fill', async () => {
     await using world = await World.open();
     await crashWith(world, ['suspect']);
     const queue = (await world.client()).queue('q', strict);
@@ -290,7 +287,7 @@ describe('a suspect', () => {
 });
 
 describe('many suspects', () => {
-  it('that wait for each other all start after about ten minutes #poison-limit', async () => {
+  it('that wait for each other all start after about ten minutes', async () => {
     await using world = await World.open({ trace: false });
     await crashWith(world, named(3));
     const client = await world.client();
@@ -303,7 +300,7 @@ describe('many suspects', () => {
     for (const id of named(3)) expect(await queue.get(id)).toMatchObject({ state: 'completed' });
   });
 
-  it('take turns with later jobs #poison-turns', async () => {
+  it('take turns with later jobs', async () => {
     await using world = await World.open({ trace: false });
     await crashWith(world, named(20));
     const client = await world.client();
@@ -319,7 +316,7 @@ describe('many suspects', () => {
     expect(Object.keys(startedAt)).toHaveLength(21);
   });
 
-  it('start back to back if they are short #poison-short', async () => {
+  it('start back to back if they are short', async () => {
     await using world = await World.open({ trace: false });
     await crashWith(world, named(20));
     const client = await world.client();

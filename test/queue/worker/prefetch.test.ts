@@ -141,7 +141,7 @@ describe('the cost of prefetching', () => {
 });
 
 describe('prefetched jobs return to the queue', () => {
-  it('after 250 ms, so that an idle worker runs them #prefetch-timeout', async () => {
+  it('after 250 ms, so that an idle worker runs them', async () => {
     await using world = await World.open();
     const queue = await fill(world, 28);
     const busy = await busyWorker(world, queue, 60_000);
@@ -168,7 +168,7 @@ describe('prefetched jobs return to the queue', () => {
     await worker.stop();
   });
 
-  it('in order, even if the floor has passed them #prefetch-order', async () => {
+  it('in order, even if the floor has passed them', async () => {
     await using world = await World.open();
     // The ids sort in the opposite order.
     const queue = await fill(world, 40, (value) => ({ id: String(99 - value) }));
@@ -198,7 +198,7 @@ describe('prefetched jobs return to the queue', () => {
     await next.stop();
   });
 
-  it('when the queue is paused #prefetch-pause', async () => {
+  it('when the queue is paused', async () => {
     await using world = await World.open();
     const queue = await fill(world, 40);
     const worker = await busyWorker(world, queue, 50);
@@ -214,7 +214,7 @@ describe('prefetched jobs return to the queue', () => {
     await worker.stop();
   });
 
-  it('when a job of higher priority arrives #prefetch-priority', async () => {
+  it('when a job of higher priority arrives', async () => {
     await using world = await World.open();
     const queue = await fill(world, 40);
     const worker = await busyWorker(world, queue, 50);
@@ -226,7 +226,7 @@ describe('prefetched jobs return to the queue', () => {
     await worker.stop();
   });
 
-  it('when the priority that they follow gets another job #prefetch-lower-lane', async () => {
+  it('when the priority that they follow gets another job', async () => {
     await using world = await World.open();
     const queue = await fill(world, 40, (value) => ({ priority: value <= slowJob ? 5 : 0 }));
     const worker = await busyWorker(world, queue, 50);
@@ -239,7 +239,7 @@ describe('prefetched jobs return to the queue', () => {
     await worker.stop();
   });
 
-  it('if the process was blocked for 250 ms, and could not notice a pause #prefetch-blocked', async () => {
+  it('if the process was blocked for 250 ms, and could not notice a pause', async () => {
     await using world = await World.open();
     const queue = await fill(world, 40);
     const worker = await busyWorker(world, queue, 50);
@@ -282,7 +282,7 @@ describe('a prefetched job has not started', () => {
     await worker.stop();
   });
 
-  it('so it does not start once it has expired #prefetch-expiry', async () => {
+  it('so it does not start once it has expired', async () => {
     await using world = await World.open();
     const queue = await fill(world, 40, (value) => (value === 22 ? { expiresAt: 1_700_000_000_150 } : {}));
     const worker = await busyWorker(world, queue, 200);
@@ -337,7 +337,7 @@ describe('a prefetched job has not started', () => {
 });
 
 describe('settling in the background', () => {
-  it('is limited to `prefetch` jobs #prefetch-unsettled', async () => {
+  it('is limited to `prefetch` jobs', async () => {
     await using world = await World.open();
     await fill(world, 100);
     const unsettled = new Set<Delivery>();
@@ -363,7 +363,7 @@ describe('settling in the background', () => {
     await worker.stop();
   });
 
-  it('ends before `work` returns #prefetch-drain', async () => {
+  it('ends before `work` returns', async () => {
     await using world = await World.open();
     const queue = await fill(world, 1);
     const onStart = (): void =>
@@ -376,7 +376,7 @@ describe('settling in the background', () => {
     expect(await queue.get('0')).toMatchObject({ state: 'completed' });
   });
 
-  it('reports failed handlers and failed settlements #prefetch-errors', async () => {
+  it('reports failed handlers and failed settlements', async () => {
     await using world = await World.open();
     await fill(world, 40, () => ({ attempts: 1 }));
     const onStart = ({ value, key, attempt }: Delivery): void => {

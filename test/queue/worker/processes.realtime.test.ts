@@ -413,7 +413,7 @@ describe('during a drain, a handler in a child process', () => {
     expect(await other.queue('q').waitFor('long')).toMatchObject({ result: [false, 'CLOSED'] });
   });
 
-  it("may finish after the worker's own drain timeout while the shutdown waits #process-outlasts-worker", async () => {
+  it("may finish after the worker's own drain timeout while the shutdown waits", async () => {
     const { conclave, address, startJob, working } = await start({ drainTimeoutMs: 1 });
     await using other = await connect(address);
     const child = await startJob(`${until('signal')} ${pause(200)} return 'finished'`);
@@ -453,7 +453,7 @@ describe('during a drain, a handler in a child process', () => {
 
 describe('a handler process is replaced', () => {
   it.each(['throw new Error("no")', 'await delivery.retry()', 'await delivery.fail("no")'])(
-    'after %s, so that a leftover timer cannot crash the next job #process-replaced',
+    'after %s, so that a leftover timer cannot crash the next job',
     async (failure) => {
       const { run } = await start();
       const first = (await run(pid)) as number;
@@ -480,7 +480,7 @@ describe('a handler process is replaced', () => {
   });
 
   it.each(['crashed in a job', 'died while idle'])(
-    'when the module loads again, if it %s, and no job is held or uses an attempt until then #process-reload',
+    'when the module loads again, if it %s, and no job is held or uses an attempt until then',
     async (mode) => {
       const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
       onTestFinished(() => warn.mockRestore());
@@ -503,7 +503,7 @@ describe('a handler process is replaced', () => {
     },
   );
 
-  it('with an error report if it keeps dying before it gets a job #process-dies-idle', async () => {
+  it('with an error report if it keeps dying before it gets a job', async () => {
     const pidFile = join(folder, 'dying');
     const module = moduleOf(`import { writeFileSync } from 'node:fs';
       writeFileSync(${JSON.stringify(pidFile)}, String(process.pid));

@@ -27,7 +27,7 @@ it.each([
   expect(inherited(parent.split(' ')).join(' ')).toBe(child);
 });
 
-it('after a drain, a handler is killed in time for its job to be returned #process-killed-before-close', async () => {
+it('after a drain, a handler is killed in time for its job to be returned', async () => {
   await using world = await World.open();
   const context = Primitives.contextOf(await world.client());
   const kill = vi.fn();

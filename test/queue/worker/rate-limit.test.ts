@@ -61,7 +61,7 @@ it.each<[string, (queue: Queue) => Promise<unknown>, readonly string[]]>([
   ['pause', (queue) => queue.pause(), ['a']],
   ['clear', (queue) => queue.clear(), ['a']],
   ['priority', (queue) => queue.enqueue(0, { id: 'urgent', priority: 9 }), ['a', 'urgent', 'b']],
-])('%s applies to jobs that are waiting for the rate limit #rate-pause', async (_, act, expected) => {
+])('%s applies to jobs that are waiting for the rate limit', async (_, act, expected) => {
   await using world = await World.open();
   const queue = (await world.client()).queue('q');
   await queue.enqueueAll(['a', 'b', 'c', 'd'].map((id) => ({ id, value: 0 })));
@@ -162,7 +162,7 @@ it('a single job uses a single token, however many slots and processes are idle'
   ]);
 });
 
-it('a worker returns its token if the job is gone when the token arrives #rate-refund', async () => {
+it('a worker returns its token if the job is gone when the token arrives', async () => {
   await using world = await World.open();
   const queue = (await world.client()).queue('q');
   await queue.enqueueAll(['a', 'b'].map((id) => ({ id, value: 0 })));
@@ -189,7 +189,7 @@ it('the window of a token starts with the handler, even if the claim is slow', a
   expect(started[1]! - started[0]!).toBeGreaterThanOrEqual(1_000);
 });
 
-it('jobs start, and at the rate, even if validation outlasts every token #rate-slow-start', async () => {
+it('jobs start, and at the rate, even if validation outlasts every token', async () => {
   await using world = await World.open();
   const client = await world.client();
   await client.queue('q').enqueueAll([{ value: 1 }, { value: 2 }, { value: 3 }]);

@@ -40,7 +40,7 @@ describe('a receive', () => {
     await delivery.ack();
   });
 
-  it('with timeoutMs 0 does not wait, even while other calls in its process are waiting #queue-19', async () => {
+  it('with timeoutMs 0 does not wait, even while other calls in its process are waiting', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q');
@@ -324,7 +324,7 @@ describe('jobs that are enqueued in a burst', () => {
   it.each([
     ['', {}],
     [', even with maxRunning', { maxRunning: 20 }],
-  ])('are spread across idle processes%s #queue-20', async (_, options) => {
+  ])('are spread across idle processes%s', async (_, options) => {
     await using world = await World.open();
     const { got } = await startWorkers(world, 5, options);
     const producer = await world.client();
@@ -340,7 +340,7 @@ describe('jobs that are enqueued in a burst', () => {
   });
 
   it.each([0, 1, 2, 5])(
-    'leave permits for other processes, because an idle worker keeps only one (%i ms latency) #queue-21',
+    'leave permits for other processes, because an idle worker keeps only one (%i ms latency)',
     async (replyMs) => {
       await using world = await World.open({ trace: false });
       const client = await world.client();
@@ -360,7 +360,7 @@ describe('jobs that are enqueued in a burst', () => {
   );
 
   // versions.md: versions
-  it('are found within 15 s if etcd drops the event for the first job #queue-22', async () => {
+  it('are found within 15 s if etcd drops the event for the first job', async () => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];
     const waiting = worker.queue('q').receive();
@@ -373,7 +373,7 @@ describe('jobs that are enqueued in a burst', () => {
     await delivery.ack();
   });
 
-  it('are not shared with a worker that has already left a job unclaimed #queue-23', async () => {
+  it('are not shared with a worker that has already left a job unclaimed', async () => {
     await using world = await World.open();
     const [stuck] = (await startWorkers(world, 1)).clients;
     world.pause(stuck!);

@@ -27,7 +27,7 @@ async function harness(world: World, options: { id?: string } = {}): Promise<Har
 }
 
 describe('an ack', () => {
-  it('that is lost together with the session has an unknown outcome, because a missing claim does not prove success #queue-43', async () => {
+  it('that is lost together with the session has an unknown outcome, because a missing claim does not prove success', async () => {
     await using world = await World.open();
     const { worker, other, delivery } = await harness(world);
     world.lagWatches(worker, 5_000); // so that the worker does not notice that its session has expired

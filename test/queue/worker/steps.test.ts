@@ -3,7 +3,7 @@ import { World } from '../../../src/testing/index.js';
 import { outcome } from '../../lock/observe.js';
 
 describe('a step of a job', () => {
-  it('runs once, even if later attempts in other processes reach it again #queue-44', async () => {
+  it('runs once, even if later attempts in other processes reach it again', async () => {
     await using world = await World.open();
     const [one, other] = [await world.client(), await world.client()];
     const queue = one.queue('q', { backoff: { minMs: 1_000, maxMs: 1_000 } });

@@ -49,7 +49,7 @@ describe('a job with a timeout', () => {
     },
   );
 
-  it('does not block its worker forever, because the worker abandons a handler that does not stop #queue-46', async () => {
+  it('does not block its worker forever, because the worker abandons a handler that does not stop', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { attempts: 1, timeoutMs: 1_000 });
     const stop = new AbortController();
@@ -95,7 +95,7 @@ describe('a job with a timeout', () => {
 });
 
 describe('a canceled job', () => {
-  it('finishes and lets its group continue, even if its handler never returns #queue-47', async () => {
+  it('finishes and lets its group continue, even if its handler never returns', async () => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];
     const stop = new AbortController();
@@ -118,7 +118,7 @@ describe('a canceled job', () => {
 });
 
 describe('a force-released job', () => {
-  it('is redelivered and does not block its worker forever, even if its handler never returns #queue-48', async () => {
+  it('is redelivered and does not block its worker forever, even if its handler never returns', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     const stop = new AbortController();

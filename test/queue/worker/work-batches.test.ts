@@ -109,7 +109,7 @@ describe('a batch', () => {
     expect(rig.world.calls(rig.client).length).toBeLessThan(80);
   });
 
-  it('is in queue order, even if validation finishes in another #batch-order', async () => {
+  it('is in queue order, even if validation finishes in another', async () => {
     const delays: Record<string, number> = { u: 30, a: 20, b: 10 };
     const schema = z.string().refine((id) => rig.sleep(delays[id]!).then(() => true));
     await using rig: Rig = await Rig.open({ schema });
@@ -189,7 +189,7 @@ describe('a batch without maxWaitMs', () => {
       sizes: [8, 4, 8, 4],
     },
     { limit: 'groups', groups: 6, sizes: [6, 6] },
-  ])('holds as much of a backlog as is possible with $limit #batch-backlog', async (shape) => {
+  ])('holds as much of a backlog as is possible with $limit', async (shape) => {
     const { queue, work = {}, groups, sizes } = shape;
     await using rig = await Rig.open(queue);
     const length = sizes.reduce((sum, size) => sum + size, 10);
@@ -201,7 +201,7 @@ describe('a batch without maxWaitMs', () => {
     expect(seen).toEqual(sizes);
   });
 
-  it('waits for validations, but only once for one that is slow #batch-validating', async () => {
+  it('waits for validations, but only once for one that is slow', async () => {
     const delays: Record<string, number> = { b: 200, x: 300, s: 5_000 };
     const schema = z.string().refine((id) => rig.sleep(delays[id] ?? 0).then(() => id !== 'x'));
     await using rig: Rig = await Rig.open({ schema });
@@ -218,7 +218,7 @@ describe('a batch without maxWaitMs', () => {
     await rig.world.advance(5_000);
   });
 
-  it('starts a single job after one claim, and then claims no other #batch-single', async () => {
+  it('starts a single job after one claim, and then claims no other', async () => {
     await using rig = await Rig.open();
     const sizes = sizesOf(rig, {});
     await rig.world.advance(1_000);
@@ -230,7 +230,7 @@ describe('a batch without maxWaitMs', () => {
     expect(await rig.states('b')).toBe('ready');
   });
 
-  it('waits longer for a validation that has missed a batch #batch-missed', async () => {
+  it('waits longer for a validation that has missed a batch', async () => {
     const schema = z.string().refine((id) => rig.sleep(id === 's' ? 1_200 : 0).then(() => true));
     await using rig: Rig = await Rig.open({ schema });
     await rig.enqueue('sabcdef');
@@ -239,7 +239,7 @@ describe('a batch without maxWaitMs', () => {
     expect(rig.batches).toEqual(['ab', 'scd']);
   });
 
-  it('takes a backlog that follows a rejected job #batch-after-rejected', async () => {
+  it('takes a backlog that follows a rejected job', async () => {
     await using rig = await Rig.open({ schema: z.number() });
     const sizes = sizesOf(rig, { maxBatchSize: 70 });
     await rig.enqueue('x');
@@ -254,7 +254,7 @@ describe('a batch without maxWaitMs', () => {
   it.each([
     { limit: 'tokens', work: { rate: { max: 5, perMs: 50 } }, handlerMs: 5, atLeast: 75 },
     { limit: 'permits', queue: { maxRunning: 10 }, handlerMs: 80, atLeast: 108 },
-  ])('does not keep shared $limit idle for long #batch-shared', async (shape) => {
+  ])('does not keep shared $limit idle for long', async (shape) => {
     const { queue, work, handlerMs, atLeast } = shape;
     await using rig = await Rig.open();
     await rig.queue.enqueueAll(Array.from({ length: 150 }, (_, value) => ({ value })));
@@ -272,7 +272,7 @@ describe('a batch without maxWaitMs', () => {
     expect(handled).toBeGreaterThanOrEqual(atLeast);
   });
 
-  it('does not wait for a stream of new jobs, or for their validations #batch-stream', async () => {
+  it('does not wait for a stream of new jobs, or for their validations', async () => {
     const schema = z.number().refine(() => rig.sleep(40).then(() => true));
     await using rig: Rig = await Rig.open({ schema });
     const sizes = sizesOf(rig, {}, 0);
@@ -304,7 +304,7 @@ describe('a batch that is filling', () => {
     expect(rig.errors).toEqual([]);
   });
 
-  it('returns to the queue without using attempts whenever the queue is paused #batch-pause', async () => {
+  it('returns to the queue without using attempts whenever the queue is paused', async () => {
     await using rig = await Rig.open();
     await rig.enqueue('ab');
     const attempts: number[] = [];
@@ -376,20 +376,17 @@ describe('a batch handler', () => {
     ['an error', new Error('no'), 'delayed'],
     ['undefined', undefined, 'delayed'],
     ['a FailJob', new FailJob('no'), 'dead'],
-  ])(
-    'that throws %s fails its unsettled jobs, and onError is called once #batch-throws',
-    async (_, error, state) => {
-      await using rig = await Rig.open();
-      await rig.enqueue('abc');
-      rig.work({}, (jobs) => {
-        void jobs[1]!.ack();
-        throw error;
-      });
-      await rig.world.advance(100);
-      expect(await rig.states('abc')).toBe(`${state} completed ${state}`);
-      expect(rig.errors).toEqual([{ error, id: undefined }]);
-    },
-  );
+  ])('that throws %s fails its unsettled jobs, and onError is called once', async (_, error, state) => {
+    await using rig = await Rig.open();
+    await rig.enqueue('abc');
+    rig.work({}, (jobs) => {
+      void jobs[1]!.ack();
+      throw error;
+    });
+    await rig.world.advance(100);
+    expect(await rig.states('abc')).toBe(`${state} completed ${state}`);
+    expect(rig.errors).toEqual([{ error, id: undefined }]);
+  });
 
   it('continues if some of its jobs are canceled, lost or timed out', async () => {
     await using rig = await Rig.open();
@@ -416,7 +413,7 @@ describe('a batch handler', () => {
     ]);
   });
 
-  it('is signaled and then abandoned once its unsettled jobs have timed out #batch-abandoned', async () => {
+  it('is signaled and then abandoned once its unsettled jobs have timed out', async () => {
     await using rig = await Rig.open({ timeoutMs: 1_000 });
     await rig.enqueue('abc');
     const signals: AbortSignal[] = [];
@@ -455,7 +452,7 @@ describe('a batch handler', () => {
 });
 
 describe('a batch worker', () => {
-  it('runs `concurrency` batches, and leaves other jobs in the queue #batch-concurrency', async () => {
+  it('runs `concurrency` batches, and leaves other jobs in the queue', async () => {
     await using rig = await Rig.open();
     rig.work({ maxBatchSize: 3, concurrency: 2 }, () => rig.sleep(10_000));
     for (const ids of ['a', 'b', 'cdef']) {
@@ -485,7 +482,7 @@ describe('a batch worker', () => {
     ['a long maxWaitMs', () => 0, 5_000],
     ['validation that outlasts its tokens', () => 5_000, 35_000],
     ['validations that all finish together', (elapsedMs: number) => Math.max(0, 10_000 - elapsedMs), 20_000],
-  ])('starts jobs at its rate, despite %s #batch-rate', async (_, validationMs, limitMs) => {
+  ])('starts jobs at its rate, despite %s', async (_, validationMs, limitMs) => {
     const schema = z
       .string()
       .refine(() => rig.sleep(validationMs(rig.world.now() - startedAt)).then(() => true));
@@ -501,7 +498,7 @@ describe('a batch worker', () => {
     expect(starts.filter((at, i) => at - (starts[i - 5] ?? -Infinity) < 1_000)).toEqual([]);
   });
 
-  it('reports an error once, although it rejects all pending receives #batch-receive-error', async () => {
+  it('reports an error once, although it rejects all pending receives', async () => {
     await using rig = await Rig.open();
     rig.work({ maxBatchSize: 30, maxWaitMs: 30_000 });
     await rig.world.advance(100);

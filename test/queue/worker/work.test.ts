@@ -58,7 +58,7 @@ describe('a handler that returns', () => {
     expect(errors).toEqual([expect.stringMatching(/^job: TypeError: .*"job"/)]);
   });
 
-  it('an object and later mutates it stores the result as it was returned #queue-52', async () => {
+  it('an object and later mutates it stores the result as it was returned', async () => {
     await using world = await World.open();
     const result: { count: unknown } = { count: 1 };
     const { end } = await workOn(world, () => {

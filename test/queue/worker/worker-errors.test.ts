@@ -13,31 +13,28 @@ describe('while etcd is over quota', () => {
     ['a token', { hasSession: true, work: { rate: { max: 5, perMs: 1_000 } } }],
   ];
 
-  it.each(cases)(
-    'a worker that cannot store %s reports it once, and resumes #work-quota',
-    async (_, setup) => {
-      await using world = await World.open();
-      await (await world.client()).queue('q').enqueue('x');
-      const client = await world.client();
-      if (setup.hasSession) await client.mutex('warm-up').run(() => {});
-      world.engine.noSpace = true;
-      const errors: unknown[] = [];
-      let started = 0;
-      const options = { ...setup.work, concurrency: 8, onError: (error: unknown) => errors.push(error) };
-      void client.queue('q', setup.queue).work(() => {
-        started++;
-      }, options);
+  it.each(cases)('a worker that cannot store %s reports it once, and resumes', async (_, setup) => {
+    await using world = await World.open();
+    await (await world.client()).queue('q').enqueue('x');
+    const client = await world.client();
+    if (setup.hasSession) await client.mutex('warm-up').run(() => {});
+    world.engine.noSpace = true;
+    const errors: unknown[] = [];
+    let started = 0;
+    const options = { ...setup.work, concurrency: 8, onError: (error: unknown) => errors.push(error) };
+    void client.queue('q', setup.queue).work(() => {
+      started++;
+    }, options);
 
-      await world.advance(100);
-      expect(errors).toEqual([errorMatching(ResourceExhaustedError, /alarm disarm/)]);
-      await world.advance(50_000);
-      expect([errors.length, started]).toEqual([1, 0]);
+    await world.advance(100);
+    expect(errors).toEqual([errorMatching(ResourceExhaustedError, /alarm disarm/)]);
+    await world.advance(50_000);
+    expect([errors.length, started]).toEqual([1, 0]);
 
-      world.engine.noSpace = false;
-      await world.advance(5_000);
-      expect(started).toBe(1);
-    },
-  );
+    world.engine.noSpace = false;
+    await world.advance(5_000);
+    expect(started).toBe(1);
+  });
 
   it.each([0, 1_000])('the timeout of receive (%i ms) names the cause and the remedy', async (timeoutMs) => {
     await using world = await World.open();
@@ -54,7 +51,7 @@ describe('while etcd is over quota', () => {
   });
 });
 
-it('a settlement that etcd rejects is reported, and the worker continues #work-settle-error', async () => {
+it('a settlement that etcd rejects is reported, and the worker continues', async () => {
   await using world = await World.open();
   world.allowKeys('conclave/queue/q/active/');
   const queue = (await world.client()).queue('q');

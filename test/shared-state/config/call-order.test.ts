@@ -42,16 +42,13 @@ describe('writes to one key', () => {
     ['update', 'clear', undefined],
     ['clear', 'set', '"1"'],
     ['clear', 'update', '"u"'],
-  ] as const)(
-    'apply %s before %s, even if its request is lost #config-order',
-    async (first, second, last) => {
-      world.dropRequest(client, { method: 'txn' });
-      const earlier = writes[first]();
-      await world.settle();
-      await world.run(Promise.all([earlier, writes[second]()]));
-      expect(await stored()).toBe(last);
-    },
-  );
+  ] as const)('apply %s before %s, even if its request is lost', async (first, second, last) => {
+    world.dropRequest(client, { method: 'txn' });
+    const earlier = writes[first]();
+    await world.settle();
+    await world.run(Promise.all([earlier, writes[second]()]));
+    expect(await stored()).toBe(last);
+  });
 
   it('keep their order across settings objects, without delaying other keys', async () => {
     world.dropRequest(client, { method: 'txn' });
@@ -77,7 +74,7 @@ describe('writes to one key', () => {
     expect([second, value.current]).toMatchObject([{ code: 'CONFLICT' }, '1']);
   });
 
-  it('fail without effect while queued if they are invalid, aborted or timed out #config-queued', async () => {
+  it('fail without effect while queued if they are invalid, aborted or timed out', async () => {
     const finish = blockedUpdate();
     const invalid = outcome(config().set('x'.repeat(1_000_000), force));
     expect(await world.run(invalid, { limitMs: 100 })).toBeInstanceOf(RangeError);
@@ -100,7 +97,7 @@ describe('writes to one key', () => {
     expect(await stored()).toBe('"0"');
   });
 
-  it('do not deadlock inside an update callback #config-nested', async () => {
+  it('do not deadlock inside an update callback', async () => {
     const updating = config().update(async (value) => {
       if (value === '0') await writes.set();
       return `${value}u`;

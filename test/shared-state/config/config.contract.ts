@@ -67,7 +67,7 @@ export function configContract(start: () => Promise<Backend>): void {
       expect(one.current).toEqual({ rate: 8, burst: 1 }); // a client reads its own writes
     });
 
-    it('reports an invalid value to every error reader and keeps the last valid value #config-1', async () => {
+    it('reports an invalid value to every error reader and keeps the last valid value', async () => {
       const { one, key, raw } = at();
       await one.set({ rate: 100 });
       await one.ready();

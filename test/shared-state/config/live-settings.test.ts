@@ -9,7 +9,7 @@ const good = (rate: number): string => JSON.stringify({ rate });
 
 describe('live settings', () => {
   // guarantees.md: last-good-value
-  it('keep the last valid value of a setting that becomes invalid, unless it was deleted and re-created #config-4', async () => {
+  it('keep the last valid value of a setting that becomes invalid, unless it was deleted and re-created', async () => {
     await using world = await World.open();
     const client = await world.client();
     const settings = client.settings('s', { schema: limits });
@@ -43,7 +43,7 @@ describe('live settings', () => {
   });
 
   // guarantees.md: last-good-value
-  it('report each invalid value once, even across compactions, and omit unchanged settings #config-5', async () => {
+  it('report each invalid value once, even across compactions, and omit unchanged settings', async () => {
     await using world = await World.open();
     const client = await world.client();
     const settings = client.settings('s', { schema: limits });

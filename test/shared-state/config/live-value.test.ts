@@ -44,7 +44,7 @@ describe('a live value', () => {
   });
 
   // guarantees.md: config-outage
-  it('keeps its value while etcd is unavailable, and reports how stale it may be #config-6', async () => {
+  it('keeps its value while etcd is unavailable, and reports how stale it may be', async () => {
     await using world = await World.open();
     const client = await world.client();
     const value = numbers(client);
@@ -97,7 +97,7 @@ describe('a live value', () => {
   });
 
   // guarantees.md: value-order
-  it('skips compacted revisions, reaches the latest value, and repeats no value or error #config-7', async () => {
+  it('skips compacted revisions, reaches the latest value, and repeats no value or error', async () => {
     await using world = await World.open();
     const client = await world.client();
     const value = client.config('c', { schema: limits });
@@ -130,7 +130,7 @@ describe('a live value', () => {
   });
 
   // guarantees.md: value-order
-  it('buffers at most 64 changes for a slow reader, in order and always including the latest #config-8', async () => {
+  it('buffers at most 64 changes for a slow reader, in order and always including the latest', async () => {
     await using world = await World.open();
     const client = await world.client();
     const value = client.config<number>('c', { fallback: 0 });
@@ -151,7 +151,7 @@ describe('a live value', () => {
   });
 
   // guarantees.md: value-order
-  it('does not deliver the same value twice in a row when a slow reader skips changes #config-9', async () => {
+  it('does not deliver the same value twice in a row when a slow reader skips changes', async () => {
     await using world = await World.open();
     const value = (await world.client()).config<number>('c', { fallback: 0 });
     const slow = value.changes();
@@ -166,7 +166,7 @@ describe('a live value', () => {
   });
 
   // guarantees.md: config-outage
-  it('reports a loss of read permission, keeps the last value, and resumes when permission returns #config-10', async () => {
+  it('reports a loss of read permission, keeps the last value, and resumes when permission returns', async () => {
     await using world = await World.open();
     const client = await world.client();
     const value = numbers(client);

@@ -9,7 +9,7 @@ const changes: CounterChange[] = [
   { kind: 'set', value: 1n },
 ];
 
-it('an update has the effect of its changes on every value in its range #counter-range', () => {
+it('an update has the effect of its changes on every value in its range', () => {
   for (const batch of changes.flatMap((first) => changes.map((second) => [first, second]))) {
     const after = (value: bigint): unknown => resultsOf(batch, value).findLast((each) => each !== undefined);
     for (const seen of values) {

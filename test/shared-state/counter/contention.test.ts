@@ -66,7 +66,7 @@ describe('a contended counter', () => {
   it.each([
     ['add', (client: Conclave) => client.counter('c').add()],
     ['ids', (client: Conclave) => client.ids('c', { block: 1 }).next()],
-  ])('serves a distant process beside one that never loses: %s #counter-distant', async (_, next) => {
+  ])('serves a distant process beside one that never loses: %s', async (_, next) => {
     await using world = await World.open();
     const [near, far] = [await world.client(), await world.client()];
     const values = [await next(far)];
@@ -99,7 +99,7 @@ describe('a contended counter', () => {
     await world.run(Promise.all(clients.map((client) => client.close())));
   });
 
-  it('serves a role without access to the proposals, and notices a later grant #counter-denied', async () => {
+  it('serves a role without access to the proposals, and notices a later grant', async () => {
     await using world = await World.open();
     const client = await contender(world);
     const add = (): Promise<bigint> => world.run(client.counter('c').add());
@@ -170,7 +170,7 @@ describe('a proposal', () => {
     expect([await stored(world), await pending(world)]).toEqual([value, []]);
   });
 
-  it.each(['-1', '1'])('is not applied to %s, outside its range #proposal-range', async (value) => {
+  it.each(['-1', '1'])('is not applied to %s, outside its range', async (value) => {
     await using world = await World.open();
     const client = await contender(world);
     await world.store.put(key, value);
@@ -200,20 +200,17 @@ describe('a proposal', () => {
     await world.advance(200);
   });
 
-  it.each([true, false])(
-    'counts once if its session is lost (applied first: %s) #proposal-session',
-    async (isApplied) => {
-      await using world = await World.open();
-      const { client, adding } = await proposing(world);
-      if (isApplied) await addOne(world);
-      world.lagWatches(client, 1_000);
-      await world.expireSession(client);
-      expect([await world.run(adding), await stored(world)]).toEqual([5n, isApplied ? '6' : '5']);
-    },
-  );
+  it.each([true, false])('counts once if its session is lost (applied first: %s)', async (isApplied) => {
+    await using world = await World.open();
+    const { client, adding } = await proposing(world);
+    if (isApplied) await addOne(world);
+    world.lagWatches(client, 1_000);
+    await world.expireSession(client);
+    expect([await world.run(adding), await stored(world)]).toEqual([5n, isApplied ? '6' : '5']);
+  });
 
   it.each(['pending', 'applied', 'applied and expired'])(
-    'counts once if it outlives its session key and is then %s #proposal-outlives',
+    'counts once if it outlives its session key and is then %s',
     async (state) => {
       await using world = await World.open();
       const { client, adding, proposal } = await proposing(world);
@@ -255,7 +252,7 @@ describe('a proposal', () => {
     expect(await world.run(client.counter('c').add())).toBe(1n);
   });
 
-  it('blocks no process if another proposal has the same receipt #proposal-twice', async () => {
+  it('blocks no process if another proposal has the same receipt', async () => {
     await using world = await World.open();
     const { adding, proposal } = await proposing(world);
     await world.store.put(`${proposals}x`, proposal.value, { lease: proposal.lease });
@@ -286,7 +283,7 @@ describe('a proposal', () => {
     { amount: 'x' },
     { amount: String(2n ** 63n) },
     { id: '1'.repeat(17) },
-  ])('is discarded if it has %j #proposal-format', async (fields) => {
+  ])('is discarded if it has %j', async (fields) => {
     await using world = await World.open();
     const { adding, proposal } = await proposing(world);
     const value = JSON.stringify({ ...(JSON.parse(toText(proposal.value)) as object), ...fields });
@@ -296,7 +293,7 @@ describe('a proposal', () => {
 
   // guarantees.md: counter-order
   it.each(['set', 'add'] as const)(
-    'with an unknown outcome is withdrawn before the next %s #proposal-order',
+    'with an unknown outcome is withdrawn before the next %s',
     async (method) => {
       await using world = await World.open();
       const { client, adding } = await proposing(world);
@@ -328,7 +325,7 @@ describe('a proposal', () => {
     expect(await addOne(world)).toBe(21n);
   });
 
-  it('is withdrawn after an outage that hid whether it was stored #proposal-post', async () => {
+  it('is withdrawn after an outage that hid whether it was stored', async () => {
     await using world = await World.open();
     const client = await contender(world);
     world.delayReply(client, { ...post, ms: 100 });

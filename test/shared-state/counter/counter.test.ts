@@ -66,7 +66,7 @@ describe('a counter', () => {
     expect(await cost(world, client, adds)).toBeLessThanOrEqual(2);
   });
 
-  it('shares its transactions and its cached value with other objects of the same name #counter-shared', async () => {
+  it('shares its transactions and its cached value with other objects of the same name', async () => {
     await using world = await World.open();
     const client = await harness(world);
     await client.counter('c').add();
@@ -87,7 +87,7 @@ describe('a counter', () => {
     expect(await cost(world, client, () => kept.add())).toBe(1);
   });
 
-  it('keeps working when a Conclave from withSession that used it closes #counter-child', async () => {
+  it('keeps working when a Conclave from withSession that used it closes', async () => {
     await using world = await World.open();
     const client = await harness(world);
     const child = await client.withSession();
@@ -117,7 +117,7 @@ describe('a counter', () => {
     expect(await stored(world)).toBe('31');
   });
 
-  it('is repaired by set, even if an earlier addition in the same batch fails #counter-repair', async () => {
+  it('is repaired by set, even if an earlier addition in the same batch fails', async () => {
     await using world = await World.open();
     const counter = (await harness(world)).counter('c');
     await world.store.put(key, 'text');
@@ -148,7 +148,7 @@ describe('a counter', () => {
     expect(await stored(world)).toBe('2');
   });
 
-  it('rejects with UnavailableError if it times out during a conflict #counter-contended', async () => {
+  it('rejects with UnavailableError if it times out during a conflict', async () => {
     await using world = await World.open();
     const client = await harness(world);
     const counter = client.counter('c');
@@ -257,7 +257,7 @@ describe('a counter', () => {
     expect(values).toEqual([4n, 5n, 0n]);
   });
 
-  it('is exact beyond 2^53, and rejects only the addition that would overflow 64 bits #counter-2', async () => {
+  it('is exact beyond 2^53, and rejects only the addition that would overflow 64 bits', async () => {
     await using world = await World.open();
     const client = await harness(world);
     const counter = client.counter('c');

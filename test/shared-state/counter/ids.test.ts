@@ -42,7 +42,7 @@ describe('ids', () => {
     expect(await allocate(ids, 30)).toEqual(upTo(30, 28));
   });
 
-  it('need one transaction per block, and the next block is prefetched #counter-3', async () => {
+  it('need one transaction per block, and the next block is prefetched', async () => {
     await using world = await World.open();
     const client = await harness(world);
     const ids = client.ids('i', { block: 10 });
@@ -53,7 +53,7 @@ describe('ids', () => {
     expect(await allocate(ids, 15)).toEqual(upTo(15, 6));
   });
 
-  it('come from the same block if each call creates an object #ids-shared', async () => {
+  it('come from the same block if each call creates an object', async () => {
     await using world = await World.open();
     const client = await harness(world);
     const allocated = await world.run(Promise.all(upTo(20).map(() => client.ids('i').next())));
@@ -62,7 +62,7 @@ describe('ids', () => {
     expect([allocated, grants(world, client)]).toEqual([upTo(21), 1]);
   });
 
-  it('keep increasing for an object whose name was forgotten while idle #ids-forgotten', async () => {
+  it('keep increasing for an object whose name was forgotten while idle', async () => {
     await using world = await World.open();
     const client = await harness(world);
     world.allowKeys('conclave/ids/');
@@ -77,7 +77,7 @@ describe('ids', () => {
     expect([await early.next(), await late.next()]).toEqual([2n, 102n]);
   });
 
-  it('keep increasing after their key is deleted, which restores the key #ids-floor', async () => {
+  it('keep increasing after their key is deleted, which restores the key', async () => {
     await using world = await World.open();
     const ids = (await harness(world)).ids('i', { block: 10 });
     await ids.next();
@@ -86,7 +86,7 @@ describe('ids', () => {
     expect(await stored(world)).toBe('21');
   });
 
-  it('are unique across processes and increase within each process #counter-4', async () => {
+  it('are unique across processes and increase within each process', async () => {
     await using world = await World.open();
     const clients = [await harness(world), await harness(world), await harness(world)];
     const allocations = clients.map((client) => allocate(client.ids('i', { block: 7 }), 50));

@@ -29,7 +29,7 @@ describe('an assignment', () => {
     expect(assign(4, ['a', 'a', 'a', 'a'], ['a', 'b'])).toEqual(['a', 'a', 'b', 'b']);
   });
 
-  it('gives a new member a shard even if no existing member exceeds the rounded-up share #membership-13', () => {
+  it('gives a new member a shard even if no existing member exceeds the rounded-up share', () => {
     expect(assign(6, ['a', 'b', 'c', 'a', 'b', 'c'], ['a', 'b', 'c', 'd'])).toEqual([
       'a',
       'b',
@@ -41,7 +41,7 @@ describe('an assignment', () => {
   });
 
   // guarantees.md: minimal-rebalance
-  it('moves only excess shards and the shards of departed members, for any sequence of joins and leaves #membership-14', () => {
+  it('moves only excess shards and the shards of departed members, for any sequence of joins and leaves', () => {
     const change = fc.record({ joins: fc.boolean(), index: fc.nat(30) });
     fc.assert(
       fc.property(

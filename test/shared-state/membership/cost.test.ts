@@ -18,7 +18,7 @@ it('a group watch decodes only the keys that changed', async () => {
   await watcher.stop();
 });
 
-it('members on one connection share the watch on the plan, and parse each plan once #plan-shared', async () => {
+it('members on one connection share the watch on the plan, and parse each plan once', async () => {
   await using world = await World.open({ trace: false });
   const client = await world.client();
   const parse = vi.spyOn(JSON, 'parse');

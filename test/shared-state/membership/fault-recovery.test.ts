@@ -53,7 +53,7 @@ describe('a member', () => {
     expect(await valueIn('g')).toBe('new');
   });
 
-  it('keeps the value of the latest update, even if an earlier update takes longer to validate #membership-2', async () => {
+  it('keeps the value of the latest update, even if an earlier update takes longer to validate', async () => {
     const slow = new Map<string, () => void>();
     const schema: StandardSchema<string> = {
       '~standard': {
@@ -96,7 +96,7 @@ describe('a group watch', () => {
     },
   );
 
-  it('reports each value once, even with several updates in flight #membership-3', async () => {
+  it('reports each value once, even with several updates in flight', async () => {
     const member = await one.group('g').join('0', { id: 'a' });
     const watcher = new Watcher(other.group('g'));
     await world.settle();
@@ -122,7 +122,7 @@ describe('a group watch', () => {
     await watcher.stop();
   });
 
-  it('reports no update for unchanged members after a compaction during a disconnect #membership-4', async () => {
+  it('reports no update for unchanged members after a compaction during a disconnect', async () => {
     await one.group('g').join('1', { id: 'a' });
     const b = await one.group('g').join('2', { id: 'b' });
     const c = await one.group('g').join('3', { id: 'c' });
@@ -179,7 +179,7 @@ describe('shards', () => {
   });
 
   // guarantees.md: one-shard-owner
-  it('are acquired when free, no matter how many other shards the worker is waiting for #membership-5', async () => {
+  it('are acquired when free, no matter how many other shards the worker is waiting for', async () => {
     const holds = await Promise.all(
       Array.from({ length: 70 }, (_, shard) => other.mutex(`g/shards/${shard}`).acquire()),
     );
@@ -193,7 +193,7 @@ describe('shards', () => {
   });
 
   // guarantees.md: one-shard-owner
-  it('are not acquired by a run that is aborted at any point in the tick in which they are assigned #membership-6', async () => {
+  it('are not acquired by a run that is aborted at any point in the tick in which they are assigned', async () => {
     for (let turns = 0; turns < 30; turns++) {
       const name = `late${turns}`;
       const client = await world.client();
@@ -227,7 +227,7 @@ describe('shards', () => {
     }
   });
 
-  it('accept a worker with the right shard count while a worker with a wrong count is being rejected #membership-7', async () => {
+  it('accept a worker with the right shard count while a worker with a wrong count is being rejected', async () => {
     const oldest = new Worker(one);
     await world.advance(1_000);
     // The delayed response keeps this client's ticket in place for a while before it sees the other workers.
@@ -246,7 +246,7 @@ describe('shards', () => {
     await Promise.all([oldest.stop(), right.stop()]);
   });
 
-  it('are reacquired if they are assigned back while their handler is still stopping #membership-8', async () => {
+  it('are reacquired if they are assigned back while their handler is still stopping', async () => {
     const oldest = new Worker(one);
     await world.advance(1_000);
     oldest.honorsSignal = false;
@@ -280,7 +280,7 @@ describe('shards', () => {
     await Promise.all([oldest.stop(), second.stop()]);
   });
 
-  it('are replanned if another client wrote the plan concurrently #membership-10', async () => {
+  it('are replanned if another client wrote the plan concurrently', async () => {
     const oldest = new Worker(one);
     await world.advance(1_000);
     world.delayRequest(one, { method: 'txn', where: isPlan, ms: 100, isSilent: true });
@@ -340,7 +340,7 @@ describe('shards', () => {
     await member.leave();
   });
 
-  it('fail with CONFLICT if the plan was written by a newer version #membership-12', async () => {
+  it('fail with CONFLICT if the plan was written by a newer version', async () => {
     const stored = { v: 2, members: ['x'], owners: [0, 0, 0, 0, 0, 0, 0, 0] };
     await world.store.put('conclave/shards/g', JSON.stringify(stored));
     const worker = new Worker(one);

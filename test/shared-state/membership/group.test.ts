@@ -20,7 +20,7 @@ afterEach(() => world[Symbol.asyncDispose]());
 const ids = async (group: Group): Promise<string[]> => (await group.members()).members.map(({ id }) => id);
 
 describe('a member', () => {
-  it('is visible to other clients from join to leave, with its value and identity #membership-15', async () => {
+  it('is visible to other clients from join to leave, with its value and identity', async () => {
     const group = one.group('workers');
     const member = await group.join('10.0.0.1:80', { id: 'a' });
     expect(member.isRegistered()).toBe(true);
@@ -74,7 +74,7 @@ describe('a member', () => {
   });
 
   // guarantees.md: unique-member-id
-  it('registers again automatically in the next session, with its latest value #membership-17', async () => {
+  it('registers again automatically in the next session, with its latest value', async () => {
     const member = await one.group('workers').join('old', { id: 'a' });
     const token = member.fencingToken ?? 0n;
     await world.expireSession(one);
@@ -193,7 +193,7 @@ describe('the value of a member', () => {
 
 describe('a group watch', () => {
   // guarantees.md: membership-events
-  it('reports the current members first, then each change #membership-18', async () => {
+  it('reports the current members first, then each change', async () => {
     const a = await one.group('workers').join('1', { id: 'a' });
     const watcher = new Watcher(other.group('workers'));
     await world.settle();

@@ -50,7 +50,7 @@ describe('a new shard count', () => {
     await next.stop();
   });
 
-  it('waits even if the plan of the old count was deleted #recount-without-plan', async () => {
+  it('waits even if the plan of the old count was deleted', async () => {
     const old = await draining(2);
     await world.store.remove(planKey);
     const next = await Worker.start(world, { shards: 4 });
@@ -106,7 +106,7 @@ describe('a new shard count', () => {
     await next.stop();
   });
 
-  it('is confirmed only by a plan for that count #recount-confirmed', async () => {
+  it('is confirmed only by a plan for that count', async () => {
     const { runtime, name, transport } = world.peer();
     const store = new Store(transport, { runtime });
     const holder = { name, host: name, pid: 1, ns: 'conclave' };
@@ -147,7 +147,7 @@ describe('an operator', () => {
     return [one, two];
   }
 
-  it('who deletes the plan interrupts no work, and the same plan is restored #plan-restored', async () => {
+  it('who deletes the plan interrupts no work, and the same plan is restored', async () => {
     const workers = await twoWorkers();
     const planned = await planText();
     await world.store.remove(planKey);

@@ -16,7 +16,7 @@ const eight = [0, 1, 2, 3, 4, 5, 6, 7];
 
 describe('shards', () => {
   it.each(['an outage that outlasts the session', 'a time over quota'])(
-    'are assigned to a run that started during %s #shards-join-retry',
+    'are assigned to a run that started during %s',
     async (fault) => {
       const client = await world.client();
       await client.mutex('opens the session').run(() => {});
@@ -36,7 +36,7 @@ describe('shards', () => {
     },
   );
 
-  it('are all assigned to a single worker, and are unowned after it stops #membership-20', async () => {
+  it('are all assigned to a single worker, and are unowned after it stops', async () => {
     const one = await Worker.start(world);
     await world.advance(1_000);
     expect(one.owned).toEqual(eight);
@@ -145,7 +145,7 @@ describe('shards', () => {
     await one.stop();
   });
 
-  it('reject a worker whose shard count differs from that of the other workers #membership-23', async () => {
+  it('reject a worker whose shard count differs from that of the other workers', async () => {
     const one = await Worker.start(world);
     await world.advance(1_000);
     const two = await Worker.start(world, { shards: 16 });
@@ -199,7 +199,7 @@ describe('shards', () => {
     await running;
   });
 
-  it('stop when the member that was passed to run() leaves #membership-24', async () => {
+  it('stop when the member that was passed to run() leaves', async () => {
     const client = await world.client();
     const member = await client.group('g').join('here', { id: 'a' });
     const one = new Worker(client, { member });

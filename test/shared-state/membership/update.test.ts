@@ -34,7 +34,7 @@ function lowerRequestLimit(): void {
   }) satisfies typeof engine.execute;
 }
 
-it('a value above the size limit is rejected before any request #member-size', async () => {
+it('a value above the size limit is rejected before any request', async () => {
   const sent = world.calls(client).length;
   // Escaping doubles the size of these.
   const quotes = '"'.repeat(800_000);
@@ -49,7 +49,7 @@ it('a value above the size limit is rejected before any request #member-size', a
 describe('an update that etcd rejects', () => {
   beforeEach(lowerRequestLimit);
 
-  it('is not used for the next registration #update-discarded', async () => {
+  it('is not used for the next registration', async () => {
     await member.update('second');
     expect(await outcome(member.update(large))).toMatchObject({ code: 'INVALID_REQUEST' });
     await world.expireSession(client);
@@ -57,13 +57,13 @@ describe('an update that etcd rejects', () => {
     expect(await values()).toEqual(['second']);
   });
 
-  it('does not fail an earlier update that shared its write #update-shared', async () => {
+  it('does not fail an earlier update that shared its write', async () => {
     const results = await Promise.all([member.update('second'), member.update(large)].map(outcome));
     expect(results).toMatchObject([undefined, { code: 'INVALID_REQUEST' }]);
     expect(await values()).toEqual(['second']);
   });
 
-  it('does not end a membership that is registering again #update-while-unregistered', async () => {
+  it('does not end a membership that is registering again', async () => {
     await world.expireSession(client);
     await world.settle();
     const updating = outcome(member.update(large));
@@ -80,7 +80,7 @@ it('an update registers the member again if an operator deleted its key #update-
   expect(await values()).toEqual(['second']);
 });
 
-it('leave() resolves while the client is closing #leave-while-closing', async () => {
+it('leave() resolves while the client is closing', async () => {
   const closing = client.close();
   await world.run(member.leave());
   await world.run(closing);

@@ -33,7 +33,7 @@ describe.each(['closed', 'crashed', 'waiting'] as const)(
       ['a lower max', short, { max: 3, perMs }],
       ['a higher max', short, { max: 30, perMs }],
       ['a longer window', { max: 10, perMs: perMs / 5 }, short],
-    ])('%s takes effect, and each rate holds #rate-changed', async (_, before, after) => {
+    ])('%s takes effect, and each rate holds', async (_, before, after) => {
       await using world = await World.open({ trace: false });
       const old = await world.client();
       const oldTimes = keepTaking(world, old, before, before.max);
@@ -69,7 +69,7 @@ describe('the tokens of a longer window', () => {
     expect(await limiter.tryTake({ tokens: 10 })).toBe(true);
   });
 
-  it('delay no later process, but still count for longer windows #rate-discounted', async () => {
+  it('delay no later process, but still count for longer windows', async () => {
     await using world = await World.open();
     const limiter = async (rate: Rate) => (await world.client()).rateLimiter('api', rate);
     await world.run((await limiter(long)).take({ tokens: 10 }));
@@ -80,7 +80,7 @@ describe('the tokens of a longer window', () => {
     expect(await (await limiter(short)).tryTake({ tokens: 9 })).toBe(true);
   });
 
-  it('count from their last use if their block was still open #rate-rewritten', async () => {
+  it('count from their last use if their block was still open', async () => {
     await using world = await World.open();
     const old = await world.client();
     const take = () => world.run(old.rateLimiter('api', long).take());
@@ -113,33 +113,30 @@ describe('the tokens of a longer window', () => {
 describe.each(['a deploy', 'an override', 'another override', 'no override'] as const)(
   'a queue that gets a shorter window from %s',
   (change) => {
-    it.each([0.5 * perMs, 3 * perMs])(
-      'after %i ms counts only its recent starts #rate-hand-over',
-      async (afterMs) => {
-        await using world = await World.open({ trace: false });
-        const queue = (await world.client()).queue('q');
-        await queue.enqueueAll(Array.from({ length: 30 }, (_, value) => ({ value })));
-        const isStored = change === 'another override' || change === 'no override';
-        if (isStored) await queue.setLimits({ rate: long });
-        const times: number[] = [];
-        const work = (client: Conclave, rate: Rate): void =>
-          void client.queue('q').work(() => void times.push(world.now()), { rate, concurrency: 3 });
-        const old = await world.client();
-        work(old, isStored ? short : long);
-        await world.advance(afterMs);
-        expect(times).toHaveLength(10);
+    it.each([0.5 * perMs, 3 * perMs])('after %i ms counts only its recent starts', async (afterMs) => {
+      await using world = await World.open({ trace: false });
+      const queue = (await world.client()).queue('q');
+      await queue.enqueueAll(Array.from({ length: 30 }, (_, value) => ({ value })));
+      const isStored = change === 'another override' || change === 'no override';
+      if (isStored) await queue.setLimits({ rate: long });
+      const times: number[] = [];
+      const work = (client: Conclave, rate: Rate): void =>
+        void client.queue('q').work(() => void times.push(world.now()), { rate, concurrency: 3 });
+      const old = await world.client();
+      work(old, isStored ? short : long);
+      await world.advance(afterMs);
+      expect(times).toHaveLength(10);
 
-        if (change === 'a deploy') {
-          await world.run(old.shutdown());
-          work(await world.client(), short);
-        } else await queue.setLimits({ rate: change === 'no override' ? null : short });
-        await world.advance(Math.max(0, perMs - afterMs) + 1_000);
+      if (change === 'a deploy') {
+        await world.run(old.shutdown());
+        work(await world.client(), short);
+      } else await queue.setLimits({ rate: change === 'no override' ? null : short });
+      await world.advance(Math.max(0, perMs - afterMs) + 1_000);
 
-        expect(times).toHaveLength(20);
-        await world.advance(perMs);
-        expect(times).toHaveLength(30);
-        expect(mostInWindow(times, perMs)).toBe(10);
-      },
-    );
+      expect(times).toHaveLength(20);
+      await world.advance(perMs);
+      expect(times).toHaveLength(30);
+      expect(mostInWindow(times, perMs)).toBe(10);
+    });
   },
 );

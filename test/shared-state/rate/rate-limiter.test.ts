@@ -130,7 +130,7 @@ describe('a rate limiter', () => {
     expect(taken.filter(Boolean)).toHaveLength(10);
   });
 
-  it('shares tickets among concurrent calls on separate objects #rate-shared', async () => {
+  it('shares tickets among concurrent calls on separate objects', async () => {
     await using world = await World.open();
     const client = await world.client();
     for (const method of ['take', 'tryTake'] as const) {
@@ -142,7 +142,7 @@ describe('a rate limiter', () => {
     }
   });
 
-  it('refuses many concurrent tryTake calls with few requests #rate-refusals', async () => {
+  it('refuses many concurrent tryTake calls with few requests', async () => {
     await using world = await World.open();
     const client = await world.client();
     const limiter = client.rateLimiter('api', rate);
@@ -154,14 +154,14 @@ describe('a rate limiter', () => {
     expect(world.calls(client).length - before).toBeLessThan(20);
   });
 
-  it('enforces the rate of each object if the rates of one name differ #rate-own', async () => {
+  it('enforces the rate of each object if the rates of one name differ', async () => {
     await using world = await World.open();
     const client = await world.client();
     await client.rateLimiter('api', rate).take();
     expect(await client.rateLimiter('api', { ...rate, max: 1 }).tryTake()).toBe(false);
   });
 
-  it('reserves no spare tokens for occasional calls #rate-occasional', async () => {
+  it('reserves no spare tokens for occasional calls', async () => {
     await using world = await World.open();
     const client = await world.client();
     const limit = { max: 10, perMs: 10_000 };

@@ -30,7 +30,7 @@ async function electUntil(world: World, time: number): Promise<void> {
 
 describe('the unused tokens of a block', () => {
   // guarantees.md: rate-tokens-return
-  it('return after a fifth of the window, and the used ones after the window #rate-shrink', async () => {
+  it('return after a fifth of the window, and the used ones after the window', async () => {
     await using world = await World.open();
     await useFour(world, await world.client());
     const other = limiter(await world.client());
@@ -96,18 +96,15 @@ describe('the tokens of a process that is gone', () => {
   }
 
   // guarantees.md: rate-tokens-return
-  it.each(outcomes)(
-    'return to a waiter although elections restart leases: %s #rate-overdue',
-    async (mode, dueMs) => {
-      await using world = await World.open();
-      await exhaust(world, mode);
-      const waiting = watched(world, limiter(await world.client()).take());
-      await electUntil(world, dueMs - 1);
-      expect(waiting.isResolved).toBe(false);
-      await electUntil(world, dueMs + 1_000);
-      expect(waiting.isResolved).toBe(true);
-    },
-  );
+  it.each(outcomes)('return to a waiter although elections restart leases: %s', async (mode, dueMs) => {
+    await using world = await World.open();
+    await exhaust(world, mode);
+    const waiting = watched(world, limiter(await world.client()).take());
+    await electUntil(world, dueMs - 1);
+    expect(waiting.isResolved).toBe(false);
+    await electUntil(world, dueMs + 1_000);
+    expect(waiting.isResolved).toBe(true);
+  });
 
   it.each(outcomes)('return to tryTake although elections restart leases: %s', async (mode, dueMs) => {
     await using world = await World.open();
@@ -133,7 +130,7 @@ describe('the tokens of a process that is gone', () => {
     expect(waiting.isResolved).toBe(true);
   });
 
-  it('return on time after a close, even if no process observes them #rate-close-lease', async () => {
+  it('return on time after a close, even if no process observes them', async () => {
     await using world = await World.open();
     await exhaust(world, 'closed');
     await world.advance(perMs - 1);

@@ -58,7 +58,7 @@ describe('tryTake', () => {
     expect(world.revision - before).toBe(2n); // the winner creates and keeps its ticket
   });
 
-  it('keeps the limit, and serves a slow process, while others keep creating tickets #try-take-slow', async () => {
+  it('keeps the limit, and serves a slow process, while others keep creating tickets', async () => {
     await using world = await World.open();
     const results: boolean[] = [];
     for (const max of [1_000, 4]) {
@@ -79,7 +79,7 @@ describe('tryTake', () => {
   });
 
   it.each(['ticket.take', 'ticket.taken'] as const)(
-    'continues on a new session if the session is lost at %s #try-take-retry',
+    'continues on a new session if the session is lost at %s',
     async (probe) => {
       await using world = await World.open();
       const client = await world.client();

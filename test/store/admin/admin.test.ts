@@ -314,13 +314,13 @@ describe('cluster.remove', () => {
     return all;
   }
 
-  it('is sent to a member other than the one it removes #store-65', async () => {
+  it('is sent to a member other than the one it removes', async () => {
     const { cluster, store } = removing({ [a]: statusOf(1n), [b]: statusOf(2n) });
     await store.cluster.remove(1n);
     expect(cluster.endpointsOf('cluster.remove')).toEqual([b]);
   });
 
-  it('moves later calls off the removed member #store-66', async () => {
+  it('moves later calls off the removed member', async () => {
     const { store } = removing({ [a]: statusOf(1n), [b]: statusOf(2n) });
     await store.cluster.remove(1n);
     expect(store.endpoint).toBe(b);
@@ -446,7 +446,7 @@ describe('sync', () => {
     expect(await empty.store.cluster.sync()).toMatchObject({ endpoints: ['http://a:1'], ignored: [] });
   });
 
-  it('does not adopt the revision or raft term of another cluster that responds #store-1', async () => {
+  it('does not adopt the revision or raft term of another cluster that responds', async () => {
     const { cluster, store } = synced([member(1n, 'http://a:1', 'http://b:1')]);
     const { respond } = cluster;
     cluster.respond = (request) =>

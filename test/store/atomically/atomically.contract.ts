@@ -119,7 +119,7 @@ export function atomicallyContract(start: () => Promise<Backend>): void {
     });
 
     // guarantees.md: serializable
-    it('reads at one revision, even if other clients write between its reads #store-2', async () => {
+    it('reads at one revision, even if other clients write between its reads', async () => {
       await store.put(at('a'), '1');
       await store.put(at('b'), '1');
       const bump = async (): Promise<void> => {

@@ -93,7 +93,7 @@ describe('atomically on a store', () => {
     expect(new Set(kvs.map(({ value }) => Buffer.from(value).toString()))).toEqual(new Set(['6']));
   });
 
-  it("retries if another client's write proves that a lost commit was not applied #store-5", async () => {
+  it("retries if another client's write proves that a lost commit was not applied", async () => {
     await using world = await World.open();
     const client = await harness(world);
     await world.store.put('n/count', '5');

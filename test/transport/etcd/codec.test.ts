@@ -278,7 +278,7 @@ it('a request that fails to encode leaves no bytes in the next request', () => {
 });
 
 describe('a response encoded by protobufjs is decoded correctly', () => {
-  it.each(responses)('%s #etcd-1', (name, responses, rpc, fromEtcd3) => {
+  it.each(responses)('%s', (name, responses, rpc, fromEtcd3) => {
     const type = typeOf(name);
     fc.assert(
       fc.property(responses, (response) => {

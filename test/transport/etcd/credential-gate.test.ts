@@ -28,26 +28,23 @@ function clientOf(world: World, source: 'function' | 'fixed' = 'function') {
 it.each([
   ['rejects', rejection],
   ['times out', new TransportError('unavailable', 'timed out')],
-])(
-  '1,000 clients with an old password settle below 25 logins per second if etcd %s #login-backoff',
-  async (_, later) => {
-    await using world = await World.open({ trace: false });
-    const clients = Array.from({ length: 1_000 }, () => clientOf(world));
-    for (let second = 0; second < 300; second++) {
-      await Promise.all(
-        clients.map(({ logIn }) => logIn('old', second < 3 ? rejection : later, `member-${second % 3}`)),
-      );
-      await world.advance(1_000);
-    }
-    const times = clients.flatMap(({ logins }) => logins);
-    expect(times.filter((at) => at < 60_000).length).toBeLessThan(8_000);
-    const perSecond = times.filter((at) => at >= 60_000).length / 240;
-    expect(perSecond).toBeGreaterThan(15);
-    expect(perSecond).toBeLessThan(25);
-  },
-);
+])('1,000 clients with an old password settle below 25 logins per second if etcd %s', async (_, later) => {
+  await using world = await World.open({ trace: false });
+  const clients = Array.from({ length: 1_000 }, () => clientOf(world));
+  for (let second = 0; second < 300; second++) {
+    await Promise.all(
+      clients.map(({ logIn }) => logIn('old', second < 3 ? rejection : later, `member-${second % 3}`)),
+    );
+    await world.advance(1_000);
+  }
+  const times = clients.flatMap(({ logins }) => logins);
+  expect(times.filter((at) => at < 60_000).length).toBeLessThan(8_000);
+  const perSecond = times.filter((at) => at >= 60_000).length / 240;
+  expect(perSecond).toBeGreaterThan(15);
+  expect(perSecond).toBeLessThan(25);
+});
 
-it('tries a new password, or another member, without delay #login-new', async () => {
+it('tries a new password, or another member, without delay', async () => {
   collectWarnings();
   await using world = await World.open();
   const { logIn } = clientOf(world);
@@ -63,7 +60,7 @@ it.each([
   ['function', false, undefined],
   ['fixed', true, undefined],
 ] as const)(
-  'a %s password that has worked (%s) is rejected temporarily: %s #login-temporary',
+  'a %s password that has worked (%s) is rejected temporarily: %s',
   async (source, hasWorked, expected) => {
     const warnings = collectWarnings();
     await using world = await World.open();

@@ -53,7 +53,7 @@ const silent = (socket: Socket): void => void socket.resume();
 const resetting = (socket: Socket): void => void socket.resetAndDestroy();
 
 describe('a name with several addresses', () => {
-  it('is reached if the first accepts connections and never responds #etcd-silent-address', async () => {
+  it('is reached if the first accepts connections and never responds', async () => {
     const { runtime, clock } = manualTimers();
     await using client = new Client(await twoMembers(silent, member('b')), { runtime });
     const failure = client.failure('get', get('k'));
@@ -157,11 +157,8 @@ describe('the name in a TLS handshake', () => {
   it.each([
     ['other.localhost.', undefined],
     ['localhost', '127.0.0.9'],
-  ])(
-    'for %s with the serverName %s must be in the certificate #etcd-wrong-name',
-    async (host, serverName) => {
-      await using client = await clientOf(host, serverName);
-      expect((await client.failure('get', get('k'))).detail).toContain('altnames');
-    },
-  );
+  ])('for %s with the serverName %s must be in the certificate', async (host, serverName) => {
+    await using client = await clientOf(host, serverName);
+    expect((await client.failure('get', get('k'))).detail).toContain('altnames');
+  });
 });

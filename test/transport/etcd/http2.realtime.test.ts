@@ -170,7 +170,7 @@ describe('a response that etcd would not send produces a descriptive error:', ()
         reply(stream, Buffer.alloc(0), { 'grpc-status': 5, 'grpc-message': 'nicht gef%C3%BCllt 100%' }),
       { status: 'not-found', detail: 'nicht gef%C3%BCllt 100%' },
     ],
-  ])('%s #etcd-2', async (_, serving, expected) => {
+  ])('%s', async (_, serving, expected) => {
     serve = serving;
     await using etcd = client();
     expect(await etcd.failure('get', get('k'))).toMatchObject({ ...expected, neverSent: false });
@@ -193,7 +193,7 @@ describe('HTTP status 413 from a proxy', () => {
     }
   });
 
-  it('is not a permanent rejection of a stream #etcd-stream-413', async () => {
+  it('is not a permanent rejection of a stream', async () => {
     await using etcd = client();
     const { endErrors } = etcd.keepAlive();
     await vi.waitFor(() => expect(endErrors.map(outcomeOf)).toEqual(['unknown']), pollOptions);
@@ -201,7 +201,7 @@ describe('HTTP status 413 from a proxy', () => {
 });
 
 describe('a connection', () => {
-  it('completes in-flight requests after a graceful GOAWAY, and the next request reconnects #etcd-3', async () => {
+  it('completes in-flight requests after a graceful GOAWAY, and the next request reconnects', async () => {
     const streams: ServerHttp2Stream[] = [];
     serve = (stream) => void streams.push(stream);
     await using etcd = client();
@@ -233,7 +233,7 @@ describe('a connection', () => {
     await vi.waitFor(() => expect(sessions[0]!.destroyed).toBe(true), pollOptions);
   });
 
-  it('reports a request as never sent if the server refuses its stream #etcd-4', async () => {
+  it('reports a request as never sent if the server refuses its stream', async () => {
     serve = (stream) => stream.close(constants.NGHTTP2_REFUSED_STREAM);
     await using etcd = client();
     expect(await etcd.failure('put', put('k', ''))).toMatchObject({ status: 'unavailable', neverSent: true });
@@ -319,7 +319,7 @@ describe('a connection', () => {
     });
   });
 
-  it('does not mistake the text of a GOAWAY for a rejection by etcd #etcd-goaway-text', async () => {
+  it('does not mistake the text of a GOAWAY for a rejection by etcd', async () => {
     serve = ({ session }) =>
       session?.goaway(constants.NGHTTP2_ENHANCE_YOUR_CALM, 0, Buffer.from('too many requests'));
     await using etcd = client();
@@ -363,7 +363,7 @@ describe('a connection', () => {
     });
   });
 
-  it('sends pings only while a request is in flight, because etcd treats other pings as an attack #etcd-5', async () => {
+  it('sends pings only while a request is in flight, because etcd treats other pings as an attack', async () => {
     serve = () => {};
     const { runtime, clock } = manualTimers();
     await using etcd = client({}, { runtime });

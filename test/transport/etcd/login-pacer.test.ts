@@ -6,7 +6,7 @@ const succeed = () => Promise.resolve('token');
 const fail = () => Promise.reject(new Error('no leader'));
 const hang = () => new Promise<string>(() => {});
 
-it('1,000 clients that log in together recover on a member that hashes 50 passwords per second #login-wave', async () => {
+it('1,000 clients that log in together recover on a member that hashes 50 passwords per second', async () => {
   await using world = await World.open({ trace: false });
   const waiting = new Set(Array.from({ length: 1_000 }, () => new LoginPacer(world.peer().runtime)));
   const timeoutMs = 5_000;
@@ -43,7 +43,7 @@ it.each([
   expect(logIn).toHaveBeenCalledOnce();
 });
 
-it('a token is shared only for a while after a lost login, and only until it is rejected #token-shared', async () => {
+it('a token is shared only for a while after a lost login, and only until it is rejected', async () => {
   await using world = await World.open();
   const pacer = new LoginPacer(world.peer().runtime);
   let logins = 0;

@@ -26,7 +26,7 @@ describe('the proxy for a connection', () => {
     ['127.0.0.1', { grpc_proxy: proxy }, undefined],
     ['127.8.9.10', { https_proxy: proxy }, undefined],
     ['::1', { http_proxy: proxy }, undefined],
-  ])('to %s with %j is taken from %s #etcd-6', (host, environment, variable) => {
+  ])('to %s with %j is taken from %s', (host, environment, variable) => {
     expect(proxyFor({ host, port: 2379 }, environment)?.variable).toBe(variable);
   });
 

@@ -102,7 +102,7 @@ describe('no grpc-js admin connection is left open', () => {
       ),
     );
 
-  it('when the transport is closed while the server is unresponsive #etcd-7', async () => {
+  it('when the transport is closed while the server is unresponsive', async () => {
     await using client = clientOver('http');
     const failure = status(client);
     await vi.waitFor(() => expect(open.size).toBe(1), pollOptions);
@@ -111,7 +111,7 @@ describe('no grpc-js admin connection is left open', () => {
     await vi.waitFor(() => expect(open.size).toBe(0), pollOptions);
   });
 
-  it('by a failed dial, which grpc-js would retry even after its channel was discarded #etcd-8', async () => {
+  it('by a failed dial, which grpc-js would retry even after its channel was discarded', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout'] });
     behavior = resetting;
     await using client = clientOver('http');
@@ -125,7 +125,7 @@ describe('no grpc-js admin connection is left open', () => {
     expect(accepted).toBe(dialled + 1);
   });
 
-  it('after a call fails on it and the other in-flight calls have finished #etcd-9', async () => {
+  it('after a call fails on it and the other in-flight calls have finished', async () => {
     const streams: ServerHttp2Stream[] = [];
     behavior = serving((stream) => void streams.push(stream));
     await using client = clientOver('http');
@@ -143,7 +143,7 @@ describe('no grpc-js admin connection is left open', () => {
   });
 });
 
-it('an in-flight call keeps its connection when another call fails on it #etcd-10', async () => {
+it('an in-flight call keeps its connection when another call fails on it', async () => {
   const streams: ServerHttp2Stream[] = [];
   behavior = serving((stream) => void streams.push(stream));
   await using client = clientOver('http');

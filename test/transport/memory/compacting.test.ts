@@ -41,7 +41,7 @@ function keysIn(engine: Engine): number {
 }
 
 describe('an engine with keptRevisions', () => {
-  it('stays bounded in keys and revisions after 5,000 uses of a lock, and a use scans no old tickets #memory-1', () => {
+  it('stays bounded in keys and revisions after 5,000 uses of a lock, and a use scans no old tickets', () => {
     const { engine } = open();
     engine.execute('put', put('config', 'stays'));
     for (let i = 0; i < 5_000; i++) use(engine, ticket(i));
@@ -68,7 +68,7 @@ describe('an engine with keptRevisions', () => {
     }
   });
 
-  it('discards the keys of a bulk delete incrementally #memory-2', () => {
+  it('discards the keys of a bulk delete incrementally', () => {
     const { engine } = open();
     for (let i = 0; i < 5_000; i++) engine.execute('put', put(`job/${i}`, ''));
     engine.execute('remove', remove(prefix('job/')));

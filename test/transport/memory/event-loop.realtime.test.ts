@@ -27,7 +27,7 @@ it('a loop of locks or reads does not starve timers', async () => {
   expect(await ticksDuring(reading)).toBeGreaterThan(5);
 });
 
-it('a loop of tryAcquire calls that fail locally does not starve timers #memory-3', async () => {
+it('a loop of tryAcquire calls that fail locally does not starve timers', async () => {
   await using conclave = await connect('memory:');
   const mutex = conclave.mutex('m');
   const hold = await mutex.acquire();

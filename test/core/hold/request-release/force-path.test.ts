@@ -16,7 +16,7 @@ describe.each(['conclave', 'other/team'])(
       ['mutex', (client) => client.mutex(place).acquire()],
       ['rwLock', (client) => client.rwLock(place).write.acquire()],
       ['semaphore', (client) => client.semaphore(place, { limit: 1 }).acquire()],
-    ])('immediately notifies a waiter and the holder: %s #forced-path', async (kind, acquire) => {
+    ])('immediately notifies a waiter and the holder: %s', async (kind, acquire) => {
       await using world = await World.open();
       world.allowKeys('/p/');
       const operator = await world.client();
@@ -52,7 +52,7 @@ describe.each(['conclave', 'other/team'])(
   },
 );
 
-it('a leader at a path can be removed without permission for its namespace #forced-path-denied', async () => {
+it('a leader at a path can be removed without permission for its namespace', async () => {
   await using world = await World.open();
   const leadership = await campaign(await world.client({ namespace: 'other' }));
   const operator = await world.client();

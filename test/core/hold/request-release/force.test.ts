@@ -24,7 +24,7 @@ const named = {
 describe('forceRelease', () => {
   // guarantees.md: force-release
   // runbooks.md: runbooks
-  it('immediately notifies the holder of the requester and the reason, and passes the lock on #hold-13', async () => {
+  it('immediately notifies the holder of the requester and the reason, and passes the lock on', async () => {
     await using world = await World.open();
     const { holder, requester } = await two(world);
     const hold = await holder.mutex('m').acquire();
@@ -421,7 +421,7 @@ describe('forceRelease', () => {
     expect(await marks(world, 'forced')).toEqual([]);
   });
 
-  it('reports success if its response is lost, even after its message was deleted #hold-15', async () => {
+  it('reports success if its response is lost, even after its message was deleted', async () => {
     await using world = await World.open();
     const { holder, requester } = await two(world);
     const hold = await holder.mutex('m').acquire();

@@ -8,7 +8,7 @@ import { marks, sendsMessage, two } from './fixture.js';
 const releaseOptions = { reason: 'deploy', deadlineMs: 10_000 };
 
 describe('a holder that is asked to release', () => {
-  it('receives the requester, reason and deadline, and keeps the lock #hold-16', async () => {
+  it('receives the requester, reason and deadline, and keeps the lock', async () => {
     await using world = await World.open();
     const { holder, requester } = await two(world);
     await using hold = await holder.mutex('m').acquire();
@@ -63,7 +63,7 @@ describe('a holder that is asked to release', () => {
     expect(await marks(world, 'ask')).toEqual([]);
   });
 
-  it('deletes the request on release, still in one round trip #hold-17', async () => {
+  it('deletes the request on release, still in one round trip', async () => {
     await using world = await World.open();
     const { holder, requester } = await two(world);
     const hold = await holder.mutex('m').acquire();
@@ -95,7 +95,7 @@ describe('a holder that is asked to release', () => {
     expect(hold.releaseRequested.aborted).toBe(false);
   });
 
-  it('deletes the request on a local handover, and the next task does not see it #hold-18', async () => {
+  it('deletes the request on a local handover, and the next task does not see it', async () => {
     await using world = await World.open();
     const { holder, requester } = await two(world);
     const hold = await holder.mutex('m').acquire();
@@ -111,7 +111,7 @@ describe('a holder that is asked to release', () => {
     expect(local.releaseRequested.aborted).toBe(false);
   });
 
-  it('deletes the request if its ticket is deleted manually #hold-19', async () => {
+  it('deletes the request if its ticket is deleted manually', async () => {
     await using world = await World.open();
     const { holder, requester } = await two(world);
     const hold = await holder.mutex('m').acquire();
@@ -122,7 +122,7 @@ describe('a holder that is asked to release', () => {
     expect(await marks(world, 'ask')).toEqual([]);
   });
 
-  it('receives a request that was sent before its acquire response arrived #hold-20', async () => {
+  it('receives a request that was sent before its acquire response arrived', async () => {
     await using world = await World.open();
     const { holder, requester } = await two(world);
     world.delayReply(holder, { method: 'txn', ms: 500 });
@@ -152,7 +152,7 @@ describe('a holder that is asked to release', () => {
     expect(hold.releaseRequested.aborted).toBe(true);
   });
 
-  it('receives a request through the periodic resync if its watch misses it #hold-21', async () => {
+  it('receives a request through the periodic resync if its watch misses it', async () => {
     await using world = await World.open();
     const { holder, requester } = await two(world);
     await using hold = await holder.mutex('m').acquire();
@@ -209,7 +209,7 @@ describe('a holder that is asked to release', () => {
     expect(reader.releaseRequested.aborted).toBe(true);
   });
 
-  it('sees a request sent after an upgrade, but the writer does not inherit one sent to the reader #hold-22', async () => {
+  it('sees a request sent after an upgrade, but the writer does not inherit one sent to the reader', async () => {
     await using world = await World.open();
     const { holder, requester } = await two(world);
     const first = await holder.rwLock('l').read.acquire();
@@ -318,7 +318,7 @@ describe('a release request', () => {
     expect(world.calls(requester).map(({ method }) => method)).toEqual(['get']);
   });
 
-  it('rejects and notifies no holder if one of the holders is another application #hold-23', async () => {
+  it('rejects and notifies no holder if one of the holders is another application', async () => {
     await using world = await World.open();
     const { holder, requester } = await two(world);
     world.allowKeys('/raw');
