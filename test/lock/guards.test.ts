@@ -19,7 +19,7 @@ const waits = [
   ['for a write lock', (client: Conclave): Lock => client.rwLock('m').write, rwLockPrefix('m')],
 ] as const;
 
-/** Covers safety checks that no other test exercises. The mutants in `test/evidence/mutants` remove them. */
+/** Covers safety checks that no other test exercises. */
 describe.each(waits)('a waiter %s', (_, lockOf, keyPrefix) => {
   it('waits behind an older ticket regardless of key order #lock-10', async () => {
     await using world = await World.open();

@@ -11,10 +11,7 @@ import {
 import { World } from '../../src/testing/index.js';
 import { outcome, ticketsOf } from './observe.js';
 
-/**
- * Interleavings of sessions and locks, each of which has been a real bug in some system. The code that
- * prevents each one has a mutant in `test/evidence/mutants`.
- */
+/** Interleavings of sessions and locks, each of which has been a real bug in some system. */
 describe('a waiter', () => {
   // guarantees.md: one-holder
   it('whose ticket is gone is not granted the lock when the holder releases', async () => {

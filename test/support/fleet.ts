@@ -56,7 +56,7 @@ export interface FleetFigures {
   readonly faults: number;
 }
 
-// Node's loader resolves the benchmark's imports to `dist`, which is where a mutant is applied.
+// Node's loader resolves the benchmark's imports to `dist`.
 const load = createRequire(new URL('../../bench/fleet/', import.meta.url));
 const { shapeOf } = load('./shape.js') as { shapeOf: (parameters: FleetParameters) => object };
 const { measureVirtual, countRevisions } = load('./virtual.js') as {

@@ -1,9 +1,9 @@
 /**
- * `npm run test:mutants [-- FILTER...]` applies one mutant at a time to a copy of the library, and expects its test
- * to fail and its simulation to violate an invariant.
+ * `npm run verify -- mutants [FILTER...]` applies one mutant at a time to a copy of the library, and expects its
+ * test to fail and its simulation to violate an invariant.
  *
  * - A filter is a folder or file of `src`, a test id, or part of a mutant's name.
- * - `--only test` or `--only simulation` runs one kind.
+ * - `--only=test` or `--only=simulation` runs one kind.
  * - `--first-seed` searches another range of seeds.
  * - `--verbose` prints what killed each mutant.
  */

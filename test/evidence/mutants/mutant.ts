@@ -5,7 +5,7 @@ export interface Mutant extends Edit {
   readonly name: string;
   /** A second edit, for cases where either of two guards prevents the bug. */
   readonly also?: Edit;
-  /** The id of the test that must fail: `lock-3` is the test whose title ends in `#lock-3`. */
+  /** The id of the test that must fail: `lock-6` is the test whose title ends in `#lock-6`. */
   readonly test?: string;
   readonly simulation?: Simulation;
 }

@@ -24,6 +24,6 @@ function matching(mutants: readonly Mutant[], filter: string): Mutant[] {
   ].find(({ length }) => length > 0);
   if (found) return found;
   throw new RangeError(
-    `no mutant matches ${JSON.stringify(filter)}; pass a folder or file (src/lock), a test id (lock-73) or part of a name`,
+    `no mutant matches ${JSON.stringify(filter)}; pass a folder or file (src/lock), a test id (lock-6) or part of a name`,
   );
 }
