@@ -7,13 +7,25 @@ const seconds = 1_000;
 /** The default would leave one of two cores idle. */
 const maxWorkers = Math.max(2, availableParallelism() - 1);
 
+/**
+ * With extra certificates, Node 20 parses all root certificates at startup, which quadruples the cost of an empty
+ * process. Only npm needs them, so `run` in test/project/program.ts restores them for it.
+ */
+const fastStartup = { NODE_EXTRA_CA_CERTS: '', NPM_EXTRA_CA_CERTS: process.env['NODE_EXTRA_CA_CERTS'] ?? '' };
+
 const clusterTests = (...names: string[]): string[] => names.map((name) => `test/${name}.cluster.test.ts`);
 
-/** These kill or pause etcd members, or need a whole core. */
+/** These kill or pause etcd members, or need a whole core or a process of their own. */
 const serial = clusterTests(
   '**/*{outage,faults,failures,takeover,loss,endpoints,long-watch}',
-  '**/{rig,demo}',
+  '**/{rig,demo,nest-11,tls}',
 );
+
+/** The unit tests that `npm test` leaves to `.ci/run`: those of the tools, of compatibility, and of large fleets. */
+const slow = [
+  'test/{bench,contract,dashboard,evidence,operations,project/released}/**/*.test.ts',
+  'test/**/{fleet,scale,contention,idle,many-idle-workers,maintenance-load}.test.ts',
+];
 
 /** The cluster tests that only `npm run verify` runs, by part. `.ci/run` runs all others. */
 const verify = {
@@ -47,6 +59,8 @@ const realtime = 'test/**/*.realtime.test.ts';
 const isolated = 'test/**/*.isolated.test.ts';
 const site = 'test/site/*.test.ts';
 const forbidRealTime = 'test/support/setup/forbid-real-time.ts';
+/** Loading the library costs more than most files' tests, so files share a process. */
+const sharedProcess = { isolate: false, setupFiles: ['test/support/setup/shared-process.ts'] };
 
 /** Resolves an import of `src` to its output in `.modules`, which Node loads and runs much faster than vitest's module runner. */
 const compiledLibrary: Plugin = {
@@ -72,8 +86,11 @@ function project(name: string, groupOrder: number, options: Options): TestProjec
       maxWorkers,
       sequence: { groupOrder },
       server: { deps: { external: [/\/(dist|\.modules)\//] } },
-      // `v8.queryObjects` is experimental, and many tests make a handler fail on purpose.
-      execArgv: ['--disable-warning=ExperimentalWarning', '--disable-warning=ConclaveWarning'],
+      execArgv: [
+        '--disable-warning=ExperimentalWarning', // `v8.queryObjects`
+        '--disable-warning=ConclaveWarning', // many tests make a handler fail on purpose
+        '--max-semi-space-size=64', // saves a seventh of the CPU time of the slowest tests
+      ],
       // Timeouts only end a test that hangs: they leave room for a busy machine.
       testTimeout: 60 * seconds,
       hookTimeout: 60 * seconds,
@@ -81,6 +98,15 @@ function project(name: string, groupOrder: number, options: Options): TestProjec
       ...options,
     },
   };
+}
+
+function unitProject(name: string, { exclude = [], ...options }: Options): TestProjectInlineConfiguration {
+  return project(name, 0, {
+    ...options,
+    ...sharedProcess,
+    exclude: [...exclude, cluster, realtime, isolated, site],
+    setupFiles: [forbidRealTime, ...sharedProcess.setupFiles],
+  });
 }
 
 function clusterProject(name: string, groupOrder: number, options: Options): TestProjectInlineConfiguration {
@@ -92,21 +118,20 @@ const config: ViteUserConfig = {
   test: {
     globalSetup: 'test/support/setup/build.ts',
     projects: [
-      project('unit', 0, {
-        include: ['test/**/*.test.ts'],
-        exclude: [cluster, realtime, isolated, site],
-        setupFiles: forbidRealTime,
-        isolate: false,
-      }),
+      unitProject('unit', { include: ['test/**/*.test.ts'], exclude: slow }),
+      // In `.ci/run`, these share the cores with the cluster tests.
+      unitProject('slow', { include: slow, testTimeout: 180 * seconds }),
       // vi.mock and vi.resetModules only reach modules that vitest loads itself.
-      { ...project('isolated', 1, { include: [isolated], setupFiles: forbidRealTime }), plugins: [] },
-      project('realtime', 1, { include: [realtime] }),
-      project('smoke', 2, { include: [smoke], maxWorkers: 2 }),
+      { ...project('isolated', 0, { include: [isolated], setupFiles: forbidRealTime }), plugins: [] },
       // These tests mostly wait, so four workers fit on two cores.
-      clusterProject('etcd', 3, {
+      project('smoke', 1, { include: [smoke], maxWorkers: 4, env: fastStartup, ...sharedProcess }),
+      project('realtime', 1, { include: [realtime], maxWorkers: 4, env: fastStartup }),
+      clusterProject('etcd', 1, {
         include: [cluster],
         exclude: [smoke, ...serial, ...verifyOnly],
         maxWorkers: 4,
+        env: fastStartup,
+        ...sharedProcess,
       }),
       clusterProject('serial', 4, { include: serial, exclude: verifyOnly, maxWorkers: 1 }),
       clusterProject('etcd-versions', 4, {

@@ -1,35 +1,28 @@
-// node scripts/test.js SUITE|PROJECT [vitest arguments]: runs tests. Its last line is `N passed, N failed`.
+// `npm test [-- PATH...] [vitest options]` runs the quick tests, or all tests of `.ci/run` whose path contains a PATH.
+// `--project NAME` selects projects of vitest.config.ts instead. The last line is `N passed, N failed`.
 //
-// Outside CI, the suite `test` runs its smoke tests on the dev server if etcd is missing. `--without-etcd` forces that.
+// Outside CI, if etcd is missing, the smoke tests run on the dev server. `--without-etcd` forces that.
 import { spawn } from 'node:child_process';
 import { mkdirSync, rmSync } from 'node:fs';
 import { delimiter, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { changedFiles, testFoldersOf } from './changed-tests.js';
+import { parseArgs } from 'node:util';
 import { ensureEtcd } from './installed-etcd.js';
 import { add, failedRun, isCi, lastLine, failureReason, printSkips, readReport, tally } from './report.js';
 
-const withoutEtcd = ['unit', 'isolated', 'realtime'];
-
-/**
- * A suite is a set of projects of vitest.config.ts. A run that exceeds the limit is taken to hang, and is stopped.
- * @type {Record<string, { projects: string[], limitMinutes: number }>}
- */
-const suites = {
-  fast: { projects: withoutEtcd, limitMinutes: 10 },
-  unit: { projects: withoutEtcd, limitMinutes: 20 },
-  test: { projects: [...withoutEtcd, 'smoke'], limitMinutes: 20 },
-  cluster: { projects: ['etcd', 'serial'], limitMinutes: 30 },
-};
+const quick = ['unit', 'isolated', 'smoke'];
+const slow = ['slow', 'realtime'];
+const cluster = ['etcd', 'serial'];
+/** A run that exceeds this limit is taken to hang, and is stopped. */
+const limitMinutes = 45;
 
 /** @typedef {{ exitedWell: boolean, hung: boolean }} Ending */
 
 /**
  * @param {string[]} args
- * @param {number} limitMinutes
  * @returns {Promise<Ending>}
  */
-function runVitest(args, limitMinutes) {
+function runVitest(args) {
   const vitest = 'node_modules/vitest/vitest.mjs';
   let hung = false;
   const child = spawn(process.execPath, [vitest, 'run', ...args], {
@@ -57,20 +50,21 @@ function reportDevServer(report) {
   );
 }
 
-const [name = '', ...rest] = process.argv.slice(2);
-const suite = suites[name] ?? { projects: [name], limitMinutes: 30 };
-if (name === '') {
-  console.error(`usage: node scripts/test.js ${Object.keys(suites).join('|')}|PROJECT [vitest arguments]`);
-  process.exit(64);
-}
+const hidesEtcd = process.argv.includes('--without-etcd');
+const args = process.argv.slice(2).filter((arg) => arg !== '--without-etcd');
+const hasPath = args[0]?.startsWith('-') === false;
+const { project: named } = parseArgs({
+  args,
+  options: { project: { type: 'string', multiple: true } },
+  strict: false,
+}).values;
 
 process.chdir(fileURLToPath(new URL('..', import.meta.url)));
-const hidesEtcd = suite.projects.includes('smoke') && rest.includes('--without-etcd');
-const reportPath = `test-results/${hidesEtcd ? 'without-etcd' : name}.json`;
+const reportPath = `test-results/${hidesEtcd ? 'without-etcd' : (named?.join('-') ?? 'test')}.json`;
 mkdirSync('test-results', { recursive: true });
 rmSync(reportPath, { force: true });
 
-const missingEtcd = name === 'test' && !hidesEtcd ? ensureEtcd() : undefined;
+const missingEtcd = !named && !hidesEtcd ? ensureEtcd() : undefined;
 if (missingEtcd !== undefined && isCi) {
   console.log(`failed: CI is set, so the smoke tests need a real etcd. ${missingEtcd}`);
   console.log(lastLine(failedRun));
@@ -81,20 +75,14 @@ process.env['SMOKE_TEST_SERVER'] = usesDevServer ? 'dev' : 'etcd';
 if (usesDevServer)
   process.env['PATH'] = [resolve('test/support/fixtures/without-etcd'), process.env['PATH']].join(delimiter);
 
-const folders = name === 'fast' ? testFoldersOf(changedFiles()) : [];
-if (folders.length > 0) console.log(`changed: ${folders.join(' ')}`);
-
-const reporters = ['--reporter=minimal', '--reporter=./scripts/skip-reasons.js', '--reporter=json'];
-const ending = await runVitest(
-  [
-    ...suite.projects.flatMap((project) => ['--project', project]),
-    ...reporters,
-    `--outputFile.json=${reportPath}`,
-    ...folders,
-    ...rest.filter((arg) => !hidesEtcd || arg !== '--without-etcd'),
-  ],
-  suite.limitMinutes,
-);
+const projects = hasPath ? [...quick, ...slow, ...(usesDevServer ? [] : cluster)] : quick;
+const reporters = ['--reporter=minimal', '--reporter=./scripts/reporter.js', '--reporter=json'];
+const ending = await runVitest([
+  ...(named ? [] : projects.map((project) => `--project=${project}`)),
+  ...reporters,
+  `--outputFile.json=${reportPath}`,
+  ...args,
+]);
 
 const report = readReport(reportPath);
 let sum = tally(report);
@@ -102,7 +90,7 @@ printSkips(report);
 if (usesDevServer) reportDevServer(report);
 if (missingEtcd !== undefined) console.log(missingEtcd);
 const reason = ending.hung
-  ? `still running after ${suite.limitMinutes} minutes`
+  ? `still running after ${limitMinutes} minutes`
   : failureReason(sum, ending.exitedWell);
 if (reason !== undefined) {
   console.log(`failed: ${reason}`);

@@ -22,7 +22,7 @@ const chromium = 'node scripts/ensure-chromium.js';
 
 /** @type {Map<string, Part>} */
 const parts = new Map([
-  ['without-etcd', { setup: [], command: 'node scripts/test.js smoke --without-etcd' }],
+  ['without-etcd', { setup: [], command: 'node scripts/test.js --project=smoke --without-etcd' }],
   ['site', { setup: [chromium, 'npm run docs'] }],
   ['dashboard', { setup: [etcd, chromium] }],
   ['etcd-versions', { setup: [etcd, newerEtcd] }],
@@ -34,7 +34,7 @@ const parts = new Map([
   ['chaos-rig', { setup: [etcd, chaosTools] }],
   ['outages', { setup: [] }],
   ['simulation', { setup: [newerEtcd, chaosTools], command: 'npm run simulate --', report: 'simulate' }],
-  ['mutants', { setup: [], command: 'npm run test:mutants --' }],
+  ['mutants', { setup: [], command: 'node --disable-warning=ConclaveWarning scripts/evidence.js mutants' }],
 ]);
 
 const usage = `Usage:
@@ -61,7 +61,11 @@ function succeeds(command, filters = []) {
  * @param {Part} part
  * @param {string[]} filters
  */
-function runPart(name, { setup, command = `node scripts/test.js ${name}`, report = name }, filters) {
+function runPart(
+  name,
+  { setup, command = `node scripts/test.js --project=${name}`, report = name },
+  filters,
+) {
   const started = Date.now();
   const reportPath = `test-results/${report}.json`;
   rmSync(reportPath, { force: true });

@@ -63,4 +63,4 @@ jobs:
         with:
           node-version: ${{ matrix.node }}
       - run: npm ci
-      - run: npm run test:unit
+      - run: npm test -- test/ --without-etcd

@@ -21,7 +21,8 @@ jobs:
       - name: Check that the tag matches package.json
         run: test "$GITHUB_REF_NAME" = "v$(node --print 'require("./package.json").version')"
       - run: npm ci
-      - run: npm run test:unit
+      - run: npm run check
+      - run: npm test -- test/ --without-etcd
       # npm rejects the provenance unless this field names the repository that runs the workflow.
       - name: Set the repository field
         run: npm pkg set repository.type=git "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"

@@ -1,5 +1,5 @@
 // Installs the package from a fresh clone, which has neither `dist` nor `node_modules`. Each installation builds
-// it, which uses a full core for 30 seconds, so this is not part of `npm test`.
+// it after installing all devDependencies, so this is part of `verify`.
 import { cpSync, existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';

@@ -36,9 +36,11 @@ export interface ProgramOptions {
  */
 export function run(program: string, args: readonly string[], options: ProgramOptions): Promise<string> {
   const { cwd, env = {}, timeoutMs = 30_000 } = options;
+  // vitest.config.ts hides these certificates from all other programs.
+  const hidden = program === 'npm' && process.env['NPM_EXTRA_CA_CERTS'];
   const settings = {
     cwd,
-    env: { ...process.env, ...env },
+    env: { ...process.env, ...(hidden && { NODE_EXTRA_CA_CERTS: hidden }), ...env },
     timeout: timeoutMs,
     killSignal: 'SIGKILL',
   } as const;

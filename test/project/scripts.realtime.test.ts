@@ -79,6 +79,7 @@ describe('the server of the smoke tests', () => {
     import { writeFileSync } from 'node:fs';
     const usable = ['etcd', 'etcdctl'].filter((program) => spawnSync(program).status === 0);
     console.log('server=' + process.env.SMOKE_TEST_SERVER, 'usable=' + usable);
+    if (process.env.SHOW) console.log(process.argv.flatMap((arg) => arg.split('--project=')[1] ?? []).join());
     const path = process.argv.find((arg) => arg.startsWith('--outputFile')).split('=')[1];
     writeFileSync(path, '${JSON.stringify({ testResults })}');`,
   );
@@ -93,38 +94,45 @@ describe('the server of the smoke tests', () => {
     });
   }
 
-  it.each(['test', 'cluster'])(
-    'is the installed etcd in the suite %s, whatever the environment selects',
-    async (suite) => {
-      const output = await script(`test.js ${suite}`, ['etcd', 'etcdctl'], { SMOKE_TEST_SERVER: 'dev' });
+  it.each(['test.js', 'test.js --project=etcd'])(
+    'is the installed etcd in %s, whatever the environment selects',
+    async (command) => {
+      const output = await script(command, ['etcd', 'etcdctl'], { SMOKE_TEST_SERVER: 'dev' });
       expect(output).toBe('server=etcd usable=etcd,etcdctl\n2 passed, 0 failed\n');
     },
   );
 
   it.each(['', 'false', '0'])('is the dev server if etcd is missing and CI is "%s"', async (CI) => {
-    expect(await script('test.js test', [], { CI })).toMatch(
+    expect(await script('test.js', [], { CI })).toMatch(
       /^server=dev .* 1 smoke .*dev server.*apt-get.*brew.*releases\n2 passed, 0 failed\n$/s,
     );
   });
 
   it('is the dev server if only etcdctl is missing', async () => {
-    expect(await script('test.js test', ['etcd'])).toMatch(/^server=dev .*find etcdctl/s);
+    expect(await script('test.js', ['etcd'])).toMatch(/^server=dev .*find etcdctl/s);
   });
 
   it('is the dev server with --without-etcd, which hides the installed etcd, even in CI', async () => {
-    const output = await script('test.js test --without-etcd', ['etcd', 'etcdctl'], { CI: 'true' });
+    const output = await script('test.js --without-etcd', ['etcd', 'etcdctl'], { CI: 'true' });
     expect(output).toMatch(/^server=dev usable=\n.*dev server.*\n2 passed, 0 failed\n$/);
   });
 
+  it.each([
+    ['test.js -t lock', 'unit,isolated,smoke'],
+    ['test.js lock', 'unit,isolated,smoke,slow,realtime,etcd,serial'],
+    ['test.js lock --without-etcd', 'unit,isolated,smoke,slow,realtime'],
+    ['test.js lock --project=serial', 'serial'],
+  ])('decides, with the arguments, what runs: %s runs %s', async (command, projects) => {
+    expect(await script(command, ['etcd', 'etcdctl'], { SHOW: '1' })).toContain(`\n${projects}\n`);
+  });
+
   it('must be etcd in CI', async () => {
-    await expect(script('test.js test', [], { CI: 'true' })).rejects.toThrow(
-      /apt-get.*\n0 passed, 1 failed\n$/s,
-    );
+    await expect(script('test.js', [], { CI: 'true' })).rejects.toThrow(/apt-get.*\n0 passed, 1 failed\n$/s);
   });
 
   it('does not replace a missing etcd for other commands', async () => {
     await expect(script('ensure-etcd.js', [])).rejects.toThrow('apt-get');
-    expect(await script('test.js cluster', [])).toMatch(/^server=etcd /);
+    expect(await script('test.js --project=etcd', [])).toMatch(/^server=etcd /);
   });
 });
 

@@ -14,7 +14,8 @@ for (const path of ['package.json', 'scripts'])
 const fakeProgram = `#!/bin/sh
 case "$*" in
   *--without-etcd*) report=without-etcd ;;
-  'scripts/test.js '* | 'run simulate'* | 'run test:mutants'*) report=\${2#test:} ;;
+  *'evidence.js mutants'*) report=mutants ;;
+  'scripts/test.js '* | 'run simulate'*) report=\${2#--project=} ;;
   *) report=setup ;;
 esac
 echo '{"testResults":[{"assertionResults":[{"status":"passed"}'"$MORE"']}]}' > test-results/$report.json
@@ -40,12 +41,12 @@ describe('npm run verify', () => {
 
   it('passes filters to a part', async () => {
     expect(await verify(['mutants', 'src/lock', 'src/core/hold'])).toContain(
-      'test:mutants -- src/lock src/core/hold\n',
+      'evidence.js mutants src/lock src/core/hold\n',
     );
   });
 
   it('fails if a part fails outside its tests, and still runs the others', async () => {
-    await expect(verify(['site', 'mutants'], { FAIL: 'test.js site' })).rejects.toThrow(
+    await expect(verify(['site', 'mutants'], { FAIL: '--project=site' })).rejects.toThrow(
       /\n2 passed, 1 failed\n$/,
     );
   });
@@ -71,7 +72,7 @@ describe('npm run verify', () => {
 });
 
 describe('the two levels of checks', () => {
-  const ciProjects = ['unit', 'isolated', 'realtime', 'smoke', 'etcd', 'serial'];
+  const ciProjects = ['unit', 'isolated', 'smoke', ...read('.ci/run').match(/(?<=--project=)\w+/g)!];
   const files = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.test.ts'))
     .map((name) => `test/${name}`);

@@ -1,2 +1,0 @@
-export function changedFiles(): string[];
-export function testFoldersOf(files: readonly string[]): string[];
