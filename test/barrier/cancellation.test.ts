@@ -68,7 +68,7 @@ interface Case {
 
 /** @returns the results of both parties, or undefined if the call had ended before the point */
 async function interruptAt({ scenario, mode, lagMs }: Case, points: Points, nth: number) {
-  await using world = await World.open();
+  await using world = await World.open({ trace: false });
   const [client, other] = [await opened(world, ttlMs), await opened(world, ttlMs)];
   const [mine, theirs]: [Log, Log] = [[], []];
   const stop = new AbortController();
@@ -134,7 +134,7 @@ async function inside(world: World) {
 describe('a party that stops waiting to leave', () => {
   // guarantees.md: barrier-close
   it('completes the round if it closes as the last party inside #barrier-last-closes', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { a, mine, theirs } = await inside(world);
     const leaving = theirs.leave();
     await world.settle();
@@ -146,7 +146,7 @@ describe('a party that stops waiting to leave', () => {
   });
 
   it('completes the round if no other party has noticed that all have left', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { a, b, mine, theirs } = await inside(world);
     const leaving = theirs.leave();
     await world.settle();
@@ -156,7 +156,7 @@ describe('a party that stops waiting to leave', () => {
   });
 
   it('deletes the outcome even if a party of the next round has arrived', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { a, b, mine, theirs } = await inside(world);
     const next = theirs
       .leave()
@@ -171,7 +171,7 @@ describe('a party that stops waiting to leave', () => {
   });
 
   it('accepts an outcome that is written while its own is in flight #barrier-leave-once', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { a, mine, theirs } = await inside(world);
     world.delayRequest(a, { method: 'txn', where: isProposal, ms: 1_000, isSilent: true });
     const leaving = mine.leave({ timeoutMs: 10 });
@@ -181,7 +181,7 @@ describe('a party that stops waiting to leave', () => {
   });
 
   it.each(networkFaults)('breaks the round once with a request %s #barrier-leave-late', async (_, inject) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { a, mine, theirs } = await inside(world);
     const fault = inject(world, a, { method: 'txn', where: isProposal });
 
@@ -209,7 +209,7 @@ describe('a party that closes before it sees the round trip', () => {
 
   // guarantees.md: barrier-close
   it('runs its callback with an aborted signal, and close waits for it', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { a, running, leaving } = await tripUnseen(world, async ({ signal }, client) => {
       const reason: unknown = signal.reason;
       await world.sleep(client, 2_000);
@@ -227,14 +227,14 @@ describe('a party that closes before it sees the round trip', () => {
   });
 
   it('can await close in that callback', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { a, leaving } = await tripUnseen(world, (_, client) => client.close());
     await world.run(a.close(), { limitMs: 1_000 });
     expect(await world.run(leaving.promise)).toBeUndefined();
   });
 
   it('does not start its callback after close has returned', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await opened(world, ttlMs);
     const own = await client.withSession();
     const stuck = own.mutex('m').run(() => world.sleep(client, 1_000)); // keeps the session alive

@@ -101,7 +101,7 @@ describe.each(arrivals)('a retry at a %s barrier', (kind, arriveAt) => {
 
   // guarantees.md: barrier-retry
   it.each(Object.entries(rejections))('counts once after %s #barrier-retry', async (_, reject) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await opened(world, ttlMs);
     await reject(world, client);
     await expectToWaitForAnother(world, client);
@@ -109,7 +109,7 @@ describe.each(arrivals)('a retry at a %s barrier', (kind, arriveAt) => {
   });
 
   it('fences the lease extension that requested the ticket', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await world.client({ sessionTtlMs: ttlMs, keysPerLease: 1 });
     await client.mutex('fills the first lease').acquire();
     world.delayRequest(client, { method: 'txn', where: isEntry, ms: 0.9 * ttlMs, isSilent: true });
@@ -119,7 +119,7 @@ describe.each(arrivals)('a retry at a %s barrier', (kind, arriveAt) => {
 
   it.each(networkFaults)('counts once with a removal %s', async (_, inject) => {
     for (const where of [isFence, isEviction]) {
-      await using world = await World.open();
+      await using world = await World.open({ trace: false });
       const client = await opened(world, ttlMs);
       await rejectBySessionLoss(world, client);
       const fault = inject(world, client, { method: 'txn', where });
@@ -129,7 +129,7 @@ describe.each(arrivals)('a retry at a %s barrier', (kind, arriveAt) => {
   });
 
   it('breaks no round, and leaves the locks of the lost session their margin', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const [client, other] = [await opened(world, ttlMs), await opened(world, ttlMs)];
     await client.mutex('m').acquire();
     const waiting = arrive(other, {}, 3);
@@ -146,7 +146,7 @@ describe.each(arrivals)('a retry at a %s barrier', (kind, arriveAt) => {
 
   it('keeps its record while the lease exists, and no longer', async () => {
     for (const laterMs of [0, ttlMs]) {
-      await using world = await World.open();
+      await using world = await World.open({ trace: false });
       const client = await opened(world, ttlMs);
       await rejectBySessionLoss(world, client);
       await world.advance(laterMs);
@@ -159,7 +159,7 @@ describe.each(arrivals)('a retry at a %s barrier', (kind, arriveAt) => {
   });
 
   it('sends no extra request after a confirmed withdrawal', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await opened(world, ttlMs);
     await arrive(client, { timeoutMs: 0 });
     const before = world.calls(client).length;
@@ -172,7 +172,7 @@ describe('a double barrier', () => {
   const barrier = (client: Conclave, parties = 2) => client.doubleBarrier('b', { parties });
 
   it('is not blocked by the ticket of its own rejected leave', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await opened(world, ttlMs);
     const entry = await barrier(client, 1).enter({ id: 'a' });
     await loseSession(world, client);
@@ -186,7 +186,7 @@ describe('a double barrier', () => {
   });
 
   it('keeps the ticket of a call that gives up after the trip', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const [client, other] = [await opened(world, ttlMs), await opened(world, ttlMs)];
     const entering = barrier(client).enter({ timeoutMs: 100 });
     await world.settle();
@@ -201,7 +201,7 @@ describe('a double barrier', () => {
   });
 
   it('starts no callback after a suspension that outlasted the lease #barrier-doubt', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const [client, other] = [await opened(world, ttlMs), await opened(world, ttlMs)];
     let hasRun = false;
     const running = outcome(barrier(client).run(() => (hasRun = true)));
@@ -218,7 +218,7 @@ describe('a double barrier', () => {
   });
 
   it('starts no callback after another one computed past the deadline #barrier-deadline', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { transport, runtime } = world.peer();
     let computedMs = 0;
     const now = runtime.now.bind(runtime);
@@ -236,7 +236,7 @@ describe('a double barrier', () => {
   });
 
   it('enters and leaves with a session in doubt, even if the timeout passes', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await opened(world, ttlMs);
     world.delayReply(client, { method: 'keepAlive', ms: 500 });
     world.jumpWall(client, ttlMs);
@@ -248,7 +248,7 @@ describe('a double barrier', () => {
 it.each(networkFaults)(
   'a latch counts a retry with its id once after an outage and a request %s',
   async (_, inject) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await opened(world, ttlMs);
     const latch = () => client.latch('l', { count: 3 });
     await latch().arrive('other');

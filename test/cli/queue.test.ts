@@ -1,4 +1,4 @@
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { findCommand } from '../../src/cli/commands.js';
 import { queueRetry } from '../../src/cli/commands/queue/dead.js';
 import { queuePush } from '../../src/cli/commands/queue/push.js';
@@ -9,6 +9,8 @@ import { usageErrorOf } from './usage-error.js';
 
 describe('queue push', () => {
   it('defaults to an empty string as the value', async () => {
+    const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true); // it warns if stdin is a pipe
+    onTestFinished(() => write.mockRestore());
     expect(await queuePush.prepare(['q'])).toMatchObject({ name: 'q', value: '', jobFor: { options: {} } });
   });
 

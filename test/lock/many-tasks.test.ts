@@ -15,7 +15,7 @@ const several = [
 it.each(several)(
   '300 tasks of one process on %s use only a few tickets at a time',
   async (_, of, waitQueue) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await opened(world, 60_000);
     world.latency(client, { requestMs: 1, replyMs: 1 });
     const before = world.calls(client).length;
@@ -37,7 +37,7 @@ it.each(several)(
 );
 
 it('200 concurrent readers all succeed with tryAcquire', async () => {
-  await using world = await World.open();
+  await using world = await World.open({ trace: false });
   const client = await opened(world, 60_000);
   world.latency(client, { requestMs: 5, replyMs: 5 });
   const before = world.calls(client).length;
@@ -53,7 +53,7 @@ it('200 concurrent readers all succeed with tryAcquire', async () => {
 });
 
 it('the last semaphore task with a ticket passes its position to the next local task when it times out', async () => {
-  await using world = await World.open();
+  await using world = await World.open({ trace: false });
   const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
   const acquired = await other.semaphore('s', { limit: 2 }).acquire({ permits: 2 });
   const semaphore = client.semaphore('s');
@@ -76,7 +76,7 @@ it('the last semaphore task with a ticket passes its position to the next local 
 });
 
 it('tryAcquire returns undefined immediately if other local tasks are waiting', async () => {
-  await using world = await World.open();
+  await using world = await World.open({ trace: false });
   const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
   await using acquired = await other.semaphore('s', { limit: 2 }).acquire({ permits: 2 });
   const stop = new AbortController();
@@ -95,7 +95,7 @@ it('tryAcquire returns undefined immediately if other local tasks are waiting', 
 
 it('a failed or released attempt leaves no local queue behind', async () => {
   const of = vi.spyOn(LocalQueues.prototype, 'of');
-  await using world = await World.open();
+  await using world = await World.open({ trace: false });
   const client = await opened(world);
   await (await client.semaphore('s', { limit: 1 }).tryAcquire())?.release();
   await (await client.rwLock('r').read.tryAcquire())?.release();

@@ -134,7 +134,7 @@ describe.each(Object.entries(calls))('%s with a signal', (_, call) => {
 
 describe('an aborted enqueue', () => {
   it('is omitted from a transaction that waits for a session, and the others are not', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     await (await world.client()).queue('q').enqueue(0); // the first transaction on a new queue is always rebuilt
     const client = await world.client();
     const queue = client.queue('q');
@@ -151,7 +151,7 @@ describe('an aborted enqueue', () => {
   });
 
   it('has an unknown outcome while its transaction is in flight, which still serves the others', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await world.client();
     const queue = client.queue('q');
     await queue.enqueue(0);
@@ -168,7 +168,7 @@ describe('an aborted enqueue', () => {
   });
 
   it('has an unknown outcome after the first of its transactions, and sends no more', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await world.client();
     const queue = client.queue('q', { maxSize: 1_000 });
     await queue.enqueue(0);
@@ -190,7 +190,7 @@ describe('an aborted enqueue', () => {
     ['earlier', 0],
     ['later', 1],
   ])('does not take the place of another replacement if it is the %s one', async (_, at) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const queue = (await world.client()).queue('q');
     const { signal, abort } = abortable();
 
@@ -214,7 +214,7 @@ describe('an aborted enqueue', () => {
 
 describe('an abort', () => {
   it('rejects a call that waits for an earlier one, and fails no later one, whatever its reason', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await world.client();
     const queue = client.queue('q');
     await queue.enqueue(0, { id: 'a' });
@@ -235,7 +235,7 @@ describe('an abort', () => {
   });
 
   it('of a receive that does not wait returns the claimed job without using an attempt', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await world.client();
     const queue = client.queue('q');
     await queue.enqueue(0);

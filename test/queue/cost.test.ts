@@ -35,7 +35,7 @@ async function ready(world: World): Promise<Conclave> {
 
 /** Measures the virtual time that `processes` need to complete `jobs`, with 2 ms per round trip. */
 async function timeToProcess(jobs: number, processes: number, concurrency: number): Promise<number> {
-  await using world = await World.open();
+  await using world = await World.open({ trace: false });
   const clients = await Promise.all(Array.from({ length: processes }, () => world.client()));
   await clients[0]!.queue('q').enqueueAll(Array.from({ length: jobs }, (_, value) => ({ value })));
   for (const client of clients) world.latency(client, { requestMs: 1, replyMs: 1 });
@@ -52,7 +52,7 @@ async function timeToProcess(jobs: number, processes: number, concurrency: numbe
 
 describe('the cost of queue operations', () => {
   it('concurrent enqueues share one round trip', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await ready(world);
     const queue = client.queue('q');
 
@@ -66,7 +66,7 @@ describe('the cost of queue operations', () => {
   });
 
   it('an enqueue takes at most two round trips when other producers add to the same backlog', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const [client, other] = [await ready(world), await world.client()];
     const requests: number[] = [];
 
@@ -81,7 +81,7 @@ describe('the cost of queue operations', () => {
   });
 
   it('a job takes four requests from enqueue to ack, or 0.3 in a batch of fifty', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await ready(world);
     const queue = client.queue('q');
     await queue.enqueue('x');
@@ -102,7 +102,7 @@ describe('the cost of queue operations', () => {
   });
 
   it('a worker that processes jobs sequentially sends one request per job', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await ready(world);
     const queue = client.queue('q');
     await queue.enqueueAll(Array.from({ length: 100 }, (_, value) => ({ value })));
@@ -158,7 +158,7 @@ describe('the cost of queue operations', () => {
   });
 
   it('concurrent receives share two round trips and one commit, and an ack takes one of each', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await ready(world);
     const queue = client.queue('q');
     await queue.enqueueAll(Array.from({ length: 17 }, (_, value) => ({ value })));
@@ -192,7 +192,7 @@ describe('the cost of queue operations', () => {
   });
 
   it('a job takes four round trips from enqueue to ack, or seven in a group', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await ready(world);
     const queue = client.queue('q');
     const roundTrip = async (options: EnqueueOptions): Promise<void> => {
@@ -207,7 +207,7 @@ describe('the cost of queue operations', () => {
   });
 
   it('concurrent enqueues into one group cost little more than without a group', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await ready(world);
     const queue = client.queue('q');
 
@@ -221,7 +221,7 @@ describe('the cost of queue operations', () => {
 
   // etcd-setup.md: etcd-setup
   it('a waiting worker writes nothing and reads only periodically', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await ready(world);
     const receiving = client.queue('q').receive();
     await world.advance(1_000);
@@ -238,7 +238,7 @@ describe('the cost of queue operations', () => {
   });
 
   it('one job causes only one claim among many waiting workers', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const clients = await Promise.all(Array.from({ length: 20 }, () => world.client()));
     const producer = await world.client();
     const receiving = [];
@@ -264,7 +264,7 @@ describe('the cost of queue operations', () => {
   });
 
   it('a search scans at most twice as many jobs as it needs once it knows their density', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await world.client();
     for (let i = 0; i < 200; i++) await client.queue('q').enqueue(i);
     const search = new Search(client.store, new QueueLayout('conclave', 'q').ready);
@@ -296,7 +296,7 @@ describe('the cost of queue operations', () => {
 
   it('the number of keys that etcd scans does not grow with the backlog', async () => {
     const walkedAt = async (backlog: number): Promise<{ enqueue: number; claim: number }> => {
-      await using world = await World.open();
+      await using world = await World.open({ trace: false });
       const client = await ready(world);
       const queue = client.queue('q');
       for (let put = 0; put < backlog; put += 1_000) {

@@ -7,7 +7,7 @@ import { completeAll } from './pair.js';
 
 describe('the order of a lane', () => {
   it('matches the order of non-overlapping calls, with many producers, many workers and moving floors', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const clients = await Promise.all(Array.from({ length: 4 }, () => world.client()));
     const [observer] = clients;
     /** The logical time at which each enqueue started and finished. */
@@ -57,7 +57,7 @@ describe('the order of a lane', () => {
 });
 
 it('the order holds for a producer whose last known revision is stale, at the cost of one more request #queue-15', async () => {
-  await using world = await World.open();
+  await using world = await World.open({ trace: false });
   const [one, other] = [await world.client(), await world.client()];
   await one.queue('q').enqueue(0);
   await other.queue('q').enqueue(1);
@@ -72,7 +72,7 @@ it('the order holds for a producer whose last known revision is stale, at the co
 
 describe('a job that is returned to the queue', () => {
   it('is delivered next, ahead of a backlog and in order with the other returned jobs', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const [worker, client] = [await world.client(), await world.client()];
     const queue = client.queue('q');
     await queue.enqueueAll([{ value: 'a' }, { value: 'b' }]);
@@ -96,7 +96,7 @@ describe('a job that is returned to the queue', () => {
   });
 
   it('is delivered next even if the floor has moved past its position #queue-16', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await world.client();
     const queue = client.queue('q');
     await queue.enqueue('long', { id: 'z' });

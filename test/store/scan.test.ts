@@ -36,7 +36,7 @@ describe('scan', () => {
   it.each(Object.entries(shapes))(
     'makes etcd visit each key a bounded number of times: %s',
     async (name, keyOf) => {
-      await using world = await World.open();
+      await using world = await World.open({ trace: false });
       const count = 8_000;
       await fill(world, ['k.', 'k0', ...Array.from({ length: count }, (_, i) => keyOf(i))]);
 
@@ -49,7 +49,7 @@ describe('scan', () => {
   );
 
   it('stays within a range whose ends are not a prefix', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     await fill(
       world,
       Array.from({ length: 2_000 }, (_, i) => `k/${i}`),

@@ -19,7 +19,7 @@ import { World } from '../../src/testing/index.js';
 const times = <T>(length: number, make: (i: number) => T): T[] => Array.from({ length }, (_, i) => make(i));
 
 async function worldWith(maxTxnOps: number): Promise<World> {
-  const world = await World.open();
+  const world = await World.open({ trace: false });
   world.engine.maxTxnOps = maxTxnOps;
   return world;
 }
@@ -49,7 +49,7 @@ it('keeps a top-level put when it nests puts, because older servers check only t
 });
 
 it('does not lower the estimate for a transaction that exceeds the default limit', async () => {
-  await using world = await World.open();
+  await using world = await World.open({ trace: false });
   const { store } = await world.client();
   await expect(store.txn({ then: times(129, (i) => get(`k${i}`)) })).rejects.toThrow(InvalidRequestError);
   expect(store.txnLimit.maxOps).toBe(128);

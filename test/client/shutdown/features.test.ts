@@ -28,7 +28,7 @@ describe.each(Object.entries(workers))('a worker (%s)', (_, start) => {
   it('runs every job once, whenever the shutdown starts', async () => {
     const warnings = collectWarnings();
     for (let delayMs = 0; delayMs < 150; delayMs += 13) {
-      await using world = await World.open();
+      await using world = await World.open({ trace: false });
       const [client, successor] = [await world.client(), await world.client()];
       const ids = ['a', 'b', 'c', 'd', 'e', 'f'];
       for (const [i, id] of ids.entries())
@@ -50,7 +50,7 @@ describe.each(Object.entries(workers))('a worker (%s)', (_, start) => {
   });
 
   it('reports a job that is lost during the drain', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await world.client();
     await client.queue('q').enqueue(null);
     const onError = vi.fn();
@@ -68,7 +68,7 @@ describe.each(Object.entries(workers))('a worker (%s)', (_, start) => {
 describe('a queue', () => {
   it('runs each job of a flow once and in order, whenever the shutdown starts', async () => {
     for (let delayMs = 0; delayMs < 150; delayMs += 7) {
-      await using world = await World.open();
+      await using world = await World.open({ trace: false });
       const [client, successor] = [await world.client(), await world.client()];
       await successor.queue('q').enqueueFlow([
         { id: 'a', value: null },
@@ -92,7 +92,7 @@ describe('a queue', () => {
   });
 
   it('runs the occurrences of a schedule once each, also those during the drain', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const [client, successor] = [await world.client(), await world.client()];
     await client.queue('q').schedule('tick', { everyMs: 10_000 });
     const ids: string[] = [];
@@ -110,7 +110,7 @@ describe('a queue', () => {
   });
 
   it('counts an attempt that times out during the drain', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const [client, other] = [await world.client(), await world.client()];
     await client.queue('q').enqueue(null, { timeoutMs: 2_000 });
     const onError = vi.fn();
@@ -124,7 +124,7 @@ describe('a queue', () => {
   });
 
   it('warns of an error that onError throws during the drain', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const warnings = collectWarnings();
     const client = await world.client();
     await client.queue('q').enqueue(null);
@@ -157,7 +157,7 @@ describe('long-running calls', () => {
   }
 
   it.each([0, 25, 500])('resolve if the shutdown starts after %i ms', async (ms) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await world.client();
     world.latency(client, { requestMs: 5, replyMs: 5 });
     const outcomes = startAll(world, client);
@@ -171,7 +171,7 @@ describe('long-running calls', () => {
     ['while they run', {}],
     ['while they run', { keepAlive: 'thread' }],
   ] as const)('resolve within the grace period if etcd fails %s, with %o', async (when, options) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     collectWarnings();
     world.allowKeys('conclave/');
     const client = await world.client(options);
@@ -187,7 +187,7 @@ describe('long-running calls', () => {
 
 describe('a drain', () => {
   it('hands a shard over only after its callback has returned', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const log: string[] = [];
     const own = async (name: string) => {
       const client = await world.client();
@@ -208,7 +208,7 @@ describe('a drain', () => {
   });
 
   it('does not interrupt a callback that starts just as the last one ends', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await world.client();
     const log: string[] = [];
     const work = async ({ signal }: Hold) => {
@@ -224,7 +224,7 @@ describe('a drain', () => {
   });
 
   it('lets the parties of a barrier leave together', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const [client, other] = [await world.client(), await world.client()];
     const runOn = (on: Conclave, ms: number) =>
       outcomeOf(on.doubleBarrier('b', { parties: 2 }).run(({ signal }) => world.sleep(on, ms, { signal })));
@@ -235,7 +235,7 @@ describe('a drain', () => {
   });
 
   it('keeps live configuration current for running jobs', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const [client, other] = [await world.client(), await world.client()];
     const limit = client.config('limit', { fallback: 1 });
     await limit.ready();
@@ -250,7 +250,7 @@ describe('a drain', () => {
   });
 
   it('keeps the queue maintenance, health checks and receive working', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await world.client();
     const queue = client.queue('q');
     const onDrain = async () => {
@@ -264,7 +264,7 @@ describe('a drain', () => {
   });
 
   it('returns a job to the queue that waits for a job that no worker will start', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const warnings = collectWarnings();
     const [client, other] = [await world.client(), await world.client()];
     await client.queue('outer').enqueue(null);
@@ -285,7 +285,7 @@ describe('a drain', () => {
   });
 
   it('acknowledges a job that awaits the shutdown', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const [client, other] = [await world.client(), await world.client()];
     await client.queue('q').enqueue(null);
     await world.run(client.queue('q').work(() => client.shutdown()));
@@ -297,7 +297,7 @@ describe('a drain', () => {
   });
 
   it('of a derived client does not stop its parent', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await world.client();
     await using hold = await client.mutex('m').acquire();
     await world.run((await client.withSession()).shutdown());
@@ -306,7 +306,7 @@ describe('a drain', () => {
   });
 
   it("does not count an attempt that reacts to the stopping signal of the client's parent", async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const [client, other] = [await world.client(), await world.client({ namespace: 'tenant' })];
     const queue = client.inNamespace('tenant').queue('q');
     await queue.enqueue(null);
@@ -330,7 +330,7 @@ describe('onDrain', () => {
   it.each(['another shutdown', 'a listener that closes'])(
     'can use the client although %s came first',
     async (first) => {
-      await using world = await World.open();
+      await using world = await World.open({ trace: false });
       const warnings = collectWarnings();
       const client = await world.client();
       if (first === 'another shutdown') void client.shutdown();
@@ -342,7 +342,7 @@ describe('onDrain', () => {
   );
 
   it('is awaited in full if one promise of its array rejects', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await world.client();
     const onDrain = () => [count(world, client)(), Promise.reject(new Error('flush failed'))];
     await expect(world.run(client.shutdown({ onDrain }))).rejects.toThrow('flush failed');
@@ -351,7 +351,7 @@ describe('onDrain', () => {
   });
 
   it('is awaited, and its error reported, if the client has already shut down', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await world.client();
     await world.run(client.shutdown());
     const onDrain = () => world.sleep(client, 1_000).then(() => Promise.reject(new Error('flush failed')));
@@ -362,7 +362,7 @@ describe('onDrain', () => {
 describe('without a shutdown', () => {
   it('a callback does not start if the client closes right after the grant', async () => {
     for (let turns = 0; turns < 20; turns++) {
-      await using world = await World.open();
+      await using world = await World.open({ trace: false });
       const client = await world.client();
       const closeLater = async () => {
         for (let i = 0; i < turns; i++) await Promise.resolve();
@@ -379,7 +379,7 @@ describe('without a shutdown', () => {
   });
 
   it('a stopped leader rejects with the ClosedError of another client', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const [client, closed] = [await world.client(), await world.client()];
     await closed.close();
     const stop = new AbortController();

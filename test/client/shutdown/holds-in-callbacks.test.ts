@@ -40,7 +40,7 @@ async function exists(world: World, key = '') {
 }
 
 async function open() {
-  const world = await World.open();
+  const world = await World.open({ trace: false });
   world.allowKeys('conclave/');
   return world;
 }

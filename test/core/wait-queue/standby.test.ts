@@ -65,7 +65,7 @@ const isMarking = ({ then: [first] }: RequestTo<'txn'>): boolean =>
 
 describe('in a long wait queue', () => {
   it('only the next waiters watch, and each release admits one immediately', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { waiters, release } = await addWaiters(world, 30);
 
     for (let count = 1; count <= 30; count++) {
@@ -94,7 +94,7 @@ describe('in a long wait queue', () => {
   });
 
   it('a new process wakes the waiters if all that watch have stalled', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { waiters, release } = await addWaiters(world, 30);
     await release(1);
     for (const { client } of [...waiters.slice(1, 12), ...waiters.slice(15)]) world.pause(client);
@@ -107,7 +107,7 @@ describe('in a long wait queue', () => {
   });
 
   it.each([16, 30])('%i waiters bypass stalled ones within a second', async (count) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { waiters, release } = await addWaiters(world, count);
     await world.advance(2_000);
     for (const { client } of waiters.slice(0, 12)) world.pause(client);
@@ -120,7 +120,7 @@ describe('in a long wait queue', () => {
   });
 
   it('the last waiter wakes those ahead when it is admitted first', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { waiters, release } = await addWaiters(world, 16);
     await world.advance(1_000);
     waiters[14]!.stop.abort(); // wakes the last waiter
@@ -136,7 +136,7 @@ describe('in a long wait queue', () => {
   });
 
   it('only the last few waiters check for stalls often', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { waiters } = await addWaiters(world, 40, 1);
     const reads = (): number =>
       waiters.flatMap(({ client }) => world.calls(client)).filter(({ method }) => method === 'get').length;
@@ -151,7 +151,7 @@ describe('in a long wait queue', () => {
 
 describe('a waiter on standby', () => {
   it('is admitted by a higher limit, although the waiters just ahead have stalled', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { waiters, semaphore } = await addWaiters(world, 16);
     for (const { client } of waiters.slice(1, 14)) world.pause(client);
 
@@ -163,7 +163,7 @@ describe('a waiter on standby', () => {
   });
 
   it('is rejected as soon as the limit falls below its permits', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { semaphore } = await addWaiters(world, 13, 3);
     const [heavy] = await join(world, 1, permits(3));
 
@@ -173,7 +173,7 @@ describe('a waiter on standby', () => {
   });
 
   it('is rejected as soon as it is force-released', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { owner, waiters } = await addWaiters(world, 13, 1);
     const { key } = (await storedTickets(world, permitPrefix('s'))).at(-1)!;
 
@@ -185,7 +185,7 @@ describe('a waiter on standby', () => {
   });
 
   it.each(['abort', 'lose their sessions'])('is admitted after all waiters ahead %s', async (mode) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { waiters, release } = await addWaiters(world, 16, 2);
     for (const { stop, client } of waiters.slice(0, 14))
       if (mode === 'abort') stop.abort();
@@ -197,7 +197,7 @@ describe('a waiter on standby', () => {
   });
 
   it('is admitted at the resync if no event arrives', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { waiters, release } = await addWaiters(world, 13);
     const behind = await join(world, 30);
     await world.advance(10_000);
@@ -211,7 +211,7 @@ describe('a waiter on standby', () => {
   });
 
   it('keeps waiting after its watch is compacted', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { waiters, release } = await addWaiters(world, 13);
     world.compactUnderWatches(waiters[12]!.client);
     await world.advance(1_000);
@@ -222,7 +222,7 @@ describe('a waiter on standby', () => {
   });
 
   it('notices a mark from before its watch started', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { semaphore } = await addWaiters(world, 12, 1);
     const slow = await join(world, 1, (client) => {
       world.delayReply(client, { method: 'txn', ms: 200 });
@@ -236,7 +236,7 @@ describe('a waiter on standby', () => {
   });
 
   it.each(networkFaults)('is woken by a mark %s, which is written once #standby-mark', async (_, inject) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { waiters, semaphore } = await addWaiters(world, 13, 1);
     for (const { client } of waiters.slice(1, 12)) world.pause(client);
     const fault = inject(world, waiters[0]!.client, { method: 'txn', where: isMarking });
@@ -254,7 +254,7 @@ describe('a waiter on standby', () => {
 
 describe('a waiter does not stand by', () => {
   it('behind holders that exceed a lowered limit', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { semaphore, release } = await addWaiters(world, 0, 16);
     await release(16);
     const holders = await join(world, 16);
@@ -268,7 +268,7 @@ describe('a waiter does not stand by', () => {
   });
 
   it.each([undefined, 'another'])('behind tickets with the rule %s', async (rule) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { release } = await addWaiters(world, 0);
     await join(world, 13, async (client) => {
       const hold = await client.rwLock('other').read.acquire();
@@ -286,7 +286,7 @@ describe('a waiter does not stand by', () => {
   });
 
   it('in a short wait queue, where no ticket is marked', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { waiters, release } = await addWaiters(world, 11);
     const before = waiters.map(({ client }) => world.calls(client).length);
 

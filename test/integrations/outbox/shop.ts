@@ -24,7 +24,7 @@ export class Shop implements AsyncDisposable {
   rows: OutboxRow[] = [];
 
   static async open(seed = 1): Promise<Shop> {
-    return new Shop(await World.open({ seed }));
+    return new Shop(await World.open({ seed, trace: false }));
   }
 
   private constructor(world: World) {

@@ -201,7 +201,7 @@ describe('behind a backlog', () => {
 });
 
 it('a client whose handlers stop in time writes no interruption marker', async () => {
-  await using world = await World.open();
+  await using world = await World.open({ trace: false });
   const client = await world.client();
   await client.queue('q').enqueueAll(jobsOf(named(3)));
   void client.queue('q').work(recorder(world, client, 5_000).handler);

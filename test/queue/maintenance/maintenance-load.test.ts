@@ -446,7 +446,7 @@ it.each<[string, (queue: Queue, size: number) => Promise<unknown>]>([
 });
 
 it('checks whether a queue is empty only after a minute without use', async () => {
-  await using world = await World.open();
+  await using world = await World.open({ trace: false });
   const client = await world.client();
   const queue = client.queue('q');
   const check = world.delayReply(client, {

@@ -114,7 +114,7 @@ describe('when job outcomes are not retained', () => {
 
   it("maintenance reads the outcome from etcd's history, even if it starts later", async () => {
     for (const isLate of [false, true]) {
-      await using world = await World.open();
+      await using world = await World.open({ trace: false });
       const { maintainer, worker } = await opened(world);
       const queue = worker.queue('q', { keepMs: 0 });
       await worker.queue('q').enqueueFlow(pair);
@@ -128,7 +128,7 @@ describe('when job outcomes are not retained', () => {
   });
 
   it('a dead-letter job that was retried and then acknowledged counts as completed', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { maintainer, worker } = await opened(world);
     const queue = worker.queue('q', { keepMs: 0 });
     await worker.queue('q').enqueueFlow(pair);
@@ -144,7 +144,7 @@ describe('when job outcomes are not retained', () => {
   });
 
   it('a job whose dependency has an unknown outcome is dead-lettered with an explanation instead of running', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { maintainer, worker } = await opened(world);
     const queue = worker.queue('q', { keepMs: 0 });
     await worker.queue('q').enqueueFlow(pair);
@@ -167,7 +167,7 @@ describe('a pending rerun of a running job', () => {
   const record = { v: 1, next: { ...next, backoff: { minMs: 1_000, maxMs: 1_000 } } };
 
   it.each(['ack', 'fail'] as const)('is enqueued once the current run finishes with %s', async (end) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { worker } = await opened(world);
     const queue = worker.queue('q');
     await queue.enqueue('first', { id: 'x' });
@@ -187,7 +187,7 @@ describe('a pending rerun of a running job', () => {
   });
 
   it('is cleared like a waiting job, and the current run continues', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { worker } = await opened(world);
     const queue = worker.queue('q');
     await queue.enqueue('first', { id: 'x' });
@@ -204,7 +204,7 @@ describe('a pending rerun of a running job', () => {
 });
 
 it('a held job that another client or a newer version overwrote does not block other jobs', async () => {
-  await using world = await World.open();
+  await using world = await World.open({ trace: false });
   const { worker } = await opened(world);
   const queue = worker.queue('q');
   await queue.enqueueFlow([
@@ -226,7 +226,7 @@ it('a held job that another client or a newer version overwrote does not block o
 });
 
 it('a completed dependency stays satisfied if its outcome expires before the other dependencies finish', async () => {
-  await using world = await World.open();
+  await using world = await World.open({ trace: false });
   const { maintainer, worker } = await opened(world);
   const queue = worker.queue('q', { keepMs: 10_000 });
   await queue.enqueueFlow([
@@ -246,7 +246,7 @@ it('a completed dependency stays satisfied if its outcome expires before the oth
 });
 
 it('the dependency notes of a canceled job do not apply to a later job with the same id', async () => {
-  await using world = await World.open();
+  await using world = await World.open({ trace: false });
   const { maintainer, worker } = await opened(world);
   const queue = worker.queue('q');
   const flow = [
@@ -275,7 +275,7 @@ it('the dependency notes of a canceled job do not apply to a later job with the 
 });
 
 it('two hundred jobs that depend on one job are released in a few requests', async () => {
-  await using world = await World.open();
+  await using world = await World.open({ trace: false });
   const { maintainer, worker } = await opened(world);
   const queue = worker.queue('q');
   const requests = (): number =>

@@ -70,7 +70,7 @@ describe('only a poison job is dead-lettered', () => {
 });
 
 it('jobs keep running concurrently after a crash that leaves them more than one to spare', async () => {
-  await using world = await World.open();
+  await using world = await World.open({ trace: false });
   await crashWith(world, ['a', 'b', 'c']);
   const client = await world.client();
   const { handler, seen } = recorder(world, client, 5_000);
@@ -104,7 +104,7 @@ describe('a suspect', () => {
   }
 
   it('is passed by later jobs while its process is busy', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     await crashWith(world, ['suspect']);
     const client = await world.client();
     const { handler, seen, startedAt } = recorder(world, client, 20_000);
@@ -120,7 +120,7 @@ describe('a suspect', () => {
   });
 
   it.each([{}, { maxRunning: 2 }])('runs alone in a process that is never idle, with %j', async (options) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     await crashWith(world, ['suspect']);
     const { seen, startedAt } = await busyProcess(world, options);
 
@@ -132,7 +132,7 @@ describe('a suspect', () => {
   });
 
   it('holds up only the process that has reserved it', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     await crashWith(world, ['suspect']);
     const { queue } = await busyProcess(world);
     await untilReserved(world, queue);
@@ -146,7 +146,7 @@ describe('a suspect', () => {
   });
 
   it.each(['cancel', 'pause'])('does not start after a %s while it is reserved', async (call) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     await crashWith(world, ['suspect']);
     const { queue, seen } = await busyProcess(world);
     await untilReserved(world, queue);
@@ -162,7 +162,7 @@ describe('a suspect', () => {
   });
 
   it('keeps its position in its group', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     await crashWith(world, ['suspect'], { group: 'g' });
     const { queue, startedAt } = await busyProcess(world);
     await queue.enqueue(null, { id: 'next', group: 'g', priority: 5 });
@@ -173,7 +173,7 @@ describe('a suspect', () => {
   });
 
   it('lets its group continue if an operator delays it', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     await crashWith(world, ['suspect'], { group: 'g' });
     const { queue, startedAt } = await busyProcess(world);
     await queue.enqueue(null, { id: 'next', group: 'g', priority: 5 });
@@ -186,7 +186,7 @@ describe('a suspect', () => {
   });
 
   it('runs alone in time if an older release recovered it', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { queue, seen } = await busyProcess(world);
     await queue.pause();
     await queue.enqueue(null, { id: 'suspect', priority: 5 });
@@ -201,7 +201,7 @@ describe('a suspect', () => {
   });
 
   it('does not start if an older release has given its group slot to another job #poison-slot', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     await crashWith(world, ['suspect'], { group: 'g' });
     const { queue, seen } = await busyProcess(world);
     await untilReserved(world, queue);
@@ -213,7 +213,7 @@ describe('a suspect', () => {
   });
 
   it.each([{}, { maxRunning: 2 }])('goes to a process that is idle, with %j', async (limit) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     await crashWith(world, ['suspect']);
     const [busy, idle] = [await world.client(), await world.client()];
     const [one, other] = [recorder(world, busy, 50_000), recorder(world, idle, 50_000)];
@@ -228,7 +228,7 @@ describe('a suspect', () => {
   });
 
   it('leaves the other permits to other processes', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     await crashWith(world, ['suspect']);
     const [busy, idle] = [await world.client(), await world.client()];
     const [one, other] = [recorder(world, busy, 50_000), recorder(world, idle, 50_000)];
@@ -244,7 +244,7 @@ describe('a suspect', () => {
   });
 
   it('that waits for another job of its queue is delayed by a minute', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     await crashWith(world, ['parent']);
     const queue = (await world.client()).queue('q', strict);
     const handler = async ({ id }: Delivery) => {
@@ -258,7 +258,7 @@ describe('a suspect', () => {
   });
 
   it('of one queue delays no other job of another queue', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     await crashWith(world, named(3), { name: 'videos' });
     const client = await world.client();
     void client.queue('videos', strict).work(recorder(world, client, 5 * minute).handler, { concurrency: 3 });
@@ -275,7 +275,7 @@ describe('a suspect', () => {
   });
 
   it('starts its batch without waiting for it to fill', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     await crashWith(world, ['suspect']);
     const queue = (await world.client()).queue('q', strict);
     void queue.workBatches(ignore, { maxWaitMs: 30_000 });
@@ -329,7 +329,7 @@ describe('many suspects', () => {
   });
 
   it('do not delay receive', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     await crashWith(world, ['a', 'b']);
     const queue = (await world.client()).queue('q', strict);
 

@@ -93,7 +93,7 @@ function count(world: World, { client }: Worker, matches: typeof isClaim): numbe
 
 describe('the cost of prefetching', () => {
   async function measure(prefetch: number): Promise<{ roundTrips: number; claims: number }> {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     await fill(world, 200);
     const worker = await startWorker(world, { prefetch });
     await advanceUntil(world, () => worker.started.length === 200);
@@ -115,7 +115,7 @@ describe('the cost of prefetching', () => {
     ['all', () => 300],
     ['every other', (value: unknown) => (Number(value) % 2 === 0 ? 300 : 0)],
   ])('nothing is prefetched if %s jobs are slow', async (_, ms) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     await fill(world, 20);
     const worker = await startWorker(world, { ms });
 
@@ -126,7 +126,7 @@ describe('the cost of prefetching', () => {
   });
 
   it('only higher priorities are watched, and only while jobs are prefetched', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const queue = await fill(world, 40, () => ({ priority: 5 }));
     const worker = await busyWorker(world, queue, 100);
     const watched = (): string[] =>
@@ -142,7 +142,7 @@ describe('the cost of prefetching', () => {
 
 describe('prefetched jobs return to the queue', () => {
   it('after 250 ms, so that an idle worker runs them', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const queue = await fill(world, 28);
     const busy = await busyWorker(world, queue, 60_000);
     const idle = await startWorker(world, { prefetch: 0 });
@@ -155,7 +155,7 @@ describe('prefetched jobs return to the queue', () => {
   });
 
   it('and a worker that is busy with a slow job claims no more', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const queue = await fill(world, slowJob + 1);
     const worker = await startWorker(world, { ms: (value) => (value === slowJob ? 60_000 : 0) });
     await world.advance(500);
@@ -169,7 +169,7 @@ describe('prefetched jobs return to the queue', () => {
   });
 
   it('in order, even if the floor has passed them', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     // The ids sort in the opposite order.
     const queue = await fill(world, 40, (value) => ({ id: String(99 - value) }));
     const worker = await busyWorker(world, queue, 60_000);
@@ -184,7 +184,7 @@ describe('prefetched jobs return to the queue', () => {
   });
 
   it.each(['stop', 'close'])('on %s, without using up an attempt', async (mode) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const queue = await fill(world, 40);
     const worker = await busyWorker(world, queue, 60_000);
 
@@ -199,7 +199,7 @@ describe('prefetched jobs return to the queue', () => {
   });
 
   it('when the queue is paused', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const queue = await fill(world, 40);
     const worker = await busyWorker(world, queue, 50);
 
@@ -215,7 +215,7 @@ describe('prefetched jobs return to the queue', () => {
   });
 
   it('when a job of higher priority arrives', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const queue = await fill(world, 40);
     const worker = await busyWorker(world, queue, 50);
 
@@ -227,7 +227,7 @@ describe('prefetched jobs return to the queue', () => {
   });
 
   it('when the priority that they follow gets another job', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const queue = await fill(world, 40, (value) => ({ priority: value <= slowJob ? 5 : 0 }));
     const worker = await busyWorker(world, queue, 50);
     expect(await queue.get('21')).toMatchObject({ state: 'running' });
@@ -240,7 +240,7 @@ describe('prefetched jobs return to the queue', () => {
   });
 
   it('if the process was blocked for 250 ms, and could not notice a pause', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const queue = await fill(world, 40);
     const worker = await busyWorker(world, queue, 50);
     world.pause(worker.client);
@@ -255,7 +255,7 @@ describe('prefetched jobs return to the queue', () => {
   });
 
   it('within 250 ms of a pause that no watch reports', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const queue = await fill(world, 40);
     const worker = await busyWorker(world, queue, 260);
     world.lagWatches(worker.client, 5_000);
@@ -270,7 +270,7 @@ describe('prefetched jobs return to the queue', () => {
 
 describe('a prefetched job has not started', () => {
   it('so it does not start once it is canceled', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const queue = await fill(world, 40);
     const worker = await busyWorker(world, queue, 50);
 
@@ -283,7 +283,7 @@ describe('a prefetched job has not started', () => {
   });
 
   it('so it does not start once it has expired', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const queue = await fill(world, 40, (value) => (value === 22 ? { expiresAt: 1_700_000_000_150 } : {}));
     const worker = await busyWorker(world, queue, 200);
 
@@ -295,7 +295,7 @@ describe('a prefetched job has not started', () => {
   });
 
   it('so its timeout is not running', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const queue = await fill(world, 40, (value) => (value > slowJob ? { timeoutMs: 10 } : {}));
     const worker = await busyWorker(world, queue, 100);
 
@@ -306,7 +306,7 @@ describe('a prefetched job has not started', () => {
   });
 
   it('so it does not start while the session is in doubt', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const queue = await fill(world, 40);
     const worker = await busyWorker(world, queue, 100);
     world.staleTerms(worker.client);
@@ -322,7 +322,7 @@ describe('a prefetched job has not started', () => {
   });
 
   it('so it does not start under a lost claim #prefetch-lost', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const queue = await fill(world, 40);
     const worker = await busyWorker(world, queue, 100);
 
@@ -338,7 +338,7 @@ describe('a prefetched job has not started', () => {
 
 describe('settling in the background', () => {
   it('is limited to `prefetch` jobs', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     await fill(world, 100);
     const unsettled = new Set<Delivery>();
     let peak = 0;
@@ -364,7 +364,7 @@ describe('settling in the background', () => {
   });
 
   it('ends before `work` returns', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const queue = await fill(world, 1);
     const onStart = (): void =>
       void world.delayRequest(worker.client, { method: 'txn', where: isSettlement, ms: 500 });
@@ -377,7 +377,7 @@ describe('settling in the background', () => {
   });
 
   it('reports failed handlers and failed settlements', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     await fill(world, 40, () => ({ attempts: 1 }));
     const onStart = ({ value, key, attempt }: Delivery): void => {
       if (value === 10) throw new Error('no');
@@ -396,7 +396,7 @@ describe('settling in the background', () => {
 describe('prefetching with other features', () => {
   it('a worker that stops while its claim is in flight leaves no job running', async () => {
     for (let ms = 0; ms < 6; ms++) {
-      await using world = await World.open();
+      await using world = await World.open({ trace: false });
       const queue = await fill(world, 60);
       const worker = await startWorker(world, { concurrency: 2 });
       await advanceUntil(world, () => worker.started.length >= 20);
@@ -411,7 +411,7 @@ describe('prefetching with other features', () => {
   });
 
   it('the jobs of a group run in order', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     await fill(world, 60, (value) => ({ group: `g${value % 6}` }));
     const worker = await startWorker(world, { concurrency: 2, ms: (value) => Number(value) % 3 });
 
@@ -423,7 +423,7 @@ describe('prefetching with other features', () => {
   });
 
   it('only the poison job is dead-lettered', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const queue = await fill(world, 40);
 
     for (let crashes = 0; crashes < 3; crashes++) {
@@ -441,7 +441,7 @@ describe('prefetching with other features', () => {
   });
 
   it('a job in a newer format is reported, and the other jobs run', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const queue = await fill(world, 40);
     await world.store.put('conclave/queue/q/job/20', JSON.stringify({ v: 2 }));
     const worker = await startWorker(world);
@@ -462,7 +462,7 @@ describe('prefetching with other features', () => {
     [{}, { prefetch: 1, rate: { max: 1, perMs: 1_000 } }, TypeError, 'rate'],
     [{ maxRunning: 2 }, { prefetch: 1 }, TypeError, 'maxRunning'],
   ])('a queue with %j rejects %j before any I/O', async (queueOptions, options, type, name) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await world.client();
     const calls = world.calls(client).length;
 

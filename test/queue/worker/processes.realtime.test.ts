@@ -38,6 +38,8 @@ function moduleOf(code: string, extension = 'mjs'): URL {
 /** A handler module that evaluates the value of each job as its body. */
 const interpreter = `export default (delivery) => eval('(async () => {' + delivery.value + '})()');`;
 const spin = 'delivery.progress(process.pid); while (true);';
+/** Keeps Node's report of an uncaught exception out of the output of the tests. */
+const closeStderr = 'process.getBuiltinModule("fs").closeSync(2);';
 const pid = 'return process.pid';
 
 async function start(
@@ -88,7 +90,9 @@ describe('a handler in a child process', () => {
     const logger = new RecordingLogger();
     const { run } = await start({}, undefined, { logger });
 
-    expect(await run(code)).toMatchObject({ error: expect.stringContaining('hunter2') as unknown });
+    expect(await run(closeStderr + code)).toMatchObject({
+      error: expect.stringContaining('hunter2') as unknown,
+    });
     await vi.waitUntil(() => logger.of('job-dead').length === 1, pollOptions);
     expect(JSON.stringify(logger.lines)).not.toContain('hunter2');
   });

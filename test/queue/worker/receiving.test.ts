@@ -25,7 +25,7 @@ function valuesOf(deliveries: readonly Delivery[]): unknown[] {
 
 describe('a receive', () => {
   it('gets no job while its session is in doubt #queue-suspect-delivery', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await world.client({ sessionTtlMs: 9_000 });
     const queue = client.queue('q');
     await queue.enqueue('warm-up');
@@ -41,7 +41,7 @@ describe('a receive', () => {
   });
 
   it('with timeoutMs 0 does not wait, even while other calls in its process are waiting', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await world.client();
     const queue = client.queue('q');
     const waiting = queue.receive();
@@ -58,7 +58,7 @@ describe('a receive', () => {
 
   // guarantees.md: no-false-empty
   it('with timeoutMs 0 reads again even if its process has just read', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const [one, other] = await clients(world, 2);
     const queue = one!.queue('q');
     await one!.mutex('warm-up').run(() => {});
@@ -79,7 +79,7 @@ describe('a receive', () => {
   });
 
   it('that starts as the previous call aborts keeps waiting, even if the watch of that call was still opening', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const [one, other] = await clients(world, 2);
     await one!.mutex('warm-up').run(() => {});
     world.lagWatches(one!, 300);
@@ -100,7 +100,7 @@ describe('a receive', () => {
   });
 
   it('in each of many processes gets a job when a queue resumes with more jobs than one search returns', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const [producer, ...workers] = await clients(world, 25);
     const queue = producer!.queue('q');
     await queue.pause();
@@ -117,7 +117,7 @@ describe('a receive', () => {
   });
 
   it('in a dedicated session rejects when that session is lost, even while etcd is unavailable', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await world.client();
     const session = await client.withSession({ ttlMs: 5_000 });
     const receiving = outcome(session.queue('q').receive());
@@ -130,7 +130,7 @@ describe('a receive', () => {
   });
 
   it('still gets a job if it was about to inherit the job of an aborted call when the session was lost', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await world.client();
     let open = (): void => {};
     const gate = new Promise<void>((resolve) => (open = resolve));
@@ -163,7 +163,7 @@ describe('a receive', () => {
   });
 
   it('rejects for a job from a newer version and leaves the job to other workers', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await world.client();
     const queue = client.queue('q');
     await queue.enqueue('x', { id: 'new' });
@@ -177,7 +177,7 @@ describe('a receive', () => {
   });
 
   it('that is waiting rejects when a newer version writes a record', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await world.client();
     const queue = client.queue('q');
     await (await world.client()).queue('q').enqueue('x', { id: 'old' });
@@ -192,7 +192,7 @@ describe('a receive', () => {
   });
 
   it('that is in flight when the client closes returns the job without counting the attempt', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const [client, other] = await clients(world, 2);
     await other!.queue('q').enqueue('x');
     await client!.mutex('warm-up').run(() => {});
@@ -211,7 +211,7 @@ describe('a receive', () => {
 
   // guarantees.md: worker-outage
   it('on a paused queue gets the remaining jobs that were enqueued while it was partitioned, even across a compaction', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const [waiting, other] = (await clients(world, 2)) as [Conclave, Conclave];
     const queue = other.queue('q');
     await queue.pause();
@@ -229,7 +229,7 @@ describe('a receive', () => {
   });
 
   it('claims a job that the first waiting worker is too stalled to claim, even while other workers leave', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const [stuck, worker, producer, ...leaving] = await clients(world, 10);
     const stuckReceive = outcome(stuck!.queue('q').receive());
     await world.advance(100);
@@ -252,7 +252,7 @@ describe('a receive', () => {
   });
 
   it('finds a job that its watch never reported', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const [worker, producer] = await clients(world, 2);
     const receiving = worker!.queue('q').receive();
     await world.advance(100);
@@ -272,7 +272,7 @@ async function put0(client: Conclave): Promise<void> {
 }
 
 it('a process leaves the wait queue once its last call has inherited the job of an aborted call', async () => {
-  await using world = await World.open();
+  await using world = await World.open({ trace: false });
   let finish = (): void => {};
   const schema: StandardSchema = {
     '~standard': {
@@ -325,7 +325,7 @@ describe('jobs that are enqueued in a burst', () => {
     ['', {}],
     [', even with maxRunning', { maxRunning: 20 }],
   ])('are spread across idle processes%s', async (_, options) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { got } = await startWorkers(world, 5, options);
     const producer = await world.client();
 
@@ -361,7 +361,7 @@ describe('jobs that are enqueued in a burst', () => {
 
   // versions.md: versions
   it('are found within 15 s if etcd drops the event for the first job', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const [producer, worker] = [await world.client(), await world.client()];
     const waiting = worker.queue('q').receive();
     await world.advance(30_000);
@@ -374,7 +374,7 @@ describe('jobs that are enqueued in a burst', () => {
   });
 
   it('are not shared with a worker that has already left a job unclaimed', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const [stuck] = (await startWorkers(world, 1)).clients;
     world.pause(stuck!);
     const worker = await world.client();
@@ -396,7 +396,7 @@ describe('jobs that are enqueued in a burst', () => {
   });
 
   it('wait for a stalled worker only once', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const {
       clients: [stuck],
       got,

@@ -28,7 +28,7 @@ class Rig implements AsyncDisposable {
   working: Promise<unknown> = Promise.resolve();
 
   static async open(options: QueueOptions = {}): Promise<Rig> {
-    const world = await World.open();
+    const world = await World.open({ trace: false });
     return new Rig(world, await world.client(), await world.client(), options);
   }
 

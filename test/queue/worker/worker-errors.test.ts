@@ -14,7 +14,7 @@ describe('while etcd is over quota', () => {
   ];
 
   it.each(cases)('a worker that cannot store %s reports it once, and resumes', async (_, setup) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     await (await world.client()).queue('q').enqueue('x');
     const client = await world.client();
     if (setup.hasSession) await client.mutex('warm-up').run(() => {});
@@ -37,7 +37,7 @@ describe('while etcd is over quota', () => {
   });
 
   it.each([0, 1_000])('the timeout of receive (%i ms) names the cause and the remedy', async (timeoutMs) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const queue = (await world.client()).queue('q');
     await queue.enqueue('x');
     world.engine.noSpace = true;
@@ -52,7 +52,7 @@ describe('while etcd is over quota', () => {
 });
 
 it('a settlement that etcd rejects is reported, and the worker continues', async () => {
-  await using world = await World.open();
+  await using world = await World.open({ trace: false });
   world.allowKeys('conclave/queue/q/active/');
   const queue = (await world.client()).queue('q');
   await queue.enqueueAll(['bad', 'good'].map((id) => ({ id, value: null })));

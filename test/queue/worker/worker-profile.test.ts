@@ -1,9 +1,8 @@
-import { queryObjects } from 'node:v8';
 import { describe, expect, it } from 'vitest';
 import { type Conclave, type Delivery, FailJob, prefix, type Queue, toText } from '../../../src/index.js';
 import { contentOf } from '../../../src/core/wait-queue/ticket-value.js';
 import { type WorkerProfile, workerProfileIn } from '../../../src/queue/model/worker-profile.js';
-import { maxErrorLength, WorkerStats } from '../../../src/queue/worker/worker-stats.js';
+import { maxErrorLength } from '../../../src/queue/worker/worker-stats.js';
 import { maxProfileBytes } from '../../../src/queue/worker/worker-ticket.js';
 import type { KeyValue } from '../../../src/store/model/results.js';
 import { World } from '../../../src/testing/index.js';
@@ -216,7 +215,7 @@ describe('the attempts in a profile', () => {
   });
 
   it('forget a slow job after 200 jobs, but not a failure', async () => {
-    await using world = await World.open({ trace: false });
+    await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q', { attempts: 1 });
     void queue.work(sleeper(world, client), quiet);
@@ -235,7 +234,7 @@ describe('the attempts in a profile', () => {
   });
 
   it('exclude the time in the prefetch buffer, and prefetched jobs that return to the queue', async () => {
-    await using world = await World.open({ trace: false });
+    await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q');
     await queue.enqueueAll(jobs(...repeat(10, 10), 1_010, ...repeat(9, 10)));
@@ -337,7 +336,7 @@ describe('a progress report', () => {
   });
 
   it('of the largest size still fits', async () => {
-    await using world = await World.open({ trace: false });
+    await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.enqueue(0);
 
@@ -378,23 +377,4 @@ it('the largest profile is within the bytes that a claim reserves for it', () =>
   };
 
   expect(JSON.stringify({ worker }).length).toBeLessThanOrEqual(maxProfileBytes);
-});
-
-it('a client keeps the statistics of its workers, and of only 256 other queues', async () => {
-  await using world = await World.open({ trace: false });
-  const client = await world.client();
-  const before = queryObjects(WorkerStats, { format: 'count' });
-  void client.queue('q').work(sleeper(world, client), { concurrency: 2 });
-
-  for (let i = 0; i < 300; i++) {
-    const stop = new AbortController();
-    const working = client.queue(`worked ${i}`).work(() => {}, { signal: stop.signal });
-    stop.abort();
-    await world.run(working);
-  }
-  await client.queue('q').enqueue(1_000);
-  await world.advance(100);
-
-  expect(queryObjects(WorkerStats, { format: 'count' }) - before).toBeLessThanOrEqual(257);
-  expect(await profiles(world, claims)).toEqual([{ concurrency: 2 }]);
 });

@@ -67,7 +67,7 @@ describe('a contended counter', () => {
     ['add', (client: Conclave) => client.counter('c').add()],
     ['ids', (client: Conclave) => client.ids('c', { block: 1 }).next()],
   ])('serves a distant process beside one that never loses: %s', async (_, next) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const [near, far] = [await world.client(), await world.client()];
     const values = [await next(far)];
     world.latency(near, { requestMs: 2 });
@@ -87,7 +87,7 @@ describe('a contended counter', () => {
     ['under a low limit on operations', 32, ['current']],
     ['beside the released versions', 128, ['current', 'eed2243', 'current', '5411ad2', 'current']],
   ])('counts a burst exactly %s', async (_, maxTxnOps, versions) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     world.engine.maxTxnOps = maxTxnOps;
     const clients = Array.from({ length: 60 }, (_, i) => {
       const peer = world.peer();
@@ -100,7 +100,7 @@ describe('a contended counter', () => {
   });
 
   it('serves a role without access to the proposals, and notices a later grant', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await contender(world);
     const add = (): Promise<bigint> => world.run(client.counter('c').add());
     world.deny(client, proposals);
@@ -117,7 +117,7 @@ describe('a contended counter', () => {
   });
 
   it('needs one request again when the contention ends', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await contender(world);
     await client.counter('c').add();
     const before = world.calls(client).length;
@@ -132,7 +132,7 @@ describe('a proposal', () => {
     ['applies', combination],
   ])('with a request that %s it', (_, filter) => {
     it.each(networkFaults)('and %s is applied once or reported as failed', async (_, inject) => {
-      await using world = await World.open();
+      await using world = await World.open({ trace: false });
       const client = await contender(world);
       const fault = inject(world, client, filter);
       const sum = await world.run(outcome(client.counter('c').add(5)));
@@ -144,7 +144,7 @@ describe('a proposal', () => {
   });
 
   it('of a paused process is applied by the next process without a wait', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { client, adding } = await proposing(world);
     world.pause(client);
     const startedAt = world.now();
@@ -156,14 +156,14 @@ describe('a proposal', () => {
   });
 
   it('is applied to a value that was written concurrently #proposal-number', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { adding } = await proposing(world);
     await world.store.put(key, '10');
     expect(await world.run(adding)).toBe(15n);
   });
 
   it.each([String(2n ** 63n - 5n), 'text'])('is not applied to %s', async (value) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { adding } = await proposing(world);
     await world.store.put(key, value);
     expect(await world.run(adding)).toMatchObject({ code: 'CONFLICT' });
@@ -171,7 +171,7 @@ describe('a proposal', () => {
   });
 
   it.each(['-1', '1'])('is not applied to %s, outside its range', async (value) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await contender(world);
     await world.store.put(key, value);
     expect(await world.run(client.counter('c').compareAndSet(0, 7))).toBe(false);
@@ -179,7 +179,7 @@ describe('a proposal', () => {
   });
 
   it('is not applied by a late request after an abort #proposal-withdrawn', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const abort = new AbortController();
     const { adding } = await proposing(world, abort.signal);
     abort.abort(new Error('stop'));
@@ -189,7 +189,7 @@ describe('a proposal', () => {
   });
 
   it('resolves despite an abort if it was applied, and leaves the next user of its key alone #proposal-applied', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const abort = new AbortController();
     const { adding, proposal } = await proposing(world, abort.signal);
     await addOne(world);
@@ -201,7 +201,7 @@ describe('a proposal', () => {
   });
 
   it.each([true, false])('counts once if its session is lost (applied first: %s)', async (isApplied) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { client, adding } = await proposing(world);
     if (isApplied) await addOne(world);
     world.lagWatches(client, 1_000);
@@ -212,7 +212,7 @@ describe('a proposal', () => {
   it.each(['pending', 'applied', 'applied and expired'])(
     'counts once if it outlives its session key and is then %s',
     async (state) => {
-      await using world = await World.open();
+      await using world = await World.open({ trace: false });
       const { client, adding, proposal } = await proposing(world);
       await world.store.put(key, '0'); // makes the delayed request fail
       world.pause(client);
@@ -229,7 +229,7 @@ describe('a proposal', () => {
   );
 
   it.each([true, false])('reports every call over quota as such (stored first: %s)', async (isStored) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const first = isStored ? await proposing(world) : undefined;
     const counter = (first?.client ?? (await contender(world))).counter('c');
     world.engine.noSpace = true;
@@ -242,7 +242,7 @@ describe('a proposal', () => {
   });
 
   it('does not hide a revoked permission from the next call', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { client, adding } = await proposing(world);
     await world.store.put(key, '0');
     world.deny(client, 'conclave/');
@@ -253,14 +253,14 @@ describe('a proposal', () => {
   });
 
   it('blocks no process if another proposal has the same receipt', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { adding, proposal } = await proposing(world);
     await world.store.put(`${proposals}x`, proposal.value, { lease: proposal.lease });
     expect([await addOne(world), await world.run(adding)]).toEqual([6n, 5n]);
   });
 
   it.each([true, false])('reports its outcome at close (applied first: %s)', async (isApplied) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { client, adding } = await proposing(world);
     if (isApplied) await addOne(world);
     await world.run(client.close());
@@ -270,7 +270,7 @@ describe('a proposal', () => {
   });
 
   it('blocks no process and has an unknown outcome if its receipt is deleted #proposal-receipt', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { adding, proposal } = await proposing(world);
     await world.store.remove((JSON.parse(toText(proposal.value)) as { receipt: string }).receipt);
     expect(await addOne(world)).toBe(6n);
@@ -284,7 +284,7 @@ describe('a proposal', () => {
     { amount: String(2n ** 63n) },
     { id: '1'.repeat(17) },
   ])('is discarded if it has %j', async (fields) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { adding, proposal } = await proposing(world);
     const value = JSON.stringify({ ...(JSON.parse(toText(proposal.value)) as object), ...fields });
     await world.store.put(proposal.key, value, { ignoreLease: true });
@@ -295,7 +295,7 @@ describe('a proposal', () => {
   it.each(['set', 'add'] as const)(
     'with an unknown outcome is withdrawn before the next %s',
     async (method) => {
-      await using world = await World.open();
+      await using world = await World.open({ trace: false });
       const { client, adding } = await proposing(world);
       await world.store.put(key, '0');
       world.partition(client, { refuses: true });
@@ -308,7 +308,7 @@ describe('a proposal', () => {
   );
 
   it('that arrives after its call failed does not follow the next write #proposal-late', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await contender(world);
     const arrivesAt = world.now() + 30_000;
     world.delayRequest(client, { ...post, ms: 30_000, isSilent: true });
@@ -326,7 +326,7 @@ describe('a proposal', () => {
   });
 
   it('is withdrawn after an outage that hid whether it was stored', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const client = await contender(world);
     world.delayReply(client, { ...post, ms: 100 });
     const adding = outcome(client.counter('c').add(5));

@@ -18,7 +18,7 @@ let one: Conclave;
 let other: Conclave;
 
 beforeEach(async () => {
-  world = await World.open();
+  world = await World.open({ trace: false });
   world.allowKeys('conclave/shards/');
   one = await world.client();
   other = await world.client();

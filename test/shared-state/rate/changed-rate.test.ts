@@ -56,7 +56,7 @@ describe.each(['closed', 'crashed', 'waiting'] as const)(
 
 describe('the tokens of a longer window', () => {
   it.each([-1e9, 0, 1e9])('count for one shorter window at a clock offset of %i ms', async (offsetMs) => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const old = await world.client();
     world.jumpWall(old, offsetMs);
     await world.run(old.rateLimiter('api', long).take({ tokens: 10 }));
@@ -70,7 +70,7 @@ describe('the tokens of a longer window', () => {
   });
 
   it('delay no later process, but still count for longer windows', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const limiter = async (rate: Rate) => (await world.client()).rateLimiter('api', rate);
     await world.run((await limiter(long)).take({ tokens: 10 }));
     await world.run((await limiter(short)).take());
@@ -81,7 +81,7 @@ describe('the tokens of a longer window', () => {
   });
 
   it('count from their last use if their block was still open', async () => {
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const old = await world.client();
     const take = () => world.run(old.rateLimiter('api', long).take());
     await take();

@@ -46,7 +46,7 @@ it.each([
 
 it('tries a new password, or another member, without delay', async () => {
   collectWarnings();
-  await using world = await World.open();
+  await using world = await World.open({ trace: false });
   const { logIn } = clientOf(world);
   await logIn('old', rejection);
   expect(await logIn('old')).toBeInstanceOf(TransportError);
@@ -63,7 +63,7 @@ it.each([
   'a %s password that has worked (%s) is rejected temporarily: %s',
   async (source, hasWorked, expected) => {
     const warnings = collectWarnings();
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     const { logIn } = clientOf(world, source);
     if (hasWorked) await logIn('s3cret');
     await logIn('s3cret', rejection);

@@ -1,3 +1,4 @@
+import { deepStrictEqual } from 'node:assert';
 import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -61,7 +62,8 @@ describe('a snapshot', () => {
     if (!(await store.maintenance.status()).version.startsWith(line)) return;
     await using restored = await restore(path);
     await using other = storeOn([restored.endpoint]);
-    await vi.waitFor(async () => expect((await other.get('k7')).kvs).toEqual(before.kvs), pollOptions);
+    // `toEqual` takes many seconds for a megabyte.
+    await vi.waitFor(async () => deepStrictEqual((await other.get('k7')).kvs, before.kvs), pollOptions);
   });
 
   it('does not overwrite a file unless overwrite is set', async () => {

@@ -4,7 +4,6 @@ import { World } from '../../../src/testing/index.js';
 import { checkPlans, moves, type Plan } from '../../evidence/history/invariants/plans.js';
 import { figure } from '../../support/rig/figure.js';
 
-/** This test simulates several minutes of virtual time, which is too slow for the unit tests. */
 const members = Number(process.env['CONCLAVE_SCALE_MEMBERS'] ?? 200);
 const shards = Number(process.env['CONCLAVE_SCALE_SHARDS'] ?? 10_000);
 /**
@@ -19,7 +18,7 @@ it(
   { timeout: 180_000 },
   async () => {
     const startedAt = performance.now();
-    await using world = await World.open();
+    await using world = await World.open({ trace: false });
     world.allowKeys('conclave/shards/g');
     const stop = new AbortController();
     const work = (_: number, { signal }: { signal: AbortSignal }): Promise<void> =>
