@@ -1,6 +1,8 @@
+import { join } from 'node:path';
+import ts from 'typescript';
 import { expect, it } from 'vitest';
 import { root } from './program.js';
-import { compileErrors } from './released/compile.js';
+import { compilerOptions } from './released/declarations.js';
 import { documentedSnippets } from './snippet-runner.js';
 import { intentOf } from './snippets.js';
 
@@ -10,6 +12,11 @@ const typed = documentedSnippets().filter(
 );
 
 // Running a snippet only strips its types, so it could use a member that the declarations omit.
-it.each(typed)('the TypeScript snippet at $file:$line compiles', ({ code }) => {
-  expect(compileErrors(code, root)).toEqual([]);
+it('the TypeScript snippets compile', () => {
+  const files = new Map(typed.map(({ file, line, code }) => [join(root, `${file}-${line}.ts`), code]));
+  const host = ts.createCompilerHost(compilerOptions);
+  host.readFile = (path) => files.get(path) ?? ts.sys.readFile(path);
+  const program = ts.createProgram([...files.keys()], compilerOptions, host);
+  expect(files.size).toBeGreaterThan(0);
+  expect(ts.formatDiagnostics(ts.getPreEmitDiagnostics(program), host)).toBe('');
 });

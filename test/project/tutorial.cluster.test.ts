@@ -1,6 +1,6 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, type TestContext } from 'vitest';
 import { conclave, ConclaveProgram } from '../cli/conclave-program.js';
 import { eventually } from '../support/eventually.js';
 import { Cluster } from '../support/rig/cluster.js';
@@ -14,7 +14,10 @@ const page = readFileSync(join(root, file), 'utf8');
 const snippets = snippetsOf(file, page);
 
 /** Follows the tutorial step by step, as a reader would. Only ports and pids differ. */
-async function followTutorial(startEtcd: () => Promise<string>): Promise<void> {
+async function followTutorial(
+  { onTestFinished }: TestContext,
+  startEtcd: () => Promise<string>,
+): Promise<void> {
   const folder = programFolder();
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   const [storagePort] = await reservePorts(1);
@@ -59,15 +62,15 @@ async function followTutorial(startEtcd: () => Promise<string>): Promise<void> {
   expect(programs.get('C')!.stdout).not.toContain('rejected');
 }
 
-it('the tutorial works as written, on conclave dev', async () => {
+it.concurrent('the tutorial works as written, on conclave dev', async (context) => {
   await using dev = new ConclaveProgram(['dev', '--port', '0', '--json']);
-  await followTutorial(async () => {
+  await followTutorial(context, async () => {
     await dev.printed('\n');
     return (JSON.parse(dev.stdout) as { address: string }).address;
   });
 });
 
-it('the tutorial works on a real etcd', async () => {
+it.concurrent('the tutorial works on a real etcd', async (context) => {
   await using cluster = await Cluster.start();
-  await followTutorial(async () => cluster.endpoints[0]!);
+  await followTutorial(context, async () => cluster.endpoints[0]!);
 });
