@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { root, run } from './program.js';
-import { asJavaScript, checkOutput } from './snippet-runner.js';
+import { runSnippetIn } from './snippet-runner.js';
 import { snippetsOf } from './snippets.js';
 
 export interface Tarball {
@@ -53,8 +53,9 @@ export class Consumer {
     const snippets = snippetsOf('README.md', readFileSync(join(root, 'README.md'), 'utf8'));
     const first = snippets.find(({ comments }) => comments.includes('first program'));
     if (first === undefined) throw new Error('README.md marks no snippet as <!-- first program -->');
-    this.write('first.mjs', asJavaScript(first).replaceAll('http://127.0.0.1:2379', 'memory:'));
-    checkOutput(first, await this.node('first.mjs'));
+    const code = first.code.replaceAll('http://127.0.0.1:2379', 'memory:');
+    // No socket keeps this process alive, so it needs no SIGTERM.
+    await runSnippetIn({ ...first, code, comments: [] }, { cwd: this.folder });
   }
 
   /** Runs `npx` with `--no`, so that a missing program is not downloaded. */

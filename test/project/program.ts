@@ -1,4 +1,4 @@
-import { execFile } from 'node:child_process';
+import { execFile, type ExecFileException } from 'node:child_process';
 import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -28,6 +28,8 @@ export interface ProgramOptions {
   readonly env?: Readonly<Record<string, string>>;
   /** @default 30_000 */
   readonly timeoutMs?: number;
+  /** Sends SIGTERM once the output so far satisfies this condition. The program must then exit with status 0. */
+  readonly stopWhen?: ((stdout: string) => boolean) | undefined;
 }
 
 /**
@@ -35,9 +37,9 @@ export interface ProgramOptions {
  * out.
  */
 export function run(program: string, args: readonly string[], options: ProgramOptions): Promise<string> {
-  const { cwd, env = {}, timeoutMs = 30_000 } = options;
   // vitest.config.ts hides these certificates from all other programs.
   const hidden = program === 'npm' && process.env['NPM_EXTRA_CA_CERTS'];
+  const { cwd, env = {}, timeoutMs = 30_000, stopWhen } = options;
   const settings = {
     cwd,
     env: { ...process.env, ...(hidden && { NODE_EXTRA_CA_CERTS: hidden }), ...env },
@@ -50,9 +52,16 @@ export function run(program: string, args: readonly string[], options: ProgramOp
       else reject(new Error(`${program} ${args.join(' ')}: ${ending(error, timeoutMs)}\n${stdout}${stderr}`));
     });
     child.stdin?.end();
+    if (stopWhen === undefined) return;
+    let printed = '';
+    child.stdout?.on('data', (text: string) => {
+      printed += text;
+      if (!child.killed && stopWhen(printed)) child.kill('SIGTERM');
+    });
   });
 }
 
-function ending(error: { readonly code?: unknown; readonly killed?: boolean }, timeoutMs: number): string {
-  return error.killed === true ? `still running after ${timeoutMs} ms` : `exit status ${String(error.code)}`;
+function ending({ code, killed, signal }: ExecFileException, timeoutMs: number): string {
+  if (killed === true && signal === 'SIGKILL') return `still running after ${timeoutMs} ms`;
+  return signal ? `killed by ${signal}` : `exit status ${String(code)}`;
 }

@@ -1,9 +1,10 @@
 import { rmSync, writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import ts from 'typescript';
+import type TypeScript from 'typescript';
 import { manual } from './documents.js';
-import { programFolder, root, run } from './program.js';
-import { isPrinted, snippetsOf, type Snippet } from './snippets.js';
+import { programFolder, type ProgramOptions, root, run } from './program.js';
+import { isPrinted, isService, settingOf, signalLine, snippetsOf, type Snippet } from './snippets.js';
 
 /** Returns every snippet in the README and docs/ of the package in `folder`. */
 export function documentedSnippets(folder: string = root): Snippet[] {
@@ -15,6 +16,8 @@ export function documentedSnippets(folder: string = root): Snippet[] {
  */
 export function asJavaScript({ language, code }: Snippet): string {
   if (language !== 'ts') return code;
+  // Loading the compiler is slow, and most importers of this file never need it.
+  const ts = createRequire(import.meta.url)('typescript') as typeof TypeScript;
   const compilerOptions = {
     module: ts.ModuleKind.ESNext,
     target: ts.ScriptTarget.ES2022,
@@ -31,12 +34,30 @@ export function asJavaScript({ language, code }: Snippet): string {
 export async function runSnippet(snippet: Snippet, endpoint = '127.0.0.1:2379'): Promise<void> {
   const folder = programFolder();
   try {
-    const code = asJavaScript(snippet).replaceAll('127.0.0.1:2379', endpoint);
     const env = { PATH: `${folder}:${process.env['PATH'] ?? ''}`, CONCLAVE_ENDPOINTS: `http://${endpoint}` };
-    checkOutput(snippet, await run(...commandFor(snippet, code, folder), { cwd: folder, env }));
+    const code = snippet.code.replaceAll('127.0.0.1:2379', endpoint);
+    await runSnippetIn({ ...snippet, code }, { cwd: folder, env });
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
+}
+
+/** Runs a snippet in an existing folder. Rejects if it fails or its output differs from the document. */
+export async function runSnippetIn(snippet: Snippet, options: ProgramOptions): Promise<void> {
+  const command = commandFor(snippet, options.cwd);
+  const stopWhen = isService(snippet) ? stopConditionOf(snippet) : undefined;
+  const length = Number(settingOf(snippet.comments, 'processes') ?? 1);
+  const runs = Array.from({ length }, () => run(...command, { ...options, stopWhen }));
+  await Promise.allSettled(runs); // no process may outlive the test
+  for (const printed of await Promise.all(runs)) checkOutput(snippet, printed);
+}
+
+function stopConditionOf({ file, line, output }: Snippet): (stdout: string) => boolean {
+  if (output === undefined)
+    throw new Error(`${file}:${line} runs until SIGTERM, so it must document its output`);
+  const [beforeSignal = ''] = output.split(`\n${signalLine}`);
+  // Surplus lines also stop the service, so that it fails without waiting for the timeout.
+  return (stdout) => isPrinted(`${beforeSignal}\n...`, stdout);
 }
 
 export function checkOutput(
@@ -47,9 +68,9 @@ export function checkOutput(
   throw new Error(`${file}:${line} documents this output:\n${output}\nbut it was:\n${printed}`);
 }
 
-function commandFor({ language }: Snippet, code: string, folder: string): [string, string[]] {
-  if (language === 'bash') return ['bash', ['-euo', 'pipefail', '-c', code]];
+function commandFor(snippet: Snippet, folder: string): [string, string[]] {
+  if (snippet.language === 'bash') return ['bash', ['-euo', 'pipefail', '-c', snippet.code]];
   const path = join(folder, 'snippet.mjs');
-  writeFileSync(path, code);
+  writeFileSync(path, asJavaScript(snippet));
   return [process.execPath, [path]];
 }

@@ -24,7 +24,7 @@ it.concurrent.each(runnable.map((snippet) => [`${snippet.file}:${snippet.line}`,
 it("the example on the site's home page runs", async () => {
   const { file, text } = document('site/home-example.md');
   const [example] = snippetsOf(file, text);
-  await runSnippet({ ...example!, output: 'token …\nsending { order: 42 }' });
+  await runSnippet({ ...example!, comments: ['until SIGTERM'], output: 'token …\nsending { order: 42 }' });
 });
 
 describe('a snippet', () => {
@@ -34,6 +34,15 @@ describe('a snippet', () => {
 
   it('fails when its output differs', async () => {
     await expect(runSnippet(js('console.log(1)', '2'))).rejects.toThrow('a.md:1');
+  });
+
+  it.each([
+    ['does not handle SIGTERM', '', 'killed by SIGTERM'],
+    ['exits with an error', "process.on('SIGTERM', () => process.exit(3));", 'exit status 3'],
+    ['prints more', "process.on('SIGTERM', () => { console.log('more'); process.exit(); });", 'a.md:1'],
+  ])('fails as a service that %s', async (_, listener, message) => {
+    const service = js(`${listener} setInterval(() => {}, 1_000); console.log('up');`, 'up');
+    await expect(runSnippet({ ...service, comments: ['until SIGTERM'] })).rejects.toThrow(message);
   });
 
   it('can be TypeScript with `await using`, even on Node 20', async () => {

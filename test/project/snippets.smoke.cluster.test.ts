@@ -1,13 +1,22 @@
-import { expect, it } from 'vitest';
-import { startServer } from '../support/rig/server.js';
+import { afterAll, beforeAll, it } from 'vitest';
+import { type Server, startServer } from '../support/rig/server.js';
 import { documentedSnippets, runSnippet } from './snippet-runner.js';
 import { intentOf } from './snippets.js';
 
-it('the documented snippets that need etcd print what their pages show', { timeout: 120_000 }, async () => {
-  await using server = await startServer();
-  const { host } = new URL(server.endpoints[0]!);
-  const failures: unknown[] = [];
-  for (const snippet of documentedSnippets().filter((each) => intentOf(each) === 'run on etcd'))
-    await runSnippet(snippet, host).catch((error: unknown) => failures.push(error));
-  expect(failures).toEqual([]);
+const runnable = documentedSnippets().filter((snippet) => intentOf(snippet) === 'run on etcd');
+
+let shared: Server;
+
+beforeAll(async () => {
+  shared = await startServer();
 });
+afterAll(() => shared.dispose());
+
+it.concurrent.each(runnable.map((snippet) => [`${snippet.file}:${snippet.line}`, snippet] as const))(
+  '%s runs on a server, and prints what its page shows',
+  async (_, snippet) => {
+    // On the shared server, `conclave ls` would list the locks of other snippets.
+    await using own = snippet.language === 'bash' ? await startServer() : undefined;
+    await runSnippet(snippet, new URL((own ?? shared).endpoints[0]!).host);
+  },
+);

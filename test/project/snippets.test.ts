@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { documentedSnippets } from './snippet-runner.js';
-import { intentOf, isPrinted, snippetsOf, type Snippet } from './snippets.js';
+import { intentOf, isPrinted, isService, snippetsOf, type Snippet } from './snippets.js';
 
 const fence = '```';
 const documented = documentedSnippets();
@@ -16,6 +16,14 @@ describe('the documents', () => {
     const unmarked = documented.filter((snippet) => intentOf(snippet) === 'unmarked');
     expect(unmarked.map((snippet) => `${snippet.file}:${snippet.line}`)).toEqual([]);
   });
+
+  it('have no service that stops itself', () => {
+    const services = documented.filter(isService);
+    expect(services).not.toEqual([]);
+    expect(
+      services.filter(({ code }) => /conclave\.(close|shutdown)\(|\.abort\(|process\.exit\(/.test(code)),
+    ).toEqual([]);
+  });
 });
 
 describe('a snippet', () => {
@@ -30,6 +38,15 @@ describe('a snippet', () => {
       comments: ['first program', 'run'],
       output: 'done',
     });
+  });
+
+  it('starts with the blocks that it includes', () => {
+    const block = (comment: string, code: string): string =>
+      `<!-- ${comment} -->\n${fence}js\n${code}\n${fence}\n`;
+    const last = block('includes: a, b', 'c();');
+    const page = block('id: a', 'a();') + block('id: b', 'b();') + last;
+    expect(snippetsOf('a.md', page).at(-1)?.code).toBe('a();\nb();\nc();');
+    expect(() => only(last)).toThrow('a.md has no code block with the id a');
   });
 
   it('is found inside a list item', () => {

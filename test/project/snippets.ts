@@ -4,7 +4,14 @@
  * - `<!-- run -->`: the test runs it, without etcd.
  * - `<!-- run: etcd -->`: the test runs it, replacing `127.0.0.1:2379` with the address of a test etcd.
  * - `<!-- not run: REASON -->`
- * - `<!-- first program -->`, together with `run`: the test also runs it against the packed package.
+ *
+ * A runnable block can also have these comments:
+ *
+ * - `<!-- until SIGTERM -->`: it is a service. Once it has printed its output, it gets SIGTERM and must exit with
+ *   status 0. If the output has a line `(SIGTERM)`, the signal is sent at that point.
+ * - `<!-- includes: A, B -->`: its code starts with the page's blocks that have `<!-- id: A -->` and `<!-- id: B -->`.
+ * - `<!-- processes: N -->`: N processes run it concurrently, and each must print the output.
+ * - `<!-- first program -->`: the test also runs it against the packed package.
  *
  * A `text` block directly after a runnable block is its expected output. In that block, a line `...` matches
  * any lines, and `…` matches any text within a line.
@@ -43,13 +50,24 @@ interface Block {
 
 export function snippetsOf(file: string, text: string): Snippet[] {
   const blocks = blocksOf(text);
+  const bodyOf = (id: string): string => {
+    const block = blocks.find(({ comments }) => comments.includes(`id: ${id}`));
+    if (block === undefined) throw new Error(`${file} has no code block with the id ${id}`);
+    return block.body;
+  };
   return blocks.flatMap(({ line, info, body, comments }, index) => {
     const language = languages[info];
     if (language === undefined) return [];
     const next = blocks[index + 1];
     const output = next?.follows === true && next.info === 'text' ? { output: next.body } : {};
-    return [{ file, line, language, code: body, comments, ...output }];
+    const included = settingOf(comments, 'includes')?.split(', ').map(bodyOf) ?? [];
+    return [{ file, line, language, code: [...included, body].join('\n'), comments, ...output }];
   });
+}
+
+/** Returns the value of the comment `<!-- NAME: VALUE -->`. */
+export function settingOf(comments: readonly string[], name: string): string | undefined {
+  return comments.find((comment) => comment.startsWith(`${name}: `))?.slice(name.length + 2);
 }
 
 function blocksOf(text: string): Block[] {
@@ -87,6 +105,12 @@ export function intentOf({ comments }: Snippet): Intent {
   return comments.some((comment) => /^not run: \S/.test(comment)) ? 'not run' : 'unmarked';
 }
 
+export const signalLine = '(SIGTERM)';
+
+export function isService({ comments }: Snippet): boolean {
+  return comments.includes('until SIGTERM');
+}
+
 /** Whether a program's output matches the documented output. */
 export function isPrinted(expected: string, actual: string): boolean {
   const pattern = expected.trim().split('\n').map(linePattern).join('');
@@ -94,6 +118,7 @@ export function isPrinted(expected: string, actual: string): boolean {
 }
 
 function linePattern(line: string): string {
+  if (line === signalLine) return '';
   if (line.trim() === '...') return '(?:.*\\n)*?';
   const text = line.trimEnd().replace(/[.*+?^${}()|[\]\\]/g, '\\$&');
   return `${text.replaceAll('…', '.*')}[^\\S\\n]*\\n`;

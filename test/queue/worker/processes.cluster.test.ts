@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { type Conclave, connect } from '../../../src/index.js';
 import { Consumer } from '../../project/consumer.js';
 import { root } from '../../project/program.js';
-import { checkOutput } from '../../project/snippet-runner.js';
+import { runSnippetIn } from '../../project/snippet-runner.js';
 import { snippetsOf } from '../../project/snippets.js';
 import { Cluster } from '../../support/rig/cluster.js';
 import { isRunning, progressOf, untilGone } from './processes.js';
@@ -95,9 +95,9 @@ it('the example in the manual prints the documented output', async () => {
   const page = 'docs/guide/queues/worker-processes.md';
   const [module, main] = snippetsOf(page, readFileSync(join(root, page), 'utf8'));
   consumer.write('count-primes.mjs', module!.code);
-  consumer.write('main.mjs', main!.code.replace('http://127.0.0.1:2379', cluster.endpoints[0]!));
+  const code = main!.code.replace('http://127.0.0.1:2379', cluster.endpoints[0]!);
   expect(main!.output).toBeDefined();
-  checkOutput(main!, await consumer.node('main.mjs'));
+  await runSnippetIn({ ...main!, code }, { cwd: consumer.folder });
 });
 
 it('a handler that computes for longer than the TTL keeps its job', async () => {
