@@ -5,7 +5,7 @@ import { root } from './program.js';
 
 const read = (file: string): string => readFileSync(join(root, file), 'utf8');
 
-/** Lists the cells of a table as `row / column: value`. A row's label may have a prefix, such as `Jobs: `. */
+/** Lists the cells of a table as `row / column: value`. */
 function cellsOf(table: string): string[] {
   const [heading = [], , ...rows] = table
     .trim()
@@ -13,9 +13,7 @@ function cellsOf(table: string): string[] {
     .split('\n')
     .map((line) => line.split(/ *\| */).slice(1, -1));
   return rows.flatMap(([label = '', ...values]) =>
-    values.flatMap((value, i) =>
-      value ? `${label.replace(/^\w+: /, '')} / ${heading[i + 1]}: ${value}` : [],
-    ),
+    values.flatMap((value, i) => (value ? `${label} / ${heading[i + 1]}: ${value}` : [])),
   );
 }
 
@@ -24,8 +22,7 @@ function measuredCells(name: string): string[] {
   return cellsOf(rest.slice(0, rest.indexOf('<!-- end -->')));
 }
 
-const isRatio = (cell: string): boolean => cell.includes(' / ratio: ');
-const numberIn = (cell = ''): number => parseFloat(cell.replace(/.*: /, '').replaceAll(',', ''));
+const withoutSpread = (cell: string): string => cell.replace(/ ± \d+ %$/, '');
 
 it.each(['README.md', 'docs/reference/performance.md'])(
   '%s quotes the figures of bench/results.md',
@@ -34,13 +31,8 @@ it.each(['README.md', 'docs/reference/performance.md'])(
     expect(quotes).not.toEqual([]);
     for (const [, names = '', table = ''] of quotes) {
       const measured = names.split(', ').flatMap(measuredCells);
-      const cells = cellsOf(table);
-      expect(cells.filter((cell) => !isRatio(cell) && !measured.includes(cell))).toEqual([]);
-      // A ratio divides the two figures before it.
-      for (const [i, cell] of cells.entries()) {
-        const ratio = numberIn(cells[i - 2]) / numberIn(cells[i - 1]);
-        if (isRatio(cell)) expect(numberIn(cell), cell).toBe(Number(ratio.toPrecision(2)));
-      }
+      const quotable = [...measured, ...measured.map(withoutSpread)];
+      expect(cellsOf(table).filter((cell) => !quotable.includes(cell))).toEqual([]);
     }
   },
 );
