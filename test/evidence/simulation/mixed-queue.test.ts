@@ -34,7 +34,10 @@ describe('the mixed queue workload', () => {
   });
 
   // guarantees.md: no-job-lost
-  it('loses no job and claims none twice while eed2243 shares the queue', async () => {
-    expect(await survey(mixedQueueOf(['eed2243', 'current']), 1, 10)).toEqual([]);
+  it.each([
+    ['eed2243', 10],
+    ['26dedad', 3],
+  ])('loses no job and claims none twice while %s shares the queue', async (commit, lastSeed) => {
+    expect(await survey(mixedQueueOf([commit, 'current']), 1, lastSeed)).toEqual([]);
   });
 });

@@ -53,7 +53,7 @@ export function libraryOf(version: string, usable: readonly Release[] = releases
       Conclave.over(withErrorsOf(release, withStandardSignals(transport)), options),
     // The oldest release has no outbox.
     relayOutbox: (options: unknown) => release.load('conclave/outbox').relayOutbox(options as never),
-    isCurrent: false,
+    hasAllOptions: release.isAtLeast('26dedad'),
   };
 }
 

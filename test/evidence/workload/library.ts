@@ -7,13 +7,13 @@ export interface Library {
   /** Opens a client over the transport of a World. */
   readonly open: typeof Conclave.over;
   readonly relayOutbox: typeof relayOutbox;
-  /** False for a released version, which rejects the options that were added since. */
-  readonly isCurrent: boolean;
+  /** False for a release that may reject some of the options that the workloads use. */
+  readonly hasAllOptions: boolean;
 }
 
 export const currentLibrary: Library = {
   Conclave,
   open: (...args) => Conclave.over(...args),
   relayOutbox,
-  isCurrent: true,
+  hasAllOptions: true,
 };

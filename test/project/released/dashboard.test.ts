@@ -50,6 +50,21 @@ const addedIn5411ad2 = {
   ],
 };
 
+const tenants = resource('queue', 'tenants');
+const addedIn26dedad = {
+  views: [
+    { view: 'queue', thing: tenants },
+    ...['throttled', 'timed'].map((group) => ({ view: 'queue', thing: tenants, state: 'grouped', group })),
+    { view: 'queue', thing: resource('queue', 'timed pause') },
+    { view: 'job', thing: resource('queue', 'outcomes'), id: 'completed' },
+  ],
+  actions: [
+    { do: 'pause', thing: tenants, group: 'throttled' },
+    { do: 'resume', thing: tenants, group: 'paused' },
+    { do: 'cancel', thing: tenants, id: '*', scope: 'all', group: 'timed' },
+  ],
+};
+
 it.each(releasesSince('eed2243'))(
   'the dashboard keeps the routes, status codes, JSON fields and Prometheus series of %s',
   async (_, release) => {
@@ -81,11 +96,16 @@ async function responsesOf(library: Package, release: Release): Promise<string[]
   };
   const post = (action: object, headers: Record<string, string> = { 'x-conclave': '1' }): Promise<void> =>
     send('/do', { method: 'POST', headers, body: JSON.stringify(action) });
-  const added = release.isAtLeast('5411ad2') ? addedIn5411ad2 : { views: [], actions: [] };
+  const offered = [
+    { views, actions },
+    ...(release.isAtLeast('5411ad2') ? [addedIn5411ad2] : []),
+    ...(release.isAtLeast('26dedad') ? [addedIn26dedad] : []),
+  ];
   try {
-    for (const view of [...views, ...added.views]) await send(`/live?request=${JSON.stringify(view)}`);
+    for (const view of offered.flatMap((each) => each.views))
+      await send(`/live?request=${JSON.stringify(view)}`);
     for (const path of ['/metrics', '/', '', '/nothing.js', '/do', '/live']) await send(path);
-    for (const action of [...actions, ...added.actions]) await post(action);
+    for (const action of offered.flatMap((each) => each.actions)) await post(action);
     const { key, fencingToken } = (await client.mutex('held').inspect()).holder!;
     await post({
       do: 'force',

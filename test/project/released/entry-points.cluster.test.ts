@@ -5,13 +5,20 @@ import { everyUse } from './every-use.js';
 import { missingFrom } from './fields.js';
 import { current, oldest, type Package, releasesSince } from './released.js';
 
-/** Uses that eed2243 already rejected. No signature accepts both them and what that release added. */
 const exceptions: Readonly<Record<string, readonly RegExp[]>> = {
+  // Uses that eed2243 already rejected. No signature accepts both them and what that release added.
   '493d73e': [
     // Only a wrapper of a single signature takes type arguments. An overload deprecates non-JSON results.
     /wrap\(it\.waitFor\)<Result>/,
     // A third argument is another error code, so a callback cannot ignore it.
     /^isConclaveError: .*, extra: /,
+  ],
+  // Uses that the release itself rejects while the types of the queue are type parameters.
+  '26dedad': [
+    // An earlier overload matches, whose result is a conditional type.
+    /^Queue: takes<Promise<JobEnd<Expected>>>\(it\.waitFor(\.bind\(null\))?<Expected>/,
+    // The generated value has only `type`, because its other fields are unknown.
+    /^TypedQueue: takes<Parameters<typeof it\.enqueue>>/,
   ],
 };
 

@@ -68,8 +68,13 @@ class Uses {
     return this.#within(generic, [it], this.#members(declaration));
   }
 
-  #members(declaration: Typed): string[] {
-    const own = declaration.members.filter((each) => this.#declarations.isUsable(each) && !isStatic(each));
+  #members(declaration: Typed, replaced: readonly string[] = []): string[] {
+    const own = declaration.members.filter(
+      (each) =>
+        this.#declarations.isUsable(each) &&
+        !isStatic(each) &&
+        !replaced.includes(each.name?.getText() ?? ''),
+    );
     const bases = (declaration.heritageClauses ?? []).flatMap((clause) =>
       clause.types.flatMap((each) => this.#baseUses(each, clause.token === ts.SyntaxKind.ExtendsKeyword)),
     );
@@ -109,7 +114,12 @@ class Uses {
       const type = this.#text((base.typeArguments?.[index] ?? other)!);
       return type === name.text ? [] : [`type ${name.text} = ${type};`];
     });
-    return [...asBase, '{', ...aliases, ...this.#members(declaration), '}'];
+    // A generic method of an interface, such as `TypedQueue.get`, has other type parameters than the one it overrides.
+    const members: readonly ts.Node[] = ts.isHeritageClause(base.parent) ? base.parent.parent.members : [];
+    const replaced = members.flatMap((each) =>
+      ts.isMethodSignature(each) && each.typeParameters ? each.name.getText() : [],
+    );
+    return [...asBase, '{', ...aliases, ...this.#members(declaration, replaced), '}'];
   }
 
   /** Writes one object with all properties, and one with only the required properties. */

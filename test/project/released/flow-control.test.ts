@@ -8,7 +8,7 @@ import {
 } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { libraryOf } from '../../evidence/simulation/released.js';
-import { releasesSince } from './released.js';
+import { releasesBefore, releasesSince } from './released.js';
 
 const handlerMs = 100;
 const hour = 3_600_000;
@@ -81,7 +81,7 @@ const jobsOf = (group: string): { value: string; group: string }[] =>
 const ungrouped = (length: number): { value: string }[] =>
   valuesOf('job', length).map((value) => ({ value }));
 
-describe.each(releasesSince())('flow control and %s', (commit, release) => {
+describe.each(releasesBefore('26dedad'))('%s, which ignores stored limits', (commit) => {
   it.each(['after', 'before'])(
     'a rollback runs every held-back job once and in order, if its worker starts %s the new one exits',
     async (when) => {
@@ -132,6 +132,52 @@ describe.each(releasesSince())('flow control and %s', (commit, release) => {
     expect(fleet.errors).toEqual([]);
   });
 
+  it('its pause does not extend a timed pause, because it keeps any pause that exists', async () => {
+    await using fleet = await Deployment.open();
+    const { world } = fleet;
+    const queue = fleet.client('current').queue('q');
+    fleet.work('current');
+    await world.run(queue.pause({ forMs: 2_000 }));
+
+    await world.run(fleet.client(commit).queue('q').pause());
+    await world.advance(5_000);
+
+    expect((await world.run(queue.limits())).paused).toBeUndefined();
+  });
+});
+
+describe.each(releasesSince('26dedad'))('%s, which obeys stored limits', (commit) => {
+  it.each([
+    [commit, 'current'],
+    ['current', commit],
+  ])('the limits that %s sets hold while %s joins and then replaces it', async (one, other) => {
+    await using fleet = await Deployment.open();
+    const { world } = fleet;
+    const queue = fleet.client(one).queue('q');
+    const options = { groupConcurrency: 2, groupRate: { max: 2, perMs: 2_000 } };
+    const groups = ['paused', 'throttled', 'serial', 'default'];
+    await world.run(queue.pause({ group: 'paused', forMs: 6_000 }));
+    await world.run(queue.setLimits({ group: 'throttled', rate: { max: 1, perMs: 2_000 } }));
+    await world.run(queue.setLimits({ group: 'serial', concurrency: 1 }));
+    await world.run(queue.enqueueAll(groups.flatMap(jobsOf)));
+
+    const stop = fleet.work(one, options);
+    await world.advance(1_000);
+    fleet.work(other, options);
+    await world.advance(2_000);
+    await stop();
+    await world.advance(2_500);
+    expect(fleet.started('paused')).toEqual([]);
+    await world.advance(15_000);
+
+    for (const group of groups) expect(fleet.started(group).sort()).toEqual(valuesOf(group));
+    expect(groups.map((group) => fleet.mostIn(2_000, group))).toEqual([2, 1, 2, 2]);
+    expect(fleet.mostIn(handlerMs, 'serial')).toBe(1);
+    expect(fleet.errors).toEqual([]);
+  });
+});
+
+describe.each(releasesSince())('flow control and %s', (commit, release) => {
   it('its worker beside a new one runs each job of a limited queue once', async () => {
     await using fleet = await Deployment.open();
     const { world } = fleet;
@@ -226,19 +272,6 @@ describe.each(releasesSince())('flow control and %s', (commit, release) => {
     expect(fleet.started()).toEqual([]);
     await world.advance(2_100);
     expect(fleet.started()).toHaveLength(3);
-  });
-
-  it('its pause does not extend a timed pause, because it keeps any pause that exists', async () => {
-    await using fleet = await Deployment.open();
-    const { world } = fleet;
-    const queue = fleet.client('current').queue('q');
-    fleet.work('current');
-    await world.run(queue.pause({ forMs: 2_000 }));
-
-    await world.run(fleet.client(commit).queue('q').pause());
-    await world.advance(5_000);
-
-    expect((await world.run(queue.limits())).paused).toBeUndefined();
   });
 
   it('its maxRunning shares the permits of a stored concurrency', async () => {

@@ -3,7 +3,7 @@ import { World } from '../../../src/testing/index.js';
 import { libraryOf } from '../../evidence/simulation/released.js';
 import { releasesSince } from './released.js';
 
-describe.each(releasesSince())('%s', (commit) => {
+describe.each(releasesSince())('%s', (commit, release) => {
   it('stores jobs that the group filter finds', async () => {
     await using world = await World.open();
     const peer = world.peer({ name: 'released' });
@@ -32,6 +32,11 @@ describe.each(releasesSince())('%s', (commit) => {
       state: 'completed',
       result: 'result',
       finishedAt: expect.any(Date) as unknown,
+      ...(release.isAtLeast('26dedad') && {
+        group: 'a',
+        attempts: 1,
+        enqueuedAt: expect.any(Date) as unknown,
+      }),
     });
     expect(await queue.clear({ group: 'a' })).toBe(4);
     expect(await queue.deadLetters.dropAll({ group: 'a' })).toBe(1);
@@ -39,7 +44,7 @@ describe.each(releasesSince())('%s', (commit) => {
     await world.run(released.close());
   });
 
-  it('ignores the group and the details in an outcome', async () => {
+  it('waits for an outcome that has a group and details', async () => {
     await using world = await World.open();
     const peer = world.peer({ name: 'released' });
     const released = libraryOf(commit).open(peer.transport, { runtime: peer.runtime });

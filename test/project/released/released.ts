@@ -12,7 +12,7 @@ import { manual } from '../documents.js';
 import { root } from '../program.js';
 
 /** The releases, oldest first. The README of the fixtures explains how to add one. */
-const commits = ['493d73e', 'eed2243', '5411ad2'] as const;
+const commits = ['493d73e', 'eed2243', '5411ad2', '26dedad'] as const;
 
 export const fixtures: string = join(root, 'test/support/fixtures/released');
 
@@ -87,6 +87,11 @@ export const oldest: Release = releases[0]!;
 /** Rows for `it.each` and `describe.each`: the given release and all later ones. */
 export function releasesSince(first: (typeof commits)[number] = commits[0]): [commit: string, Release][] {
   return releases.filter((each) => each.isAtLeast(first)).map((each) => [each.commit, each]);
+}
+
+/** Rows for the releases that lack a feature of the given release. */
+export function releasesBefore(first: (typeof commits)[number]): [commit: string, Release][] {
+  return releasesSince().filter(([, each]) => !each.isAtLeast(first));
 }
 
 /** Loads a file from `dist` of the oldest release. */

@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { type Conclave, prefix, toText } from '../../../src/index.js';
 import type { OutboxRow } from '../../../src/integrations/outbox/index.js';
+import { outcome } from '../../lock/observe.js';
 import { Client } from '../../support/rig/client.js';
 import { Cluster } from '../../support/rig/cluster.js';
 import { pollOptions } from '../../support/rig/timeouts.js';
@@ -648,6 +649,62 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     expect(await mutex(first).tryAcquire()).toBeUndefined();
     expect((await mutex(second).inspect()).lockDelay).toMatchObject({ previousKey: key, isRunning: true });
     expect(await mutex(second).tryAcquire()).toBeUndefined();
+  });
+
+  if (!release.isAtLeast('26dedad')) return;
+
+  it('once runs in one caller of either version, and the other version resets it', async () => {
+    let runs = 0;
+    const results = await runOnAll((client) => client.once('migration', () => ++runs));
+    expect(new Set(results)).toEqual(new Set([1]));
+    await second.resetOnce('migration');
+    expect(await first.once('migration', () => ++runs)).toBe(2);
+    expect(await second.once('migration', () => ++runs)).toBe(2);
+  });
+
+  it('a party replaces the party of the other version that has its id', async () => {
+    const barrier = (client: Conclave) => client.cyclicBarrier('named', { parties: 2 });
+    const replaced = outcome(barrier(first).wait({ id: 'a' }));
+    for await (const { arrived } of barrier(second).observe()) if (arrived === 1) break;
+    const restarted = barrier(second).wait({ id: 'a' });
+    expect(await replaced).toMatchObject({ code: 'CONFLICT' });
+    const trips = await Promise.all([restarted, barrier(first).wait({ id: 'b' })]);
+    expect(trips.map(({ index }) => index).sort()).toEqual([0, 1]);
+  });
+
+  it('a worker obeys the rate and the pause that the other version sets for a group', async () => {
+    const [mine, theirs] = [first.queue('tenants'), second.queue('tenants')];
+    const completeNext = async (): Promise<string> => {
+      const delivery = await theirs.receive(longWait);
+      await delivery.ack();
+      return delivery.id;
+    };
+    await mine.pause({ group: 'a', forMs: 3_600_000 });
+    await mine.setLimits({ group: 'b', rate: { max: 1, perMs: 3_600_000 } });
+    await mine.enqueueAll(['a1', 'b1', 'b2'].map((id) => ({ id, value: 'x', group: id[0]! })));
+    expect(await completeNext()).toBe('b1');
+    expect(await outcome(theirs.receive({ timeoutMs: 0 }))).toMatchObject({ code: 'WAIT_TIMEOUT' });
+    await mine.resume({ group: 'a' });
+    expect(await completeNext()).toBe('a1');
+    await mine.setLimits({ group: 'b', rate: null });
+    expect(await completeNext()).toBe('b2');
+    expect(await mine.get('b2', { details: true })).toMatchObject({ group: 'b', attempts: 1 });
+  });
+
+  it('a typed job reaches the handler of its type in the other version', async () => {
+    const typed = (library: Package, client: Conclave) => {
+      const { jobType } = library.load('conclave');
+      return client.queue('typed', { types: { double: jobType<{ n: number }, number>(), negate: jobType<{ n: number }, number>() } });
+    };
+    const stop = new AbortController();
+    const working = typed(other, second).work(
+      { double: ({ value }) => 2 * value.n, negate: ({ value }) => -value.n },
+      { signal: stop.signal },
+    );
+    await typed(one, first).enqueue({ type: 'negate', n: 3 }, { id: 'job' });
+    expect(await first.queue('typed').waitFor('job', longWait)).toEqual({ state: 'completed', result: -3 });
+    stop.abort();
+    await working;
   });
 });
 

@@ -13,6 +13,8 @@ const messages: readonly (readonly [message: string, kept: string])[] = [
   ],
   ['mutex "backup" was released by force by …: stuck', '…stuck…'],
   ['"why":"…a drill"', '"why":"…a drill…"'],
+  ['WARN job attempt failed {', 'WARN …{'],
+  ['ERROR job dead-lettered {', 'ERROR …{'],
 ];
 
 /**

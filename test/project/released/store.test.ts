@@ -20,8 +20,10 @@ it.each(releasesSince())('the fixture of %s has every kind of key that its keys.
   });
   expect(patterns.length).toBeGreaterThan(50);
   // The probe is removed immediately, and `<path>/...` is a placeholder for the other kinds.
+  // Only 5411ad2 writes the alert.
   expect(patterns.filter((each) => !isStored(each, release)).sort()).toEqual([
     '<ns>/doctor/probe-<pid>',
+    ...(release.isAtLeast('26dedad') ? ['<ns>/queue/<name>/workers/alert'] : []),
     '<path>/...',
   ]);
 });
@@ -46,6 +48,7 @@ describe.each(releasesSince())('while processes of %s still run, the current ver
       'mutex indexers/shards/0: living',
       'mutex indexers/shards/1: living',
       'mutex indexers/shards/2: living',
+      ...(release.isAtLeast('26dedad') ? ['mutex once/running: living'] : []),
       'rwLock catalog: living',
       'semaphore permits: living',
       'election boss: living',
@@ -215,7 +218,7 @@ describe.each(releasesSince())('when the processes of %s are gone, the current v
     await latch.arrive('web');
     await latch.wait({ timeoutMs: 0 });
 
-    for (const name of ['met', 'waiting', 'leaving']) {
+    for (const name of ['met', 'waiting', 'leaving', 'named']) {
       const [one, two] = [client, await world.client()].map((each) => ({
         cyclic: each.cyclicBarrier(name, { parties: 2 }),
         double: each.doubleBarrier(name, { parties: 2 }),
@@ -458,6 +461,128 @@ describe.each(releasesSince('5411ad2'))('with the features of %s, the current ve
     expect((await election.candidates()).map(({ value }) => value)).toEqual([...order, 'new']);
     await old.endOldProcesses();
     expect((await old.world.run(elected)).isHeld()).toBe(true);
+  });
+});
+
+describe.each(releasesSince('26dedad'))('with the features of %s, the current version', (_, release) => {
+  it('returns the results of once, and takes over from a runner that exits', async () => {
+    await using old = await OldStore.open(release);
+    const once = (name: string): Promise<unknown> =>
+      old.world.run(outcome(old.client.once(name, () => 'new', { timeoutMs: 1_000 })));
+    expect([await once('migrated'), await once('rates')]).toEqual([undefined, { eur: 0.92 }]);
+    expect(await once('unstorable')).toMatchObject({ name: 'UnstorableResultError' });
+    expect(await once('running')).toMatchObject({ code: 'WAIT_TIMEOUT' });
+    await old.endOldProcesses();
+    expect(await once('running')).toBe('new');
+    await old.world.advance(310_000);
+    expect(await once('rates')).toBe('new');
+    await old.expireLeases();
+  });
+
+  it.each(['cyclicBarrier', 'doubleBarrier'] as const)(
+    'replaces the party of a %s that has its id',
+    async (kind) => {
+      await using old = await OldStore.open(release);
+      const barrier = old.client[kind]('named', { parties: 2 });
+      const arrive = (id: string): Promise<unknown> =>
+        'wait' in barrier ? barrier.wait({ id }) : barrier.enter({ id });
+      const restarted = arrive('host/7');
+      await old.world.advance(1_000);
+      const passed = await old.world.run(Promise.all([restarted, arrive('host/8')]));
+      expect(passed).toMatchObject([{ index: 0 }, { index: 1 }]);
+    },
+  );
+
+  it('applies each pending proposal once', async () => {
+    await using old = await OldStore.open(release);
+    const [counter, ids] = [old.client.counter('contended'), old.client.ids('contended', { block: 1 })];
+    const seen: bigint[][] = [];
+    for (let i = 0; i < 3; i++) seen.push(await old.world.run(Promise.all([counter.add(), ids.next()])));
+    // The stored numbers are 10 and 4, and the proposals add 5 and 1.
+    expect(seen.at(-1)).toEqual([18n, 7n]);
+  });
+
+  it('obeys the stored overrides, pauses and recent starts of groups', async () => {
+    await using old = await OldStore.open(release);
+    const queue = old.client.queue('tenants', { groupRate: { max: 2, perMs: 300_000 } });
+    const started = async (): Promise<unknown[]> => (await drain(old, queue, ({ id }) => id)).sort();
+    expect(await queue.limits()).toMatchObject({ concurrency: 4, rate: { max: 100, perMs: 1_000 } });
+    expect(await queue.limits({ group: 'throttled' })).toMatchObject({ concurrency: 2 });
+    expect(await started()).toEqual(['admitted 1', 'admitted 2', 'running 1']);
+    await old.world.advance(120_000);
+    expect(await started()).toEqual([
+      ...['admitted 3', 'default 3', 'running 2', 'running 3', 'throttled 2', 'timed 1', 'timed 2'],
+    ]);
+    await queue.resume({ group: 'paused' });
+    expect(await started()).toEqual(['paused 1', 'paused 2']);
+    await old.expireLeases();
+  });
+
+  it('ends a timed pause of a queue on time', async () => {
+    await using old = await OldStore.open(release);
+    await old.endOldProcesses();
+    const startedAt = old.world.now();
+    await old.world.run(old.client.queue('timed pause').receive(), { limitMs: 310_000 });
+    expect(old.world.now() - startedAt).toBeGreaterThanOrEqual(300_000);
+    await old.expireLeases();
+  });
+
+  it.each([
+    ['crashing', 'twice', 3, 'dead'],
+    ['interrupted', 'innocent', 2, 'completed'],
+  ])('continues the crash count of a job whose workers were %s', async (name, id, maxCrashes, state) => {
+    await using old = await OldStore.open(release);
+    await old.endOldProcesses();
+    const worker = await old.world.client();
+    const delivery = await old.world.run(worker.queue(name, { maxCrashes }).receive(), { limitMs: 120_000 });
+    expect(delivery.attempt).toBe(maxCrashes);
+    old.world.crash(worker);
+    const queue = old.client.queue(name, { maxCrashes });
+    await drain(old, queue, () => {});
+    expect(await queue.get(id)).toMatchObject({ state });
+  });
+
+  it('reads the group and the history of finished jobs', async () => {
+    await using old = await OldStore.open(release);
+    for (const [attempts, state] of ['cancelled', 'completed'].entries()) {
+      const job = await old.client.queue('outcomes').get(state, { details: true });
+      expect(job).toMatchObject({ state, attempts, group: 'ann', enqueuedAt: expect.any(Date) as unknown });
+    }
+  });
+
+  it('expires an outcome by its stored age, although an etcd election restarts its lease', async () => {
+    await using old = await OldStore.open(release);
+    const queue = old.client.queue('outcomes', { keepMs: 7_200_000 });
+    await old.endOldProcesses();
+    await old.world.advance(400_000); // of the 600 s of every loaded lease
+    void outcome(queue.receive({ timeoutMs: 400_000 }));
+    await old.world.advance(1_000);
+    old.world.leaderChange();
+    expect(await queue.get('cancelled')).toBeDefined();
+    await old.world.advance(400_000);
+    expect(await queue.get('cancelled')).toBeUndefined();
+  });
+
+  it('keeps the order of jobs with the same due time', async () => {
+    await using old = await OldStore.open(release);
+    expect(await drain(old, old.client.queue('same time'), ({ id }) => id)).toEqual(['c', 'a', 'b']);
+  });
+
+  it('gets a permit after the waiters that name their rule', async () => {
+    await using old = await OldStore.open(release);
+    const semaphore = (await old.world.client({ namespace: 'waiting' })).semaphore('full');
+    const waiting = semaphore.acquire({ timeoutMs: 1_000 });
+    await old.world.settle();
+    expect((await semaphore.inspect()).waiters).toHaveLength(2);
+    await old.endOldProcesses();
+    expect((await old.world.run(waiting)).isHeld()).toBe(true);
+  });
+
+  it('counts discounted tokens only for their own period', async () => {
+    await using old = await OldStore.open(release);
+    const tryTake = (perMs: number): Promise<boolean> =>
+      old.world.run(old.client.rateLimiter('changed', { max: 1, perMs }).tryTake());
+    expect([await tryTake(500_000), await tryTake(1_000)]).toEqual([false, true]);
   });
 });
 

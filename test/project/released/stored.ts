@@ -4,6 +4,8 @@ import type { Conclave } from '../../../src/index.js';
 import type { World } from '../../../src/testing/index.js';
 import { current, fixtures, type Package, type Release } from './released.js';
 
+const leaseSeconds = 600;
+
 interface StoredKey {
   readonly key: string;
   readonly value: string;
@@ -46,10 +48,10 @@ export class OldStore implements AsyncDisposable {
     const { put } = library.load('conclave');
     const { World } = library.load('conclave/testing');
     const stored = storedBy(release);
-    const world = await World.open({ seed: 2 }); // store.js uses seed 1, so session ids do not collide
+    const world = await World.open({ seed: 2, trace: false }); // store.js uses seed 1, so session ids do not collide
     world.allowKeys('');
     const { store } = world;
-    for (const id of leasesOf(stored.keys)) await store.lease.grant({ ttlSeconds: 600, id });
+    for (const id of leasesOf(stored.keys)) await store.lease.grant({ ttlSeconds: leaseSeconds, id });
     for (let revision = 2; revision <= stored.revision; revision++) {
       const due = stored.keys.filter(
         ({ created, modified }) => created === revision || modified === revision,
@@ -67,6 +69,11 @@ export class OldStore implements AsyncDisposable {
   async endOldProcesses(): Promise<void> {
     for (const id of this.#sessions) await this.world.store.lease.revoke(id);
     this.#sessions.clear();
+  }
+
+  /** Lets the loaded leases expire. One that has lost its keys would count as a leak, because no client granted it. */
+  expireLeases(): Promise<void> {
+    return this.world.advance(leaseSeconds * 1_000);
   }
 
   [Symbol.asyncDispose](): Promise<void> {

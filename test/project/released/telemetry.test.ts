@@ -1,4 +1,4 @@
-import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { channel, subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { MeterProvider } from '@opentelemetry/sdk-metrics';
 import { NodeTracerProvider, type ReadableSpan } from '@opentelemetry/sdk-trace-node';
 import { expect, it } from 'vitest';
@@ -79,6 +79,7 @@ async function telemetryOf(library: Package): Promise<{ metrics: string[]; spans
   });
   try {
     await exercise(library);
+    channel(unreachableChannel).publish({ revision: 1n, known: 2n });
   } finally {
     instrumentation.disable();
   }
@@ -93,9 +94,9 @@ async function telemetryOf(library: Package): Promise<{ metrics: string[]; spans
   };
 }
 
-/** Causes every kind of event, using only what the oldest release offers. */
+/** Causes every kind of event that the version publishes. */
 async function exercise(library: Package): Promise<void> {
-  await using world = await library.load('conclave/testing').World.open();
+  await using world = await library.load('conclave/testing').World.open({ members: 3 });
   world.allowKeys('conclave/');
   const client = await world.client();
   await client.mutex('m').run(async () => {});
@@ -133,4 +134,12 @@ async function exercise(library: Package): Promise<void> {
   await world.advance(10_000);
   await world.expireSession(client);
   await world.advance(1_000);
+
+  if (!Reflect.has(client, 'once')) return; // 0.1 has no events for the rest
+  const worker = await world.client();
+  const retrying = worker.queue('q').work(() => {});
+  world.partition(worker, { refuses: true });
+  await world.advance(60_000);
+  world.heal(worker);
+  await world.run(Promise.all([worker.shutdown(), retrying]));
 }

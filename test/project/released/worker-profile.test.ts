@@ -30,8 +30,10 @@ it.each(releasesSince())(
     expect(running.map(({ progress }) => progress)).toEqual(['started', 'started']);
     const { kvs } = await world.store.get(prefix('conclave/queue/q/active/'));
     const profile = { concurrency: 3, maxRunning: 2 };
+    const withLimits = { ...profile, limits: true };
+    const theirs = release.isAtLeast('26dedad') ? withLimits : profile;
     expect(new Set(kvs.flatMap((kv) => workerProfileIn(kv) ?? []))).toEqual(
-      new Set([{ ...profile, limits: true }, ...(release.isAtLeast('5411ad2') ? [profile] : [])]),
+      new Set([withLimits, ...(release.isAtLeast('5411ad2') ? [{ ...theirs }] : [])]),
     );
     await world.advance(5_000);
     expect(done.toSorted()).toEqual([0, 1, 2, 3, 4, 5]);

@@ -105,7 +105,7 @@ export class Actor {
   #openQueue(): Queue {
     const queue = this.context.conclave.queue(queueName, {
       ...retryOptions,
-      ...(this.library.isCurrent && { strictGroupOrder: this.withProbability(0.5) }),
+      ...(this.library.hasAllOptions && { strictGroupOrder: this.withProbability(0.5) }),
     });
     queues.set(this.context.conclave, queue);
     return queue;

@@ -10,7 +10,7 @@ export const rate: Rate = { max: 2, perMs: 300 };
 /** Runs a worker with an erratic handler until `signal` aborts. */
 export async function work(actor: Actor, signal: AbortSignal): Promise<void> {
   const hasRate = actor.withProbability(0.25);
-  const isBatched = actor.library.isCurrent && actor.withProbability(0.25);
+  const isBatched = actor.library.hasAllOptions && actor.withProbability(0.25);
   const prefetch = hasRate || isBatched ? undefined : prefetchOf(actor);
   const options = {
     signal,
@@ -66,7 +66,7 @@ export function completeAll(actor: Actor, signal: AbortSignal): Promise<void> {
 /** Returns the option for some of the workers. Released versions do not have it. */
 function prefetchOf(actor: Actor): { readonly prefetch: number } | undefined {
   if (actor.limits?.groupRate || actor.limits?.maxRunning) return undefined;
-  return actor.library.isCurrent && actor.withProbability(0.3)
+  return actor.library.hasAllOptions && actor.withProbability(0.3)
     ? { prefetch: actor.integer(1, 6) }
     : undefined;
 }
