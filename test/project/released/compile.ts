@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import ts from 'typescript';
-import { compilerOptions } from './declarations.js';
+import { createProgram } from './declarations.js';
 
 /**
  * Compiles a program against the package in `folder`, imported as `conclave`. Returns the compiler's errors,
@@ -14,10 +14,9 @@ export function compileErrors(
   edit: (path: string, text: string) => string = (_, text) => text,
 ): string[] {
   const file = join(folder, 'program.ts');
-  const host = ts.createCompilerHost(compilerOptions);
-  host.fileExists = (path) => path === file || ts.sys.fileExists(path);
-  host.readFile = (path) => (path === file ? program : edit(path, ts.sys.readFile(path) ?? ''));
-  const compiled = ts.createProgram([file], compilerOptions, host);
+  const compiled = createProgram([file], (path) =>
+    path === file ? program : edit(path, ts.sys.readFile(path) ?? ''),
+  );
   const lines = program.split('\n');
   return ts.getPreEmitDiagnostics(compiled).map(({ file: source, start = 0, messageText }) => {
     const message = ts.flattenDiagnosticMessageText(messageText, '\n');

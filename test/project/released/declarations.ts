@@ -15,6 +15,27 @@ export const compilerOptions: ts.CompilerOptions = {
   noEmit: true,
 };
 
+const parsed = new Map<string, ts.SourceFile>();
+
+/**
+ * Creates a program that shares the unchanged files of earlier programs. Parsing and binding the declarations of Node,
+ * the language and the dependencies takes longer than checking a small program.
+ */
+export function createProgram(
+  files: readonly string[],
+  read: (path: string) => string | undefined = (path) => ts.sys.readFile(path),
+): ts.Program {
+  const host = ts.createCompilerHost(compilerOptions);
+  host.jsDocParsingMode = ts.JSDocParsingMode.ParseForTypeErrors;
+  host.getSourceFile = (path, options) => {
+    const text = read(path);
+    if (text === undefined) return undefined;
+    if (parsed.get(path)?.text !== text) parsed.set(path, ts.createSourceFile(path, text, options));
+    return parsed.get(path);
+  };
+  return ts.createProgram(files, compilerOptions, host);
+}
+
 /** A name that applications can import. */
 export interface Export {
   /** The exported name, which may differ from the name in the declarations. */
@@ -33,7 +54,7 @@ export class Declarations {
 
   constructor({ folder, entryPoints }: Package) {
     this.#dist = join(folder, 'dist/');
-    const program = ts.createProgram([...entryPoints.values()], compilerOptions);
+    const program = createProgram([...entryPoints.values()]);
     this.checker = program.getTypeChecker();
     const exported = [...entryPoints].flatMap(([entry, file]) => {
       const module = this.checker.getSymbolAtLocation(program.getSourceFile(file)!)!;

@@ -1,11 +1,12 @@
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import { type Conclave, prefix, toText } from '../../../src/index.js';
+import { sessionKey } from '../../../src/base/keys.js';
+import { type ArrivalOptions, type Conclave, prefix, toText } from '../../../src/index.js';
 import type { OutboxRow } from '../../../src/integrations/outbox/index.js';
 import { outcome } from '../../lock/observe.js';
 import { Client } from '../../support/rig/client.js';
 import { Cluster } from '../../support/rig/cluster.js';
 import { pollOptions } from '../../support/rig/timeouts.js';
-import { current, oldest, type Package, releases } from './released.js';
+import { current, oldest, type Package, releases, releasesSince } from './released.js';
 
 /** A timeout far above any expected wait. */
 const longWait = { timeoutMs: 30_000 };
@@ -28,7 +29,12 @@ function connectAs(library: Package, namespace: string, holder: string): Promise
   return library.load('conclave').connect({ endpoints: cluster.endpoints, namespace, holder, sessionTtlMs });
 }
 
-describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
+// Each deploy has its own namespace, so they run side by side. The tests of one deploy share two clients.
+describe.concurrent.each(deploys)('%s', (namespace, deploy) => {
+  describe('in a rolling deploy', { concurrent: false }, () => deployTests(namespace, deploy));
+});
+
+function deployTests(namespace: string, { release, one, other }: (typeof deploys)[number][1]): void {
   let first: Conclave;
   let second: Conclave;
 
@@ -694,7 +700,9 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
   it('a typed job reaches the handler of its type in the other version', async () => {
     const typed = (library: Package, client: Conclave) => {
       const { jobType } = library.load('conclave');
-      return client.queue('typed', { types: { double: jobType<{ n: number }, number>(), negate: jobType<{ n: number }, number>() } });
+      return client.queue('typed', {
+        types: { double: jobType<{ n: number }, number>(), negate: jobType<{ n: number }, number>() },
+      });
     };
     const stop = new AbortController();
     const working = typed(other, second).work(
@@ -705,6 +713,43 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     expect(await first.queue('typed').waitFor('job', longWait)).toEqual({ state: 'completed', result: -3 });
     stop.abort();
     await working;
+  });
+}
+
+describe.each(releasesSince())('parties of %s', (namespace, release) => {
+  it.each(['cyclic', 'double'])('count a replaced party and a retry once at a %s barrier', async (kind) => {
+    await using released = await connectAs(release, namespace, 'released');
+    await using upgraded = await connectAs(current, namespace, 'upgraded');
+    const size = { parties: 3 };
+    const arrive = (client: Conclave, party: ArrivalOptions = {}): Promise<unknown> =>
+      outcome(
+        kind === 'cyclic'
+          ? client.cyclicBarrier('b', size).wait(party)
+          : client.doubleBarrier('b', size).run(({ index }) => ({ index }), party),
+      );
+    const untilKeys = (start: string, count: number): Promise<void> =>
+      vi.waitFor(async () => {
+        const range = prefix(`${namespace}/${kind}-barrier/b/${start}`);
+        expect((await upgraded.store.get(range)).count).toBe(count);
+      }, pollOptions);
+    const waiting = arrive(released);
+    await untilKeys('in/', 1);
+
+    const child = await upgraded.withSession();
+    const lost = arrive(child);
+    await untilKeys('in/', 2);
+    // Ends the session, while its lease and its ticket remain.
+    await upgraded.store.remove(sessionKey(namespace, child.leaseId));
+    expect(await lost).toMatchObject({ code: 'SESSION_LOST' });
+    const replaced = arrive(upgraded, { id: 'a' });
+    await untilKeys('id/', 1);
+    const latest = arrive(upgraded, { id: 'a' });
+    expect(await replaced).toMatchObject({ code: 'CONFLICT' });
+    await untilKeys('in/', 2);
+
+    const passed = await Promise.all([waiting, latest, arrive(released)]);
+    expect(passed).toMatchObject([{ index: 0 }, { index: 1 }, { index: 2 }]);
+    await untilKeys('id/', 0);
   });
 });
 

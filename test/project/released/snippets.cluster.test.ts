@@ -1,4 +1,5 @@
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { transformSync } from 'esbuild';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Cluster } from '../../support/rig/cluster.js';
 import { documentedSnippets, runSnippet } from '../snippet-runner.js';
 import { intentOf, type Snippet } from '../snippets.js';
@@ -44,26 +45,35 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.dispose());
 
-it('the programs of the released manuals run on the current package, and print what the manuals show', async () => {
-  const distinct = new Map(released.map((snippet) => [identityOf(snippet), snippet]));
-  // Skip snippets that the current manual still contains, because its tests run them.
-  for (const snippet of documentedSnippets()) distinct.delete(identityOf(snippet));
-  const endpoint = cluster.endpoints[0]!.replace('http://', '');
-  const failures: unknown[] = [];
-  for (const snippet of distinct.values())
-    await runSnippet(withSequentialTimers(withoutMessages(snippet)), endpoint).catch((error: unknown) =>
-      failures.push(error),
+const distinct = new Map(released.map((snippet) => [identityOf(snippet), snippet]));
+// Skip snippets that the current manual still contains, because its tests run them.
+for (const snippet of documentedSnippets()) distinct.delete(identityOf(snippet));
+
+// The programs on etcd use the same keys, so they run sequentially.
+for (const intent of ['run', 'run on etcd'])
+  describe(`a released program (${intent})`, { concurrent: intent === 'run' }, () => {
+    const snippets = [...distinct.values()].filter((snippet) => intentOf(snippet) === intent);
+    it.each(snippets.map((snippet) => [`${snippet.file}:${snippet.line}`, snippet] as const))(
+      '%s runs on the current package, and prints what its manual shows',
+      (_, snippet) =>
+        runSnippet(withSequentialTimers(withoutMessages(snippet)), new URL(cluster.endpoints[0]!).host),
     );
-  expect(distinct.size).toBeGreaterThan(0);
-  expect(failures).toEqual([]);
-}, 300_000);
+  });
 
 it.each(messages)('a released manual shows the message %s', (message) => {
   expect(released.some(({ output }) => output?.includes(message))).toBe(true);
 });
 
+/** Programs that differ only in comments or layout have the same identity. */
 function identityOf(snippet: Snippet): string {
-  return JSON.stringify([intentOf(snippet), snippet.code, snippet.output]);
+  const { language, code, output } = snippet;
+  const intent = intentOf(snippet);
+  const isScript = language === 'js' && intent.startsWith('run');
+  return JSON.stringify([
+    intent,
+    isScript ? transformSync(code, { minifyWhitespace: true }).code : code,
+    output,
+  ]);
 }
 
 function withSequentialTimers(snippet: Snippet): Snippet {
