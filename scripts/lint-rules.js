@@ -28,6 +28,10 @@ export default {
       'PropertyDefinition[definite=true], VariableDeclarator[definite=true]',
       'Initialize this, or add undefined to its type.',
     ),
+    'no-destructured-globals': forbid(
+      'VariableDeclarator[id.type="ObjectPattern"][init.name="globalThis"]',
+      'Use the global directly, so that no-restricted-globals can check it.',
+    ),
     'use-when-aborted': forbid(
       'MemberExpression[property.name="addEventListener"]',
       'Use whenAborted, which adds one listener per signal. Each listener slows a shared signal.',

@@ -39,7 +39,6 @@ beforeAll(async () => {
     ...process.env,
     PATH: `${folder}:${process.env['PATH'] ?? ''}`,
     CONCLAVE_ENDPOINTS: cluster.endpoints.join(','),
-    NODE_EXTRA_CA_CERTS: undefined, // Node would parse them at each of about 200 starts
     NOBODY: await refusingEndpoint(),
   };
 });
