@@ -108,7 +108,7 @@ describe.each(arrivals)('a retry at a %s barrier', (kind, arriveAt) => {
     await world.advance(2 * ttlMs);
   });
 
-  it('fences the lease extension that requested the ticket', async () => {
+  it('fences the lease extension that requested the ticket #barrier-retry-extension', async () => {
     await using world = await World.open({ trace: false });
     const client = await world.client({ sessionTtlMs: ttlMs, keysPerLease: 1 });
     await client.mutex('fills the first lease').acquire();

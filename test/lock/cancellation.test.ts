@@ -83,7 +83,7 @@ describe('a task that stops waiting', () => {
     }
   });
 
-  it('does not pass on a deleted ticket, so the next task gets a new one', async () => {
+  it('does not pass on a deleted ticket, so the next task gets a new one #lock-8', async () => {
     await using world = await World.open();
     const [holder, client] = [await world.client(), await world.client()];
     const hold = await holder.mutex('m').acquire();
@@ -101,7 +101,7 @@ describe('a task that stops waiting', () => {
     expect(next.isHeld()).toBe(true);
   });
 
-  it('leaves the wait queue if it is the last local task, and a concurrent caller gets a new ticket', async () => {
+  it('leaves the wait queue if it is the last local task, and a concurrent caller gets a new ticket #lock-9', async () => {
     await using world = await World.open();
     const [holder, client] = [await world.client(), await world.client()];
     const hold = await holder.mutex('m').acquire();

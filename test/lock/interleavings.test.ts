@@ -336,7 +336,7 @@ describe('a release', () => {
   });
 
   // guarantees.md: force-release
-  it('reports a loss if the ticket was deleted', async () => {
+  it('reports a loss if the ticket was deleted #lock-36', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -508,7 +508,7 @@ describe('a holder', () => {
   // guarantees.md: etcd-leader-change
   // guarantees.md: force-release
   // versions.md: versions
-  it('detects a revoked lease through its watch, even if keep-alives still get responses', async () => {
+  it('detects a revoked lease through its watch, even if keep-alives still get responses #lock-44', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -521,7 +521,7 @@ describe('a holder', () => {
 
   // guarantees.md: force-release
   // versions.md: versions
-  it('detects a deleted ticket through the periodic resync', async () => {
+  it('detects a deleted ticket through the periodic resync #lock-45', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 3_000 });
     const hold = await client.mutex('m').acquire();

@@ -143,7 +143,7 @@ export function multiLockContract(start: () => Promise<Backend>): void {
       );
     });
 
-    it('releases its remaining tickets and reports the loss', async () => {
+    it('releases its remaining tickets and reports the loss #lock-72', async () => {
       const [a, b, c] = [newPlace(), newPlace(), newPlace()];
       const hold = await harness.one.multiLock([a, b, c]).acquire();
       await harness.other.store.remove(hold.keys[0]!);

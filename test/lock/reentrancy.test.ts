@@ -68,7 +68,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
     await own.close();
   });
 
-  it('does not affect another process', async () => {
+  it('does not affect another process #lock-82', async () => {
     await using world = await World.open();
     const [client, other] = [await world.client(), await world.client()];
     await client.mutex('elsewhere').run(async () => {
@@ -82,7 +82,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
     });
   });
 
-  it('waits normally after it has released the lock', async () => {
+  it('waits normally after it has released the lock #lock-83', async () => {
     await using world = await World.open();
     const client = await world.client();
     await lockOf(client).run(async (hold) => {

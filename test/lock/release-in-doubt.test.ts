@@ -28,7 +28,7 @@ describe.each<[string, Locks]>([
     await nextHold.release();
   });
 
-  it('reports a loss if the lease is revoked before the request arrives', async () => {
+  it('reports a loss if the lease is revoked before the request arrives #lock-94', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await lock(client).acquire();

@@ -480,29 +480,32 @@ describe('a release during an upgrade', () => {
   it.each([
     ['that succeeds', false],
     ['that fails', true],
-  ])('%s removes the current ticket without reporting a loss, and ends the upgrade', async (_, isShared) => {
-    for (let atMs = 0; atMs <= 250; atMs += stepMs) {
-      await using world = await World.open();
-      const [client, other] = [await opened(world), await opened(world)];
-      const reader = await client.rwLock('l').read.acquire();
-      const second = isShared ? await other.rwLock('l').read.acquire() : undefined;
-      world.latency(client, { requestMs: 100, replyMs: 100 });
-      const upgrading = outcome(reader.tryUpgrade());
-      await world.advance(atMs);
-      const released = outcome(reader.release());
+  ])(
+    '%s removes the current ticket without reporting a loss, and ends the upgrade #lock-110',
+    async (_, isShared) => {
+      for (let atMs = 0; atMs <= 250; atMs += stepMs) {
+        await using world = await World.open();
+        const [client, other] = [await opened(world), await opened(world)];
+        const reader = await client.rwLock('l').read.acquire();
+        const second = isShared ? await other.rwLock('l').read.acquire() : undefined;
+        world.latency(client, { requestMs: 100, replyMs: 100 });
+        const upgrading = outcome(reader.tryUpgrade());
+        await world.advance(atMs);
+        const released = outcome(reader.release());
 
-      const [upgraded] = await world.run(Promise.all([upgrading, released]));
+        const [upgraded] = await world.run(Promise.all([upgrading, released]));
 
-      expect(await released).toBeUndefined();
-      const isDone = !isShared && atMs >= 200; // the upgrade had completed, so the release did nothing
-      if (isDone) expect((upgraded as WriteHold).isHeld()).toBe(true);
-      else if (atMs < 200) expect(upgraded).toMatchObject({ code: 'HOLD_LOST' });
-      const left = isDone ? ['write'] : [];
-      expect(await modes(world)).toEqual(isShared ? ['read'] : left);
-      if (isDone) await world.run((upgraded as WriteHold).release());
-      await second?.release();
-    }
-  });
+        expect(await released).toBeUndefined();
+        const isDone = !isShared && atMs >= 200; // the upgrade had completed, so the release did nothing
+        if (isDone) expect((upgraded as WriteHold).isHeld()).toBe(true);
+        else if (atMs < 200) expect(upgraded).toMatchObject({ code: 'HOLD_LOST' });
+        const left = isDone ? ['write'] : [];
+        expect(await modes(world)).toEqual(isShared ? ['read'] : left);
+        if (isDone) await world.run((upgraded as WriteHold).release());
+        await second?.release();
+      }
+    },
+  );
 
   it('whose response is lost leaves no ticket', async () => {
     await using world = await World.open();

@@ -257,7 +257,7 @@ describe("after etcd is restored quickly enough that the process's lease survive
     await soon(other.close());
   });
 
-  it("the process's writes are applied, starting with the first", async () => {
+  it("the process's writes are applied, starting with the first #store-42", async () => {
     const counter = conclave.counter('c');
     await soon(counter.add(1n));
     const snapshot = [...requests];

@@ -233,7 +233,7 @@ describe('during a blocking computation, a holder', () => {
     expect(await exists(hold)).toBe(true);
   });
 
-  it('immediately detects a revoked lease', async () => {
+  it('immediately detects a revoked lease #session-13', async () => {
     await world.expireSession(client);
     expectLoss({ reason: 'revoked' });
   });

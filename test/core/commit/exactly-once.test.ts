@@ -82,7 +82,7 @@ describe('an exactly-once transaction', () => {
     expect(result.responses).toMatchObject([{ kind: 'put' }, { kind: 'get', count: 1 }]);
   });
 
-  it('is applied although an operator deleted the previous receipt', async () => {
+  it('is applied although an operator deleted the previous receipt #receipt-deleted', async () => {
     await using world = await World.open();
     await using at = await harness(world);
     await commitExactlyOnceAcrossSessions(at.context, { if: [], then: [put('other', 'x')] }, never);
@@ -94,7 +94,7 @@ describe('an exactly-once transaction', () => {
     await expectOnce(world);
   });
 
-  it('is not repeated if its response is lost and its receipt is deleted', async () => {
+  it('is not repeated if its response is lost and its receipt is deleted #receipt-deleted-in-flight', async () => {
     await using world = await World.open();
     await using at = await harness(world);
     await commitExactlyOnceAcrossSessions(at.context, { if: [], then: [put('other', 'x')] }, never);
@@ -180,7 +180,7 @@ describe('a transaction that the network duplicates', () => {
     expect(await times(world)).toBe(0);
   });
 
-  it('is reported as applied, even if the response belongs to the duplicate', async () => {
+  it('is reported as applied, even if the response belongs to the duplicate #hold-2', async () => {
     await using world = await World.open();
     await using at = await harness(world);
     const { engine } = world;
@@ -245,7 +245,7 @@ describe.each(endings)('a transaction whose session %s while its outcome is unkn
     await expectOnce(world);
   });
 
-  it('is reported as applied if its receipt is in the oldest retained revision', async () => {
+  it('is reported as applied if its receipt is in the oldest retained revision #hold-4', async () => {
     await using world = await World.open();
     await using at = await harness(world);
     world.dropReply(at.peer, { method: 'txn', where: isWork, isSilent: true });
@@ -260,7 +260,7 @@ describe.each(endings)('a transaction whose session %s while its outcome is unkn
     await expectOnce(world);
   });
 
-  it('has an unknown outcome if the last revision of the session is compacted', async () => {
+  it('has an unknown outcome if the last revision of the session is compacted #hold-5', async () => {
     await using world = await World.open();
     await using at = await harness(world);
     world.dropReply(at.peer, { method: 'txn', where: isWork, isSilent: true });

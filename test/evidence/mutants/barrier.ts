@@ -94,6 +94,13 @@ export const barrierMutants: readonly Mutant[] = [
     test: 'barrier-deadline',
   },
   {
+    name: 'barrier arrival: the wrong lease is fenced',
+    file: 'src/barrier/arrival.ts',
+    find: 'assign(call, owner,',
+    replace: 'assign(call, session,',
+    test: 'barrier-retry-extension',
+  },
+  {
     name: 'barrier: a party that stops waiting to leave only deletes its ticket',
     file: 'src/barrier/barrier-entry.ts',
     find: 'await this.#giveUp(creating, wait);',

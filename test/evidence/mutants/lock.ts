@@ -52,6 +52,13 @@ export const lockMutants: readonly Mutant[] = [
     test: 'lock-suspect-downgrade',
   },
   {
+    name: 'an upgrade succeeds after its hold was released',
+    file: 'src/lock/rw-lock.ts',
+    find: 'this.assertActive(); this.#isUpgrading = false; if',
+    replace: 'this.#isUpgrading = false; if',
+    test: 'lock-110',
+  },
+  {
     name: 'a resize is applied based on a stale read',
     file: 'src/lock/semaphore.ts',
     find: 'if: [limitKey], then: settings',

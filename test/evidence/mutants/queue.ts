@@ -80,6 +80,13 @@ export const queueMutants: readonly Mutant[] = [
     simulation: { workload: 'limited-queue', size: 'micro', rule: 'pause', maxSeeds: 1_000 },
   },
   {
+    name: 'queue: a pause shortens a longer one',
+    file: 'src/queue/limits/pause.ts',
+    find: 'else: [write]',
+    replace: 'then: [write], else: [write]',
+    test: 'longer-pause-wins',
+  },
+  {
     name: 'queue: a claim ignores the first override of its queue',
     file: 'src/queue/limits/queue-limits.ts',
     find: "compare.createRevision(controls, '=', 0n)",
@@ -99,6 +106,13 @@ export const queueMutants: readonly Mutant[] = [
     find: 'this.concurrency(maxRunning) - this.#unpermitted',
     replace: 'this.concurrency(maxRunning)',
     simulation: { workload: 'limited-queue', size: 'micro', rule: 'concurrency', maxSeeds: 1_000 },
+  },
+  {
+    name: 'queue: running jobs without a permit do not count',
+    file: 'src/queue/limits/queue-limits.ts',
+    find: 'this.#unpermitted = count;',
+    replace: 'this.#unpermitted = 0;',
+    test: 'unpermitted-jobs',
   },
   {
     name: "simulated limits: the keeper dates every start by its writer's clock",
@@ -247,6 +261,18 @@ export const queueMutants: readonly Mutant[] = [
     find: 'compared.flatMap((other) => isFinished(layout, other))',
     replace: '[]',
     test: 'queue-rerun-race',
+  },
+  {
+    name: 'queue: a job with several dependencies starts after the first one finishes (both guards)',
+    file: 'src/queue/maintenance/resolve-dependencies.ts',
+    find: 'job.satisfied.size === job.after.size',
+    replace: 'job.satisfied.size >= 0',
+    also: {
+      file: 'src/queue/maintenance/resolve-dependencies.ts',
+      find: 'compared.flatMap((other) => isFinished(layout, other))',
+      replace: '[]',
+    },
+    test: 'queue-39',
   },
   {
     name: 'queue: a job is recovered while its worker still holds the claim (both guards)',

@@ -5,7 +5,7 @@ import { perHour, perSecond, Tenants, upTo } from './tenants.js';
 
 // guarantees.md: limits-at-claim
 describe("a queue's stored concurrency", () => {
-  it('counts the jobs that were running before it', async () => {
+  it('counts the jobs that were running before it #unpermitted-jobs', async () => {
     await using t = await Tenants.open();
     await t.enqueue(20);
     await t.worker({}, { concurrency: 2, jobMs: 5_000 });

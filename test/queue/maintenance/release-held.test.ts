@@ -64,7 +64,7 @@ async function expectDone(world: World, worker: Conclave, done: readonly string[
 }
 
 // guarantees.md: job-dependencies
-it('dependent jobs start regardless of when the maintenance process crashes', async () => {
+it('dependent jobs start regardless of when the maintenance process crashes #queue-39', async () => {
   let steps = 0;
   for (let nth = 1; nth <= steps + 1; nth++) {
     await using world = await World.open({ seed: nth, trace: false });

@@ -421,7 +421,7 @@ describe('forceRelease', () => {
     expect(await marks(world, 'forced')).toEqual([]);
   });
 
-  it('reports success if its response is lost, even after its message was deleted', async () => {
+  it('reports success if its response is lost, even after its message was deleted #hold-15', async () => {
     await using world = await World.open();
     const { holder, requester } = await two(world);
     const hold = await holder.mutex('m').acquire();
