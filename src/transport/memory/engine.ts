@@ -117,15 +117,8 @@ export class Engine {
   readonly #journal: EngineOptions['journal'];
   #closed = false;
 
-  constructor({
-    runtime,
-    onRevision,
-    keptRevisions = Infinity,
-    clusterId = 1n,
-    past = [],
-    journal,
-    leaseScan,
-  }: EngineOptions) {
+  constructor(options: EngineOptions) {
+    const { runtime, onRevision, keptRevisions = Infinity, clusterId = 1n, past = [], journal } = options;
     this.#clusterId = clusterId;
     const deleteKeys = (id: bigint, keys: readonly Uint8Array[]): void => {
       const write = this.#store.beginTransaction();
@@ -133,7 +126,7 @@ export class Engine {
       write.commit();
       this.#journal?.({ kind: 'revocation', id });
     };
-    this.#lessor = new Lessor(runtime, deleteKeys, leaseScan);
+    this.#lessor = new Lessor(runtime, deleteKeys, options.leaseScan);
     this.#store = new Mvcc((changes) => {
       this.#journal?.({ kind: 'revision', changes });
       onRevision?.(this.#store.revision);
