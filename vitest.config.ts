@@ -21,21 +21,22 @@ const serial = clusterTests(
   '**/{rig,demo,nest-11,tls}',
 );
 
-/** The unit tests that `npm test` leaves to `.ci/run`: those of the tools, of compatibility, and of large fleets. */
+/** The unit tests that `npm test` leaves to `.ci/run`: tools, compatibility, fault matrices and large fleets. */
 const slow = [
-  'test/{bench,contract,dashboard,evidence,operations,project/released}/**/*.test.ts',
-  'test/**/{fleet,scale,contention,idle,many-idle-workers,maintenance-load}.test.ts',
+  'test/{contract,dashboard,evidence/simulation,operations,project/released}/**/*.test.ts',
+  'test/**/{fleet,scale,contention,idle,many-idle-workers,maintenance-load,interleavings,txn-limit}.test.ts',
 ];
 
-/** The cluster tests that only `npm run verify` runs, by part. `.ci/run` runs all others. */
+/** The tests that only `npm run verify` runs, by part. `.ci/run` runs all others. */
 const verify = {
   'etcd-versions': clusterTests('store/{newer,configured}-etcd', 'operations/upgrade'),
-  runtimes: clusterTests('project/runtimes/*', 'project/{bundlers,tsx,hot-reload,git-install}'),
+  runtimes: clusterTests('project/runtimes/*', 'project/{bundlers,tsx,hot-reload,git-install,publishing}'),
   interop: clusterTests('**/go', 'dev-server/{clients,languages}'),
   dashboard: clusterTests('dashboard/ui/page/*'),
-  deploy: clusterTests('deploy/*'),
+  deploy: [...clusterTests('deploy/*'), 'test/deploy/certificates.realtime.test.ts'],
   drill: clusterTests('drill/*', 'cli/long-running'),
-  bench: clusterTests('bench/*'),
+  bench: [...clusterTests('bench/*'), 'test/bench/{history,validation.realtime}.test.ts'],
+  'full-size': clusterTests('contract/primitives'),
   'chaos-rig': clusterTests('evidence/chaos/**/*'),
 };
 const verifyOnly = Object.values(verify).flat();
@@ -52,6 +53,13 @@ const multiVersion = clusterTests(
   'store/other-store',
   'store/surface/surface',
 );
+
+/** These read `isFullSize`: `.ci/run` runs a smaller size, and `npm run verify` the full size. */
+const scaled = [
+  'test/contract/bounded-calls.test.ts',
+  'test/shared-state/membership/scale.test.ts',
+  ...clusterTests('transport/memory/differential'),
+];
 
 const smoke = 'test/**/*.smoke.cluster.test.ts';
 const cluster = 'test/**/*.cluster.test.ts';
@@ -89,7 +97,10 @@ function project(name: string, groupOrder: number, options: Options): TestProjec
       execArgv: [
         '--disable-warning=ExperimentalWarning', // `v8.queryObjects`
         '--disable-warning=ConclaveWarning', // many tests make a handler fail on purpose
-        '--max-semi-space-size=64', // saves a seventh of the CPU time of the slowest tests
+        // These save about a sixth of the CPU time when all cores are busy.
+        '--min-semi-space-size=64',
+        '--max-semi-space-size=64',
+        '--single-threaded-gc',
       ],
       // Timeouts only end a test that hangs: they leave room for a busy machine.
       testTimeout: 60 * seconds,
@@ -104,7 +115,7 @@ function unitProject(name: string, { exclude = [], ...options }: Options): TestP
   return project(name, 0, {
     ...options,
     ...sharedProcess,
-    exclude: [...exclude, cluster, realtime, isolated, site],
+    exclude: [...exclude, ...verifyOnly, cluster, realtime, isolated, site],
     setupFiles: [forbidRealTime, ...sharedProcess.setupFiles],
   });
 }
@@ -119,13 +130,13 @@ const config: ViteUserConfig = {
     globalSetup: 'test/support/setup/build.ts',
     projects: [
       unitProject('unit', { include: ['test/**/*.test.ts'], exclude: slow }),
-      // In `.ci/run`, these share the cores with the cluster tests.
+      // In `.ci/run`, these run at low priority beside the serial tests.
       unitProject('slow', { include: slow, testTimeout: 180 * seconds }),
       // vi.mock and vi.resetModules only reach modules that vitest loads itself.
       { ...project('isolated', 0, { include: [isolated], setupFiles: forbidRealTime }), plugins: [] },
       // These tests mostly wait, so four workers fit on two cores.
       project('smoke', 1, { include: [smoke], maxWorkers: 4, env: fastStartup, ...sharedProcess }),
-      project('realtime', 1, { include: [realtime], maxWorkers: 4, env: fastStartup }),
+      project('realtime', 1, { include: [realtime], exclude: verifyOnly, maxWorkers: 4, env: fastStartup }),
       clusterProject('etcd', 1, {
         include: [cluster],
         exclude: [smoke, ...serial, ...verifyOnly],
@@ -146,9 +157,9 @@ const config: ViteUserConfig = {
       clusterProject('deploy', 5, { include: verify.deploy }),
       clusterProject('drill', 5, { include: verify.drill, testTimeout: 300 * seconds }),
       clusterProject('bench', 5, { include: verify.bench }),
-      project('outages', 5, {
-        include: ['test/contract/bounded-calls.test.ts'],
-        env: { TEST_OUTAGES: 'all' },
+      project('full-size', 5, {
+        include: [...verify['full-size'], ...scaled],
+        env: { TEST_SIZE: 'full' },
         testTimeout: 180_000, // 1,000 calls that keep retrying take up to 25 s of CPU time
       }),
       project('site', 6, { include: [site] }),

@@ -52,12 +52,19 @@ function reportDevServer(report) {
 
 const hidesEtcd = process.argv.includes('--without-etcd');
 const args = process.argv.slice(2).filter((arg) => arg !== '--without-etcd');
-const hasPath = args[0]?.startsWith('-') === false;
-const { project: named } = parseArgs({
+const {
+  values: { project: named },
+  positionals: paths,
+} = parseArgs({
   args,
-  options: { project: { type: 'string', multiple: true } },
+  options: {
+    project: { type: 'string', multiple: true },
+    testNamePattern: { type: 'string', short: 't' },
+    reporter: { type: 'string' },
+  },
   strict: false,
-}).values;
+});
+const hasPath = paths.length > 0;
 
 process.chdir(fileURLToPath(new URL('..', import.meta.url)));
 const reportPath = `test-results/${hidesEtcd ? 'without-etcd' : (named?.join('-') ?? 'test')}.json`;
@@ -88,6 +95,7 @@ const report = readReport(reportPath);
 let sum = tally(report);
 printSkips(report);
 if (usesDevServer) reportDevServer(report);
+if (usesDevServer && hasPath) console.log('Cluster tests did not run, because they need a real etcd.');
 if (missingEtcd !== undefined) console.log(missingEtcd);
 const reason = ending.hung
   ? `still running after ${limitMinutes} minutes`

@@ -32,7 +32,7 @@ const parts = new Map([
   ['drill', { setup: [etcd, newerEtcd, promtool] }],
   ['bench', { setup: [etcd, newerEtcd, 'node scripts/ensure-postgres.js'] }],
   ['chaos-rig', { setup: [etcd, chaosTools] }],
-  ['outages', { setup: [] }],
+  ['full-size', { setup: [etcd] }],
   ['simulation', { setup: [newerEtcd, chaosTools], command: 'npm run simulate --', report: 'simulate' }],
   ['mutants', { setup: [], command: 'node --disable-warning=ConclaveWarning scripts/evidence.js mutants' }],
 ]);

@@ -37,7 +37,7 @@ jobs:
           - drill
           - bench
           - chaos-rig
-          - outages
+          - full-size
           - simulation
           - mutants
     steps:

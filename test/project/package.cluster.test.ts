@@ -98,23 +98,12 @@ describe('the tarball', () => {
     expect(warnings.filter((line) => !expected.test(line))).toEqual([]);
     expect(output).toContain('+ conclave@');
   });
-
-  it('passes publint', async () => {
-    await consumer.node(join(root, 'node_modules/publint/src/cli.js'), 'run', tarball.path, '--strict');
-  });
-
-  // The ignored rule assumes that `require` cannot load an ES module. Node can since 20.19 and 22.12.
-  it('has types that resolve for every importer (attw)', { timeout: 180_000 }, async () => {
-    const attw = join(root, 'node_modules/@arethetypeswrong/cli/dist/index.js');
-    const strictly = ['--profile', 'strict', '--ignore-rules', 'cjs-resolves-to-esm'];
-    const args = [attw, tarball.path, '--no-emoji', ...strictly];
-    await run(process.execPath, args, { cwd: consumer.folder, timeoutMs: 180_000 });
-  });
 });
 
 describe('a TypeScript consumer that type-checks its libraries', () => {
   const program = `
     import { connect, type Hold } from 'conclave';
+    export { World } from 'conclave/testing';
 
     export async function work(): Promise<bigint> {
       await using conclave = await connect('memory:');

@@ -120,9 +120,10 @@ describe('the server of the smoke tests', () => {
   it.each([
     ['test.js -t lock', 'unit,isolated,smoke'],
     ['test.js lock', 'unit,isolated,smoke,slow,realtime,etcd,serial'],
+    ['test.js -t waits lock', 'unit,isolated,smoke,slow,realtime,etcd,serial'],
     ['test.js lock --without-etcd', 'unit,isolated,smoke,slow,realtime'],
     ['test.js lock --project=serial', 'serial'],
-  ])('decides, with the arguments, what runs: %s runs %s', async (command, projects) => {
+  ])('%s runs the projects %s', async (command, projects) => {
     expect(await script(command, ['etcd', 'etcdctl'], { SHOW: '1' })).toContain(`\n${projects}\n`);
   });
 

@@ -16,7 +16,7 @@ function js(code: string, output?: string): Snippet {
 
 const runnable = documentedSnippets().filter((snippet) => intentOf(snippet) === 'run');
 
-it.concurrent.each(runnable.map((snippet) => [`${snippet.file}:${snippet.line}`, snippet] as const))(
+it.each(runnable.map((snippet) => [`${snippet.file}:${snippet.line}`, snippet] as const))(
   '%s runs, and prints what its page shows',
   (_, snippet) => runSnippet(snippet),
 );

@@ -71,7 +71,7 @@ describe('npm run verify', () => {
   );
 });
 
-describe('the two levels of checks', () => {
+describe('.ci/run and npm run verify', () => {
   const ciProjects = ['unit', 'isolated', 'smoke', ...read('.ci/run').match(/(?<=--project=)\w+/g)!];
   const files = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.test.ts'))
@@ -100,6 +100,13 @@ describe('the two levels of checks', () => {
     expect(multiVersion).not.toEqual([]);
     expect(missingFrom(ciProjects, multiVersion)).toEqual([]);
     expect(missingFrom(['etcd-versions'], multiVersion)).toEqual([]);
+  });
+
+  it('both run each file that has two sizes', () => {
+    const scaled = files.filter((file) => /\bisFullSize\b/.test(read(file)));
+    expect(scaled).not.toEqual([]);
+    expect(missingFrom(ciProjects, scaled)).toEqual([]);
+    expect(missingFrom(['full-size'], scaled)).toEqual([]);
   });
 
   it('have a GitHub job for each part', () => {

@@ -9,6 +9,7 @@ const copied = [
   'dist',
   'test',
   'bench',
+  'examples',
   'scripts',
   'package.json',
   'tsconfig.json',

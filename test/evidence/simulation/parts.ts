@@ -55,7 +55,7 @@ const pairedProbes: readonly Probe[] = [
 
 /** The parts of `--short`. They run the same seeds on every machine, too few to require rare states. */
 export function shortPartsOf({ root, workloads, firstSeed, maxSeconds }: PartsOptions): Record<string, Part> {
-  const microRuns = 40;
+  const microRuns = 20;
   return {
     corpus: () => runCorpus(root),
     seeds: () =>

@@ -1,5 +1,5 @@
 import { transformSync } from 'esbuild';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Cluster } from '../../support/rig/cluster.js';
 import { documentedSnippets, runSnippet } from '../snippet-runner.js';
 import { intentOf, type Snippet } from '../snippets.js';
@@ -49,16 +49,11 @@ const distinct = new Map(released.map((snippet) => [identityOf(snippet), snippet
 // Skip snippets that the current manual still contains, because its tests run them.
 for (const snippet of documentedSnippets()) distinct.delete(identityOf(snippet));
 
-// The programs on etcd use the same keys, so they run sequentially.
-for (const intent of ['run', 'run on etcd'])
-  describe(`a released program (${intent})`, { concurrent: intent === 'run' }, () => {
-    const snippets = [...distinct.values()].filter((snippet) => intentOf(snippet) === intent);
-    it.each(snippets.map((snippet) => [`${snippet.file}:${snippet.line}`, snippet] as const))(
-      '%s runs on the current package, and prints what its manual shows',
-      (_, snippet) =>
-        runSnippet(withSequentialTimers(withoutMessages(snippet)), new URL(cluster.endpoints[0]!).host),
-    );
-  });
+it.each([...distinct.values()].map((snippet) => [`${snippet.file}:${snippet.line}`, snippet] as const))(
+  '%s runs on the current package, and prints what its manual shows',
+  (_, snippet) =>
+    runSnippet(withSequentialTimers(withoutMessages(snippet)), new URL(cluster.endpoints[0]!).host),
+);
 
 it.each(messages)('a released manual shows the message %s', (message) => {
   expect(released.some(({ output }) => output?.includes(message))).toBe(true);

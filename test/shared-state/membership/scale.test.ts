@@ -2,10 +2,10 @@ import { expect, it } from 'vitest';
 import type { Conclave } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { checkPlans, moves, type Plan } from '../../evidence/history/invariants/plans.js';
+import { isFullSize } from '../../support/full-size.js';
 import { figure } from '../../support/rig/figure.js';
 
-const members = Number(process.env['CONCLAVE_SCALE_MEMBERS'] ?? 200);
-const shards = Number(process.env['CONCLAVE_SCALE_SHARDS'] ?? 10_000);
+const [members, shards] = isFullSize ? [200, 10_000] : [40, 2_000];
 /**
  * Deadlines for every shard to have an owner again. After a crash, allow for the lease TTL and etcd's expiry
  * scan. After a join, allow for replanning and acquiring.

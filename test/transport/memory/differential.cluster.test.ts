@@ -3,6 +3,7 @@ import { systemRuntime } from '../../../src/base/runtime.js';
 import { EtcdTransport } from '../../../src/transport/etcd/transport.js';
 import { Engine } from '../../../src/transport/memory/engine.js';
 import { MemoryTransport } from '../../../src/transport/memory/transport.js';
+import { isFullSize } from '../../support/full-size.js';
 import { Cluster } from '../../support/rig/cluster.js';
 import { etcdVersions, selectVersions, skipWithout } from '../../support/rig/etcd-version.js';
 import { compareTransports } from './differential.js';
@@ -27,7 +28,7 @@ const rejections = [
 ];
 
 describe.each(selectVersions(etcdVersions))('etcd (%s)', (version) => {
-  const operations = Number(wanted ?? (version === 'installed' ? 20_000 : 5_000));
+  const operations = Number(wanted ?? (isFullSize ? 20_000 : 5_000));
   beforeEach(skipWithout(version));
 
   it('returns the same responses as the engine', { timeout: 60_000 + operations * 10 }, async () => {
