@@ -24,7 +24,8 @@ const serial = clusterTests(
 /** The unit tests that `npm test` leaves to `.ci/run`: tools, compatibility, fault matrices and large fleets. */
 const slow = [
   'test/{contract,dashboard,evidence/simulation,operations,project/released}/**/*.test.ts',
-  'test/**/{fleet,scale,contention,idle,many-idle-workers,maintenance-load,interleavings,txn-limit}.test.ts',
+  'test/**/{fleet,scale,contention,idle,many-idle-workers,maintenance-load,standby}.test.ts',
+  'test/{queue,store}/**/{interleavings,txn-limit,expiry,poison-job,group-limits}.test.ts',
 ];
 
 /** The tests that only `npm run verify` runs, by part. `.ci/run` runs all others. */
