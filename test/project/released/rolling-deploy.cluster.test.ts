@@ -29,12 +29,7 @@ function connectAs(library: Package, namespace: string, holder: string): Promise
   return library.load('conclave').connect({ endpoints: cluster.endpoints, namespace, holder, sessionTtlMs });
 }
 
-// Each deploy has its own namespace, so they run side by side. The tests of one deploy share two clients.
-describe.concurrent.each(deploys)('%s', (namespace, deploy) => {
-  describe('in a rolling deploy', { concurrent: false }, () => deployTests(namespace, deploy));
-});
-
-function deployTests(namespace: string, { release, one, other }: (typeof deploys)[number][1]): void {
+describe.each(deploys)('in the rolling deploy %s', (namespace, { release, one, other }) => {
   let first: Conclave;
   let second: Conclave;
 
@@ -714,7 +709,7 @@ function deployTests(namespace: string, { release, one, other }: (typeof deploys
     stop.abort();
     await working;
   });
-}
+});
 
 describe.each(releasesSince())('parties of %s', (namespace, release) => {
   it.each(['cyclic', 'double'])('count a replaced party and a retry once at a %s barrier', async (kind) => {
