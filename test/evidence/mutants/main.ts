@@ -56,4 +56,6 @@ function record(name: string, { isKilled, reason }: Verdict): void {
   if (!isKilled) console.log(`NOT KILLED ${name}: ${reason}`);
   else if (values.verbose) console.log(`killed ${name}: ${reason.split('\n')[0]?.slice(0, 100)}`);
   checks.push({ name, state: isKilled ? 'passed' : 'failed' });
+  if (checks.length % 20 === 0)
+    console.log(`${checks.length} of ${tested.length + simulated.length} checked`);
 }
