@@ -51,6 +51,7 @@ export const rules: Readonly<Record<string, string>> = {
   'once-result': 'the result of a call of once or resetOnce matches what etcd stored',
   callers: 'a barrier round has as many distinct callers as parties',
   loss: 'after a method reports a loss, the signal has aborted and the ticket disappears',
+  release: 'the release of a force-released hold rejects, unless the session ends before etcd responds',
   taken: 'a lock is reported as taken only on evidence of a holder or waiter',
   delay: 'after a loss, no client is admitted before the lock delay has elapsed',
   plan: 'shards are divided evenly, and no more of them move than necessary',

@@ -8,6 +8,7 @@ import { doubleBarrier } from '../workload/double-barrier.js';
 import { election } from '../workload/election.js';
 import { everyMethod } from '../workload/every-method.js';
 import { flowQueue } from '../workload/flow-queue.js';
+import { forceRelease } from '../workload/force-release.js';
 import { gate } from '../workload/gate.js';
 import { group } from '../workload/group.js';
 import { latch } from '../workload/latch.js';
@@ -71,6 +72,7 @@ export const workloads: readonly Workload[] = [
   spreadShards,
   shutdownCallbacks,
   once,
+  forceRelease,
   ...applicationHolders,
   ...applicationBarriers,
 ];
