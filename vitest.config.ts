@@ -46,6 +46,7 @@ const verifyOnly = Object.values(verify).flat();
 const multiVersion = clusterTests(
   'transport/memory/alarm-and-expiry',
   'transport/memory/differential',
+  'cli/unconfirmed-release',
   'dashboard/overview/workers',
   'operations/restore',
   'store/failover',

@@ -35,7 +35,7 @@ async function expireUnder(onTerm: string): Promise<{ status: Promise<number>; s
   const status = runHolding(
     { name: 'a', noun: 'lock', acquire: (wait) => client.mutex('a').acquire(wait), holders: async () => [] },
     { options: { ttl: ttlMs, timeout: undefined, try: false }, child },
-    context,
+    { ...context, conclave: client },
   ).catch((error: unknown) => failureOf(error).status);
   while (!existsSync(ready)) await delay(5);
 

@@ -252,30 +252,47 @@ describe('a callback that finishes during a late rotation', () => {
     semaphore: (client: Conclave) => client.semaphore('l', { limit: 1 }),
   };
 
-  it.each(Object.entries(locks))('of a %s returns its result', async (_, lockOf) => {
+  it.each(Object.entries(locks))(
+    'of a %s returns its result once the password arrives',
+    async (_, lockOf) => {
+      await using t = await openWorld();
+      const running = lockOf(t.client).run(() => {
+        t.world.rotatePassword(t.client);
+        return 'paid';
+      });
+      await t.world.advance(60_000);
+
+      const next = vi.fn();
+      void lockOf(t.operator).run(next);
+      await t.world.advance(2_000);
+      expect(next).not.toHaveBeenCalled();
+      t.world.updatePassword(t.client);
+      await t.world.advance(3_000);
+      expect(next).toHaveBeenCalledOnce();
+      await expect(running).resolves.toBe('paid');
+    },
+  );
+
+  it.each(['expires', 'is closed'])('returns its result if the session %s first', async (end) => {
     await using t = await openWorld();
-    const running = lockOf(t.client).run(() => {
+    const running = t.client.mutex('l').run(() => {
       t.world.rotatePassword(t.client);
       return 'paid';
     });
+    await t.world.advance(1_000);
+    if (end === 'expires') t.world.breakStreams(t.client, 'keepAlive');
+    else await t.world.run(t.client.close());
     await expect(t.world.run(running)).resolves.toBe('paid');
-
-    const next = vi.fn();
-    void lockOf(t.operator).run(next);
-    await t.world.advance(2_000);
-    expect(next).not.toHaveBeenCalled();
-    t.world.updatePassword(t.client);
-    await t.world.advance(3_000);
-    expect(next).toHaveBeenCalledOnce();
   });
 
-  it('does not succeed if its session is in doubt #unproven-release', async () => {
+  it('does not succeed if its session is in doubt, and then expires', async () => {
     await using t = await openWorld();
     const running = t.client.mutex('l').run(() => {
       t.world.rotatePassword(t.client);
       t.world.jumpWall(t.client, 60_000);
+      t.world.breakStreams(t.client, 'keepAlive');
     });
-    await expect(t.world.run(running)).rejects.toMatchObject({ code: 'AUTH' });
+    await expect(t.world.run(running)).rejects.toMatchObject({ code: 'HOLD_LOST' });
   });
 });
 

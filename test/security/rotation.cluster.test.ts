@@ -80,21 +80,25 @@ it.each(['password', 'authority', 'key'])('every long-running call survives a la
   await client.close();
 });
 
-it('run returns its result if the password changes during the callback, and releases later', async () => {
+it('run returns its result if the password changes during the callback and arrives late', async () => {
   collectWarnings();
   await etcd.user('payer', { readwrite: ['payer/'] });
   let password = 'payer';
   const client = await etcd.as('payer', { password: () => password, tls: tlsOf() });
-  const result = await client.mutex('m').run(async () => {
+  let isRotated = false;
+  const running = client.mutex('m').run(async () => {
     await etcd.admin.userChangePassword({ name: 'payer', password: 'new' });
+    isRotated = true;
     return 'paid';
   });
-  expect(result).toBe('paid');
+  await expect.poll(() => isRotated, pollOptions).toBe(true);
+  await expect(client.store.get('payer/k')).rejects.toMatchObject({ code: 'AUTH' });
 
   const other = await etcd.connect({ namespace: 'payer', tls: tlsOf() });
   expect(await other.mutex('m').tryAcquire()).toBeUndefined();
   password = 'new';
-  await other.mutex('m').run(() => {});
+  expect(await running).toBe('paid');
+  expect(await other.mutex('m').tryAcquire()).toBeDefined();
 });
 
 it('a wrong password from a function fails the first connect, even without a timeout', async () => {

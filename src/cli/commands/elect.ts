@@ -62,7 +62,7 @@ ${tokenHelp}`,
         holders: async () => (await election.candidates()).slice(0, 1),
       },
       args,
-      context,
+      { ...context, conclave },
     );
   },
 });

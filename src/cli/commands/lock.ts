@@ -62,7 +62,7 @@ ${tokenHelp}`,
           lockDelayMs !== undefined && (await inspect()).some(({ lockDelay }) => lockDelay),
       },
       args,
-      context,
+      { ...context, conclave },
     );
   },
 });

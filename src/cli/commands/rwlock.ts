@@ -41,7 +41,7 @@ ${sharedTokenHelp} A writer's token is higher than the token of every earlier ho
         holders: async () => (await lock.inspect()).holders,
       },
       args,
-      context,
+      { ...context, conclave },
     );
   },
 });

@@ -61,7 +61,7 @@ ${sharedTokenHelp}`,
         holders: async () => (await wanted.inspect()).holders,
       },
       args,
-      context,
+      { ...context, conclave },
     );
   },
 });

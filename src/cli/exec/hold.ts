@@ -1,8 +1,7 @@
-import { type Hold, isConclaveError, type TicketInfo, type WaitOptions } from '../../index.js';
-import { isAwaitingCredentials } from '../../store/request/rejections.js';
+import { type Conclave, type Hold, isConclaveError, type TicketInfo, type WaitOptions } from '../../index.js';
 import { runChild } from './child.js';
 import type { Context } from '../command.js';
-import { exitStatus, Failure, oneLine, withAdvice } from '../failure.js';
+import { exitStatus, Failure, oneLine } from '../failure.js';
 import type { OptionValues, ValueOption } from '../args/option.js';
 import { parseDuration, unexpected } from '../args/option-values.js';
 import { formatHolder, warn } from '../io/printing.js';
@@ -103,10 +102,10 @@ function parseSessionTtl(text: string, option: string): number {
 export async function runHolding(
   resource: Resource,
   { options: { ttl, timeout = Infinity, try: isTry }, child }: HoldArguments,
-  { signals, print }: Context,
+  { conclave, signals, print }: Context & { readonly conclave: Conclave },
 ): Promise<number> {
   const wait = { timeoutMs: isTry ? 0 : timeout, signal: signals.interruption() };
-  await using hold = await acquire(resource, wait);
+  const hold = await acquire(resource, wait); // if `run` fails, closing the client releases it
   const run = async (): Promise<number> => {
     if (child.length > 0) return runChild(hold, { command: child, noun: resource.noun, signals, ttlMs: ttl });
     print(hold, `key    ${hold.key}`, `token  ${hold.fencingToken}`);
@@ -119,19 +118,15 @@ export async function runHolding(
     return exitStatus.ok;
   };
   const status = await run().finally(() => signals.exitOnNextSignal());
-  await release(hold); // throws if the hold was lost, which takes precedence over the command's status
+  // With an outdated password, the release would retry, and keep the lease alive, indefinitely.
+  const giveUp = setTimeout(() => {
+    warn(
+      `could not release ${hold.key} within the session TTL, so it is left to expire. Check the credentials`,
+    );
+    void conclave.close({ drainTimeoutMs: 0 });
+  }, ttl);
+  await hold.release().finally(() => clearTimeout(giveUp)); // a loss takes precedence over the command's status
   return status;
-}
-
-/** The work is done, so credentials that are rotated late must not turn it into a failure. */
-async function release(hold: Hold): Promise<void> {
-  const wasHeld = hold.isHeld();
-  try {
-    await hold.release();
-  } catch (error) {
-    if (!wasHeld || !isAwaitingCredentials(error)) throw error;
-    warn(withAdvice(oneLine(error), 'the hold is released when its session expires, at the latest'));
-  }
 }
 
 async function acquire(resource: Resource, wait: WaitOptions): Promise<Hold> {

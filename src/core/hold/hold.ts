@@ -7,7 +7,6 @@ import { inspectedAsJson } from '../../base/serializable.js';
 import { type Compare, type Op } from '../../store/model/operations.js';
 import type { Answer, TxnResult } from '../../store/model/results.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
-import { isAwaitingCredentials } from '../../store/request/rejections.js';
 import type { StopSignals } from '../context/drain.js';
 import type { Grant } from './grant.js';
 import type { TicketSpec } from '../wait-queue/ticket-spec.js';
@@ -58,7 +57,7 @@ export class Hold implements AsyncDisposable {
    *   `ClosedError`. `shutdown()` first lets running work finish.
    *
    * Pass it only to work that is safe to interrupt and repeat (a payment, for example, is not). A release
-   * aborts it only in the callback of a leader or a shard.
+   * aborts it only if it detects a loss, or in the callback of a leader or a shard.
    */
   get signal(): AbortSignal {
     return this.#stopped.signal;
@@ -226,15 +225,15 @@ export class Hold implements AsyncDisposable {
   }
 
   /**
-   * Releases the hold. Resolves when etcd confirms the release, or when the session expires, whichever comes
-   * first. Idempotent.
+   * Releases the hold. Resolves when etcd confirms the release, or when the session ends, whichever comes
+   * first. Until then, it retries through an outage or a late rotation of credentials. Idempotent.
    *
    * While the callback of a leader or a shard is running, this method aborts `signal` and resolves. The hold
    * is released when the callback returns, so that the callback never overlaps with the next holder.
    *
    * @throws HoldLostError if the hold was already lost, so the work under it may have overlapped with another
-   *   holder
-   * @throws AuthError if etcd rejects the credentials, or a permission was revoked. The ticket is removed when
+   *   holder. A force-release can go undetected if the session ends before etcd responds.
+   * @throws AuthError if etcd rejects fixed credentials, or a permission was revoked. The ticket is removed when
    *   etcd allows it again or the session ends.
    */
   release(): Promise<void> {
@@ -285,7 +284,7 @@ export class Hold implements AsyncDisposable {
     this.#body = body;
     try {
       const result = await body;
-      await this.#endCallback().#releaseAfterSuccess();
+      await this.#endCallback().release();
       return result;
     } catch (error) {
       await this.#endCallback()[Symbol.asyncDispose](); // Report the callback's error, not a release error.
@@ -445,18 +444,6 @@ export class Hold implements AsyncDisposable {
     return this.#latest();
   }
 
-  /**
-   * Releases the hold of a callback that succeeded. Credentials that arrive late must not turn that into a
-   * failure, because the caller would repeat the work. As in an outage, the local deadline then decides whether
-   * the hold lasted. The ticket is removed in the background.
-   */
-  #releaseAfterSuccess(): Promise<void> {
-    const wasHeld = this.isHeld();
-    return this.release().catch((error: unknown) => {
-      if (!wasHeld || !isAwaitingCredentials(error)) throw error;
-    });
-  }
-
   async #release(): Promise<void> {
     this.#checkForLoss();
     if (this.#state === 'lost') throw this.#loss;
@@ -473,8 +460,8 @@ export class Hold implements AsyncDisposable {
         session.store.reporter.report('conclave:released', () => this.#facts());
         return;
       }
-      const text = `${this.#title()} was lost before it was released: its ticket no longer existed`;
-      throw new HoldLostError(text, this);
+      const cause = this.#messages.forced ?? new Error('its ticket no longer existed');
+      throw this.#signalLoss('was lost before it was released', cause);
     } catch (error) {
       this.#activity?.fail(error);
       throw error;
@@ -507,16 +494,21 @@ export class Hold implements AsyncDisposable {
 
   #lose(cause: Error): void {
     if (this.#state !== 'held') return;
+    const loss = this.#signalLoss('was lost', cause);
+    this.#activity?.fail(loss).end();
+    // Let local waiters proceed, and remove the remaining keys of a multi-lock.
+    this.grant.ticket.isLost = true;
+    void this.grant.leave().catch(() => {});
+  }
+
+  #signalLoss(what: string, cause: Error): HoldLostError {
     this.#state = 'lost';
-    this.#loss = new HoldLostError(`${this.#title()} was lost: ${cause.message}`, this, { cause });
+    this.#loss = new HoldLostError(`${this.#title()} ${what}: ${cause.message}`, this, { cause });
     this.#unregister();
     this.#stopped.abort(this.#loss);
     this.#signalEnd();
     this.session.store.reporter.report('conclave:lost', () => ({ ...this.#facts(), error: cause }));
-    this.#activity?.fail(this.#loss).end();
-    // Let local waiters proceed, and remove the remaining keys of a multi-lock.
-    this.grant.ticket.isLost = true;
-    void this.grant.leave().catch(() => {});
+    return this.#loss;
   }
 
   #signalEnd(): void {

@@ -6,6 +6,7 @@ import { messageKey, type Place, sessionKey, ticketNameIn } from '../../base/key
 import { checkOptions, checkSharedTimeout, checkSignal, type Wait } from '../../base/wait.js';
 import { compare, type Op, prefix, put, remove } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
+import { isDenied } from '../../store/request/rejections.js';
 import { withStoreTimeout } from '../context/with-store-timeout.js';
 import type { ClientContext } from '../context/client-context.js';
 import type { WaitQueue, WaitQueueState } from '../wait-queue/wait-queue.js';
@@ -100,7 +101,9 @@ export async function forceRelease(
     const { tickets } = await readWaitQueue(client, { waitQueue, kind, place }, wait);
     const target = ticket === undefined ? tickets[0] : tickets.find(({ key }) => toText(key) === ticket);
     if (!target || (fencingToken ?? target.createRevision) !== target.createRevision) return undefined;
-    return (await revokeTicket(client, target, message, wait)) ? readTicket(target) : undefined;
+    // The owner's release reads the notice, possibly long after this client has exited.
+    const notice = { message, lease: target.lease };
+    return (await revokeTicket(client, target, notice, wait)) ? readTicket(target) : undefined;
   };
   return withStoreTimeout(client, what, revoke, checkSignal(options, what));
 }
@@ -109,15 +112,26 @@ export async function forceRelease(
 export async function revokeTicket(
   client: ClientContext,
   ticket: KeyValue,
-  message: ReleaseMessage,
+  notice: Omit<TicketNotice, 'key'>,
   wait: Wait,
 ): Promise<boolean> {
   const key = toText(ticket.key);
   const name = ticketNameIn(key);
   const revoke = (at?: string): Promise<boolean> => {
     const removals = [key, ...(at ? [messageKey(at, 'ask', name)] : [])].map((each) => remove(each));
-    const mark = at ? { key: messageKey(at, 'forced', name), message } : undefined;
-    return commitIfTicketExists(client, ticket, removals, mark, wait);
+    if (!at) return commitIfTicketExists(client, ticket, removals, undefined, wait);
+    const commit = (lease: bigint | undefined): Promise<boolean> =>
+      commitIfTicketExists(
+        client,
+        ticket,
+        removals,
+        { ...notice, key: messageKey(at, 'forced', name), lease },
+        wait,
+      );
+    return commit(notice.lease).catch((error: unknown) => {
+      if (notice.lease === undefined || !isDenied(error)) throw error;
+      return withNoticeLease(client, commit, wait);
+    });
   };
   const stated = sessionKeyOf(ticket);
   if (stated) return revoke(stated);
@@ -130,9 +144,30 @@ export async function revokeTicket(
   });
 }
 
+/**
+ * Writes a notice on a lease of its own, which outlives this client. Recent etcd versions deny a write to the
+ * owner's lease unless the user has permission for all keys of that lease.
+ */
+async function withNoticeLease(
+  { store }: ClientContext,
+  commit: (lease: bigint) => Promise<boolean>,
+  { signal }: Wait,
+): Promise<boolean> {
+  const { id } = await store.lease.grant({ ttlSeconds: noticeTtlSeconds }, { signal });
+  return commit(id).catch(async (error: unknown) => {
+    if (isDenied(error)) await store.lease.revoke(id, { signal }).catch(() => {});
+    throw error;
+  });
+}
+
+/** Far longer than a session survives without access to etcd. */
+const noticeTtlSeconds = 3_600;
+
 interface TicketNotice {
   readonly key: string;
   readonly message: ReleaseMessage;
+  /** The lease that deletes an unread notice. @default the lease of this client's session */
+  readonly lease?: bigint | undefined;
 }
 
 /**
@@ -149,16 +184,14 @@ async function commitIfTicketExists(
   wait: Wait,
 ): Promise<boolean> {
   const session = await wait.race(client.session());
-  const puts = notice
-    ? // Use our own lease, so that an unread message is cleaned up when our session ends.
-      [put(notice.key, encodeMessage(notice.message), { lease: session.leaseId })]
-    : [];
+  const lease = notice?.lease ?? session.leaseId;
+  const puts = notice ? [put(notice.key, encodeMessage(notice.message), { lease })] : [];
   const exists = compare.createRevision(key, '=', createRevision);
   const request = { if: [exists], then: [...removals, ...puts] };
   const { isDone } = await withLeaseCapacity(session, { keys: 1, signal: wait.ended }, (owner) =>
     commitExactlyOnce(owner, request, wait.signal),
   ).catch((error: unknown) => {
-    if (!isConclaveError(error, 'NOT_FOUND')) throw error;
+    if (lease !== session.leaseId || !isConclaveError(error, 'NOT_FOUND')) throw error;
     session.gone(); // the missing lease is the one of the notice
     throw session.signal.reason;
   });

@@ -1,7 +1,10 @@
 import { isConclaveError } from '../../base/errors.js';
-import { compare, put, remove, txn, type TxnOp } from '../../store/model/operations.js';
+import { ticketNameIn } from '../../base/keys.js';
+import { compare, get, put, remove, txn, type TxnOp } from '../../store/model/operations.js';
+import { type Answer, kvsOf, type TxnResult } from '../../store/model/results.js';
+import type { GroupCommitOptions } from '../../store/request/group-commit.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
-import { fastBackoff, isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
+import { fastBackoff, isUnreachableOrUnknown, retry } from '../../store/request/retry.js';
 import { removeAbandoned } from './abandoned-ticket.js';
 import { readStrategyOf } from './read-strategy.js';
 import { namePoolOf, type Ticket } from './ticket.js';
@@ -73,35 +76,76 @@ interface Attempts {
   isOverQuota: boolean;
 }
 
+/** What one attempt found. */
+interface AttemptResult extends TicketRemoval {
+  /** True if some keys of the ticket existed and others did not, which no earlier attempt can have caused. */
+  readonly isPartial?: boolean;
+}
+
 async function removeWithRetry(
   ticket: Ticket,
-  attempt: (ticket: Ticket, attempts: Readonly<Attempts>) => Promise<TicketRemoval>,
+  attempt: (ticket: Ticket, attempts: Readonly<Attempts>) => Promise<AttemptResult>,
 ): Promise<TicketRemoval> {
-  const { session } = ticket;
+  const { session, messages } = ticket;
   const attempts: Attempts = { isRepeated: false, isOverQuota: false };
   const wasValid = session.isValid();
   try {
-    const { existed, next } = await retry(session.options.runtime, () => attempt(ticket, attempts), {
-      signal: session.signal,
-      backoff: fastBackoff,
-      shouldRetry: (error) => {
-        if (!isUnavailableOrUnknown(error)) return false;
-        if (isConclaveError(error, 'OUTCOME_UNKNOWN')) attempts.isRepeated = true;
-        if (isSpaceExceeded(error)) attempts.isOverQuota = true;
-        return session.isAlive();
+    const { existed, next, isPartial } = await retry(
+      session.options.runtime,
+      () => attempt(ticket, attempts),
+      {
+        signal: session.signal,
+        backoff: fastBackoff,
+        shouldRetry: (error) => {
+          if (!isUnreachableOrUnknown(error)) return false;
+          if (isConclaveError(error, 'OUTCOME_UNKNOWN')) attempts.isRepeated = true;
+          if (isSpaceExceeded(error)) attempts.isOverQuota = true;
+          return session.isAlive();
+        },
       },
-    });
+    );
+    // An earlier attempt explains a missing ticket, unless there is evidence that another client removed it.
+    const wasRemovedEarlier = attempts.isRepeated && !isPartial && !messages.forced && !isRevoked(session);
+    const isReleased = existed || next !== undefined || wasRemovedEarlier;
+    // No attempt deletes the force-release notice, because a lost response would destroy that evidence.
+    if (!isReleased) await commitWithEvidence(ticket, ticket.removeMessages()).catch(() => {});
     ticket.markRemoved(existed && !attempts.isRepeated);
-    // An earlier attempt whose response was lost may have removed the ticket. In that case, "not found" means
-    // success.
-    return { existed: existed || attempts.isRepeated || next !== undefined, next };
+    return { existed: isReleased, next };
   } catch (error) {
-    if (isConclaveError(error, 'CLOSED')) return { existed: true, next: undefined };
-    // The ticket is deleted together with the lease. If the session was already invalid, or etcd revoked the
-    // lease, the hold may have been lost before this call.
-    if (!session.isAlive()) return { existed: wasValid && !isRevoked(session), next: undefined };
-    throw error;
+    if (session.isAlive() && !isConclaveError(error, 'CLOSED')) throw error;
+    // etcd never responded, and the ticket is deleted together with the lease. Reporting a loss without evidence
+    // would make callers repeat completed work in every outage.
+    return { existed: wasValid && !isRevoked(session) && !messages.forced, next: undefined };
   }
+}
+
+function commit(
+  { session, isContended: isUrgent }: Ticket,
+  request: TxnOp,
+  { exclusiveRanges }: GroupCommitOptions = {},
+): Promise<Answer<TxnResult>> {
+  const { store, requestTimeoutMs: timeoutMs, signal } = session;
+  return store.commit(request, { timeoutMs, signal, exclusiveRanges, isUrgent });
+}
+
+/**
+ * Like `commit`, but the same transaction also detects a force-release of the ticket and a revocation of its
+ * lease. The watch that normally reports them may be broken or late.
+ */
+async function commitWithEvidence(
+  ticket: Ticket,
+  request: TxnOp,
+  options?: GroupCommitOptions,
+): Promise<Answer<TxnResult>> {
+  const { session, key } = ticket;
+  const then = [session.epoch.read, get(ticket.messageKey('forced')), request];
+  const { header, responses } = await commit(ticket, txn({ then }), options);
+  const [self, notice] = responses.slice(0, 2).map((each) => kvsOf([each])[0]);
+  if (notice) session.messages.receive('forced', ticketNameIn(key), notice);
+  if (session.isAlive()) session.epoch.observe(self); // after the deadline, the lease may simply have expired
+  const result = responses[2];
+  if (result?.kind !== 'txn') throw new TypeError('etcd returned no result for a nested transaction');
+  return { ...result, header };
 }
 
 /**
@@ -117,8 +161,8 @@ function isRevoked({ signal }: Ticket['session']): boolean {
  * Removes each key in its own nested transaction, so that one missing key does not prevent removing the
  * others.
  */
-async function removeOnce(ticket: Ticket): Promise<TicketRemoval> {
-  const { session, entries, createRevision } = ticket;
+async function removeOnce(ticket: Ticket, { isRepeated }: Readonly<Attempts>): Promise<AttemptResult> {
+  const { entries, createRevision } = ticket;
   const removals = entries.map(({ waitQueue, key }): TxnOp => {
     const mine = compare.createRevision(key, '=', createRevision);
     const leaving = ticket.isLost && waitQueue.delay ? [] : waitQueue.opsToLeave(key);
@@ -128,21 +172,18 @@ async function removeOnce(ticket: Ticket): Promise<TicketRemoval> {
   const removal: TxnOp =
     only && others.length === 0
       ? { ...only, then: [...only.then, ticket.removeRequest()] }
-      : txn({ then: [...removals, ticket.removeMessages()] });
-  const { requestTimeoutMs: timeoutMs, signal } = session;
-  const response = await session.store.commit(removal, { timeoutMs, signal, isUrgent: ticket.isContended });
-  // The ticket was already gone, but messages about it may remain.
-  if (!response.succeeded)
-    await session.store.commit(ticket.removeMessages(), { timeoutMs, signal }).catch(() => {});
-  const hadEach =
-    others.length === 0 || response.responses.every((each) => each.kind !== 'txn' || each.succeeded);
-  return { existed: response.succeeded && hadEach, next: undefined };
+      : txn({ then: [...removals, ticket.removeMessages(['ask'])] });
+  const response = await (isRepeated ? commitWithEvidence : commit)(ticket, removal);
+  if (others.length === 0) return { existed: response.succeeded, next: undefined };
+  const found = response.responses.slice(0, -1).map((each) => each.kind === 'txn' && each.succeeded);
+  const existed = !found.includes(false);
+  return { existed, next: undefined, isPartial: !existed && found.includes(true) };
 }
 
 async function exchangeOnce(
   ticket: Ticket,
   nextKeys: readonly string[],
-  { isOverQuota }: Readonly<Attempts>,
+  { isRepeated, isOverQuota }: Readonly<Attempts>,
 ): Promise<TicketRemoval> {
   const { session, entries, request } = ticket;
   const value = request.spec.ticketValue(session);
@@ -153,15 +194,15 @@ async function exchangeOnce(
   ]);
   const strategy = readStrategyOf(request);
   const reads = isOverQuota ? [] : strategy.readsOnCreate(request.waitQueues, nextKeys);
-  const { requestTimeoutMs: timeoutMs, signal } = session;
-  const response = await session.store.commit(
+  const response = await (isRepeated ? commitWithEvidence : commit)(
+    ticket,
     txn({
       if: ticket.guards(),
       then: [...exchange, ticket.removeRequest(), ...reads],
       // An earlier attempt may have created the next ticket.
-      else: [...strategy.readsToFind(request.waitQueues, nextKeys), ticket.removeMessages()],
+      else: strategy.readsToFind(request.waitQueues, nextKeys),
     }),
-    { timeoutMs, signal, exclusiveRanges: request.waitQueues, isUrgent: ticket.isContended },
+    { exclusiveRanges: request.waitQueues },
   );
   session.options.runtime.probe('ticket.requeued');
   const { revision } = response.header;

@@ -1,7 +1,7 @@
 import type { LockFacts } from '../../base/activity.js';
 import { toText } from '../../base/bytes.js';
 import type { Signal } from '../../base/cancellation.js';
-import { messageKey, ticketNameIn } from '../../base/keys.js';
+import { messageKey, type MessageKind, ticketNameIn } from '../../base/keys.js';
 import { raceSignal } from '../../base/wait.js';
 import {
   compare,
@@ -174,24 +174,28 @@ export class Ticket {
     return this.entries.map(({ key }) => compare.createRevision(key, '=', this.createRevision));
   }
 
+  /** Returns the key at which another client stores a message about this ticket. */
+  messageKey(kind: MessageKind): string {
+    return messageKey(this.session.key, kind, ticketNameIn(this.key));
+  }
+
   /**
    * Returns the operation that deletes a release request for this ticket. Every transaction that removes the
    * ticket includes this operation, and no new release request can be written once the ticket is gone.
    */
   removeRequest(): RemoveOp {
-    return remove(messageKey(this.session.key, 'ask', ticketNameIn(this.key)));
+    return remove(this.messageKey('ask'));
   }
 
   /**
-   * Returns the operation that deletes all messages about a removed ticket, unless a newer ticket has reused
+   * Returns the operation that deletes the messages about a removed ticket, unless a newer ticket has reused
    * its name.
    */
-  removeMessages(): TxnOp {
-    const { session, key, createRevision } = this;
+  removeMessages(kinds: readonly MessageKind[] = ['ask', 'forced']): TxnOp {
+    const { key, createRevision } = this;
     const home = this.entries.find(({ waitQueue }) => waitQueue.prefix === this.request.home);
     const isLast = compare.createRevision(home?.key ?? key, '<', createRevision + 1n);
-    const forced = remove(messageKey(session.key, 'forced', ticketNameIn(key)));
-    return txn({ if: [isLast], then: [this.removeRequest(), forced] });
+    return txn({ if: [isLast], then: kinds.map((kind) => remove(this.messageKey(kind))) });
   }
 
   /**

@@ -20,7 +20,7 @@ export async function forceReleaseJob(
     what,
     async (wait) => {
       const { kvs } = await client.store.get(claims, { signal: wait.signal });
-      return kvs[0] !== undefined && revokeTicket(client, kvs[0], message, wait);
+      return kvs[0] !== undefined && revokeTicket(client, kvs[0], { message }, wait);
     },
     checkSignal(options, what),
   );

@@ -204,11 +204,26 @@ export const coreMutants: readonly Mutant[] = [
     test: 'lock-115',
   },
   {
-    name: 'a callback succeeds in doubt and without a release',
-    file: 'src/core/hold/hold.ts',
-    find: '!wasHeld || !isAwaitingCredentials(error)',
-    replace: '!isAwaitingCredentials(error)',
-    test: 'unproven-release',
+    name: 'a retried release ignores a force-release',
+    file: 'src/core/wait-queue/remove-ticket.ts',
+    find: '!isPartial && !messages.forced',
+    replace: '!isPartial',
+    test: 'unnoticed-force',
+    simulation: { workload: 'force-release', size: 'micro', rule: 'release' },
+  },
+  {
+    name: 'a retried release ignores a revoked lease',
+    file: 'src/core/wait-queue/remove-ticket.ts',
+    find: '!messages.forced && !isRevoked(session)',
+    replace: '!messages.forced',
+    test: 'unnoticed-revocation',
+  },
+  {
+    name: 'a force-release notice disappears when the operator exits',
+    file: 'src/core/hold/request-release.ts',
+    find: '{ message, lease: target.lease }',
+    replace: '{ message }',
+    test: 'unnoticed-force',
   },
   {
     name: 'a multi-lock monitors only its first ticket',
@@ -851,8 +866,8 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'a retried release that finds no ticket is reported as a loss',
     file: 'src/core/wait-queue/remove-ticket.ts',
-    find: 'existed: existed || attempts.isRepeated || next',
-    replace: 'existed: existed || next',
+    find: 'next !== undefined || wasRemovedEarlier',
+    replace: 'next !== undefined',
     test: 'lock-31',
     simulation: { workload: 'mutex', size: 'full', rule: 'I10' },
   },
@@ -889,7 +904,7 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'a release that finds no ticket is always reported as successful',
     file: 'src/core/wait-queue/remove-ticket.ts',
-    find: 'existed: existed || attempts.isRepeated || next !== undefined',
+    find: 'existed: isReleased',
     replace: 'existed: true',
     test: 'lock-36',
   },
@@ -903,8 +918,8 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: 'a multi-lock does not report the loss of one of its tickets',
     file: 'src/core/wait-queue/remove-ticket.ts',
-    find: 'existed: response.succeeded && hadEach',
-    replace: 'existed: response.succeeded',
+    find: '!found.includes(false)',
+    replace: 'true',
     test: 'lock-72',
   },
   {
