@@ -13,8 +13,10 @@ function citationsIn(source: string): { page: string; id: string; code: string }
   return [...found].map(([, page = '', id = '', code = '']) => ({ page, id, code }));
 }
 
-/** A guarantee starts with its name in bold, in a list item or in the first cell of a row. */
-const guarantee = /^(?:- |\| )\*\*.+?\*\*(?: <!-- id: (\S+) -->)?/gm;
+/** A guarantee starts with its name in bold, in a list item. */
+const guarantee = /^- \*\*.+?\*\*(?: <!-- id: (\S+) -->)?/gm;
+/** A table row other than the header has its id at the end of its first cell. */
+const row = /^\| [^|]+?(?: <!-- id: (\S+) -->)? \|(?!.*\n\|-)/gm;
 const section = /^## .+(?:\n<!-- id: (\S+) -->)?/gm;
 
 /**
@@ -50,8 +52,14 @@ it.each([
   expect(ids.filter((id) => !isCited(page, id))).toEqual([]);
 });
 
+it('every row of failures.md has an id and a test', () => {
+  expect(idsIn(read('failures.md'), row).filter((id) => !isCited('guarantees.md', id))).toEqual([]);
+});
+
 it('every citation names an id of its page', () => {
-  expect(citations.filter(({ page, id }) => !read(page).includes(`<!-- id: ${id} -->`))).toEqual([]);
+  // One guarantee can span an item of guarantees.md and several rows of failures.md, so the pages share their ids.
+  const textOf = (page: string): string => read(page) + (page === 'guarantees.md' ? read('failures.md') : '');
+  expect(citations.filter(({ page, id }) => !textOf(page).includes(`<!-- id: ${id} -->`))).toEqual([]);
 });
 
 it('every citation is directly above a test, a scenario or a workload', () => {
@@ -68,8 +76,10 @@ it('parses citations and ids', () => {
   ]);
   const page = [
     ...['## A', '<!-- id: a -->', '## B', '**Not a guarantee**'],
-    ...['- **One.** <!-- id: one --> Text', '- **Two.** Text', '| **Three** <!-- id: three --> | **x** |'],
+    ...['- **One.** <!-- id: one --> Text', '- **Two.** Text'],
+    ...['| Header | x |', '|---|---|', '| Three <!-- id: three --> | x |', '| Four | x |'],
   ].join('\n');
-  expect(idsIn(page, guarantee)).toEqual(['one', '- **Two.**', 'three']);
+  expect(idsIn(page, guarantee)).toEqual(['one', '- **Two.**']);
+  expect(idsIn(page, row)).toEqual(['three', '| Four |']);
   expect(idsIn(page, section)).toEqual(['a', '## B']);
 });

@@ -1,4 +1,4 @@
-/** The bounds and exceptions of "Progress" in docs/reference/guarantees.md. */
+/** The bounds of "Progress" in docs/reference/guarantees.md, and of "Queue recovery times" in failures.md. */
 import type { Rate } from '../limits/stored-limits.js';
 
 export type Disturbance = 'failed request' | 'unanswered request' | 'crash' | 'stall' | 'outage';
