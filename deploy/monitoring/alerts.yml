@@ -16,8 +16,8 @@ groups:
           description: >-
             Run `conclave doctor` with the same credentials to check for an expired certificate or a changed password.
             Otherwise, run `etcdctl endpoint status`, and inspect the logs and disks of the members. During an outage, no
-            locks can be acquired and no jobs can be claimed, and processes lose everything they hold when their session
-            TTL elapses. Applications resume automatically when etcd recovers.
+            locks can be acquired and no jobs can be claimed, and processes lose everything they hold after 7 to 12 s
+            with the default TTL. Applications resume automatically when etcd recovers.
 
       - alert: ConclaveNotWatched
         expr: absent(conclave_up)
@@ -271,7 +271,7 @@ groups:
           summary: 'Processes of {{ $labels.job }} lost their sessions ({{ $labels.conclave_session_reason }})'
           description: >-
             The processes lost everything they held, and other processes may have acquired it. `expired` means that etcd
-            or the network was unavailable for longer than the TTL. `stalled` means that the processes were paused.
+            or the network was unavailable for about half a TTL or more. `stalled` means that the processes were paused.
             `revoked` means that their leases were revoked, or that etcd was restored from a snapshot. No restart is
             needed.
 

@@ -81,7 +81,7 @@ export class DoubleBarrier {
   }
 
   /**
-   * Yields the current number of arrived parties, and then every change in order. The count restarts at 0
+   * Yields the current number of arrived parties, and then its changes in order. The count restarts at 0
    * when all parties are inside or the round breaks. Never yields the same number twice in a row.
    *
    * @throws the signal's reason; ClosedError; AuthError

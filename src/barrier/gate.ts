@@ -37,8 +37,8 @@ const gateWaits = perClient<SharedWaits<KeySnapshot>>();
  * pass when it opens. A gate is initially open, and any process can open a closed gate.
  *
  * Guarantees:
- * - A waiter passes if the gate was open at any etcd revision since its call, even if the gate has closed
- *   again.
+ * - A waiter passes if the gate was open at any etcd revision since `wait` read it, even if the gate has
+ *   closed again.
  * - If several processes close the gate concurrently, one succeeds and the others get `AlreadyExistsError`.
  * - Calls of `close` and `open` on one Conclave take effect in call order, even if they are not awaited.
  * - A delayed request to open the gate has no effect if the gate was closed again in the meantime.
@@ -47,8 +47,8 @@ const gateWaits = perClient<SharedWaits<KeySnapshot>>();
  * gate. This includes Go clients before 3.6, which wait for a put followed by a delete.
  *
  * Not guaranteed: that the gate is still open after a process has passed. With `whileAlive`, the gate also
- * opens if the process that closed it only appears dead, because it was disconnected or paused for longer
- * than its TTL.
+ * opens if the process that closed it only appears dead, because it was disconnected or paused until it
+ * lost its session.
  */
 export class Gate {
   readonly #client: ClientContext;

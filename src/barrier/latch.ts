@@ -155,7 +155,7 @@ export class CountDownLatch {
   }
 
   /**
-   * Yields the current number of arrivals, and then every change in order. Never yields the same number twice
+   * Yields the current number of arrivals, and then its changes in order. Never yields the same number twice
    * in a row. After a reset, it continues with the next latch of this name.
    *
    * @throws the signal's reason; ConflictError if the latch was created with a different count; ClosedError;

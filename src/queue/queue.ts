@@ -99,14 +99,14 @@ const receivers = perClient<Queue>();
  *
  * Guarantees:
  * - At-least-once delivery: once `enqueue` resolves, the job is delivered until it is acknowledged,
- *   dead-lettered or canceled. If a worker is lost, its job goes to another worker as soon as the lost
- *   worker's session expires.
+ *   dead-lettered, canceled, cleared or replaced. If a worker is lost, its job goes to another worker when the
+ *   lost worker's session expires.
  * - Fencing: a worker that has lost its delivery cannot acknowledge, fail or retry it. Those calls reject.
- * - Ordering: if one `enqueue` resolves before another of the same priority starts, its job is claimed first.
- *   This applies to the first attempt. Retried jobs go to the back of the queue, and released jobs go to the
- *   front.
+ * - Ordering: if one `enqueue` resolves before another starts, its job is claimed first, provided that both
+ *   have the same priority, and the same group or none. This covers the first attempt of jobs that have no
+ *   delay or dependencies. Retried jobs go to the back of the queue, and released jobs go to the front.
  * - `enqueue` creates a job only once, even if responses are lost. With an `id`, this also holds across
- *   repeated calls.
+ *   repeated calls while the id is reserved, normally until `keepMs` after the job finishes.
  * - The cost of an operation does not grow with the number of waiting jobs.
  *
  * Not guaranteed: that a job runs only once. Protect its writes with `delivery.guard()` or its
@@ -807,9 +807,8 @@ export class Queue<T = unknown, Result = unknown> {
   ): AsyncGenerator<JobStreamEvent<Value, Result>, void, undefined>;
   /**
    * Streams the events of all jobs in the queue, from all processes and in order, starting now. The first
-   * event is `watching`. Events are never duplicated or silently dropped: if etcd compacts events before they
-   * are read, the stream yields `missed`. Events that etcd itself loses cannot be detected (3.4.23 loses
-   * events at compactions).
+   * event is `watching`. Events are never duplicated. If etcd compacts events before they are read, the stream
+   * yields `missed`. Events that etcd itself loses cannot be detected (3.4.23 loses events at compactions).
    *
    * Each delivery ends with one event that gives its outcome: `completed`, `retrying`, `returned`, `crashed`,
    * `dead` or `cancelled`.

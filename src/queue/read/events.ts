@@ -11,7 +11,7 @@ import { type JobId, toJobId } from '../model/job-id.js';
 /** An event that `Queue.events` yields. */
 export type QueueEvent<Result = unknown> = { readonly revision: bigint } & (
   | QueueChange<Result>
-  /** The first event. Every change after this revision follows it. */
+  /** The first event. The stream reports the changes after this revision. */
   | { readonly kind: 'watching' }
   /** etcd compacted its history up to this revision before it was read, so events may be missing. */
   | { readonly kind: 'missed' }

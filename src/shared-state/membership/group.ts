@@ -45,11 +45,11 @@ export interface JoinOptions extends WaitOptions {
  * - At any etcd revision, an id belongs to at most one member.
  * - A crashed member is removed when its lease expires. A live member that loses its session re-registers
  *   automatically.
- * - `watch` reports every change in order, one complete revision at a time. After a compaction it may skip
+ * - `watch` reports changes in order, one complete revision at a time. After a compaction it may skip
  *   changes and resume from the current members. It never reports a change that did not happen, and applying
  *   the reported changes in order always produces the reported member list.
  *
- * Not guaranteed: that a listed member is still alive. It may have crashed up to one TTL ago. If etcd has
+ * Not guaranteed: that a listed member is still alive. It may have crashed about one TTL ago. If etcd has
  * elected a new leader since then, the limit is twice the TTL plus the duration of that election.
  *
  * This is the equivalent of Curator's `GroupMember`. Each id has a wait queue of keys (tickets), and the

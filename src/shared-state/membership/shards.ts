@@ -62,8 +62,8 @@ export interface ShardState {
  * Guarantees:
  * - At any etcd revision, a shard has at most one owner: the holder of the mutex `<group>/shards/<number>`.
  *   Each owner's `fencingToken` is greater than that of every previous owner.
- * - A shard is handed over only after the work on it has finished. The owner's `signal` aborts, and the owner
- *   keeps the shard until the work stops.
+ * - When a shard is reassigned, the owner's `signal` aborts. The owner keeps the shard until the work stops,
+ *   unless it loses its hold.
  * - Work under different shard counts never overlaps. A new count waits until every shard of the old count
  *   is released.
  * - The assignment is balanced: the shard counts of any two members differ by at most one. When the group
