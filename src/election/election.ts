@@ -62,7 +62,7 @@ export interface Observation {
  * - Candidates become leader in FIFO order, unless they yield because of `priority` or `transferTo`.
  *   Candidates with equal priority keep their order even then.
  * - Each leader's `fencingToken` is greater than the token of every earlier leader.
- * - `observe` reports every leader and every period without a leader, in order.
+ * - `observe` reports leaders and periods without a leader in order, but can skip some after a compaction.
  *
  * A former leader is not guaranteed to know that it lost leadership. It may be paused, and resume after
  * another process has taken over. Guard writes to etcd with `leadership.guard()`, and writes to other systems
@@ -184,8 +184,8 @@ export class Election {
    * Yields the current leader, then each change: a new leader, no leader (`undefined`) or a new value. It
    * reports the same leaders as `leader()`.
    *
-   * Observations arrive in order, without duplicates or gaps, no matter how slowly you consume them. The only
-   * exception is changes that etcd compacts before they are delivered. No request is sent before the first
+   * Observations arrive in order and without duplicates, no matter how slowly you consume them. Changes are
+   * skipped only if etcd compacts or drops them before delivery. No request is sent before the first
    * `next()`, and none is sent per change. Use `break` to stop. While etcd is unreachable, the iterator keeps
    * waiting.
    *

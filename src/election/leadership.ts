@@ -86,7 +86,7 @@ export class Leadership extends Hold {
    * asked to stop can still transfer leadership. Concurrent calls run in call order.
    *
    * If the call resolves, the target is the next leader, unless it leaves the election or runs an older
-   * release. If the target has just crashed, there is no working leader for up to its session TTL.
+   * release. If the target has just crashed, there is no working leader until its lease expires.
    *
    * If the call rejects, this process remains the leader and the candidates return to their previous order.
    * The exceptions are `HoldLostError`, `ClosedError` and `AuthError`, after which the target may or may not

@@ -33,7 +33,7 @@ ${tokenHelp}`,
     },
     observe: {
       description:
-        'print the leader and every change until SIGINT or SIGTERM; --json prints { leader, revision }, where leader is null if there is none',
+        'print the leader and its changes until SIGINT or SIGTERM; --json prints { leader, revision }, where leader is null if there is none',
       excludes: ['priority', 'ttl', 'timeout', 'try'],
     },
     ...holdOptions,

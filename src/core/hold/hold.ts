@@ -46,7 +46,7 @@ export class Hold implements AsyncDisposable {
   readonly key: string;
   /**
    * The fencing token, which is greater than the token of every earlier holder of the same resource. Tokens
-   * of different resources are not comparable.
+   * of different resources are not comparable, and restoring an etcd snapshot can make tokens repeat.
    */
   readonly fencingToken: bigint;
   /**
