@@ -166,6 +166,35 @@ describe('a waiter at a gate', () => {
     expect(waiting.isResolved).toBe(true);
   });
 
+  it.each(['withSession', 'inNamespace'])(
+    'passes a whileAlive gate when its %s client closes',
+    async (kind) => {
+      await using world = await World.open();
+      const parent = await opened(world);
+      const child = kind === 'withSession' ? await parent.withSession() : parent.inNamespace('other');
+      await child.gate({ path: gateKey }).close({ whileAlive: true });
+      const waiting = watched(world, parent.gate({ path: gateKey }).wait());
+      await world.settle();
+      expect(waiting.isResolved).toBe(false);
+      await child.close();
+      await world.settle();
+      expect(waiting.isResolved).toBe(true);
+    },
+  );
+
+  // guarantees.md: gate-open
+  it('waits if the gate closes between its call and its read', async () => {
+    await using world = await World.open();
+    const [a, b] = [await opened(world), await opened(world)];
+    world.latency(b, { requestMs: 100 });
+    const waiting = watched(world, b.gate('g').wait());
+    await a.gate('g').close();
+    await world.advance(1_000);
+    expect(waiting.isResolved).toBe(false);
+    await a.gate('g').open();
+    await world.run(waiting.promise);
+  });
+
   it('learns on timeout which client closed the gate, and tolerates an etcd outage', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world), await opened(world)];

@@ -144,6 +144,7 @@ describe('observe', () => {
   });
 
   // guarantees.md: election-compaction
+  // guarantees.md: observers-complete
   it('may skip compacted changes, but reports only real states #election-28', async () => {
     await using world = await World.open();
     const [one, partitioned] = [await world.client({ sessionTtlMs: 600_000 }), await world.client()];

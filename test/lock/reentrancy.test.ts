@@ -148,6 +148,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
   });
 
   describe('reentrantly', () => {
+    // guarantees.md: reentrancy
     it('gets another hold with the same key and token, without a request', async () => {
       await using world = await World.open();
       const client = await world.client();

@@ -60,6 +60,7 @@ async function restored(
 
 // guarantees.md: etcd-restore
 // upgrades.md: upgrades
+// guarantees.md: monotonic-tokens
 it('after a restore, a released lock is held again until its lease ends, and tokens restart below those already issued', async () => {
   await restored({ version: 'installed', flags: [] }, async (conclave) => {
     expect((await conclave.mutex('m').inspect()).holder).toMatchObject({ key: hold.key });

@@ -93,6 +93,7 @@ async function replacedAfter(sessionTtlMs: number, meanwhile?: (world: World) =>
 }
 
 // ttl.md: ttl
+// guarantees.md: process-crash
 it('loss detection, pause tolerance and takeover times match the table in docs/operations/ttl.md', async () => {
   const rows = documentedTable('ttl-table');
   expect(rows.length).toBeGreaterThan(3);
@@ -171,6 +172,27 @@ it('an etcd leader change delays the takeover from a crashed process by another 
   expect(elapsedMs).toBeGreaterThan(ttl * 1.4);
   expect(elapsedMs).toBeLessThanOrEqual(ttl * 2.5);
 });
+
+// ttl.md: ttl
+it.each([
+  [6_900, 4_990, true],
+  [7_100, 4_990, false],
+  [11_800, 100, true],
+  [12_100, 100, false],
+])(
+  'after an outage of %i ms from %i ms after a renewal, isHeld() is %s',
+  async (outageMs, startMs, isHeld) => {
+    await using world = await World.open();
+    const client = await world.client();
+    const hold = await justRenewed(world, client);
+    await world.advance(lastRenewal(world, client) + startMs - world.now());
+    world.partition(client);
+    await world.advance(outageMs);
+    world.heal(client);
+    await world.advance(15_000);
+    expect(hold.isHeld()).toBe(isHeld);
+  },
+);
 
 // versions.md: versions
 it('a process that was frozen for a minute has lost its lock, and can acquire it again', async () => {

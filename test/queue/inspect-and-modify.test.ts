@@ -133,6 +133,7 @@ it('a job with a key that another client deleted is not found but can be cancele
 });
 
 describe('queue.clear', () => {
+  // guarantees.md: no-job-lost
   it('removes waiting jobs but not running or dead-letter jobs', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');

@@ -70,6 +70,18 @@ it('the order holds for a producer whose last known revision is stale, at the co
   expect(await completeAll(other.queue('q'), 4)).toEqual([0, 1, 2, 3]);
 });
 
+// guarantees.md: queue-fifo
+it('jobs keep their order within a group, and overtake delayed jobs and the jobs of a busy group', async () => {
+  await using world = await World.open();
+  const queue = (await world.client()).queue('q');
+  await queue.enqueue('delayed', { delayMs: 1_000 });
+  for (const value of ['a1', 'a2', 'a3']) await queue.enqueue(value, { group: 'a' });
+  await queue.enqueue('b1', { group: 'b' });
+  for (const value of ['x', 'y']) await queue.enqueue(value);
+
+  expect(await world.run(completeAll(queue, 7))).toEqual(['a1', 'b1', 'x', 'y', 'a2', 'a3', 'delayed']);
+});
+
 describe('a job that is returned to the queue', () => {
   it('is delivered next, ahead of a backlog and in order with the other returned jobs', async () => {
     await using world = await World.open({ trace: false });

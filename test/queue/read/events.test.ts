@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import type { Conclave, QueueEvent } from '../../../src/index.js';
 import { World } from '../../../src/testing/world.js';
 
@@ -285,6 +285,26 @@ describe('queue events', () => {
     await world.advance(5_000);
     expect(events.summary).toEqual(['watching', 'enqueued before', 'missed', 'enqueued after']);
     expect(events.last('missed')).toEqual({ kind: 'missed', revision });
+  });
+
+  // guarantees.md: event-order
+  // guarantees.md: etcd-lost-event
+  it('continue without reporting a gap if etcd drops an event', async () => {
+    await using world = await World.open();
+    const [client, observer] = [await world.client(), await world.client()];
+    const watch = observer.store.watch.bind(observer.store);
+    let isDropping = false;
+    vi.spyOn(observer.store, 'watch').mockImplementation(async function* (target, options) {
+      for await (const notice of watch(target, options)) if (!isDropping) yield notice;
+    });
+    await using events = new Reader(observer);
+    await world.settle();
+    for (const id of ['before', 'dropped', 'after']) {
+      isDropping = id === 'dropped';
+      await client.queue('q').enqueue('x', { id });
+      await world.advance(60_000);
+    }
+    expect(events.summary).toEqual(['watching', 'enqueued before', 'enqueued after']);
   });
 
   it('do not report a compaction that removed no events of the queue', async () => {

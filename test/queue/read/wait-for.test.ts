@@ -115,6 +115,7 @@ describe('waitFor', () => {
     await expect(queue.waitFor('')).rejects.toThrow(TypeError);
   });
 
+  // guarantees.md: enqueue-once
   it('retains the outcome and the id for keepMs', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { keepMs: 60_000 });
