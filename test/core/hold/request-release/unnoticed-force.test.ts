@@ -151,6 +151,42 @@ it('a retried release of a multi-lock rejects if one of its keys was deleted by 
   await expect(world.run(hold.release())).rejects.toThrow(HoldLostError);
 });
 
+// guarantees.md: release-reports-loss
+describe('a release cannot detect', () => {
+  it('a force-release if the session ends first', async () => {
+    await using world = await World.open();
+    const { holder, requester } = await two(world);
+    const hold = await holder.mutex('r').acquire();
+    world.partition(holder);
+    await requester.forceRelease('mutex', 'r');
+
+    await expect(world.run(hold.release())).resolves.toBeUndefined();
+  });
+
+  it('a deletion by hand after a lost response', async () => {
+    await using world = await World.open();
+    const { holder, requester } = await two(world);
+    const hold = await holder.mutex('r').acquire();
+    await requester.store.remove(hold.key);
+    world.dropReply(holder, { method: 'txn', nth: 1 });
+
+    await expect(world.run(hold.release())).resolves.toBeUndefined();
+  });
+
+  it('a force-release before the last reentrant hold ends', async () => {
+    await using world = await World.open();
+    const { holder, requester } = await unawareHolder(world);
+    const mutex = holder.mutex('r', { reentrant: true });
+    const outer = mutex.run(async () => {
+      await expect(
+        mutex.run(() => requester.forceRelease('mutex', 'r', { reason: 'stuck' })),
+      ).resolves.toBeDefined();
+    });
+
+    await expect(world.run(outer)).rejects.toMatchObject(forced);
+  });
+});
+
 it('the notice for a crashed holder is deleted with its lease', async () => {
   await using world = await World.open();
   const { holder, requester } = await two(world);
