@@ -14,6 +14,7 @@ import { bypassSlot, type LocalQueue, type LocalSlot, type LocalWait } from '../
 import { describeBlockers, hintFor, inheritedContextHint, noResponse } from './wait-messages.js';
 import { untilLockDelaysPass } from './until-lock-delays-pass.js';
 import { heldInContext } from './held-in-context.js';
+import { type LockObserver, lockObservers } from './lock-observer.js';
 import { withLeaseCapacity } from '../session/lease-pool.js';
 import type { Session } from '../session/session.js';
 import { sessionForWait } from '../context/session-for-wait.js';
@@ -27,6 +28,8 @@ export interface AcquirerOptions {
   readonly title: string;
   /** The attributes of the `wait` and `hold` activities. @default not reported, as for internal locks */
   readonly lock?: Omit<LockFacts, 'namespace'>;
+  /** Whether application code runs under the holds. @default true if `lock` is set */
+  readonly isApplicationLock?: boolean;
   /**
    * Makes contenders in this process queue locally, so that only those at the front of the local queue wait
    * in etcd. Requires a single wait queue.
@@ -72,11 +75,13 @@ export class Acquirer {
   /** Describes the primitive and its key prefixes in messages. */
   readonly #what: string;
   readonly #lock: LockFacts | undefined;
+  readonly #observer: LockObserver | undefined;
 
   constructor(client: ClientContext, options: AcquirerOptions) {
     this.client = client;
     this.#options = options;
     this.#lock = options.lock && { namespace: client.namespace, ...options.lock };
+    if (options.isApplicationLock ?? options.lock) this.#observer = lockObservers.get(client.runtime);
     this.#what = `${options.title} (${options.waitQueues.map(({ prefix }) => prefix).join(', ')})`;
   }
 
@@ -89,7 +94,7 @@ export class Acquirer {
    * is still in flight.
    */
   acquire<H extends Hold>(spec: TicketSpec, options: WaitOptions, make: MakeHold<H>): Promise<H> {
-    return this.#reported(() => this.#acquire(spec, options, make));
+    return this.#reported(spec, () => this.#acquire(spec, options, make));
   }
 
   /**
@@ -102,14 +107,15 @@ export class Acquirer {
     options: TryOptions,
     make: MakeHold<H>,
   ): Promise<H | undefined> {
-    return this.#reported(() => this.#tryAcquire(spec, options, make));
+    return this.#reported(spec, () => this.#tryAcquire(spec, options, make));
   }
 
-  #reported<H extends Hold | undefined>(acquire: () => Promise<H>): Promise<H> {
+  #reported<H extends Hold | undefined>(spec: TicketSpec, acquire: () => Promise<H>): Promise<H> {
     const lock = this.#lock;
     const waiting =
       lock && TracedActivity.start('wait', this.client.runtime, () => ({ ...lock, isGranted: false }));
     const acquiring = acquire();
+    this.#observer?.acquiring(this.#options.waitQueues, spec, acquiring);
     waiting?.endWith(acquiring, (hold) => (waiting.facts.isGranted = hold !== undefined));
     return acquiring;
   }
@@ -127,6 +133,7 @@ export class Acquirer {
         if (hold) return hold;
         throw wait.timeout();
       }
+      this.#observer?.mayWait(this.#options.waitQueues, spec);
       const session = await sessionForWait(this.client, wait);
       const slot = await this.#slot(session, spec, wait);
       return await this.#grant(await this.#enter(session, spec, wait, slot), slot, wait, make);

@@ -1,6 +1,7 @@
 import { CallbackContext } from '../../base/callback-context.js';
 import type { TicketSpec } from '../wait-queue/ticket-spec.js';
 import type { Grant } from './grant.js';
+import { observedHolds } from './lock-observer.js';
 
 /** The grant behind a hold, and the spec with which it was acquired. */
 export interface ContextGrant {
@@ -31,5 +32,5 @@ export function ignoreEnclosingHolds<T>(work: () => T): T {
     throw new TypeError(
       `ignoreEnclosingHolds requires a function, such as () => mutex.run(work), got ${typeof work}`,
     );
-  return heldInContext.exit(work);
+  return observedHolds.run(undefined, () => heldInContext.exit(work));
 }

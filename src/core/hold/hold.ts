@@ -316,6 +316,12 @@ export class Hold implements AsyncDisposable {
     return this.grant.ticket.title;
   }
 
+  /** This hold or its latest replacement, even if it is lost, until `release` is called. @internal */
+  get unreleased(): Hold | undefined {
+    const latest = this.#latest();
+    return latest.#releasing ? undefined : latest;
+  }
+
   /** The session that owns the ticket. @internal */
   get session(): Session {
     return this.grant.ticket.session;

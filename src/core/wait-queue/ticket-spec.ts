@@ -21,12 +21,15 @@ export interface TicketSpec {
    * @default the ticket cannot be handed over to a request with another spec
    */
   readonly intent?: string;
+  /** The requested mode or weight, for a `LockObserver`. */
+  readonly fields?: TicketFields;
 }
 
 export function ticketSpec(rule: Rule | RuleBySettings, intent: TicketFields = {}): TicketSpec {
   const fields = { ...intent, rule: rule.id };
   return {
     rule,
+    fields,
     intent: JSON.stringify(intent),
     ticketValue: ({ options: { holder, runtime } }) => encodeTicket(holder, runtime.wallNow(), fields),
   };

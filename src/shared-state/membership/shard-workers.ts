@@ -89,7 +89,8 @@ export class ShardWorkers {
       const acquiring = acquirer.acquire(this.#spec, { signal: acquireSignal }, (grant) => new Hold(grant));
       // Free the request slot after at most `requestSlotMs`. Otherwise, shards that other members are slow to
       // release would delay the requests for free shards.
-      void settledWithin(this.#client.runtime, acquiring, requestSlotMs).then(release);
+      // With `then`, the lock-order check would attribute this hold to the shard that gets the slot next.
+      void settledWithin(this.#client.runtime, acquiring, requestSlotMs).finally(release);
       return acquiring;
     };
     await wheneverHeld(
