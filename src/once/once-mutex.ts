@@ -2,6 +2,7 @@ import type { WaitOptions } from '../base/wait.js';
 import type { ClientContext } from '../core/context/client-context.js';
 import { Acquirer } from '../core/hold/acquirer.js';
 import { Hold } from '../core/hold/hold.js';
+import { lockObservers } from '../core/hold/lock-observer.js';
 import { waitQueueOf } from '../core/wait-queue/kinds.js';
 import { exclusive } from '../core/wait-queue/ticket-spec.js';
 
@@ -17,7 +18,17 @@ export class OnceMutex {
   /** @param title replaces the name in messages */
   constructor(client: ClientContext, name: string, title: string) {
     const waitQueues = [waitQueueOf(client.namespace, 'mutex', name)];
-    this.#acquirer = new Acquirer(client, { waitQueues, title, queuesLocally: 'until released' });
+    this.#acquirer = new Acquirer(client, {
+      waitQueues,
+      title,
+      queuesLocally: 'until released',
+      isApplicationLock: true,
+    });
+  }
+
+  /** Reports a call that would wait for the mutex if it came before the result was stored. */
+  static mayWait({ runtime, namespace }: ClientContext, name: string): void {
+    lockObservers.get(runtime)?.mayWait([waitQueueOf(namespace, 'mutex', name)], exclusive);
   }
 
   /**

@@ -65,6 +65,7 @@ export class Once {
     checkOptions(options, ['keepMs', 'timeoutMs', 'signal'], this.#title);
     const { keepMs: givenMs = Infinity, ...waitOptions } = options;
     const keepMs = checkKeepMs(givenMs, `${this.#title}: keepMs`);
+    if (options.timeoutMs !== 0) OnceMutex.mayWait(client, this.#lockName);
     const create = (): ResultKey => new ResultKey(client, this.#key);
     const result = await withWait(client, waitOptions, this.#title, (wait) =>
       resultKeys(client).use(this.#key, create, (resultKey) => this.#get({ work, keepMs, wait, resultKey })),
