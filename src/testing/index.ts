@@ -14,6 +14,7 @@ export type { Direction } from './route.js';
 export { type DevServer, devServer, type DevServerOptions } from './dev-server.js';
 export { DeadlockError } from './deadlock.js';
 export { LeakError } from './leaks.js';
+export { LockOrderError } from './lock-order.js';
 export { Peer } from './peer.js';
 export type { Activity, PeerRuntime } from './peer-runtime.js';
 export { Random } from './random.js';

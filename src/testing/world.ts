@@ -1,6 +1,7 @@
 import { sleep } from '../base/runtime.js';
 import { Conclave, type ConclaveOptions } from '../client/conclave.js';
 import type { Probe } from '../base/probes.js';
+import { lockObservers } from '../core/hold/lock-observer.js';
 import { Engine } from '../transport/memory/engine.js';
 import { MemoryTransport } from '../transport/memory/transport.js';
 import { loadCronParser } from '../queue/schedule/calendar.js';
@@ -13,6 +14,7 @@ import { DeadlockError } from './deadlock.js';
 import { Faults, type Party } from './faults.js';
 import type { Sent } from './faulty-transport.js';
 import { findLeaks, type Leak, LeakError, longestLeaseMs } from './leaks.js';
+import { LockOrder } from './lock-order.js';
 import { RevisionHistory } from './revision-history.js';
 import { checkMs } from './path.js';
 import { Peer } from './peer.js';
@@ -58,6 +60,13 @@ export interface WorldOptions {
    * @default false
    */
   readonly fastForward?: boolean | undefined;
+  /**
+   * Makes disposal fail with `LockOrderError` if tasks acquired locks in orders that can deadlock, such as A
+   * then B, and at any other time B then A. The deadlock does not have to occur in this run.
+   *
+   * @default false
+   */
+  readonly checkLockOrder?: boolean | undefined;
 }
 
 export interface PeerSettings {
@@ -142,15 +151,24 @@ export class World extends Faults implements AsyncDisposable {
   readonly #catchUp: WatchCatchUp;
   readonly #allowedPrefixes: string[] = [];
   readonly #probes = new ProbeHooks();
+  readonly #lockOrder: LockOrder | undefined;
   #disposed: Promise<void> | undefined;
 
   static open(options: WorldOptions = {}): Promise<World> {
-    const { seed = 1, members = 3, drain, fastForward = false, trace = !fastForward } = options;
+    const {
+      seed = 1,
+      members = 3,
+      drain,
+      fastForward = false,
+      trace = !fastForward,
+      checkLockOrder = false,
+    } = options;
     if (!Number.isSafeInteger(seed)) throw new RangeError(`seed must be an integer, got ${seed}`);
     if (!Number.isInteger(members) || members < 1)
       throw new RangeError(`members must be an integer of at least 1, got ${members}`);
     if (typeof fastForward !== 'boolean') throw new TypeError('fastForward must be true or false');
-    const create = (): World => new World({ seed, members, trace, fastForward, drain });
+    if (typeof checkLockOrder !== 'boolean') throw new TypeError('checkLockOrder must be true or false');
+    const create = (): World => new World({ seed, members, trace, fastForward, drain, checkLockOrder });
     // Virtual time would race ahead while a schedule loads the parser. A schedule also reports a failure to load it.
     return loadCronParser().then(create, create);
   }
@@ -161,6 +179,7 @@ export class World extends Faults implements AsyncDisposable {
     drain,
     trace,
     fastForward = false,
+    checkLockOrder,
   }: WorldOptions & { seed: number; members: number }) {
     const clock = new VirtualClock(drain);
     const random = new Random(seed);
@@ -183,6 +202,7 @@ export class World extends Faults implements AsyncDisposable {
     this.#isFastForward = fastForward;
     this.#revisions = revisions;
     this.#catchUp = catchUp;
+    this.#lockOrder = checkLockOrder ? new LockOrder(engine) : undefined;
     this.#inner = new MemoryTransport(this.engine, endpoints);
     this.store = new Store(new MemoryTransport(this.engine), { runtime: runtimeOf(1) });
   }
@@ -227,6 +247,7 @@ export class World extends Faults implements AsyncDisposable {
       onTraffic: (...words) => this.trace.add(...words),
     });
     for (const route of peer.transport.routes) this.join(route);
+    if (this.#lockOrder) lockObservers.set(peer.runtime, this.#lockOrder);
     this.peers.push(peer);
     return peer;
   }
@@ -357,9 +378,10 @@ export class World extends Faults implements AsyncDisposable {
    *
    * @throws LeakError if a key, lease, watch, stream or timer remains. Resources of a client that was
    *   affected by a fault have one lease TTL to disappear
+   * @throws LockOrderError with `checkLockOrder`. It takes precedence, because a deadlock can cause leaks
    */
   [Symbol.asyncDispose](): Promise<void> {
-    this.#disposed ??= this.#dispose();
+    this.#disposed ??= this.#dispose().finally(() => this.#lockOrder?.finish());
     return this.#disposed;
   }
 
