@@ -5,6 +5,8 @@ import { Hold } from '../core/hold/hold.js';
 import { lockObservers } from '../core/hold/lock-observer.js';
 import { waitQueueOf } from '../core/wait-queue/kinds.js';
 import { exclusive } from '../core/wait-queue/ticket-spec.js';
+import type { WaitQueue } from '../core/wait-queue/wait-queue.js';
+import type { Watch } from '../store/watch/watch.js';
 
 interface RunOptions extends WaitOptions {
   /** Runs under the hold before the callback, which does not start if this rejects. */
@@ -14,12 +16,13 @@ interface RunOptions extends WaitOptions {
 /** The mutex under which a result is written and deleted. In etcd, it is an ordinary mutex. */
 export class OnceMutex {
   readonly #acquirer: Acquirer;
+  readonly #waitQueue: WaitQueue;
 
   /** @param title replaces the name in messages */
   constructor(client: ClientContext, name: string, title: string) {
-    const waitQueues = [waitQueueOf(client.namespace, 'mutex', name)];
+    this.#waitQueue = waitQueueOf(client.namespace, 'mutex', name);
     this.#acquirer = new Acquirer(client, {
-      waitQueues,
+      waitQueues: [this.#waitQueue],
       title,
       queuesLocally: 'until released',
       isApplicationLock: true,
@@ -44,6 +47,12 @@ export class OnceMutex {
       if (running) return running;
       throw error;
     }
+  }
+
+  /** Reports the current revision, and the revision of each later ticket. Best effort. */
+  watchArrivals(onRevision: (revision: bigint) => void): Watch {
+    const listener = { created: onRevision, events: onRevision, ended: (): void => {} };
+    return this.#acquirer.client.store.listen(this.#waitQueue.range, { exclude: ['delete'] }, listener);
   }
 
   async #acquire(options: WaitOptions, precondition: RunOptions['precondition']): Promise<Hold> {

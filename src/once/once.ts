@@ -83,17 +83,28 @@ export class Once {
     const { wait, resultKey } = call;
     wait.ended.throwIfAborted(); // the client may be closed
     wait.waitReason = noResponse;
+    const { runtime } = this.#client;
+    const calledAt = runtime.wallNow();
     const known = await resultKey.read(wait.ended);
     const stored = known.kv && new Result(known.kv);
-    if (stored && !stored.isExpired(this.#client.runtime.wallNow())) return stored;
+    if (stored && !stored.isExpired(Math.max(calledAt, runtime.wallNow()))) return stored;
 
     wait.waitReason = `; there is no result yet: a runner holds mutex ${JSON.stringify(this.#lockName)}, or etcd is unreachable or over quota`;
     const stop = (reason: unknown): void => wait.ended.abort(reason);
-    resultKey.watch(known, (written) => stop(new ResultArrived(written)), wait.ended).catch(stop);
+    const offer = (written: WrittenResult): void => {
+      if (written.modRevision === known.kv?.modRevision) return;
+      try {
+        const result = new Result(written);
+        if (result.isFreshFor({ at: calledAt, revision: known.revision })) stop(new ResultArrived(result));
+      } catch (error) {
+        stop(error);
+      }
+    };
+    resultKey.watch(known, offer, wait.ended).catch(stop);
     try {
-      return new Result(await this.#runWhenFirst(call, known.kv));
+      return new Result(await this.#runWhenFirst(call, offer));
     } catch (error) {
-      if (error instanceof ResultArrived) return new Result(error.written);
+      if (error instanceof ResultArrived) return error.result;
       throw error;
     } finally {
       stop(new Error('the call has ended'));
@@ -103,26 +114,37 @@ export class Once {
   /**
    * Runs the function and stores its result, unless the wait is aborted first.
    *
-   * @param expired the result that the call has already found and cannot use
+   * @param offer aborts the wait if the call can use this result
    */
   #runWhenFirst(
     { work, keepMs, wait, resultKey }: Call,
-    expired: WrittenResult | undefined,
+    offer: (written: WrittenResult) => void,
   ): Promise<WrittenResult> {
     const { runtime, isForOneSession } = this.#client;
     let hasStarted = false;
+    let reached = 0n;
     // The watch may lag, so only a read under the hold proves that the previous holder stored nothing.
     const precondition = async (): Promise<void> => {
-      const { kv } = await resultKey.read(wait.ended);
-      if (!kv || kv.modRevision === expired?.modRevision) return;
+      const { kv, revision } = await resultKey.read(wait.ended);
+      reached = revision;
+      if (!kv) return;
+      offer(kv);
       resultKey.publish(kv);
-      throw new ResultArrived(kv);
+      wait.ended.throwIfAborted();
     };
     const runAndStore = async (hold: Hold): Promise<WrittenResult> => {
       hasStarted = true;
-      const written = await storeResult(hold, this.#key, { result: await work(hold), keepMs });
-      resultKey.publish(written);
-      return written;
+      // The revision proves to a waiter whose clock is ahead that it called before the function returned.
+      const arrivals = keepMs === undefined ? undefined : this.#mutex().watchArrivals((at) => (reached = at));
+      try {
+        const result = await work(hold);
+        const completion = { at: runtime.wallNow(), keepMs, ...(arrivals && { revision: Number(reached) }) };
+        const written = await storeResult(hold, this.#key, { result, ...completion });
+        resultKey.publish(written);
+        return written;
+      } finally {
+        arrivals?.cancel();
+      }
     };
     const options = { precondition, signal: wait.signal, timeoutMs: wait.immediate ? 0 : Infinity };
     return retry(runtime, () => this.#mutex().run(runAndStore, options), {
@@ -140,11 +162,11 @@ export class Once {
 
 /** The reason with which a caller's wait is aborted when another caller's result is available. */
 class ResultArrived extends Error {
-  readonly written: WrittenResult;
+  readonly result: Result;
 
-  constructor(written: WrittenResult) {
+  constructor(result: Result) {
     super('another caller stored the result');
-    this.written = written;
+    this.result = result;
   }
 }
 

@@ -7,9 +7,9 @@ import type { KeySnapshot } from '../store/watch/key-source.js';
 import type { WrittenResult } from './result.js';
 
 interface Waiter {
-  /** The revision at which the waiter found no usable result. */
-  readonly since: bigint;
-  readonly resolve: (written: WrittenResult) => void;
+  /** The revision up to which the waiter has seen the key. */
+  since: bigint;
+  readonly onResult: (written: WrittenResult) => void;
 }
 
 /**
@@ -35,13 +35,13 @@ export class ResultKey {
   }
 
   /**
-   * Reports the first result that is written after `known`, until `signal` aborts. `onResult` is called
+   * Reports each result that is written after `known`, until `signal` aborts. `onResult` is called
    * synchronously, so that all waiters stop before any of them can pass the lock to the next.
    *
    * @throws the signal's reason; AuthError
    */
-  async watch(known: KeySnapshot, onResult: Waiter['resolve'], signal: Signal): Promise<void> {
-    const waiter = { since: known.revision, resolve: onResult };
+  async watch(known: KeySnapshot, onResult: Waiter['onResult'], signal: Signal): Promise<void> {
+    const waiter = { since: known.revision, onResult };
     this.#waiters.add(waiter);
     whenAborted(signal, () => this.#waiters.delete(waiter));
     const onState = ({ kv }: KeySnapshot): void => {
@@ -52,7 +52,11 @@ export class ResultKey {
 
   /** Passes a result to the callers that were waiting when it was written, even if their watch lags. */
   publish(written: WrittenResult): void {
-    for (const { since, resolve } of this.#waiters) if (written.modRevision > since) resolve(written);
+    for (const waiter of this.#waiters) {
+      if (written.modRevision <= waiter.since) continue;
+      waiter.since = written.modRevision;
+      waiter.onResult(written);
+    }
   }
 
   #shareRead(): Promise<KeySnapshot> {

@@ -14,6 +14,14 @@ export interface Completion {
   readonly at: number;
   /** Undefined if the result is kept until it is reset. */
   readonly keepMs: number | undefined;
+  /** A revision that etcd had reached before the function returned. Absent without `keepMs`, and in 0.2. */
+  readonly revision?: number;
+}
+
+/** When a call was made, by the caller's wall clock, and the revision of its first read. */
+export interface Arrival {
+  readonly at: number;
+  readonly revision: bigint;
 }
 
 /** The value of a result's key. `result` is absent if the function returned undefined. */
@@ -76,6 +84,15 @@ export class Result {
   isExpired(wallNow: number): boolean {
     const { at, keepMs = Infinity } = this.#stored;
     return Math.max(0, wallNow - at) >= keepMs;
+  }
+
+  /**
+   * Checks whether a call that waited for this result was made before the function returned, or within `keepMs`.
+   * The write does not prove that, because it can be late.
+   */
+  isFreshFor(arrival: Arrival): boolean {
+    const { at, revision = 0 } = this.#stored;
+    return arrival.revision < revision || arrival.at <= at || !this.isExpired(arrival.at);
   }
 
   /** @throws UnstorableResultError for a completion marker */

@@ -20,9 +20,9 @@ const leaseMarginSeconds = 5;
 export async function storeResult(
   hold: Hold,
   key: string,
-  { result, keepMs }: { readonly result: unknown; readonly keepMs: number | undefined },
+  { result, ...completion }: Completion & { readonly result: unknown },
 ): Promise<WrittenResult> {
-  const completion: Completion = { at: hold.session.options.runtime.wallNow(), keepMs };
+  const { keepMs } = completion;
   const write = async (text: string): Promise<WrittenResult> => {
     const value = toBytes(text);
     const build = async (): Promise<Op> => put(key, value, { lease: await leaseFor(hold, keepMs) });

@@ -296,6 +296,18 @@ describe('results', () => {
     expect(await client.once('x', () => 'x'.repeat(899_998))).toHaveLength(899_998);
   });
 
+  it('rejects a waiter if another application writes the key', async () => {
+    await using world = await World.open();
+    const run = await startRun(await world.client());
+    const waiting = outcomeOf((await world.client()).once('x', mustNotRun));
+    await world.advance(10);
+
+    await world.store.put(key, 'text');
+
+    expect(await world.run(waiting)).toMatchObject({ code: 'CONFLICT' });
+    run.finish(1);
+  });
+
   it.each(['text', 'null', '{"v":2}'])('rejects the stored value %s until it is reset', async (value) => {
     await using world = await World.open();
     const client = await world.client();
@@ -356,6 +368,50 @@ describe('keepMs', () => {
 
     expect(await world.run(Promise.all([run.outcome, waiting]))).toEqual([1, 1]);
     expect(await world.run(slow.once('x', () => 2))).toBe(2);
+  });
+
+  describe.each([0, 500])('of %i, if the write is late', (keepMs) => {
+    it.each(['the runner', 'another process', 'a process whose watch lags'])(
+      'serves the calls in %s until the expiry, and runs once more for later calls',
+      async (where) => {
+        await using world = await World.open();
+        const runner = await world.client();
+        const client = where === 'the runner' ? runner : await world.client();
+        const run = await startRun(runner, { keepMs });
+        if (where.endsWith('lags')) {
+          world.lagWatches(client, 3_000);
+          world.delayRequest(client, { method: 'txn', nth: 2, ms: 1_500 }); // its ticket
+        }
+        const waiting = client.once('x', mustNotRun);
+        world.delayRequest(runner, { ...resultWrite, ms: 1_000, isSilent: true });
+        run.finish('old');
+        await world.advance(keepMs / 2);
+        const inTime = client.once('x', mustNotRun);
+        await world.advance(keepMs / 2 + 1);
+
+        const late = [client.once('x', () => 'new'), client.once('x', mustNotRun)];
+
+        const results = await world.run(Promise.all([run.outcome, waiting, inTime, ...late]));
+        expect(results).toEqual(['old', 'old', 'old', 'new', 'new']);
+      },
+    );
+  });
+
+  it('does not pass on the completion marker of a runner that stalled past its expiry', async () => {
+    await using world = await World.open();
+    const [runner, client] = [await world.client(), await world.client()];
+    const run = await startRun(runner, { keepMs: 500 });
+    world.latency(runner, { replyMs: 5 });
+    run.finish(new Map());
+    await world.advance(1);
+    world.pause(runner);
+    await world.advance(1_000);
+    const late = client.once('x', () => 'new');
+    await world.advance(10);
+
+    world.resume(runner);
+
+    expect(await world.run(late)).toBe('new');
   });
 });
 
@@ -578,7 +634,7 @@ describe('cost', () => {
     const before = world.watches(client).length;
 
     await client.once('x', () => 1, { signal });
-    await outcomeOf(client.once('y', mustNotRun, { signal }));
+    await outcomeOf(client.once('y', mustNotRun, { signal, keepMs: 0 }));
     await world.advance(10);
 
     expect(world.watches(client)).toHaveLength(before);

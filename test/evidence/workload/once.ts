@@ -1,4 +1,4 @@
-import type { Hold } from '../../../src/index.js';
+import { Conclave, type Hold } from '../../../src/index.js';
 import { numberOf, parseFacts } from '../history/facts.js';
 import { checkUnexpectedErrors } from '../history/invariants/reasons.js';
 import { notesOf, operationsOf, type Violation } from '../history/record.js';
@@ -15,6 +15,7 @@ const failure = new Error('the function failed');
 /** Clients call `once` and reset it. The result of each run is its fencing token. */
 // guarantees.md: once-one-result
 // guarantees.md: once-guarded
+// guarantees.md: once-expiry
 export const once: Workload = {
   name: 'once',
   latencyMs: 20,
@@ -34,6 +35,7 @@ export const once: Workload = {
 
   check: (evidence) => [
     ...names.flatMap((name) => problemsOf(evidence, name)),
+    ...expiredResults(evidence),
     ...checkUnexpectedErrors(operationsOf(evidence.entries)),
   ],
 };
@@ -53,7 +55,9 @@ async function callOnce(context: WorkloadContext, name: Name): Promise<void> {
     return token;
   };
   const call = (): Promise<number> => conclave.once(name, work, options);
-  await context.call('once', name, { id }, call, (token) => ({ token }));
+  // 0.2 accepts any result that is written during the call.
+  const input = { id, ...(conclave instanceof Conclave && { wallAt: conclave.store.runtime.wallNow() }) };
+  await context.call('once', name, input, call, (token) => ({ token }));
 }
 
 function problemsOf({ entries, changes, namespace, lagMs = 0 }: Evidence, name: Name): Violation[] {
@@ -100,6 +104,22 @@ function problemsOf({ entries, changes, namespace, lagMs = 0 }: Evidence, name: 
       report('once-result', `${client}: no state during the ${call} at ${invokedAt} matches its result`);
   }
   return problems;
+}
+
+/** Finds the calls that were made after their result's function had returned, and after its expiry by their clock. */
+function expiredResults({ entries, changes, namespace }: Evidence): Violation[] {
+  const operations = operationsOf(entries).filter(({ on }) => on === 'cached');
+  const results = changes
+    .filter(({ key, type }) => type === 'put' && key === `${namespace}/once/cached`)
+    .map(({ value }) => parseFacts(value));
+  return operations.flatMap(({ client, input, output, invokedAt }) => {
+    const stored = results.find(({ result }) => result === output['token']);
+    const end = operations.find((each) => each.call === 'end' && each.input['token'] === output['token']);
+    if (!stored || !end || !('wallAt' in input) || invokedAt <= end.invokedAt) return [];
+    const lateMs = numberOf(input, 'wallAt') - numberOf(stored, 'at') - numberOf(stored, 'keepMs');
+    const what = `${client}: the call at ${invokedAt} got a result that had expired ${lateMs} ms earlier`;
+    return lateMs > 0 ? [{ rule: 'once-expiry', what }] : [];
+  });
 }
 
 function stateAt(states: readonly State[], revision: number): State {

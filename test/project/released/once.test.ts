@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { World } from '../../../src/testing/index.js';
 import { libraryOf } from '../../evidence/simulation/released.js';
-import { releases } from './released.js';
+import { releases, releasesSince } from './released.js';
 
 it.each(releases.map(({ commit }) => commit))(
   '%s lists the runner of once as a mutex, and ignores the results',
@@ -23,3 +23,26 @@ it.each(releases.map(({ commit }) => commit))(
     expect(await current.once('done', () => 2)).toBe(1);
   },
 );
+
+it.each(releasesSince('26dedad'))('%s shares results that expire', async (commit) => {
+  await using world = await World.open();
+  const peer = world.peer();
+  await using released = libraryOf(commit).open(peer.transport, { runtime: peer.runtime });
+  const current = await world.client();
+  const work = async (): Promise<string> => {
+    await world.sleep(peer, 100);
+    world.partition(peer);
+    return 'old';
+  };
+  const running = released.once('x', work, { keepMs: 0 });
+  await world.advance(50);
+  const waiting = current.once('x', () => 'unused');
+  await world.advance(500);
+  const late = current.once('x', () => 'new', { keepMs: 60_000 });
+  await world.advance(50);
+
+  world.heal(peer);
+
+  expect(await world.run(Promise.all([running, waiting, late]))).toEqual(['old', 'old', 'new']);
+  expect(await world.run(released.once('x', () => 'unused'))).toBe('new');
+});
