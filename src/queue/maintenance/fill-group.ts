@@ -2,6 +2,7 @@ import { toText } from '../../base/bytes.js';
 import { compare, get, prefix, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { readInBatches } from '../../store/read/read-together.js';
+import { maxBatchOps } from '../../store/request/txn-limit.js';
 import {
   type GroupLimitState,
   groupLimitStateIn,
@@ -209,7 +210,7 @@ export class GroupFill {
     const { isWorker, signal } = this.#request;
     if (isWorker || waiting.length === 0 || slots.size < limits.concurrency) return false;
     if (state.pause || state.overrides.concurrency !== undefined) return false;
-    const holders = [...slots.values()].map(({ id }) => id);
+    const holders = [...slots.values()].slice(0, maxBatchOps / 2).map(({ id }) => id); // one request
     const ofWorkers = (await optionsOfWorkers(this.#context, holders, signal))?.groupConcurrency ?? 0;
     if (ofWorkers <= this.#groupConcurrency) return false;
     this.#groupConcurrency = this.#wanted = ofWorkers;

@@ -182,6 +182,21 @@ describe('while a delayed job keeps its slot, a producer with the default option
     expect(await countsAfterNextJob(world, producer)).toMatchObject({ ready: 1, grouped: 0 });
   });
 
+  it.each([1, 119])('fills it as maintenance, behind %i groups whose jobs are ready', async (groups) => {
+    await using world = await World.open({ trace: false });
+    const maintainer = await afterTwoCrashes(world);
+    const producer = await world.client();
+    await pairs(maintainer, groups);
+    world.latency(producer, { requestMs: 5 });
+
+    await world.run(producer.queue('q').enqueue('next', { id: 'next', group: 'g' }));
+    world.crash(producer);
+    await world.advance(3_100);
+
+    expect(await maintainer.get('poison')).toMatchObject({ state: 'delayed' });
+    expect(await maintainer.get('next')).toMatchObject({ state: 'ready' });
+  });
+
   it('fills the other slot beside a deferred suspect', async () => {
     await using world = await World.open({ trace: false });
     const producer = await afterTwoCrashes(world);
