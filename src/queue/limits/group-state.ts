@@ -13,6 +13,10 @@ export interface Starts {
   readonly revision: bigint;
   /** The time of the latest of these claims, by its worker's wall clock. */
   readonly at: number;
+  /** The window of the `groupRate` under which they were claimed, or 0 under an override. */
+  readonly perMs: number;
+  /** They have left the window of the connected workers, and are kept for `perMs` in case their worker returns. */
+  readonly isRetained: boolean;
 }
 
 /** The keys under a group's `limitsOf`, at one revision. */
@@ -21,7 +25,7 @@ export interface GroupLimitState {
   /** The mod revision of the overrides, or 0 if there are none. */
   readonly overridesRevision: bigint;
   readonly pause: KeyValue | undefined;
-  /** The starts that count against the rate, oldest first. Only the limit keeper drops them. */
+  /** The recent starts, oldest first. Only the limit keeper drops them. */
   readonly starts: readonly Starts[];
   /** The mod revision of the log of starts, or 0 if there is none. */
   readonly logRevision: bigint;
@@ -33,14 +37,15 @@ export interface GroupLimitState {
   readonly keepMs: number;
 }
 
-/** Bounds the log to about 1.5 kB. With a higher `max`, some tokens return a few percent of the window late. */
+/** Bounds a list of starts to about 1.5 kB. With a higher `max`, some tokens return a few percent of the window late. */
 const maxLogEntries = 50;
 
 export function groupLimitStateIn(layout: QueueLayout, kvs: Iterable<KeyValue>): GroupLimitState {
   const byName = new Map([...kvs].map((kv) => [layout.limitIn(toText(kv.key)).name, kv]));
   const [overrides, log] = [byName.get('overrides'), byName.get('starts')];
   const logged = fieldsIn(log);
-  const starts = log ? startsIn(logged['starts'], log.modRevision) : [];
+  const starts = log ? startsIn(logged, log.modRevision) : [];
+  const stored = overridesIn(overrides);
   const tokens = new Map<number, string | undefined>();
   let { groupRate } = logged;
   for (const [name, kv] of byName) {
@@ -48,12 +53,13 @@ export function groupLimitStateIn(layout: QueueLayout, kvs: Iterable<KeyValue>):
     const { id, at, groupRate: ofWorker } = fieldsIn(kv);
     tokens.set(Number(name.slice('token-'.length)), typeof id === 'string' ? id : undefined);
     if (typeof at !== 'number') continue;
-    starts.push({ count: 1, revision: kv.modRevision, at });
+    const perMs = stored.rate ? 0 : (validRate(ofWorker)?.perMs ?? 0);
+    starts.push({ count: 1, revision: kv.modRevision, at, perMs, isRetained: false });
     groupRate = ofWorker;
   }
   const workerRate = validRate(groupRate);
   return {
-    overrides: overridesIn(overrides),
+    overrides: stored,
     overridesRevision: overrides?.modRevision ?? 0n,
     pause: byName.get('paused'),
     starts: starts.sort((a, b) => Number(a.revision - b.revision)),
@@ -65,30 +71,56 @@ export function groupLimitStateIn(layout: QueueLayout, kvs: Iterable<KeyValue>):
 }
 
 /** @param latest no start is later, even if the log was copied from a cluster with higher revisions */
-function startsIn(stored: unknown, latest: bigint): Starts[] {
+function startsIn(log: Readonly<Record<string, unknown>>, latest: bigint): Starts[] {
   const isEntry = (entry: unknown): entry is readonly [number, number, number] =>
     Array.isArray(entry) && entry.length === 3 && entry.every(Number.isInteger);
-  return (Array.isArray(stored) ? stored : [])
-    .filter(isEntry)
-    .map(([count, revision, at]) => ({ count, revision: revision < latest ? BigInt(revision) : latest, at }));
+  const list = (name: string): readonly unknown[] => (Array.isArray(log[name]) ? log[name] : []);
+  const [current, windows] = [list('starts').filter(isEntry), list('windows')];
+  const defaultMs = validRate(log['groupRate'])?.perMs ?? 0;
+  return [...current, ...list('retained').filter(isEntry)].map(([count, revision, at], i) => ({
+    count,
+    revision: revision < latest ? BigInt(revision) : latest,
+    at,
+    perMs: typeof windows[i] === 'number' ? windows[i] : defaultMs,
+    isRetained: i >= current.length,
+  }));
 }
 
-export function countOf(starts: readonly Starts[]): number {
-  return starts.reduce((sum, { count }) => sum + count, 0);
+/** Returns the fields that `startsIn` reads. 0.2 counts all of `starts`, and skips entries of any other length. */
+function startsFields(starts: readonly Starts[], groupRate: Rate | undefined): object {
+  const entryOf = ({ count, revision, at }: Starts): number[] => [count, Number(revision), at];
+  const current = merged(starts.filter(({ isRetained }) => !isRetained));
+  const retained = merged(starts.filter(({ isRetained }) => isRetained));
+  const windows = [...current, ...retained].map(({ perMs }) => perMs);
+  return {
+    starts: current.map(entryOf),
+    ...(retained.length > 0 && { retained: retained.map(entryOf) }),
+    ...(windows.some((perMs) => perMs !== (groupRate?.perMs ?? 0)) && { windows }),
+  };
+}
+
+/** Returns the starts that count against a rate. */
+export function startsUnder(starts: readonly Starts[], rate: Rate): readonly Starts[] {
+  return starts.filter(({ isRetained, perMs }) => !isRetained || perMs <= rate.perMs);
+}
+
+export function countOf(starts: readonly Starts[], rate: Rate): number {
+  return startsUnder(starts, rate).reduce((sum, { count }) => sum + count, 0);
 }
 
 /** Checks whether the stored starts and reservations leave no token. */
-export function isExhausted({ starts, tokens }: GroupLimitState, { max }: Rate): boolean {
-  return countOf(starts) + [...tokens.values()].filter((id) => id !== undefined).length >= max;
+export function isExhausted({ starts, tokens }: GroupLimitState, rate: Rate): boolean {
+  return countOf(starts, rate) + [...tokens.values()].filter((id) => id !== undefined).length >= rate.max;
 }
 
-/** Checks whether the starts were recorded with a default that is lower than that of any current worker. */
+/** Checks whether the starts were recorded with a default that is stricter than that of any current worker. */
 export function hasObsoleteRate(
   { overrides, starts, workerRate }: GroupLimitState,
   groupRate: Rate | undefined,
 ): boolean {
-  if (overrides.rate || starts.length === 0) return false;
-  return workerRate !== undefined && workerRate.max < (groupRate?.max ?? Infinity);
+  if (overrides.rate || starts.length === 0 || !workerRate) return false;
+  if (!groupRate || workerRate.max < groupRate.max) return true;
+  return countOf(starts, workerRate) > countOf(starts, groupRate);
 }
 
 export function hasRateKeys({ logRevision, tokens }: GroupLimitState): boolean {
@@ -123,7 +155,6 @@ export interface RateUpdate {
 export function updateRateKeys(layout: QueueLayout, update: RateUpdate): Move {
   const { group, state, revision, starts, reserved, groupRate } = update;
   const log = layout.startsOf(group);
-  const entries = merged(starts).map((each) => [each.count, Number(each.revision), each.at]);
   const keepMs = groupRate || state.keepMs === 0 ? undefined : state.keepMs;
   const added = [...reserved].filter(([slot, id]) => state.tokens.get(slot) !== id);
   const dropped = [...state.tokens.keys()].filter((slot) => !reserved.has(slot));
@@ -133,9 +164,9 @@ export function updateRateKeys(layout: QueueLayout, update: RateUpdate): Move {
       compare.createRevision(prefix(layout.limitsOf(group)), '<', revision + 1n),
     ],
     then: [
-      entries.length + reserved.size === 0
+      starts.length + reserved.size === 0
         ? remove(log)
-        : put(log, encode({ starts: entries, groupRate, keepMs })),
+        : put(log, encode({ ...startsFields(starts, groupRate), groupRate, keepMs })),
       ...added.map(([slot, id]) => put(layout.tokenOf(group, slot), reservedToken(id))),
       ...dropped.map((slot) => remove(layout.tokenOf(group, slot))),
     ],
@@ -148,9 +179,13 @@ function merged(starts: readonly Starts[]): readonly Starts[] {
   while (log.length > maxLogEntries) {
     const delays = log.map(({ count, at }, i) => count * Math.abs((log[i + 1]?.at ?? Infinity) - at));
     const index = delays.indexOf(Math.min(...delays));
-    const pair = log.slice(index, index + 2);
-    const at = Math.max(...pair.map((each) => each.at));
-    log.splice(index, 2, { count: countOf(pair), revision: pair[1]?.revision ?? 0n, at });
+    const sum = log.slice(index, index + 2).reduce((earlier, later) => ({
+      ...later,
+      count: earlier.count + later.count,
+      at: Math.max(earlier.at, later.at),
+      perMs: Math.max(earlier.perMs, later.perMs),
+    }));
+    log.splice(index, 2, sum);
   }
   return log;
 }

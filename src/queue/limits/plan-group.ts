@@ -19,7 +19,7 @@ export interface GroupSnapshot {
   readonly revision: bigint;
   readonly state: GroupLimitState;
   readonly limits: GroupLimits;
-  /** The starts in `state` that are not known to have left the rate's window. */
+  /** The starts in `state` that are not known to have expired. */
   readonly starts: readonly Starts[];
   /** Set if this process is the limit keeper. */
   readonly keeper: KeeperView | undefined;
@@ -112,7 +112,9 @@ export function returnsTokens({ state, starts, keeper }: GroupSnapshot): boolean
   if (!keeper) return false;
   const rate = state.overrides.rate ?? keeper.groupRate;
   if (hasObsoleteRate(state, keeper.groupRate)) return true;
-  return rate !== undefined && starts.length < state.starts.length && isExhausted(state, rate);
+  return (
+    rate !== undefined && countOf(starts, rate) < countOf(state.starts, rate) && isExhausted(state, rate)
+  );
 }
 
 /** Returns the number of tokens for the ready and waiting jobs. */
@@ -121,7 +123,7 @@ export function freeTokens(group: GroupSnapshot): number {
     limits: { rate },
     starts,
   } = group;
-  return rate ? rate.max - countOf(starts) - countUnlessReady(group, reservationsOf(group)) : Infinity;
+  return rate ? rate.max - countOf(starts, rate) - countUnlessReady(group, reservationsOf(group)) : Infinity;
 }
 
 /** Returns how many of the ready and waiting jobs may start. */

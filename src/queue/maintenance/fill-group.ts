@@ -101,7 +101,7 @@ export class GroupFill {
     const state = groupLimitStateIn(layout, others[1]?.kvs ?? []);
     const { keeper } = QueueLimits.of(this.#context);
     const limits = this.#limitsOf(state, keeper);
-    const starts = keeper ? this.#startsInWindow(state, keeper) : state.starts;
+    const starts = keeper ? this.#unexpiredStarts(state, keeper) : state.starts;
     const snapshot = { name: group, revision, waiting, ready: [], slots, state, limits, starts, keeper };
     if (!recheck && !needsReadyJobs(snapshot, search.lowestPriority)) return snapshot;
 
@@ -122,14 +122,17 @@ export class GroupFill {
   }
 
   /** Only the limit keeper can tell that a start has left the window without trusting another clock. */
-  #startsInWindow(
+  #unexpiredStarts(
     { starts, overrides, keepMs }: GroupLimitState,
     { clock, groupRate }: KeeperView,
   ): readonly Starts[] {
     const windowMs = (overrides.rate ?? groupRate)?.perMs ?? keepMs;
-    if (windowMs === 0) return [];
     const now = this.#context.client.runtime.now();
-    return starts.filter(({ revision, at }) => clock.timeOf(revision, at) + windowMs > now);
+    return starts.flatMap((start) => {
+      const startedAt = Math.min(now, clock.timeOf(start.revision, start.at));
+      if (!start.isRetained && startedAt + windowMs > now) return start;
+      return startedAt + start.perMs > now ? { ...start, isRetained: true } : [];
+    });
   }
 
   async #readReady({ slots, revision }: GroupSnapshot): Promise<readonly WaitingJob[]> {

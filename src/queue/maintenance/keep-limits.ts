@@ -12,6 +12,8 @@ import {
   hasObsoleteRate,
   hasRateKeys,
   isExhausted,
+  type Starts,
+  startsUnder,
 } from '../limits/group-state.js';
 import { enableLimits, isSameRate } from '../limits/limits.js';
 import { pauseEndIn } from '../limits/pause.js';
@@ -150,9 +152,10 @@ class LimitKeeper {
 
   #takeDue(now: number): readonly string[] {
     const groupRate = this.#limits.keeper?.groupRate;
-    const groups = isSameRate(groupRate, this.#groupRate)
-      ? this.#due.takeUntil(now)
-      : [...this.#keysByGroup.keys()];
+    const hasChanged = !isSameRate(groupRate, this.#groupRate);
+    const groups = hasChanged ? [...this.#keysByGroup.keys()] : this.#due.takeUntil(now);
+    // A worker that has left may have held jobs back under its own rate.
+    if (hasChanged) this.#hasFilledAll = false;
     this.#groupRate = groupRate;
     return groups.filter((group) => {
       const at = this.#dueAt(group); // later than before if the clock has been thinned
@@ -237,8 +240,12 @@ class LimitKeeper {
     if (state.starts.length === 0) return Infinity;
     if (hasObsoleteRate(state, this.#groupRate)) return -Infinity;
     const windowMs = rate?.perMs ?? state.keepMs;
-    const expiries = state.starts.map(({ revision, at }) => this.#clock.timeOf(revision, at) + windowMs);
-    return rate && isExhausted(state, rate) ? Math.min(...expiries) : Math.max(...expiries);
+    const endOf = ({ revision, at, perMs, isRetained }: Starts, afterMs: number): number =>
+      this.#clock.timeOf(revision, at) + (isRetained ? perMs : afterMs);
+    const blocking = rate && isExhausted(state, rate) ? startsUnder(state.starts, rate) : [];
+    const expiries = blocking.map((start) => endOf(start, windowMs));
+    if (expiries.length > 0) return Math.min(...expiries);
+    return Math.max(...state.starts.map((start) => endOf(start, Math.max(windowMs, start.perMs))));
   }
 
   #stateOf(group: string): GroupLimitState {

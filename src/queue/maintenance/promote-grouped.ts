@@ -112,7 +112,8 @@ export class GroupPromotion {
       );
       for (const [i, group] of chunk.entries()) {
         const state = groupLimitStateIn(layout, stored[i]?.kvs ?? []);
-        if ((results[i]?.count ?? 0) < slotsFor(state, { ...this.defaults, ...ofWorkers }))
+        const groupRate = (this.isWorker ? this.defaults.groupRate : undefined) ?? state.workerRate;
+        if ((results[i]?.count ?? 0) < slotsFor(state, { ...this.defaults, ...ofWorkers, groupRate }))
           this.promote(group);
       }
     }
@@ -152,12 +153,9 @@ export class GroupPromotion {
 }
 
 /** Returns 0 for a group that the limit keeper will refill. */
-function slotsFor(
-  { overrides, pause, starts, workerRate }: GroupLimitState,
-  defaults: GroupDefaults,
-): number {
-  const { concurrency, rate = workerRate } = groupLimitsOf(defaults, overrides);
-  return pause || (rate && countOf(starts) >= rate.max) ? 0 : concurrency;
+function slotsFor({ overrides, pause, starts }: GroupLimitState, defaults: GroupDefaults): number {
+  const { concurrency, rate } = groupLimitsOf(defaults, overrides);
+  return pause || (rate && countOf(starts, rate) >= rate.max) ? 0 : concurrency;
 }
 
 function isWorthRetrying({ closing, closed }: ClientContext, error: unknown): boolean {

@@ -68,7 +68,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'simulated limits: an empty log of starts stays',
     file: 'src/queue/limits/group-state.ts',
-    find: 'entries.length + reserved.size === 0',
+    find: 'starts.length + reserved.size === 0',
     replace: 'false',
     simulation: { workload: 'limited-queue', size: 'micro', rule: 'leftover', maxSeeds: 1_000 },
   },

@@ -1,4 +1,5 @@
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import type { Rate } from '../../../src/index.js';
 import { perHour, perSecond, Tenants } from './tenants.js';
 
 const yearly = { everyMs: 365 * 86_400_000 };
@@ -32,6 +33,80 @@ it.each([{}, { groupRate: perSecond(10) }])(
     expect(t.starts).toHaveLength(2);
   },
 );
+
+// guarantees.md: limits-at-claim
+describe('beside a keeper with a shorter window, a worker', () => {
+  const slow = { groupRate: { max: 2, perMs: 100_000 } };
+
+  async function openWithKeeper(groupRate: Rate): Promise<Tenants> {
+    const t = await Tenants.open();
+    const keeper = (await t.world.client()).queue('q', { groupRate });
+    await expect(t.world.run(keeper.receive({ timeoutMs: 100 }))).rejects.toThrow();
+    return t;
+  }
+
+  it.each([
+    ['restarts', 100],
+    ['restarts', 2],
+    ['crashes', 2],
+  ])('keeps to its rate across its %s (the keeper allows %i per second)', async (fate, max) => {
+    await using t = await openWithKeeper(perSecond(max));
+    await t.enqueue(20, 'a');
+    for (let i = 0; i < 3; i++) {
+      const worker = await t.worker(slow);
+      if (fate === 'crashes') t.world.crash(worker);
+      else await t.world.run(worker.close());
+      await t.world.advance(20_000);
+    }
+    const last = await t.worker(slow);
+    await t.world.advance(39_000);
+    expect(t.starts).toHaveLength(2);
+    await t.world.advance(1_000);
+    expect(t.starts).toHaveLength(4);
+
+    await t.world.run(last.close());
+    await t.queue.enqueue('keeps the queue in use');
+    await t.queue.pause({ group: 'a' });
+    await t.world.advance(101_000);
+    expect((await t.storedKeys()).filter((key) => key.startsWith('limits/'))).toEqual(['limits/a/paused']);
+  });
+
+  it('finds its starts although faster workers ran in between, and does not slow them', async () => {
+    await using t = await openWithKeeper(perSecond(2));
+    await t.enqueue(20, 'a');
+    await t.world.run((await t.worker(slow)).close());
+    const fast = await t.worker({ groupRate: perSecond(2) });
+    await t.world.advance(3_500);
+    await t.world.run(fast.close());
+    await t.world.advance(5_000);
+    expect(t.starts).toHaveLength(8);
+
+    const returned = await t.worker(slow);
+    expect(t.starts).toHaveLength(8);
+
+    await t.world.run(returned.close());
+    await t.worker({ groupRate: perSecond(2) });
+    expect(t.starts).toHaveLength(10);
+  });
+
+  it('leaves no rate behind by which a producer would hold jobs back', async () => {
+    await using t = await openWithKeeper(perSecond(2));
+    for (let i = 0; i < 2; i++) {
+      await t.enqueue(1, 'a');
+      await t.world.run((await t.worker(slow)).close());
+      await t.world.advance(2_000);
+      const fast = await t.worker({ groupRate: perSecond(2) });
+      const before = t.starts.length;
+
+      await t.enqueue(2, 'a');
+      await t.world.advance(100);
+
+      expect(t.starts.length - before).toBe(2);
+      await t.world.run(fast.close());
+      await t.world.advance(2_000);
+    }
+  });
+});
 
 it('a second rate in one client is kept', async () => {
   await using t = await Tenants.open();
@@ -72,6 +147,21 @@ it.each([null, 4])(
     expect(t.world.revision).toBe(revision);
   },
 );
+
+it("a producer that runs maintenance fills a group by the workers' rate, not by its own", async () => {
+  await using t = await Tenants.open();
+  await (await t.world.client()).queue('q', { groupRate: perHour(1) }).schedule('s', yearly);
+  await t.worker({ groupRate: perHour(10) });
+  await t.enqueue(1, 'a');
+  await t.world.advance(10_000);
+  t.world.latency(t.operator, { requestMs: 5 });
+
+  await t.enqueue(1, 'a');
+  t.world.crash(t.operator);
+  await t.world.advance(4_000);
+
+  expect(t.starts).toHaveLength(2);
+});
 
 it('starts count while their workers are offline, and are deleted after their window', async () => {
   await using t = await Tenants.open();
