@@ -256,7 +256,8 @@ describe('a callback that finishes during a late rotation', () => {
     'of a %s returns its result once the password arrives',
     async (_, lockOf) => {
       await using t = await openWorld();
-      const running = lockOf(t.client).run(() => {
+      const running = lockOf(t.client).run(async () => {
+        await t.world.sleep(t.client, 10_000); // opens the keep-alive stream, so that the session survives
         t.world.rotatePassword(t.client);
         return 'paid';
       });
@@ -294,6 +295,56 @@ describe('a callback that finishes during a late rotation', () => {
     });
     await expect(t.world.run(running)).rejects.toMatchObject({ code: 'HOLD_LOST' });
   });
+});
+
+it.each(
+  Object.entries<(client: Conclave, rotate: () => void) => Promise<unknown>>({
+    'await using': async (client, rotate) => {
+      await using _ = await client.mutex('l').acquire();
+      rotate();
+    },
+    'a run whose callback throws': (client, rotate) => {
+      const running = client.mutex('l').run(() => {
+        rotate();
+        throw new Error('declined');
+      });
+      return expect(running).rejects.toThrow('declined');
+    },
+    'the next local waiter': (client, rotate) => {
+      void client.mutex('l').run(rotate);
+      return expect(client.mutex('l').acquire()).rejects.toMatchObject({ code: 'AUTH' });
+    },
+    'leaving a group': async (client, rotate) => {
+      const member = await client.group('g').join('');
+      rotate();
+      await member.leave();
+    },
+    'the onError of a leader': (client, rotate) =>
+      new Promise(
+        (onError) =>
+          void client
+            .election('e')
+            .lead(rotate, { onError })
+            .catch(() => {}),
+      ),
+  }),
+)('%s does not wait for a release during a late rotation', async (_, call) => {
+  await using t = await openWorld();
+  const startedAt = t.world.now();
+  await t.world.run(call(t.client, () => t.world.rotatePassword(t.client)));
+  expect(t.world.now() - startedAt).toBeLessThan(100);
+  t.world.updatePassword(t.client);
+});
+
+it('close releases a lock if the new password arrives while it drains', async () => {
+  await using t = await openWorld();
+  await t.client.mutex('l').acquire();
+  t.world.rotatePassword(t.client);
+  const closing = t.client.close();
+  await t.world.advance(1_000);
+  t.world.updatePassword(t.client);
+  await t.world.run(closing);
+  expect(await t.operator.mutex('l').tryAcquire()).toBeDefined();
 });
 
 describe('health().failures', () => {

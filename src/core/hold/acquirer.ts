@@ -190,7 +190,7 @@ export class Acquirer {
     const { closing } = this.client;
     if (closing.aborted) hold.interrupt(closing.reason);
     const start = (callback: typeof work): Promise<T> =>
-      this.client.runCallback(() => hold.runAndRelease(callback), hold.title);
+      this.client.runCallback(() => hold.runAndRelease(callback, { needsNoProof: !this.#lock }), hold.title);
     if (hold.isHeld()) return start(work);
     // The session has come into doubt since the grant, so the callback waits for a renewal.
     const wait = Wait.resume(this.client.runtime, options, this.#what, calledAt);
@@ -395,8 +395,13 @@ async function leftoverTicket(
 async function releaseTicket(ticket: Ticket, slot: LocalSlot): Promise<boolean> {
   let next: Ticket | undefined;
   slot.leaving();
+  const removing = slot.hasSuccessor(ticket) ? requeueTicket(ticket) : removeTicket(ticket);
+  whenAborted(ticket.awaitingCredentials, () => {
+    ticket.session.runInBackground(Promise.allSettled([removing]).then(() => {}));
+    void slot.end(); // local contenders get their own `AuthError`, instead of waiting behind this release
+  });
   try {
-    const removal = await (slot.hasSuccessor(ticket) ? requeueTicket(ticket) : removeTicket(ticket));
+    const removal = await removing;
     next = removal.next;
     return removal.existed;
   } catch (error) {

@@ -15,6 +15,7 @@ import { fencedOutError, inDoubtError, unknownCommitError } from './hold-errors.
 import type { Dependent } from '../session/session-monitor.js';
 import type { TicketMessages } from '../session/ticket-messages.js';
 import { enclosingCallbacks, type Task } from '../session/tasks.js';
+import { raceSignal } from '../../base/wait.js';
 import { whenAborted } from '../../base/when-aborted.js';
 import type { Session } from '../session/session.js';
 import { type ContextGrant, heldInContext } from './held-in-context.js';
@@ -24,6 +25,8 @@ interface CallbackOptions {
   readonly stop?: StopSignals;
   /** Makes `release` only signal the callback to stop. The hold is released when the callback returns. */
   readonly defersRelease?: boolean;
+  /** True if no caller relies on the result of the release, so that late credentials cause an `AuthError`. */
+  readonly needsNoProof?: boolean;
 }
 
 /**
@@ -247,7 +250,7 @@ export class Hold implements AsyncDisposable {
 
   /** Releases the hold. Never rejects, so it cannot mask an error thrown in the `await using` block. */
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.release().catch(() => {});
+    await this.#releaseWithoutProof().catch(() => {});
   }
 
   toJSON(): { key: string; fencingToken: string } {
@@ -284,7 +287,8 @@ export class Hold implements AsyncDisposable {
     this.#body = body;
     try {
       const result = await body;
-      await this.#endCallback().release();
+      const latest = this.#endCallback();
+      await (options.needsNoProof ? latest.#releaseWithoutProof() : latest.release());
       return result;
     } catch (error) {
       await this.#endCallback()[Symbol.asyncDispose](); // Report the callback's error, not a release error.
@@ -450,6 +454,11 @@ export class Hold implements AsyncDisposable {
     return this.#latest();
   }
 
+  /** Like `release`, but rejects instead of waiting for new credentials. The release then continues. */
+  #releaseWithoutProof(): Promise<void> {
+    return raceSignal(this.release(), this.grant.ticket.awaitingCredentials);
+  }
+
   async #release(): Promise<void> {
     this.#checkForLoss();
     if (this.#state === 'lost') throw this.#loss;
@@ -466,8 +475,14 @@ export class Hold implements AsyncDisposable {
         session.store.reporter.report('conclave:released', () => this.#facts());
         return;
       }
-      const cause = this.#messages.forced ?? new Error('its ticket no longer existed');
-      throw this.#signalLoss('was lost before it was released', cause);
+      const { forced } = this.#messages;
+      const { signal } = session;
+      if (!forced && signal.aborted)
+        throw this.#signalLoss('may have been lost before it was released', signal.reason as Error);
+      throw this.#signalLoss(
+        'was lost before it was released',
+        forced ?? new Error('its ticket no longer existed'),
+      );
     } catch (error) {
       this.#activity?.fail(error);
       throw error;

@@ -154,7 +154,7 @@ async function runWhileHeld<H extends Hold>(
   const callback = (): unknown => inOwnContext(() => work(hold));
   const finished = client
     .runCallback(
-      () => hold.runAndRelease(callback, { stop: drain, defersRelease: true }),
+      () => hold.runAndRelease(callback, { stop: drain, defersRelease: true, needsNoProof: true }),
       outlastsDrain ? undefined : title,
     )
     .catch((error: unknown) => {

@@ -1,6 +1,6 @@
 import { toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
-import { folderPrefix, type WaitQueueFolder, ticketNameIn } from '../../base/keys.js';
+import { folderPrefix, parseMessageKey, type WaitQueueFolder, ticketNameIn } from '../../base/keys.js';
 import { compare, remove } from '../../store/model/operations.js';
 import type { Store } from '../../store/store.js';
 import type { SessionMessages } from './ticket-messages.js';
@@ -21,6 +21,7 @@ const ticketFolders: readonly WaitQueueFolder[] = [
 /** The parts of a session that the search uses. */
 interface Owner {
   readonly store: Store;
+  readonly key: string;
   readonly leaseId: bigint;
   readonly messages: SessionMessages;
   readonly names: TicketNames;
@@ -73,8 +74,10 @@ export class RevivedTickets {
     this.#isSweeping = true;
     try {
       const { keys } = await store.lease.timeToLive(leaseId, { keys: true, signal });
-      const unused = keys.map(toText).filter((key) => this.#isUnusedTicket(key));
+      const onLease = keys.map(toText);
+      const unused = onLease.filter((key) => this.#isUnusedTicket(key));
       for (const key of unused) await this.#removeIfRevived(key).catch(ignoreDenial);
+      for (const key of onLease) if (this.#isObsoleteNotice(key)) await store.remove(key, { signal });
     } catch {
       // The next sweep retries.
     } finally {
@@ -100,6 +103,12 @@ export class RevivedTickets {
     if (messages.has(name) || !isTicketNameOf(leaseId, name)) return false;
     if ([...this.#removals.values()].some((names) => names.includes(name))) return false;
     return this.#isInFolder(key) || this.#paths.has(pathOf(key));
+  }
+
+  /** A lost request can leave a force-release notice behind. The name of its ticket is never reused. */
+  #isObsoleteNotice(key: string): boolean {
+    const message = parseMessageKey(this.#session.key, key);
+    return message?.kind === 'forced' && !this.#session.messages.has(message.ticket);
   }
 
   #isInFolder(key: string): boolean {

@@ -4,6 +4,7 @@ import { compare, get, put, remove, txn, type TxnOp } from '../../store/model/op
 import { type Answer, kvsOf, type TxnResult } from '../../store/model/results.js';
 import type { GroupCommitOptions } from '../../store/request/group-commit.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
+import { isAwaitingCredentials } from '../../store/request/rejections.js';
 import { fastBackoff, isUnreachableOrUnknown, retry } from '../../store/request/retry.js';
 import { removeAbandoned } from './abandoned-ticket.js';
 import { readStrategyOf } from './read-strategy.js';
@@ -100,6 +101,7 @@ async function removeWithRetry(
           if (!isUnreachableOrUnknown(error)) return false;
           if (isConclaveError(error, 'OUTCOME_UNKNOWN')) attempts.isRepeated = true;
           if (isSpaceExceeded(error)) attempts.isOverQuota = true;
+          if (isAwaitingCredentials(error)) ticket.awaitingCredentials.abort(error);
           return session.isAlive();
         },
       },

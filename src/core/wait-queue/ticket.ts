@@ -1,6 +1,6 @@
 import type { LockFacts } from '../../base/activity.js';
 import { toText } from '../../base/bytes.js';
-import type { Signal } from '../../base/cancellation.js';
+import { Cancellation, type Signal } from '../../base/cancellation.js';
 import { messageKey, type MessageKind, ticketNameIn } from '../../base/keys.js';
 import { raceSignal } from '../../base/wait.js';
 import {
@@ -96,6 +96,8 @@ export class Ticket {
   readonly createRevision: bigint;
   /** The messages that other clients have sent about this ticket. */
   readonly messages: TicketMessages;
+  /** Aborts with an `AuthError` once the ticket's removal has to wait for new credentials. */
+  readonly awaitingCredentials: Cancellation = new Cancellation();
   /** True if the request that created the ticket got a response, so no duplicate of it can be in flight. */
   readonly #gotResponse: boolean;
   readonly #createdAt: number;

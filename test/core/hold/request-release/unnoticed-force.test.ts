@@ -54,7 +54,7 @@ async function unawareHolder(world: World) {
 
 async function afterRecovery(world: World, client: Conclave, call: Promise<unknown>) {
   const result = outcome(call);
-  await world.advance(2_000);
+  await world.advance(6_000); // longer than the request timeout
   world.heal(client);
   world.updatePassword(client);
   return world.run(result);
@@ -185,6 +185,19 @@ describe('a release cannot detect', () => {
 
     await expect(world.run(outer)).rejects.toMatchObject(forced);
   });
+});
+
+it('a notice is deleted later if the request that deletes it is lost', async () => {
+  await using world = await World.open();
+  const { holder, requester } = await two(world);
+  await holder.mutex('r').acquire();
+  world.dropRequest(holder, { method: 'txn', nth: 2 });
+  await requester.forceRelease('mutex', 'r');
+  await world.advance(10_000);
+  expect(await marks(world, 'forced')).toHaveLength(1);
+
+  await world.advance(60_000);
+  expect(await marks(world, 'forced')).toEqual([]);
 });
 
 it('the notice for a crashed holder is deleted with its lease', async () => {
