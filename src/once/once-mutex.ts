@@ -31,7 +31,7 @@ export class OnceMutex {
 
   /** Reports a call that would wait for the mutex if it came before the result was stored. */
   static mayWait({ runtime, namespace }: ClientContext, name: string): void {
-    lockObservers.get(runtime)?.mayWait([waitQueueOf(namespace, 'mutex', name)], exclusive);
+    lockObservers.get(runtime)?.mayWait([waitQueueOf(namespace, 'mutex', name)], exclusive, runtime);
   }
 
   /**

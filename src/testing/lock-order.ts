@@ -1,3 +1,4 @@
+import type { Runtime } from '../base/runtime.js';
 import { Hold } from '../core/hold/hold.js';
 import type { LockObserver } from '../core/hold/lock-observer.js';
 import { limitIn } from '../core/wait-queue/rules.js';
@@ -18,6 +19,8 @@ interface Use {
   readonly isReader: boolean;
   /** A lost hold blocks no task. It still counts as an outer lock, so that faults cause no reports. */
   readonly isLost: boolean;
+  /** Held by another client. It is no outer lock, or a hold from a test's setup would hide every cycle. */
+  readonly isForeign?: boolean;
   readonly origin: Error;
 }
 
@@ -50,8 +53,8 @@ export class LockOrder implements LockObserver {
     this.#engine = engine;
   }
 
-  mayWait(waitQueues: readonly WaitQueue[], spec: TicketSpec): void {
-    const held = this.#tasks.current().flatMap((hold) => this.#currentUses(hold));
+  mayWait(waitQueues: readonly WaitQueue[], spec: TicketSpec, requester: Runtime): void {
+    const held = this.#tasks.current().flatMap((hold) => this.#currentUses(hold, requester));
     if (held.length === 0) return;
     for (const wanted of usesOf(waitQueues, spec)) {
       if (held.some(({ prefix, isLost }) => prefix === wanted.prefix && !isLost)) continue;
@@ -87,7 +90,7 @@ export class LockOrder implements LockObserver {
   }
 
   /** Applies upgrades, downgrades and losses. Avoids `isHeld`, which can abort signals and so change the run. */
-  #currentUses(hold: Hold): readonly Use[] {
+  #currentUses(hold: Hold, requester: Runtime): readonly Use[] {
     const latest = hold.unreleased ?? hold;
     const { runtime } = latest.session.options;
     const [ticket] = this.#engine.execute('get', get(latest.key)).kvs;
@@ -96,6 +99,7 @@ export class LockOrder implements LockObserver {
     return (this.#uses.get(hold) ?? []).map((use) => ({
       ...use,
       isLost,
+      isForeign: runtime !== requester,
       isReader: latest instanceof ReadHold,
     }));
   }
@@ -127,7 +131,8 @@ export class LockOrder implements LockObserver {
   }
 
   #canCoexist(a: Order, b: Order): boolean {
-    return a === b || !a.held.some((use) => b.held.some((other) => this.#conflicts(use, other)));
+    const own = ({ held }: Order): readonly Use[] => held.filter(({ isForeign }) => !isForeign);
+    return a === b || !own(a).some((use) => own(b).some((other) => this.#conflicts(use, other)));
   }
 
   #conflicts(a: Use, b: Use): boolean {
@@ -145,8 +150,8 @@ function usesOf(waitQueues: readonly WaitQueue[], { fields }: TicketSpec): reado
   return waitQueues.map(({ prefix, title }) => ({ prefix, title, ...facts }));
 }
 
-function idOf({ prefix, weight, isReader, isLost }: Use): string {
-  return `${prefix} ${weight ?? 1} ${isReader} ${isLost}`;
+function idOf({ prefix, weight, isReader, isLost, isForeign = false }: Use): string {
+  return `${prefix} ${weight ?? 1} ${isReader} ${isLost} ${isForeign}`;
 }
 
 function describeCycle(cycle: readonly Link[]): string {

@@ -145,6 +145,14 @@ it.each<[string, Scenario]>([
     },
   ],
   [
+    'orders after the test has acquired a lock for another client',
+    async (client, world) => {
+      await (await world.client()).mutex('setup').acquire();
+      await nest(client, 'a', 'b');
+      await nest(client, 'b', 'a');
+    },
+  ],
+  [
     'the locks of job handlers',
     async (client, world) => {
       const queue = client.queue<string[]>('q');

@@ -133,7 +133,7 @@ export class Acquirer {
         if (hold) return hold;
         throw wait.timeout();
       }
-      this.#observer?.mayWait(this.#options.waitQueues, spec);
+      this.#observer?.mayWait(this.#options.waitQueues, spec, this.client.runtime);
       const session = await sessionForWait(this.client, wait);
       const slot = await this.#slot(session, spec, wait);
       return await this.#grant(await this.#enter(session, spec, wait, slot), slot, wait, make);

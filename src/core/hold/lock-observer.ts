@@ -10,7 +10,7 @@ import type { WaitQueue } from '../wait-queue/wait-queue.js';
  */
 export interface LockObserver {
   /** Called for a request that waits if the lock is held, whether or not it is held now. */
-  mayWait(waitQueues: readonly WaitQueue[], spec: TicketSpec): void;
+  mayWait(waitQueues: readonly WaitQueue[], spec: TicketSpec, requester: Runtime): void;
   /** Called for every request, before the caller gets the promise of its hold. */
   acquiring(waitQueues: readonly WaitQueue[], spec: TicketSpec, result: Promise<unknown>): void;
 }
