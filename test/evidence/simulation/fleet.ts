@@ -1,6 +1,6 @@
 import { inspect } from 'node:util';
 import { sleep } from '../../../src/base/runtime.js';
-import { Conclave } from '../../../src/index.js';
+import { Conclave, isConclaveError } from '../../../src/index.js';
 import type { Peer, World } from '../../../src/testing/index.js';
 import { Random } from '../../../src/testing/random.js';
 import { JobHistory } from '../history/jobs/job-history.js';
@@ -35,6 +35,8 @@ export interface FleetOptions {
   readonly hasLimits: boolean;
   readonly hasPoisonJobs: boolean;
   readonly hasResyncs: boolean;
+  /** Whether processes have the keep-alive thread. */
+  readonly hasThreads: boolean;
   readonly maxJobMs: number;
 }
 
@@ -45,6 +47,8 @@ const disturbances: Partial<Record<Fault['do'], Disturbance>> = {
   breakStreams: 'failed request',
   compactUnderWatches: 'failed request',
   pause: 'stall',
+  stall: 'stall with thread',
+  deny: 'denial',
   partition: 'outage',
   silence: 'outage',
 };
@@ -64,6 +68,7 @@ export class FleetRun {
   readonly #entries: Entry[] = [];
   readonly #events: ProgressEvent[] = [];
   readonly #errors: Violation[] = [];
+  readonly #denied = new Set<Peer>();
   readonly #quiet = new AbortController();
 
   constructor(world: World, plan: Plan, options: FleetOptions) {
@@ -137,13 +142,16 @@ export class FleetRun {
   /** Starts the next process of a slot. It exists before it acts, so that a fault can await its requests. */
   #start(slot: number): void {
     const generation = (this.#slots[slot]?.generation ?? -1) + 1;
-    const peer = this.#world.peer({ name: `c${slot}.${generation}` });
+    const peer = this.#world.peer({ name: `c${slot}.${generation}`, hasThread: this.#options.hasThreads });
     const oneWayMs = [this.#roundTripMs / 4, this.#roundTripMs / 2] as const;
     this.#world.latency(peer, { requestMs: oneWayMs, replyMs: oneWayMs });
     this.#slots[slot] = { peer, generation };
     this.#runProgram(slot, this.#open(slot, peer, this.#random.split(1_000 * slot + generation))).then(
       () => this.#end(slot, peer, { what: 'exit' }),
-      (error: unknown) => this.#fail('error', error),
+      (error: unknown) => {
+        // A denied process stays up, as a service does that also serves HTTP.
+        if (!this.#denied.has(peer) || !isConclaveError(error, 'AUTH')) this.#fail('error', error);
+      },
     );
   }
 
@@ -177,6 +185,7 @@ export class FleetRun {
         sessionTtlMs: this.#plan.ttlMs,
         holder: name,
         process: { host: name, pid: 1 },
+        ...(peer.thread && { keepAlive: 'thread', startThread: peer.thread.start.bind(peer.thread) }),
       }),
       pause: (ms) => sleep(runtime, ms),
       sleep: (ms, signal) => sleep(runtime, ms, { signal }),
@@ -217,6 +226,11 @@ export class FleetRun {
     };
     const what = disturbances[fault.do];
     if (what) this.#record(peer, { what, forMs: 'forMs' in fault ? fault.forMs : 0 });
+    if (fault.do === 'deny') {
+      this.#denied.add(peer);
+      // Its workers have ended, so an operator restarts it.
+      this.#later(fault.forMs, () => this.#end(fault.by, peer, { what: 'crash', forMs: 0 }));
+    }
     injectFault(fault, context);
   }
 

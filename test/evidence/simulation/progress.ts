@@ -5,6 +5,7 @@ import { drawFault, type Fault, type FaultScope } from './faults.js';
 import { FleetRun, scriptSlots } from './fleet.js';
 import { hashOf } from './plan.js';
 import { probesOf } from './probes.js';
+import { namespace } from './run.js';
 import type { FleetWorkload } from './simulated-workload.js';
 
 type Scope = Omit<FaultScope, 'kinds'>;
@@ -20,6 +21,7 @@ interface Conditions {
   readonly deploys: number;
   readonly hasPoisonJobs?: true;
   readonly hasLimits?: true;
+  readonly hasThreads?: true;
   readonly drawFaults?: (random: Random, scope: Scope) => Fault[];
 }
 
@@ -27,6 +29,8 @@ interface Conditions {
 const shortRuns = { ttlMs: 10_000, lengthMs: 4_000, quietMs: 2_000, maxJobMs: 1_000 };
 /** Jobs that are long enough to be interrupted more than once. */
 const longRuns = { ttlMs: 2_000, lengthMs: 12_000, quietMs: 9_000, maxJobMs: 8_000, deploys: 0.3 };
+/** Short jobs, so that workers are free while another process does no work. */
+const absences = { ...longRuns, quietMs: 5_000, maxJobMs: 1_000, hasLimits: true } as const;
 
 export const progressWorkloads: readonly FleetWorkload[] = [
   under('progress-steady', { ...shortRuns, deploys: 0 }),
@@ -48,6 +52,8 @@ export const progressWorkloads: readonly FleetWorkload[] = [
     hasPoisonJobs: true,
     drawFaults: (random, scope) => (random.next() < 0.7 ? drawCrashes : drawOutages)(random, scope),
   }),
+  under('progress-threads', { ...absences, hasThreads: true, drawFaults: drawStall }),
+  under('progress-denials', { ...absences, drawFaults: drawDenial }),
 ];
 
 function under(name: string, conditions: Conditions): FleetWorkload {
@@ -58,6 +64,7 @@ function under(name: string, conditions: Conditions): FleetWorkload {
     deploys,
     hasPoisonJobs = false,
     hasLimits = false,
+    hasThreads = false,
     drawFaults,
   } = conditions;
   return {
@@ -90,7 +97,7 @@ function under(name: string, conditions: Conditions): FleetWorkload {
       return new FleetRun(
         world,
         { ...plan, seed },
-        { hasDeploys, hasResyncs, hasPoisonJobs, hasLimits, maxJobMs },
+        { hasDeploys, hasResyncs, hasPoisonJobs, hasLimits, hasThreads, maxJobMs },
       ).run();
     },
   };
@@ -113,6 +120,24 @@ function drawCrashes(random: Random, scope: Scope): Fault[] {
     const fault = drawFault(random, { ...scope, kinds: ['crash', 'crash', 'atProbe', 'atProbe', 'pause'] });
     return fault.do === 'atProbe' ? { ...fault, effect: 'crash' } : fault;
   });
+}
+
+function drawStall(random: Random, scope: Scope): Fault[] {
+  return [{ ...drawAbsence(random, scope), do: 'stall' }];
+}
+
+function drawDenial(random: Random, scope: Scope): Fault[] {
+  const prefix = random.next() < 0.5 ? `${namespace}/` : `${namespace}/queue/`;
+  return [{ ...drawAbsence(random, scope), do: 'deny', prefix, isSilent: false }];
+}
+
+/** Draws a service, and a period of several TTLs. */
+function drawAbsence(random: Random, { clients, lengthMs }: Scope): Record<'at' | 'by' | 'forMs', number> {
+  return {
+    at: Math.floor(random.between(0, lengthMs / 2)),
+    by: Math.floor(random.between(scriptSlots, clients)),
+    forMs: Math.floor(random.between(6_000, 14_000)),
+  };
 }
 
 /** Draws an outage in each half of the run, in which etcd hangs or refuses connections. */

@@ -1,7 +1,9 @@
 /** The bounds of "Progress" in docs/reference/guarantees.md, and of "Queue recovery times" in failures.md. */
 import type { Rate } from '../limits/stored-limits.js';
 
-export type Disturbance = 'failed request' | 'unanswered request' | 'crash' | 'stall' | 'outage';
+/** A time in which a process does no work, but keeps its session and its jobs. */
+export type Absence = 'stall with thread' | 'denial';
+export type Disturbance = 'failed request' | 'unanswered request' | 'crash' | 'stall' | 'outage' | Absence;
 
 export interface Timing {
   readonly roundTripMs: number;
@@ -16,7 +18,7 @@ export function boundMs({ roundTripMs }: Timing): number {
 /** The longest backoff between two attempts to reach etcd. */
 export const reconnectMs = 1_000;
 
-/** How long after the end of a disturbance the usual bound applies again. */
+/** How long after the end of a disturbance, or the start of an absence, the usual bound applies again. */
 export function recoveryMs(disturbance: Disturbance, { ttlMs }: Timing): number {
   const retryMs = 500;
   const requestTimeoutMs = 5_000;
@@ -31,6 +33,8 @@ export function recoveryMs(disturbance: Disturbance, { ttlMs }: Timing): number 
       return requestTimeoutMs + retryMs;
     case 'crash':
     case 'stall':
+    case 'stall with thread':
+    case 'denial':
       return Math.max(ttlMs + leaseScanMs, groupCheckMs);
     case 'outage':
       return ttlMs + leaseScanMs + reconnectMs;

@@ -1,6 +1,7 @@
 import { type Defaults, StoredLimits } from '../limits/stored-limits.js';
 import type { Change, Violation } from '../record.js';
 import {
+  type Absence,
   boundMs,
   type Disturbance,
   isolationMs,
@@ -109,6 +110,7 @@ class ProgressChecker {
   #lastStartAt = 0;
   #tokenOwner: 'running' | 'exited' = 'running';
   readonly #leftTickets = new LeftTickets();
+  readonly #absences = new Map<string, { readonly what: Absence; readonly until: number }>();
   #waits = new Map<string, Wait>();
   #recovery = { at: 0, from: 'no fault' };
   /** The time by which all processes have reconnected after the latest outage. */
@@ -148,7 +150,9 @@ class ProgressChecker {
     }
     if (what !== 'exit' || this.#members.has(client)) this.#tokenOwner = 'exited';
     if (what === 'exit') return this.#suspects.markDown(client, this.#reconnectedAt);
-    const recoveredAt = at + event.forMs + recoveryMs(what, this.#history);
+    const isAbsence = what === 'stall with thread' || what === 'denial';
+    if (isAbsence) this.#absences.set(client, { what, until: at + event.forMs });
+    const recoveredAt = at + (isAbsence ? 0 : event.forMs) + recoveryMs(what, this.#history);
     this.#limits.recordDisturbance(at, recoveredAt);
     if (what === 'outage') this.#reconnectedAt = at + event.forMs + reconnectMs;
     if (what === 'crash' || what === 'stall') this.#suspects.markDown(client, recoveredAt);
@@ -161,6 +165,8 @@ class ProgressChecker {
       const group = this.#stored.unfinished.get(id)?.group;
       if (group !== undefined) this.#limits.recordStart(group, now);
     }
+    for (const [client, { until }] of this.#absences) if (now > until) this.#absences.delete(client);
+    for (const worker of this.#workers.values()) if (this.#absences.has(worker.client)) worker.freeSince = now;
     this.#trackSuspects(now);
     this.#trackWaits(now);
     const [free] = this.#freeWorkers();
@@ -207,6 +213,7 @@ class ProgressChecker {
     const waits = new Map<string, Wait>();
     for (const [id, job] of unfinished) {
       if (this.#handling.has(claimOf(id, job.token))) continue;
+      if (job.token !== undefined && this.#absences.has(job.holder ?? '')) continue;
       if (!mayStart(job, view, this.#history.wallStart + now)) continue;
       const { since = now, excusedMs = 0 } = this.#waits.get(id) ?? {};
       waits.set(id, { since, excusedMs: Math.max(excusedMs, this.#excusedMs(id, job)) });
@@ -214,9 +221,14 @@ class ProgressChecker {
     this.#waits = waits;
   }
 
-  /** Applies the three exceptions: a suspect, a job that was claimed in advance, and late tokens. */
+  /**
+   * Applies the exceptions: a denial, which a process may notice only when it has to move this job, a suspect, a
+   * job that was claimed in advance, and late tokens.
+   */
   #excusedMs(id: string, job: StoredJob): number {
+    const denials = [...this.#absences.values()].filter(({ what }) => what === 'denial');
     return (
+      denials.length * recoveryMs('denial', this.#history) +
       (this.#suspects.has(id, job) ? suspectMs : 0) +
       Math.max(0, ...this.#workersOf(job).map(({ keepsJobsMs }) => keepsJobsMs)) +
       lateTokensMs(this.#limits.of(undefined).rate, this.#tokenOwner)
