@@ -18,7 +18,7 @@ export function boundMs({ roundTripMs }: Timing): number {
 /** The longest backoff between two attempts to reach etcd. */
 export const reconnectMs = 1_000;
 
-/** How long after the end of a disturbance, or the start of an absence, the usual bound applies again. */
+/** How long after the end of a disturbance, and after the start of an absence, the usual bound applies again. */
 export function recoveryMs(disturbance: Disturbance, { ttlMs }: Timing): number {
   const retryMs = 500;
   const requestTimeoutMs = 5_000;
@@ -40,6 +40,9 @@ export function recoveryMs(disturbance: Disturbance, { ttlMs }: Timing): number 
       return ttlMs + leaseScanMs + reconnectMs;
   }
 }
+
+/** How long idle workers wait for an absent one that is ahead of them: up to two checks. */
+export const idleStallMs = 500;
 
 /** How long a worker may keep a job that it has claimed in advance. */
 export const prefetchMs = 250;

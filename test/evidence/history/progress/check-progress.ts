@@ -4,6 +4,7 @@ import {
   type Absence,
   boundMs,
   type Disturbance,
+  idleStallMs,
   isolationMs,
   lateTokensMs,
   reconnectMs,
@@ -13,7 +14,7 @@ import {
 } from './bounds.js';
 import { CurrentLimits } from './current-limits.js';
 import { LeftTickets } from './left-tickets.js';
-import { mayStart, type QueueView } from './may-start.js';
+import { mayStart, type QueueView, type ScopeView } from './may-start.js';
 import { type StoredJob, StoredQueue } from './stored-queue.js';
 import { isOrphan, Suspects } from './suspects.js';
 
@@ -111,6 +112,8 @@ class ProgressChecker {
   #tokenOwner: 'running' | 'exited' = 'running';
   readonly #leftTickets = new LeftTickets();
   readonly #absences = new Map<string, { readonly what: Absence; readonly until: number }>();
+  /** The process that holds or awaits each permit of `maxRunning`, by key. */
+  readonly #permits = new Map<string, string>();
   #waits = new Map<string, Wait>();
   #recovery = { at: 0, from: 'no fault' };
   /** The time by which all processes have reconnected after the latest outage. */
@@ -133,8 +136,10 @@ class ProgressChecker {
     if (change.key === 'workers/limits' && change.type === 'put') this.#restartBufferedWaits();
     const claimed = change.version === 1 && /^active\/([^/]+)$/.exec(change.key)?.[1];
     if (claimed) this.#claimed.push(decodeURIComponent(claimed));
-    if (!change.key.startsWith('keepers/') || change.type !== 'put') return;
+    this.#permits.delete(change.key);
+    if (!/^(keepers|permits)\//.test(change.key) || change.type !== 'put') return;
     const { holder } = JSON.parse(change.value) as { readonly holder: { readonly name: string } };
+    if (change.key.startsWith('permits/')) return void this.#permits.set(change.key, holder.name);
     if (this.#members.has(holder.name)) return;
     this.#members.add(holder.name);
     // A new process does not know of an outage, and may recover jobs before their workers have reconnected.
@@ -152,12 +157,18 @@ class ProgressChecker {
     if (what === 'exit') return this.#suspects.markDown(client, this.#reconnectedAt);
     const isAbsence = what === 'stall with thread' || what === 'denial';
     if (isAbsence) this.#absences.set(client, { what, until: at + event.forMs });
-    const recoveredAt = at + (isAbsence ? 0 : event.forMs) + recoveryMs(what, this.#history);
-    this.#limits.recordDisturbance(at, recoveredAt);
+    const recoveredAt = this.#recover({ at, client, what }, isAbsence ? at : at + event.forMs);
     if (what === 'outage') this.#reconnectedAt = at + event.forMs + reconnectMs;
     if (what === 'crash' || what === 'stall') this.#suspects.markDown(client, recoveredAt);
+  }
+
+  /** Suspends the usual bound. @returns when it applies again */
+  #recover({ at, client, what }: { at: number; client: string; what: Disturbance }, from: number): number {
+    const recoveredAt = from + recoveryMs(what, this.#history);
+    this.#limits.recordDisturbance(at, recoveredAt);
     if (recoveredAt > this.#recovery.at)
       this.#recovery = { at: recoveredAt, from: `${what} (${client}) at ${Math.round(at)} ms` };
+    return recoveredAt;
   }
 
   check(now: number): void {
@@ -165,8 +176,14 @@ class ProgressChecker {
       const group = this.#stored.unfinished.get(id)?.group;
       if (group !== undefined) this.#limits.recordStart(group, now);
     }
-    for (const [client, { until }] of this.#absences) if (now > until) this.#absences.delete(client);
-    for (const worker of this.#workers.values()) if (this.#absences.has(worker.client)) worker.freeSince = now;
+    for (const [client, { until }] of this.#absences) {
+      if (now <= until) continue;
+      this.#absences.delete(client);
+      // Without a successor, the process has yet to catch up on its roles.
+      this.#recover({ at: now, client, what: 'stall' }, now);
+    }
+    for (const worker of this.#workers.values())
+      if (this.#absences.has(worker.client)) worker.freeSince = now;
     this.#trackSuspects(now);
     this.#trackWaits(now);
     const [free] = this.#freeWorkers();
@@ -202,10 +219,11 @@ class ProgressChecker {
   /** A job that is stored as running also waits: for its handler, its settlement or its recovery. */
   #trackWaits(now: number): void {
     const { unfinished, completed } = this.#stored;
+    const queueLimits = this.#withoutAbsentPermits(this.#limits.of(undefined));
     const view: QueueView = {
       unfinished,
       completed,
-      limitsOf: (scope) => this.#limits.of(scope),
+      limitsOf: (scope) => (scope === undefined ? queueLimits : this.#limits.of(scope)),
       reservedTokens: [...unfinished].filter(
         ([id, { token }]) => token && !this.#started.has(claimOf(id, token)),
       ).length,
@@ -213,7 +231,7 @@ class ProgressChecker {
     const waits = new Map<string, Wait>();
     for (const [id, job] of unfinished) {
       if (this.#handling.has(claimOf(id, job.token))) continue;
-      if (job.token !== undefined && this.#absences.has(job.holder ?? '')) continue;
+      if (this.#isKeptByAbsent(job)) continue;
       if (!mayStart(job, view, this.#history.wallStart + now)) continue;
       const { since = now, excusedMs = 0 } = this.#waits.get(id) ?? {};
       waits.set(id, { since, excusedMs: Math.max(excusedMs, this.#excusedMs(id, job)) });
@@ -221,13 +239,26 @@ class ProgressChecker {
     this.#waits = waits;
   }
 
+  /** An absent process also keeps the permits that have no job. */
+  #withoutAbsentPermits(limits: ScopeView): ScopeView {
+    if (this.#absences.size === 0) return limits;
+    const permits = [...this.#permits.values()].filter((holder) => this.#absences.has(holder));
+    const jobs = [...this.#stored.unfinished.values()].filter((job) => this.#isKeptByAbsent(job));
+    return { ...limits, concurrency: limits.concurrency - Math.max(0, permits.length - jobs.length) };
+  }
+
+  #isKeptByAbsent({ token, holder = '' }: StoredJob): boolean {
+    return token !== undefined && this.#absences.has(holder);
+  }
+
   /**
-   * Applies the exceptions: a denial, which a process may notice only when it has to move this job, a suspect, a
-   * job that was claimed in advance, and late tokens.
+   * Applies the exceptions: an absent idle worker, a denial that its process notices only when it has to move
+   * this job, a suspect, a job that was claimed in advance, and late tokens.
    */
   #excusedMs(id: string, job: StoredJob): number {
     const denials = [...this.#absences.values()].filter(({ what }) => what === 'denial');
     return (
+      this.#absences.size * idleStallMs +
       denials.length * recoveryMs('denial', this.#history) +
       (this.#suspects.has(id, job) ? suspectMs : 0) +
       Math.max(0, ...this.#workersOf(job).map(({ keepsJobsMs }) => keepsJobsMs)) +
