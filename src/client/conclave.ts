@@ -84,6 +84,8 @@ export interface FoundationOptions extends ConclaveOptions {
   readonly startThread?: StartThread | undefined;
   /** Overrides the number of keys at which a lease is full, even without a user. For tests. @internal */
   readonly keysPerLease?: number | undefined;
+  /** Whether etcd can start to reject this client. By default, it can if the transport has a user. @internal */
+  readonly mayBeRejected?: boolean | undefined;
 }
 
 /**
@@ -127,7 +129,9 @@ export class Conclave extends Primitives implements AsyncDisposable {
     thread?.start();
     const { keysPerLease = transport.hasUser ? keysPerLeaseWithUser : undefined } = options;
     const sessionOptions = { runtime, namespace, ttlMs: sessionTtlMs, holder, thread, keysPerLease };
-    const client = new ClientContext(store, sessionOptions);
+    // Any other process that cannot do its work also loses its session.
+    const hasRoleLease = thread !== undefined || (options.mayBeRejected ?? transport.hasUser ?? false);
+    const client = new ClientContext(store, { ...sessionOptions, hasRoleLease });
     store.storage.start(sessionKey(namespace, 0n));
     const processKeepAlive = options.keepsAlive ? keepProcessAlive(runtime) : undefined;
     return new Conclave(client, async () => {

@@ -41,6 +41,8 @@ export interface AcquirerOptions {
   readonly views?: WaitQueueViews;
   /** Whether a callback can reacquire a lock that it holds. Undefined if the primitive has no such option. */
   readonly isReentrant?: boolean | undefined;
+  /** Whether the tickets are for an internal role. See `RoleLease`. @default false */
+  readonly usesRoleLease?: boolean;
   /** Replaces the standard way to wait. @default waits until the spec's rule admits the ticket */
   readonly admission?: Admission;
 }
@@ -227,7 +229,8 @@ export class Acquirer {
     const { waitQueues, title, views = this.client.views } = this.#options;
     const home =
       waitQueues.length > 1 ? session.names.mostRecentOf(waitQueues.map(({ prefix }) => prefix)) : undefined;
-    return { waitQueues, home, title, session, spec, views, lock: this.#lock };
+    const roleLease = this.#options.usesRoleLease ? session.roleLease() : undefined;
+    return { waitQueues, home, title, session, roleLease, spec, views, lock: this.#lock };
   }
 
   async #enter(session: Session, spec: TicketSpec, wait: Wait, slot: LocalSlot): Promise<Ticket> {

@@ -141,7 +141,7 @@ export class KeptTicket {
     const ticket = this.#ticket;
     const move = this.#put({ weight: this.weight, keepMs: this.remainingMs() }, { lease: this.#lease.id });
     // A late duplicate must not restore the weight after `shrink`.
-    const isUnmoved = compare.lease(ticket.key, '=', ticket.session.leaseId);
+    const isUnmoved = compare.lease(ticket.key, '=', ticket.request.roleLease?.id ?? ticket.session.leaseId);
     const keep = txn({ if: [...ticket.guards(), isUnmoved], then: [move], else: [get(ticket.key)] });
     const { succeeded, responses } = await retry(runtime, () => store.commit(keep), {
       signal,

@@ -20,6 +20,8 @@ export interface TokenWaitQueueSpec {
   readonly prefix: string;
   /** Describes the rate limit in messages. */
   readonly title: string;
+  /** Whether a ticket waits on the `RoleLease`, because no call of the application owns it. @default false */
+  readonly usesRoleLease?: boolean;
 }
 
 interface BlockSize {
@@ -34,6 +36,7 @@ interface BlockSize {
 export class TokenWaitQueue {
   readonly #client: ClientContext;
   readonly #waitQueue: WaitQueue;
+  readonly #usesRoleLease: boolean;
   readonly #max: number;
   readonly #perMs: number;
   readonly #rate: Rate;
@@ -44,7 +47,9 @@ export class TokenWaitQueue {
   /** One window after a ticket last had to wait. */
   #saturatedUntil = -Infinity;
 
-  constructor(client: ClientContext, { max, perMs }: Rate, { prefix, title }: TokenWaitQueueSpec) {
+  constructor(client: ClientContext, { max, perMs }: Rate, spec: TokenWaitQueueSpec) {
+    const { prefix, title, usesRoleLease = false } = spec;
+    this.#usesRoleLease = usesRoleLease;
     this.#client = client;
     this.#waitQueue = new WaitQueue({ prefix, title, reusesNames: true });
     this.#max = max;
@@ -85,7 +90,10 @@ export class TokenWaitQueue {
    */
   async take({ weight, minWeight }: BlockSize, signal: Signal, onQueued: () => void): Promise<KeptTicket> {
     const options = { signal, retriesUnavailable: true };
-    const ticket = await this.#withRequest(weight, options, (request) => createTicket(request, options));
+    const ticket = await this.#withRequest(weight, options, (request) => {
+      const roleLease = this.#usesRoleLease ? request.session.roleLease() : undefined;
+      return createTicket({ ...request, roleLease }, options);
+    });
     const free = this.#freeTokensFor(ticket);
     // Under sustained demand, tokens return piece by piece, and taking each piece would fragment the blocks.
     if (free < weight && free >= Math.max(minWeight, this.isSaturated ? weight / 2 : 0)) {

@@ -1,4 +1,4 @@
-import { NotFoundError } from '../../base/errors.js';
+import { isConclaveError, NotFoundError } from '../../base/errors.js';
 import { dequeueReads, type PendingRead, type Reading } from '../../store/read/read-batcher.js';
 import { fastBackoff, isStoreOpen, isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import type { Runtime } from '../../base/runtime.js';
@@ -28,6 +28,7 @@ export class Epoch {
   readonly #ended: AbortSignal;
   readonly #requestTimeoutMs: () => number;
   readonly #onGone: () => void;
+  readonly #onRejected: () => void;
   #modRevision: bigint;
   #guard: NumberCompare | undefined;
   #pending: PendingRead[] = [];
@@ -37,7 +38,7 @@ export class Epoch {
   constructor(
     store: Store,
     runtime: Runtime,
-    { key, leaseId, kv, requestTimeoutMs, ended, onGone }: EpochOptions,
+    { key, leaseId, kv, requestTimeoutMs, ended, onGone, onRejected = () => {} }: EpochOptions,
   ) {
     this.#store = store;
     this.#runtime = runtime;
@@ -49,6 +50,7 @@ export class Epoch {
     this.#ended = ended;
     this.#requestTimeoutMs = requestTimeoutMs;
     this.#onGone = onGone;
+    this.#onRejected = onRejected;
   }
 
   /** The latest known mod revision of the session key. The key existed at this revision. */
@@ -156,6 +158,7 @@ export class Epoch {
         backoff: fastBackoff,
         shouldRetry: (error) => {
           if (error instanceof NotFoundError) this.#onGone();
+          if (reads.length === 0 && isConclaveError(error, 'AUTH')) this.#onRejected();
           return !this.#ended.aborted && shouldRetry(error);
         },
       },
@@ -180,4 +183,6 @@ export interface EpochOptions {
   /** Aborts when the session is lost or closed. */
   readonly ended: AbortSignal;
   readonly onGone: () => void;
+  /** Called when etcd rejects the fence itself, so that no outcome can be resolved. */
+  readonly onRejected?: () => void;
 }

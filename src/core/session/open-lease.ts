@@ -22,6 +22,8 @@ export interface SessionOptions {
   readonly holder: Holder;
   /** The number of keys at which a lease is full. See `withLeaseCapacity`. @default no limit */
   readonly keysPerLease?: number | undefined;
+  /** Whether internal roles get a lease of their own. See `RoleLease`. @internal */
+  readonly hasRoleLease?: boolean;
   /** Aborts when the session's client starts to shut down or close. @default never */
   readonly stopping?: Signal;
   /** The running tasks of the session's client. @internal */

@@ -19,6 +19,7 @@ import { SessionMessages } from './ticket-messages.js';
 import { TicketNames } from './ticket-names.js';
 import { Receipts, type Witness } from './receipts.js';
 import { RevivedTickets } from './revived-tickets.js';
+import { RoleLease } from './role-lease.js';
 
 /**
  * If the session notices its deadline more than this long after it passed, the deadline timer did not fire on
@@ -101,6 +102,7 @@ export class Session {
   readonly #inThread: SessionInThread | undefined;
   readonly #closed: AbortSignal;
   readonly #generation: number;
+  #roleLease: RoleLease | undefined;
   #deadlineTimer: Timer | undefined;
   #renewalWaiters: (() => void)[] = [];
   #renewalRequested = false;
@@ -152,6 +154,7 @@ export class Session {
       requestTimeoutMs: () => this.requestTimeoutMs,
       ended: this.signal,
       onGone,
+      onRejected: () => this.#roleLease?.end(), // it may have a ticket whose response was lost
     });
     this.#kept = store.lease.keep(leaseId, deadline, {
       renewed: (renewal) => this.#renewed(renewal),
@@ -224,6 +227,13 @@ export class Session {
     this.#group.members.delete(this);
     this.#end(this.#lossError('closed'));
     this.runInBackground(this.#revoke());
+  }
+
+  /** Returns the lease for a new ticket of an internal role, unless that is the session's lease. @internal */
+  roleLease(): RoleLease | undefined {
+    if (!this.options.hasRoleLease || this.signal.aborted) return undefined;
+    if (this.#roleLease?.ended.aborted) this.#roleLease = undefined;
+    return (this.#roleLease ??= new RoleLease(this.store, this.options.ttlMs));
   }
 
   get ttlMs(): number {
@@ -432,6 +442,7 @@ export class Session {
   }
 
   #abandon(): void {
+    this.#roleLease?.end();
     this.#inThread?.stop();
     this.#kept.stop();
     this.#monitor.stop();
@@ -505,7 +516,10 @@ export class Session {
       // The other leases may be healthy, so they are revoked as soon as their holders have had time to stop.
       const { at } = member.#deadline;
       const lostAt = member === this ? at : Math.min(at, this.#runtime.now());
-      if (reason !== 'closed') void member.#revokeLater(lostAt);
+      if (reason === 'closed') continue;
+      void member.#revokeLater(member.leaseId, lostAt);
+      // Roles need no safety margin.
+      if (member.#roleLease?.id) void member.#revokeLater(member.#roleLease.id, -Infinity);
     }
   }
 
@@ -523,6 +537,7 @@ export class Session {
     this.#deadlineTimer?.cancel();
     this.#inThread?.stop();
     this.#controller.abort(error);
+    this.#roleLease?.end();
     for (const dependent of this.#dependents.links()) {
       this.forget(dependent);
       callListener(() => dependent.value.sessionLost(error));
@@ -543,11 +558,11 @@ export class Session {
    *
    * @param lostAt when the safety margin starts
    */
-  async #revokeLater(lostAt: number): Promise<void> {
+  async #revokeLater(leaseId: bigint, lostAt: number): Promise<void> {
     const delayMs = lostAt + this.#deadline.marginMs - this.#runtime.now();
     const signal = this.#closed;
     const revoke = (): Promise<unknown> =>
-      this.store.lease.revoke(this.leaseId, { timeoutMs: this.requestTimeoutMs, signal });
+      this.store.lease.revoke(leaseId, { timeoutMs: this.requestTimeoutMs, signal });
     try {
       await sleep(this.#runtime, Math.max(0, delayMs), { background: true, signal });
       await retry(this.#runtime, revoke, {
@@ -560,13 +575,18 @@ export class Session {
     }
   }
 
-  /**
-   * Revokes the lease, retrying for up to one request timeout. If that fails, the lease expires on its own.
-   */
   async #revoke(): Promise<void> {
+    const leaseIds = [this.leaseId, this.#roleLease?.id].filter((id) => id !== undefined);
+    await Promise.all(leaseIds.map((id) => this.#revokeLease(id)));
+  }
+
+  /**
+   * Revokes a lease, retrying for up to one request timeout. If that fails, the lease expires on its own.
+   */
+  async #revokeLease(leaseId: bigint): Promise<void> {
     const retryDeadline = this.#runtime.now() + this.requestTimeoutMs;
     const attempt = (): Promise<unknown> =>
-      this.store.lease.revoke(this.leaseId, { timeoutMs: Math.max(0, retryDeadline - this.#runtime.now()) });
+      this.store.lease.revoke(leaseId, { timeoutMs: Math.max(0, retryDeadline - this.#runtime.now()) });
     await retry(this.#runtime, attempt, {
       until: retryDeadline,
       shouldRetry: (error) => this.#runtime.now() < retryDeadline && isUnavailableOrUnknown(error),

@@ -16,7 +16,7 @@ const deniedBackoff: BackoffPolicy = { minMs: 20, maxMs: 5_000, jitter: 'half' }
  * a key with that name can only be this ticket, and a delayed duplicate of the removal has no effect.
  */
 export async function removeAbandoned(
-  { session, waitQueues }: TicketRequest,
+  { session, waitQueues, roleLease }: TicketRequest,
   keys: readonly string[],
 ): Promise<void> {
   const { store, signal, options } = session;
@@ -37,6 +37,7 @@ export async function removeAbandoned(
     const removal = retry(options.runtime, attempt, { signal, shouldRetry: isUnavailableOrUnknown });
     await session.revived.ignoreDuring(keys, removal);
   } catch {
+    roleLease?.end();
     const removal = retry(options.runtime, attempt, {
       signal,
       backoff: deniedBackoff,

@@ -136,12 +136,13 @@ async function createOnce(
   keys: readonly string[],
   { if: conditions, then = [], signal }: ConditionalCreation,
 ): Promise<Ticket | NotCreated> {
-  const { session, waitQueues, spec } = request;
+  const { session, waitQueues, spec, roleLease } = request;
   const { runtime } = session.options;
+  const lease = roleLease ? await roleLease.open() : session.leaseId;
   signal.throwIfAborted();
   const value = spec.ticketValue(session);
   const entering = waitQueues.flatMap((waitQueue, i) =>
-    waitQueue.opsToEnter(put(keys[i] ?? '', value, { lease: session.leaseId })),
+    waitQueue.opsToEnter(put(keys[i] ?? '', value, { lease })),
   );
   const strategy = readStrategyOf(request);
   const reads = strategy.readsOnCreate(waitQueues, keys);
@@ -158,6 +159,7 @@ async function createOnce(
     then: [...then, ...entering, ...reads],
     else: isTry ? strategy.readsToFind(waitQueues, keys) : [],
     exclusiveRanges: request.isUnordered ? [] : waitQueues,
+    usesOtherLeases: roleLease !== undefined,
     done: ({ revision, responses }) => {
       const seen = { revision, results: responses.slice(then.length + entering.length) };
       const mine = strategy.ticketFromCreate(seen, request, keys);

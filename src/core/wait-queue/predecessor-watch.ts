@@ -109,6 +109,8 @@ export class PredecessorWatch implements Resyncable, DeletionListener {
     return {
       reads: tickets.map(({ key }) => get(key, { keysOnly: true })),
       keyCount: tickets.length,
+      // Rejected candidates that stayed until their turn would each block the role for a TTL.
+      onRejected: this.ticket.request.roleLease && ((error) => this.fail(error)),
       onResult: (revision, results) => {
         const exists = (ticket: { readonly createRevision: bigint }, i: number): boolean =>
           results[i]?.kvs[0]?.createRevision === ticket.createRevision;

@@ -18,6 +18,7 @@ import { isSameIntent, type TicketSpec } from './ticket-spec.js';
 import { type WaitQueue, type WaitQueueState } from './wait-queue.js';
 import type { WaitQueueViews } from './view.js';
 import type { TicketMessages } from '../session/ticket-messages.js';
+import type { RoleLease } from '../session/role-lease.js';
 import type { Session } from '../session/session.js';
 
 /** A request for one ticket that joins each of the given wait queues. */
@@ -30,6 +31,8 @@ export interface TicketRequest {
   readonly title: string;
   readonly spec: TicketSpec;
   readonly session: Session;
+  /** Replaces the session's lease, for a ticket of an internal role. @internal */
+  readonly roleLease?: RoleLease | undefined;
   readonly views: WaitQueueViews;
   /**
    * What to read when the ticket is created: the whole wait queue, the ticket ahead, or nothing, which leaves

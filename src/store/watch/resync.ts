@@ -25,6 +25,8 @@ export interface ResyncRead {
   /** The approximate number of keys that the reads return. */
   readonly keyCount: number;
   readonly onResult: (revision: bigint, results: readonly GetResult[]) => void;
+  /** Called with an `AuthError` for these reads. */
+  readonly onRejected?: ((error: unknown) => void) | undefined;
 }
 
 export interface Resyncable {
@@ -115,7 +117,8 @@ export class PeriodicResync {
     } catch (error) {
       // An AuthError may concern the keys of only one watcher, so retry each watcher's reads separately.
       // After any other error, wait for the next resync.
-      if (!isConclaveError(error, 'AUTH') || batch.length === 1) return;
+      if (!isConclaveError(error, 'AUTH')) return;
+      if (batch.length === 1) return batch[0]?.onRejected?.(error);
       for (const resyncRead of batch) await this.#read([resyncRead]);
     }
   }
