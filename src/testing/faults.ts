@@ -345,6 +345,10 @@ export abstract class Faults {
     const { kvs } = this.engine.execute('get', get(prefix(`${namespace}/session/`), { keysOnly: true }));
     const leases = new Set(kvs.map(({ lease }) => lease).filter((lease) => transport.leases.has(lease)));
     if (leases.size === 0) throw new Error('this client has no session to expire');
+    // A role lease has no session key.
+    for (const { key, lease } of this.engine.execute('get', get(prefix(`${namespace}/queue/`))).kvs)
+      if (transport.leases.has(lease) && /\/queue\/[^/]+\/keepers\//.test(Buffer.from(key).toString()))
+        leases.add(lease);
     for (const lease of leases) this.engine.expireLease(lease);
     await this.settle();
   }

@@ -216,6 +216,7 @@ export class World extends Faults implements AsyncDisposable {
       holder: options.holder ?? peer.name,
       ...(this.#isFastForward && { sessionTtlMs: options.sessionTtlMs ?? fastForwardTtlMs }),
       runtime: peer.runtime,
+      mayBeRejected: true, // by `deny` or `rotatePassword`
       startThread: peer.thread?.start.bind(peer.thread),
       process: { host: peer.name, pid: this.peers.length }, // identical on every machine
     });

@@ -528,7 +528,9 @@ export class Hold implements AsyncDisposable {
     this.#unregister();
     this.#stopped.abort(this.#loss);
     this.#signalEnd();
-    this.session.store.reporter.report('conclave:lost', () => ({ ...this.#facts(), error: cause }));
+    // The loss of a role lease is routine, and costs the application nothing.
+    if (!this.grant.ticket.request.roleLease)
+      this.session.store.reporter.report('conclave:lost', () => ({ ...this.#facts(), error: cause }));
     return this.#loss;
   }
 

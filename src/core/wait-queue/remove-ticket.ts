@@ -98,6 +98,7 @@ async function removeWithRetry(
         signal: session.signal,
         backoff: fastBackoff,
         shouldRetry: (error) => {
+          if (isConclaveError(error, 'AUTH')) ticket.request.roleLease?.end(); // its expiry removes the ticket
           if (!isUnreachableOrUnknown(error)) return false;
           if (isConclaveError(error, 'OUTCOME_UNKNOWN')) attempts.isRepeated = true;
           if (isSpaceExceeded(error)) attempts.isOverQuota = true;

@@ -183,5 +183,9 @@ const neverOpened = AbortSignal.abort();
 
 /** Returns tokens for a rate of the whole queue. Its default and its override count the same starts. */
 export function queueTokens({ client, layout }: QueueContext, rate: Rate): TokenSupply {
-  return new TokenSupply(client, rate, { prefix: layout.rate, title: `${layout.title}: rate` });
+  return new TokenSupply(client, rate, {
+    prefix: layout.rate,
+    title: `${layout.title}: rate`,
+    usesRoleLease: true,
+  });
 }

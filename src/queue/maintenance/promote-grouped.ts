@@ -40,6 +40,8 @@ const fillsOf = weakMemo<ClientContext, Map<string, PendingFills>>(() => new Map
 export class GroupPromotion {
   /** This process runs jobs of the queue, so only its own number of slots applies. */
   isWorker = false;
+  /** Receives the errors of the fills in the background. */
+  onError: (error: unknown) => void = () => {};
   readonly defaults: GroupDefaults;
   readonly #context: QueueContext;
   readonly #queues: Map<string, PendingFills>;
@@ -133,7 +135,10 @@ export class GroupPromotion {
     const recheck = fills.rechecks.delete(key) ? [] : undefined;
     const fill = async (): Promise<void> =>
       this.#fill({ group, recheck, search: (search ??= new Search(store, layout.group(group))), signal });
-    const shouldRetry = (error: unknown): boolean => isWorthRetrying(client, error);
+    const shouldRetry = (error: unknown): boolean => {
+      this.onError(error);
+      return isWorthRetrying(client, error);
+    };
     while (await fill().then(() => false, shouldRetry))
       await (fills.retrying ??= retry(runtime, fill, { signal, shouldRetry, isBackground: true })
         .catch(() => {})
