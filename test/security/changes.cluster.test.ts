@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
-import { AuthError, type Hold, isConclaveError } from '../../src/index.js';
+import { AuthError, type Hold, isConclaveError, prefix } from '../../src/index.js';
 import { pollOptions } from '../support/rig/timeouts.js';
 import { Secured } from './fixture.js';
 
@@ -53,6 +53,21 @@ describe('revoking access', () => {
     await (await waiting).release();
     await watch.return();
     await ann.mutex('other').run(() => {});
+  });
+
+  it("hands a queue's maintenance to another process", async () => {
+    for (const user of ['old', 'new']) await etcd.user(user, { readwrite: ['jobs/'] });
+    const denied = await etcd.as('old', { namespace: 'jobs', sessionTtlMs: 3_000 });
+    const healthy = await etcd.as('new', { namespace: 'jobs' });
+    await denied.queue('q').schedule('s', { everyMs: 3_600_000 }, 'later');
+    const candidates = async () => (await healthy.store.get(prefix('jobs/queue/q/keepers/'))).count;
+    await expect.poll(candidates, pollOptions).toBe(1);
+
+    await etcd.admin.userRevokeRole({ name: 'old', role: 'old' });
+    await healthy.queue('q').enqueue('due', { delayMs: 100 });
+
+    await using delivery = await healthy.queue('q').receive({ timeoutMs: 30_000 });
+    expect(delivery.value).toBe('due');
   });
 
   it("by deleting the user makes its login fail with AuthError, and the user's keys expire with their lease", async () => {

@@ -1,8 +1,11 @@
 import { Batcher } from '../../base/batcher.js';
+import { toText } from '../../base/bytes.js';
+import { ticketNameIn } from '../../base/keys.js';
 import { sleep } from '../../base/runtime.js';
 import { settledWithin, type Wait } from '../../base/wait.js';
 import { contentOf } from '../../core/wait-queue/ticket-value.js';
 import type { Session } from '../../core/session/session.js';
+import { isTicketNameOf } from '../../core/session/ticket-names.js';
 import { get, prefix } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { backoffMs, fastBackoff } from '../../store/request/retry.js';
@@ -135,7 +138,8 @@ export class MaintenanceCatchUp {
     const options = { sort: ['create', 'ascend'], limit: 1, signal } as const;
     for (let reads = 0; this.limitLoops?.size === 0; reads++) {
       const [keeper] = (await client.store.get(prefix(layout.limitKeepers), options)).kvs;
-      if (keeper && keeper.lease !== client.openSession?.leaseId) return;
+      const leaseId = client.openSession?.leaseId ?? 0n;
+      if (keeper && !isTicketNameOf(leaseId, ticketNameIn(toText(keeper.key)))) return;
       await sleep(client.runtime, backoffMs(client.runtime, reads, fastBackoff), { signal });
     }
   }

@@ -68,9 +68,10 @@ export async function fireSchedules(loop: TaskLoop): Promise<TaskPass> {
     for (const [key, kv] of changes) await update(key, kv);
     const due = [...schedules.values()].filter(({ next }) => next <= now);
     for (const batch of inBatches(due, now)) {
-      const fired = await fireOrSplit(context, batch).catch((error: unknown) =>
-        reportRetry(context, 'schedules', error),
-      );
+      const fired = await fireOrSplit(context, batch).catch((error: unknown) => {
+        reportRetry(context, 'schedules', error);
+        context.onError(error);
+      });
       for (const kv of fired ?? []) await update(toText(kv.key), kv);
     }
     // A schedule that was not replaced has failed. Its backoff does not delay the other schedules.

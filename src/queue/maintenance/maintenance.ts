@@ -1,19 +1,16 @@
 import { isConclaveError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
 import { weakMemo } from '../../base/weak-memo.js';
-import { Acquirer } from '../../core/hold/acquirer.js';
 import type { ClientContext } from '../../core/context/client-context.js';
-import { Hold } from '../../core/hold/hold.js';
 import type { Rate } from '../../core/rate-tokens/rate.js';
 import { noOlderTicket } from '../../core/wait-queue/rules.js';
-import { WaitQueue } from '../../core/wait-queue/wait-queue.js';
-import { exclusive, ticketSpec, type TicketSpec } from '../../core/wait-queue/ticket-spec.js';
+import { exclusive, ticketSpec } from '../../core/wait-queue/ticket-spec.js';
 import { get, prefix } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
-import { restartDelayMs } from '../../store/request/retry.js';
 import { isSameRate } from '../limits/limits.js';
 import { QueueLimits } from '../limits/queue-limits.js';
 import type { QueueContext } from '../model/context.js';
+import { Campaign, type Role } from './campaign.js';
 import { MaintenanceCatchUp } from './catch-up.js';
 import { checkGroups } from './check-groups.js';
 import { expireOutcomes } from './expiry/expire-outcomes.js';
@@ -43,6 +40,7 @@ interface Candidacy {
   /** When the last such call ended. */
   usedAt: number;
   readonly stop: AbortController;
+  readonly campaigns: Campaign[];
   readonly catchUp: MaintenanceCatchUp;
   /** The `groupRate` in each of its tickets for limit keeper. */
   readonly groupRates: (Rate | undefined)[];
@@ -61,7 +59,9 @@ export class QueueMaintenance {
   readonly #context: Omit<MaintenanceContext, 'signal'>;
 
   constructor(context: QueueContext, options: Pick<MaintenanceContext, 'maxCrashes' | 'groups'>) {
-    this.#context = { ...context, ...options, dueBy: () => context.client.runtime.wallNow() };
+    const onError = (error: unknown): void => this.#resignIfRejected(error);
+    options.groups.onError = onError;
+    this.#context = { ...context, ...options, onError, dueBy: () => context.client.runtime.wallNow() };
   }
 
   /** Undefined unless this client takes part in the queue's maintenance, as it does during a `use`. */
@@ -82,6 +82,7 @@ export class QueueMaintenance {
       uses: 0,
       usedAt: -Infinity,
       stop: new AbortController(),
+      campaigns: [],
       groupRates: [],
       catchUp: new MaintenanceCatchUp({ ...this.#context, signal: client.closing }),
     };
@@ -89,12 +90,18 @@ export class QueueMaintenance {
       candidacies.set(layout.prefix, candidacy);
       QueueLimits.open(this.#context, candidacy.stop.signal);
       const { loops } = candidacy.catchUp;
-      void this.#campaign(
-        candidacy,
-        { prefix: layout.maintenance, title: `maintenance of ${layout.title}`, spec: exclusive },
-        (context) =>
-          Promise.all([...tasks.map((task) => reconcile(context, task, loops)), expireOutcomes(context)]),
-      );
+      this.#campaign(candidacy, {
+        prefix: layout.maintenance,
+        spec: exclusive,
+        loops,
+        work: (signal) => {
+          const context = { ...this.#context, signal };
+          return Promise.all([
+            ...tasks.map((task) => reconcile(context, task, loops)),
+            expireOutcomes(context),
+          ]);
+        },
+      });
       void this.#stopWhenUnused(candidacy, () => candidacies.delete(layout.prefix));
     }
     candidacy.uses++;
@@ -115,9 +122,12 @@ export class QueueMaintenance {
     if (!candidacy || candidacy.groupRates.some((each) => isSameRate(each, rate))) return;
     candidacy.groupRates.push(rate);
     const loops = (candidacy.catchUp.limitLoops ??= new Map<MaintenanceTask, TaskLoop>());
-    const spec = { ...exclusive, ...ticketSpec(noOlderTicket, rate && { rate }) };
-    const role = { prefix: layout.limitKeepers, title: `limits of ${layout.title}`, spec };
-    void this.#campaign(candidacy, role, (context) => keepLimits(context, loops));
+    this.#campaign(candidacy, {
+      prefix: layout.limitKeepers,
+      spec: { ...exclusive, ...ticketSpec(noOlderTicket, rate && { rate }) },
+      loops,
+      work: (signal) => keepLimits({ ...this.#context, signal }, loops),
+    });
   }
 
   /** Never rejects. */
@@ -145,32 +155,17 @@ export class QueueMaintenance {
     candidacy.stop.abort();
   }
 
-  /** Never rejects. */
-  async #campaign(
-    candidacy: Candidacy,
-    { spec, ...role }: { readonly prefix: string; readonly title: string; readonly spec: TicketSpec },
-    run: (context: MaintenanceContext) => Promise<unknown>,
-  ): Promise<void> {
-    const stop = candidacy.stop.signal;
-    const { client } = this.#context;
-    const acquirer = new Acquirer(client, {
-      waitQueues: [new WaitQueue(role)],
-      title: role.title,
-      views: client.idleViews,
-    });
-    const { closing, runtime } = client;
-    let failures = 0;
-    while (!closing.aborted && !stop.aborted) {
-      try {
-        const hold = await acquirer.acquire(spec, { signal: stop }, (grant) => new Hold(grant));
-        failures = 0;
-        const context = { ...this.#context, signal: AbortSignal.any([hold.signal, stop]) };
-        await client.track(hold.runAndRelease(() => run(context)));
-      } catch (error) {
-        if (isConclaveError(error, 'SESSION_LOST') && client.isForOneSession) return;
-        const options = { signal: AbortSignal.any([closing, stop]), background: true };
-        await sleep(runtime, restartDelayMs(runtime, failures++, error), options).catch(() => {});
-      }
-    }
+  #campaign({ campaigns, stop }: Candidacy, role: Omit<Role, 'title'>): void {
+    const { client, layout } = this.#context;
+    const campaign = new Campaign(client, { ...role, title: `${layout.title}: maintenance` }, stop.signal);
+    campaigns.push(campaign);
+    void campaign.run();
+  }
+
+  /** Other errors affect every process alike, or end the session. */
+  #resignIfRejected(error: unknown): void {
+    if (!isConclaveError(error, 'AUTH')) return;
+    const { client, layout } = this.#context;
+    for (const campaign of candidaciesOf(client).get(layout.prefix)?.campaigns ?? []) campaign.resign(error);
   }
 }

@@ -18,6 +18,8 @@ export interface MaintenanceContext extends QueueContext {
   readonly groups: GroupPromotion;
   /** Returns the wall-clock time up to which jobs and schedules are due. */
   readonly dueBy: () => number;
+  /** Receives the errors of the tasks, and aborts `signal` if another process should take over. */
+  readonly onError: (error: unknown) => void;
 }
 
 /** One kind of maintenance. It starts its watches and returns its pass, which runs once immediately. */
@@ -83,6 +85,7 @@ export async function reconcile(
     const failure = await loop.run(task).catch((error: unknown) => {
       if (signal.aborted) return undefined;
       reportRetry(context, 'the queue', error, failures + 1);
+      context.onError(error);
       return error;
     });
     if (runtime.now() - startedAt > retryBackoff.maxMs) failures = 0;

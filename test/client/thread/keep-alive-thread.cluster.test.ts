@@ -85,6 +85,21 @@ async function startHolder({
 }
 
 describe.concurrent("keepAlive: 'thread', from the packed package", { timeout: 120_000 }, () => {
+  it("hands a queue's maintenance to another process, and keeps the lock", async () => {
+    using holder = await startHolder({
+      before: `
+        await conclave.queue('stalled').enqueue('first', { delayMs: 100 });
+        await (await conclave.queue('stalled').receive()).ack();`,
+      stallMs: 120_000,
+    });
+    await rival.queue('stalled').enqueue('due', { delayMs: 100 });
+
+    await using delivery = await rival.queue('stalled').receive({ timeoutMs: 60_000 });
+
+    expect(delivery.value).toBe('due');
+    expect(await rival.mutex(holder.name).tryAcquire()).toBeUndefined();
+  });
+
   // guarantees.md: thread-keeps-lock
   it('keeps a lock beyond the TTL across a broken connection, with certificates and a password provided by functions', async () => {
     await using certificates = await Certificates.create();

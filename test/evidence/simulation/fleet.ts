@@ -185,6 +185,7 @@ export class FleetRun {
         sessionTtlMs: this.#plan.ttlMs,
         holder: name,
         process: { host: name, pid: 1 },
+        mayBeRejected: this.#plan.faults.some((fault) => fault.do === 'deny'),
         ...(peer.thread && { keepAlive: 'thread', startThread: peer.thread.start.bind(peer.thread) }),
       }),
       pause: (ms) => sleep(runtime, ms),

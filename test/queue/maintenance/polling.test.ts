@@ -29,8 +29,9 @@ async function scriptIn(world: World, requestMs = 5): Promise<Conclave> {
 async function slowKeeperIn(world: World): Promise<void> {
   const maintainer = await world.client();
   await maintainer.queue('q').enqueueFlow([{ id: 'later', value: 0, delayMs: 86_400_000 }]);
-  world.latency(maintainer, { replyMs: 2_000 });
+  const trap = world.onProbe('ticket.take', () => world.latency(maintainer, { replyMs: 2_000 }));
   await world.advance(10);
+  trap.cancel();
 }
 
 const backlogs: [string, (queue: Queue) => Promise<unknown>, unknown[]][] = [

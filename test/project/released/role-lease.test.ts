@@ -1,0 +1,33 @@
+import { expect, it } from 'vitest';
+import { World } from '../../../src/testing/index.js';
+import { libraryOf } from '../../evidence/simulation/released.js';
+import { releases } from './released.js';
+
+it.each(releases)(
+  '$commit takes over the maintenance of a stalled process, and returns it',
+  async ({ commit }) => {
+    await using world = await World.open({ trace: false });
+    const started: unknown[] = [];
+    const current = await world.client({ keepAlive: 'thread', sessionTtlMs: 3_000 });
+    const { transport, runtime } = world.peer();
+    const released = libraryOf(commit).open(transport, { runtime });
+    for (const client of [current, released]) {
+      client
+        .queue('q')
+        .work(({ value }) => void started.push(value))
+        .catch(() => {});
+      await world.advance(100);
+    }
+    await current.queue('q').enqueue('during', { delayMs: 1_000 });
+    await current.queue('q').enqueue('after', { delayMs: 6_000 });
+
+    world.stall(current);
+    await world.advance(5_000);
+    expect(started).toEqual(['during']);
+    world.resume(current);
+    await world.run(released.close());
+    await world.advance(2_000);
+
+    expect(started).toEqual(['during', 'after']);
+  },
+);
