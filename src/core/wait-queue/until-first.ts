@@ -3,7 +3,7 @@ import { raceSignal } from '../../base/wait.js';
 import { get } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { readAtLeast } from '../../store/read/read-at-least.js';
-import { fastBackoff, isUnreachable, retry } from '../../store/request/retry.js';
+import { fastBackoff, isUnavailable, isUnreachable, retry } from '../../store/request/retry.js';
 import type { WaitQueue } from './wait-queue.js';
 import { type Predecessor, PredecessorWatch } from './predecessor-watch.js';
 import type { Blockers, OnBlocked, TicketEntry, Ticket } from './ticket.js';
@@ -119,7 +119,8 @@ async function checkAhead(
   const { revision, results } = await retry(
     session.options.runtime,
     () => readAtLeast(atLeast, raceSignal(request.views.reads.read(reads), signal)),
-    { signal, backoff: fastBackoff, shouldRetry: isUnreachable },
+    // A candidate that waited for new credentials would block its role.
+    { signal, backoff: fastBackoff, shouldRetry: request.roleLease ? isUnavailable : isUnreachable },
   );
   const found = results.map(({ kvs }) => kvs[0]);
   if (!entries.every((_, i) => found[i]?.createRevision === createRevision)) return undefined;

@@ -87,7 +87,10 @@ export class Campaign {
     this.#hadTicket = false;
     try {
       const hold = await acquirer.acquire(spec, { signal: attempt.signal }, (grant) => new Hold(grant));
-      await client.track(hold.runAndRelease(() => this.#serve(hold, attempt)));
+      const released = client.track(hold.runAndRelease(() => this.#serve(hold, attempt)));
+      await attempt.race(released).catch(() => {});
+      // A release that waits for new credentials would keep the failure out of `health`.
+      if (!isConclaveError(attempt.ended.reason, 'AUTH')) await released;
       return attempt.ended.reason;
     } catch (error) {
       return error;
@@ -112,6 +115,7 @@ export class Campaign {
   async #serve(hold: Hold, attempt: Wait): Promise<void> {
     if (!this.#term || this.#term.lifetime.ended.aborted) {
       if (this.#term) await this.#term.done;
+      if (attempt.ended.aborted) return;
       const lifetime = this.#startLifetime();
       lifetime.abortOn(hold.session.signal);
       const done = this.#client.track(this.#role.work(lifetime.signal).finally(() => lifetime.end()));

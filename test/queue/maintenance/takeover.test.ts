@@ -206,6 +206,25 @@ describe('a process that etcd rejects', () => {
     world.allow(denied);
   });
 
+  it.each(rejections)('%s passes on a role whose turn comes before it has noticed', async (_, reject) => {
+    await using world = await World.open({ trace: false });
+    const fleet = new Fleet(world);
+    const [first, rejected] = [await fleet.client(), await fleet.client()];
+    await fleet.join(first);
+    await fleet.join(rejected);
+    const queue = await fleet.join(await fleet.client());
+    await world.advance(sessionTtlMs);
+
+    reject(world, rejected);
+    await world.run(first.close());
+    await queue.enqueue('due', { delayMs: 1 });
+    await world.advance(takeoverMs);
+
+    expect(fleet.started).toEqual(['due']);
+    world.allow(rejected);
+    world.updatePassword(rejected);
+  });
+
   it.each(rejections.toSpliced(2, 1))('%s gives up a ticket whose response it lost', async (_, reject) => {
     await using world = await World.open({ trace: false });
     const fleet = new Fleet(world);
@@ -223,14 +242,15 @@ describe('a process that etcd rejects', () => {
     world.updatePassword(rejected);
   });
 
-  it('backs off and reports the failure if it may campaign, but not work', async () => {
+  it.each(rejections)('%s backs off, and reports that in its health', async (_, reject) => {
     await using world = await World.open({ trace: false });
     const client = await new Fleet(world).client();
     let terms = 0;
     world.onProbe('hold.granted', () => void terms++);
-    world.deny(client, 'conclave/queue/q/delayed/');
-    await client.queue('q').schedule('s', { everyMs: 600_000 }, 1);
+    await client.queue('q').schedule('s', { everyMs: 1_000 }, 1);
+    await world.advance(sessionTtlMs);
 
+    reject(world, client);
     await world.advance(60_000);
 
     expect(terms).toBeLessThan(15);
