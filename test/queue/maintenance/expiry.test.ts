@@ -59,7 +59,7 @@ it('a result expires on time despite elections, frees its id and leaves no lease
 
   await world.advance(6 * minute);
   expect(await count(world, 'ages')).toBe(0);
-  expect((await world.store.lease.list()).leases).toHaveLength(1);
+  expect((await world.store.lease.list()).leases).toHaveLength(2); // the session and its role lease
   expect(await client.queue('q').enqueue(null, { id: 'a' })).toMatchObject({ created: true });
 });
 
