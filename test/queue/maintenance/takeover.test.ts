@@ -246,7 +246,7 @@ describe('a process that etcd rejects', () => {
     await using world = await World.open({ trace: false });
     const client = await new Fleet(world).client();
     let terms = 0;
-    world.onProbe('hold.granted', () => void terms++);
+    world.onProbe('hold.granted', () => terms++);
     await client.queue('q').schedule('s', { everyMs: 1_000 }, 1);
     await world.advance(sessionTtlMs);
 
