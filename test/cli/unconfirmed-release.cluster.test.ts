@@ -25,11 +25,11 @@ describe.each(selectVersions(['installed', '3.6']))('on etcd (%s)', (version) =>
     await holder.election('e').campaign(''); // a key on the holder's lease that the operator may not write
 
     for (const user of ['app', 'operator']) {
-      const running = holder.mutex('m').run(async ({ release }) => {
+      const running = holder.mutex('m').run(async (hold) => {
         await proxy.set('silent');
         const args = ['release', 'm', '--force', '--reason', user, ...login(etcd, user)];
         expect(await conclave(args, { CONCLAVE_PASSWORD: user })).toMatchObject({ status: 0 });
-        release().catch(() => {});
+        hold.release().catch(() => {});
         // The holder's watch cannot replay the notice after this compaction.
         await store.compact((await store.put('later', '')).header.revision);
         proxy.cut();

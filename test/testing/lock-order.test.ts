@@ -229,7 +229,7 @@ it.each<[string, Scenario]>([
       const other = await world.client();
       await other.multiLock(['g', 'x']).acquire();
       await world.expireSession(other);
-      await orders(['b', 'a'], ['c'])(client, world);
+      await orders(['b', 'a'], ['c'])(other, world);
     },
   ],
   [
