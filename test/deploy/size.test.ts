@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 
-import { type Conclave, prefix } from '../../src/index.js';
+import { Conclave, prefix } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { figure } from '../support/rig/figure.js';
 import { idOf, tableIn } from '../project/tables.js';
@@ -38,8 +38,10 @@ interface Cost {
  */
 async function costOf(names: readonly string[], count: number): Promise<Cost> {
   const world = await World.open({ trace: false });
-  const all = await Promise.all(Array.from({ length: count }, () => world.client()));
-  all.forEach((client, index) => {
+  const all = Array.from({ length: count }, () => world.peer());
+  all.forEach(({ transport, runtime, name }, index) => {
+    // The table is for clients without a user. `world.client()` has a role lease, like a client with one.
+    const client = Conclave.over(transport, { runtime, holder: name, process: { host: name, pid: index } });
     const service = Math.floor(index / names.length / processesOfService);
     const started = workloads[names[index % names.length] ?? '']?.(client, service, index);
     void Promise.resolve(started).catch(() => {}); // the world is never closed, so these calls stay pending
