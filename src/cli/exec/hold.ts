@@ -105,7 +105,7 @@ export async function runHolding(
   { conclave, signals, print }: Context & { readonly conclave: Conclave },
 ): Promise<number> {
   const wait = { timeoutMs: isTry ? 0 : timeout, signal: signals.interruption() };
-  const hold = await acquire(resource, wait); // if `run` fails, closing the client releases it
+  await using hold = await acquire(resource, wait);
   const run = async (): Promise<number> => {
     if (child.length > 0) return runChild(hold, { command: child, noun: resource.noun, signals, ttlMs: ttl });
     print(hold, `key    ${hold.key}`, `token  ${hold.fencingToken}`);

@@ -191,6 +191,7 @@ export class Acquirer {
     // `close` stops holds asynchronously, and a callback must not start in the meantime.
     const { closing } = this.client;
     if (closing.aborted) hold.interrupt(closing.reason);
+    // An internal lock, as in `once`, proves that it lasted with a guarded write.
     const start = (callback: typeof work): Promise<T> =>
       this.client.runCallback(() => hold.runAndRelease(callback, { needsNoProof: !this.#lock }), hold.title);
     if (hold.isHeld()) return start(work);

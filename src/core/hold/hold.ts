@@ -25,7 +25,7 @@ interface CallbackOptions {
   readonly stop?: StopSignals;
   /** Makes `release` only signal the callback to stop. The hold is released when the callback returns. */
   readonly defersRelease?: boolean;
-  /** True if no caller relies on the result of the release, so that late credentials cause an `AuthError`. */
+  /** True if no caller needs proof that the hold lasted. The call then does not wait for late credentials. */
   readonly needsNoProof?: boolean;
 }
 

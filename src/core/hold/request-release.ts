@@ -120,14 +120,9 @@ export async function revokeTicket(
   const revoke = (at?: string): Promise<boolean> => {
     const removals = [key, ...(at ? [messageKey(at, 'ask', name)] : [])].map((each) => remove(each));
     if (!at) return commitIfTicketExists(client, ticket, removals, undefined, wait);
+    const addressed = { ...notice, key: messageKey(at, 'forced', name) };
     const commit = (lease: bigint | undefined): Promise<boolean> =>
-      commitIfTicketExists(
-        client,
-        ticket,
-        removals,
-        { ...notice, key: messageKey(at, 'forced', name), lease },
-        wait,
-      );
+      commitIfTicketExists(client, ticket, removals, { ...addressed, lease }, wait);
     return commit(notice.lease).catch((error: unknown) => {
       if (notice.lease === undefined || !isDenied(error)) throw error;
       return withNoticeLease(client, commit, wait);
