@@ -68,7 +68,7 @@ export interface TicketFields {
   readonly progress?: unknown;
   /** For a job, an idle worker or a `maxRunning` permit, the owner's `WorkerProfile`. */
   readonly worker?: unknown;
-  /** For an idle worker, true if it acts as a backup, which older releases do not. */
+  /** For an idle worker or a shard planner, true if it cooperates with backups, unlike older releases. */
   readonly backup?: boolean;
   /** For a barrier, the number of parties that must arrive. */
   readonly parties?: number;

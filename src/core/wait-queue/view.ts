@@ -61,6 +61,15 @@ export class WaitQueueViews {
     return this.#keyViews.get(key) ?? this.#open(this.#keyViews, key, keySource(key));
   }
 
+  /** Returns what this client has seen of the wait queue, without opening a view. */
+  peek({ prefix }: WaitQueue): WaitQueueState | undefined {
+    return this.#views.get(prefix)?.state;
+  }
+
+  peekKey(key: string): KeySnapshot | undefined {
+    return this.#keyViews.get(key)?.state;
+  }
+
   #open<State extends { readonly revision: bigint }>(
     views: Map<string, RangeView<State>>,
     id: string,

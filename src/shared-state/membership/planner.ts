@@ -1,6 +1,7 @@
 import { ConflictError, isConclaveError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
 import { withOwnSignal } from '../../base/wait.js';
+import { weakMemo } from '../../base/weak-memo.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { type TicketSpec, ticketSpec } from '../../core/wait-queue/ticket-spec.js';
 import type { Hold } from '../../core/hold/hold.js';
@@ -8,6 +9,8 @@ import { type WaitQueueState, unread } from '../../core/wait-queue/wait-queue.js
 import { noOlderTicket, type Rule } from '../../core/wait-queue/rules.js';
 import { contentOf } from '../../core/wait-queue/ticket-value.js';
 import { compare, put } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
+import { readAtLeast } from '../../store/read/read-at-least.js';
 import { fastBackoff, retry, tryAgain } from '../../store/request/retry.js';
 import { assign, type Assignment } from './assignment.js';
 import { encodePlan, readPlan, shardCountOf } from './plan.js';
@@ -45,7 +48,7 @@ export function oldestWithSameCount({ shards, title }: Pick<ShardsLayout, 'shard
  * @param id the member id
  */
 export function plannerSpec(layout: ShardsLayout, id: string): TicketSpec {
-  return ticketSpec(oldestWithSameCount(layout), { value: id, parties: layout.shards });
+  return ticketSpec(oldestWithSameCount(layout), { value: id, parties: layout.shards, backup: true });
 }
 
 /**
@@ -64,11 +67,12 @@ export async function plan(client: ClientContext, layout: ShardsLayout, hold: Ho
   };
   await client.views.view(candidates).until(state, isOldest, signal);
   const plans = new PlanWatch(client, layout);
-  let last: Assignment = [];
+  let last: Planned = { assignment: [], modRevision: 0n, state };
+  const attempt = (): Promise<Planned> => writePlan(client, layout, { ...last, state }, hold);
   while (true) {
+    last = await retry(client.runtime, attempt, { signal, backoff: fastBackoff, shouldRetry: isRetryable });
+    state = last.state;
     const members = membersIn(state, shards);
-    const { assignment, modRevision } = await writePlan(client, layout, { members, last }, hold);
-    last = assignment;
     await sleep(client.runtime, minIntervalMs, { signal });
     const hasChanged = (now: WaitQueueState): boolean => {
       if (JSON.stringify(membersIn(now, shards)) === JSON.stringify(members)) return false;
@@ -78,21 +82,56 @@ export async function plan(client: ClientContext, layout: ShardsLayout, hold: Ho
     await withOwnSignal(signal, (ended) =>
       Promise.race([
         client.views.view(candidates).until(state, hasChanged, ended),
-        plans.untilReplaced(modRevision, ended),
+        plans.untilReplaced(last.modRevision, ended),
       ]),
     );
   }
 }
 
-interface PlanInputs {
-  readonly members: readonly string[];
-  /** This planner's previous assignment. It stands in for a deleted plan, so that no shard moves needlessly. */
-  readonly last: Assignment;
+/**
+ * Writes the plan for a leader that is stalled or denied, until the signal aborts. It acts when two checks in a
+ * row find the same plan outdated, which takes at most one TTL. The checks use views that are open anyway.
+ */
+export async function backUpPlanner(
+  client: ClientContext,
+  layout: ShardsLayout,
+  signal: AbortSignal,
+): Promise<never> {
+  const { runtime, views, options } = client;
+  let outdatedRevision: bigint | undefined;
+  while (true) {
+    // The jitter lets one member's plan reach the others before they act.
+    await sleep(runtime, (options.ttlMs * (1 + runtime.random())) / 4, { signal, background: true });
+    const state = views.peek(layout.candidates) ?? unread;
+    const stored = views.peekKey(layout.planKey)?.kv;
+    const suspected = outdatedRevision;
+    const [leader] = state.tickets;
+    const { backup, parties } = (leader && contentOf(leader)) ?? {};
+    if (!leader || !stored || !backup || parties !== layout.shards || shardCountOf(stored) !== parties)
+      continue;
+    outdatedRevision = fits(stored)(state) ? undefined : stored.modRevision;
+    if (outdatedRevision === undefined || outdatedRevision !== suspected) continue;
+    const guard = () => [compare.createRevision(leader.key, '=', leader.createRevision)];
+    const last = { assignment: readPlan(stored, parties), modRevision: 0n, state };
+    await writePlan(client, layout, last, { guard, signal }).catch(() => {}); // the next check retries
+  }
 }
 
-interface StoredPlan {
+/** Checks whether a plan needs no change. Cached, because all members in a process check the same pair. */
+const fits = weakMemo((stored: KeyValue) =>
+  weakMemo((state: WaitQueueState) => {
+    const shards = shardCountOf(stored) ?? 0;
+    const before = readPlan(stored, shards);
+    return assign(shards, before, membersIn(state, shards)).every((id, shard) => id === before[shard]);
+  }),
+);
+
+interface Planned {
+  /** Stands in for a deleted plan, so that no shard moves needlessly. */
   readonly assignment: Assignment;
+  /** The revision of the plan that this planner last wrote or accepted, or 0n. */
   readonly modRevision: bigint;
+  readonly state: WaitQueueState;
 }
 
 /**
@@ -101,37 +140,37 @@ interface StoredPlan {
  * first plan for a shard count waits until the shards of other counts are released.
  */
 async function writePlan(
-  { store, runtime }: ClientContext,
+  { store, runtime, views }: ClientContext,
   layout: ShardsLayout,
-  { members, last }: PlanInputs,
-  hold: Hold,
-): Promise<StoredPlan> {
+  last: Planned,
+  hold: Pick<Hold, 'guard' | 'signal'>,
+): Promise<Planned> {
   const { signal } = hold;
-  const { planKey, shards } = layout;
-  const attempt = async (): Promise<StoredPlan> => {
-    const [stored] = (await store.get(planKey, { signal })).kvs;
-    const modRevision = stored?.modRevision ?? 0n;
-    const before = readPlan(stored, shards);
-    const isFirst = before.length === 0;
-    const assignment = assign(shards, isFirst ? last : before, members);
-    const text = encodePlan(assignment);
-    if (!isFirst && text === encodePlan(before)) return { assignment, modRevision };
-    const planned = stored && shardCountOf(stored);
-    const released = isFirst ? [await untilOtherCountsRelease(store, layout, { planned, signal })] : [];
-    const { succeeded, header } = await store.commitAlone(
-      {
-        if: [...hold.guard(), compare.modRevision(planKey, '=', modRevision), ...released],
-        then: [put(planKey, text)],
-      },
-      { signal },
-    );
-    // Another process has written a plan, requested a shard or become the leader. In the last case, the
-    // signal aborts shortly.
-    if (!succeeded) throw tryAgain;
-    runtime.probe('shards.planned');
-    return { assignment, modRevision: header.revision };
-  };
-  return retry(runtime, attempt, { signal, backoff: fastBackoff, shouldRetry: isRetryable });
+  const { candidates, planKey, shards } = layout;
+  const [stored] = (await store.get(planKey, { signal })).kvs;
+  const modRevision = stored?.modRevision ?? 0n;
+  // Another member's plan may reflect newer candidates. Planning for the older ones would undo it.
+  const isBehind = modRevision !== last.modRevision && modRevision > last.state.revision;
+  const state = isBehind ? await readAtLeast(modRevision, views.readCurrent(candidates, signal)) : last.state;
+  const before = readPlan(stored, shards);
+  const isFirst = before.length === 0;
+  const assignment = assign(shards, isFirst ? last.assignment : before, membersIn(state, shards));
+  const text = encodePlan(assignment);
+  if (!isFirst && text === encodePlan(before)) return { assignment, modRevision, state };
+  const planned = stored && shardCountOf(stored);
+  const released = isFirst ? [await untilOtherCountsRelease(store, layout, { planned, signal })] : [];
+  const { succeeded, header } = await store.commitAlone(
+    {
+      if: [...hold.guard(), compare.modRevision(planKey, '=', modRevision), ...released],
+      then: [put(planKey, text)],
+    },
+    { signal },
+  );
+  // Another process has written a plan, requested a shard or become the leader. In the last case, the
+  // signal aborts shortly.
+  if (!succeeded) throw tryAgain;
+  runtime.probe('shards.planned');
+  return { assignment, modRevision: header.revision, state };
 }
 
 function isRetryable(error: unknown): boolean {

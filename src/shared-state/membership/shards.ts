@@ -17,7 +17,7 @@ import { checkWheneverHeld, wheneverHeld, type WheneverHeldOptions } from '../..
 import { get, prefix } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { restartDelayMs } from '../../store/request/retry.js';
-import { plannerSpec, ShardCountMismatchError, plan } from './planner.js';
+import { backUpPlanner, plannerSpec, ShardCountMismatchError, plan } from './planner.js';
 import { readPlan, shardsOf } from './plan.js';
 import { PlanWatch } from './plan-watch.js';
 import { type ShardWork, ShardWorkers } from './shard-workers.js';
@@ -75,7 +75,8 @@ export interface ShardState {
  *
  * One participating member, the leader of the election `<group>/shards`, writes the plan that assigns shards
  * to members. The plan determines which member requests which mutex, and which shard count applies. If it
- * is deleted, the work continues and the leader writes it again.
+ * is deleted, the work continues and the leader writes it again. If the leader is stalled or denied, another
+ * member updates the plan.
  */
 export class Shards<Membership extends ShardMember = ShardMember> {
   readonly #client: ClientContext;
@@ -235,6 +236,7 @@ export class Shards<Membership extends ShardMember = ShardMember> {
     const participating = Promise.all([
       this.#campaign(member.id, options.monitor, controller.signal).catch(end),
       this.#watchPlan(member.id, workers, controller.signal).catch(end),
+      backUpPlanner(client, this.#layout, controller.signal).catch(end),
     ]);
     await untilAborted(controller.signal);
     workers.want(new Set(), controller.signal.reason);

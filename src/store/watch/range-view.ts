@@ -81,6 +81,10 @@ export class RangeView<State extends { readonly revision: bigint }> implements R
     this.#replica = source.replicate(source.stateOf(0n, []));
   }
 
+  get state(): State {
+    return this.#replica.state;
+  }
+
   get #revision(): bigint {
     return this.#replica.revision;
   }

@@ -85,8 +85,8 @@ export const sharedStateMutants: readonly Mutant[] = [
   {
     name: 'shards: a plan ignores the previous assignment',
     file: 'src/shared-state/membership/planner.ts',
-    find: 'assign(shards, isFirst ? last : before, members)',
-    replace: 'assign(shards, [], members)',
+    find: 'isFirst ? last.assignment : before',
+    replace: '[]',
     test: 'membership-21',
     simulation: { workload: 'shards', size: 'micro', rule: 'plan' },
   },
