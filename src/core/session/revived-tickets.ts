@@ -67,17 +67,19 @@ export class RevivedTickets {
     return removal.finally(() => this.#removals.delete(removal));
   }
 
-  /** Sends one request if nothing was revived, and none before the session's first release. Never rejects. */
-  async sweep(): Promise<void> {
+  /** Sends one request per lease if nothing was revived, and none before the first release. Never rejects. */
+  async sweep(roleLeaseId?: bigint): Promise<void> {
     const { store, leaseId, messages, signal } = this.#session;
     if (this.#isSweeping || messages.newestEnded === 0n) return;
     this.#isSweeping = true;
     try {
-      const { keys } = await store.lease.timeToLive(leaseId, { keys: true, signal });
-      const onLease = keys.map(toText);
-      const unused = onLease.filter((key) => this.#isUnusedTicket(key));
-      for (const key of unused) await this.#removeIfRevived(key).catch(ignoreDenial);
-      for (const key of onLease) if (this.#isObsoleteNotice(key)) await store.remove(key, { signal });
+      for (const lease of roleLeaseId ? [leaseId, roleLeaseId] : [leaseId]) {
+        const { keys } = await store.lease.timeToLive(lease, { keys: true, signal });
+        const onLease = keys.map(toText);
+        const unused = onLease.filter((key) => this.#isUnusedTicket(key));
+        for (const key of unused) await this.#removeIfRevived(key, lease).catch(ignoreDenial);
+        for (const key of onLease) if (this.#isObsoleteNotice(key)) await store.remove(key, { signal });
+      }
     } catch {
       // The next sweep retries.
     } finally {
@@ -85,8 +87,8 @@ export class RevivedTickets {
     }
   }
 
-  async #removeIfRevived(key: string): Promise<void> {
-    const { store, leaseId, messages, names, signal } = this.#session;
+  async #removeIfRevived(key: string, leaseId: bigint): Promise<void> {
+    const { store, messages, names, signal } = this.#session;
     const [kv] = (await store.get(key, { signal })).kvs;
     if (kv?.lease !== leaseId || kv.createRevision > messages.newestEnded) return;
     // A name is in use from before its ticket is created. If it is unused after the read, the ticket that

@@ -170,7 +170,7 @@ export class Session {
       dependents: this.#dependents,
       messages: this.messages,
       onGone,
-      onResynced: () => void this.revived.sweep(),
+      onResynced: () => void this.revived.sweep(this.#roleLease?.id),
     });
     const { thread } = options;
     this.#inThread = thread?.keep(leaseId, {

@@ -106,6 +106,23 @@ describe('after a restore that the session survives', () => {
     expect(tickets()).toEqual([one.key]);
   });
 
+  it('a ticket on the role lease is removed, and one that is in use stays', async () => {
+    client = Conclave.over(transport, { runtime, mayBeRejected: true });
+    const keepers = (): string[] => keys().filter((key) => key.includes('/keepers/'));
+    await soon(waiting((signal) => client.queue('kept').work(() => {}, { signal })));
+    const kept = keepers();
+    const worker = await soon(waiting((signal) => client.queue('q').work(() => {}, { signal })));
+    await undo(async () => {
+      await worker[Symbol.asyncDispose]();
+      while (keepers().length > 1) await pass(1_000);
+    });
+    expect(keepers()).toHaveLength(2);
+
+    await pass(sweepMs);
+
+    expect(keepers()).toEqual(kept);
+  });
+
   // guarantees.md: etcd-restore
   it.each<[string, () => Promise<AsyncDisposable>]>([
     ['mutex', () => client.mutex('m').acquire()],
