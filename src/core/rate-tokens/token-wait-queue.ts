@@ -91,7 +91,7 @@ export class TokenWaitQueue {
   async take({ weight, minWeight }: BlockSize, signal: Signal, onQueued: () => void): Promise<KeptTicket> {
     const options = { signal, retriesUnavailable: true };
     const ticket = await this.#withRequest(weight, options, (request) => {
-      const roleLease = this.#usesRoleLease ? request.session.roleLease() : undefined;
+      const roleLease = this.#usesRoleLease ? request.session.lastingRoleLease() : undefined;
       return createTicket({ ...request, roleLease }, options);
     });
     const free = this.#freeTokensFor(ticket);

@@ -17,8 +17,11 @@ export class RoleLease {
   readonly #ttlMs: number;
   #granting: Promise<bigint> | undefined;
   #kept: KeptLease | undefined;
+  #wasRenewed = false;
+  readonly #followsUnrenewed: boolean;
 
-  constructor(store: Store, ttlMs: number) {
+  constructor(store: Store, ttlMs: number, previous?: RoleLease) {
+    this.#followsUnrenewed = previous !== undefined && !previous.#wasRenewed;
     this.#store = store;
     this.#ttlMs = ttlMs;
   }
@@ -26,6 +29,11 @@ export class RoleLease {
   /** Undefined until the lease is granted. */
   get id(): bigint | undefined {
     return this.#kept?.id;
+  }
+
+  /** False while one stall follows another, so that a ticket would expire before the process can use it. */
+  get isLikelyToLast(): boolean {
+    return this.#wasRenewed || !this.#followsUnrenewed;
   }
 
   /** Returns the id, after granting the lease if necessary. @throws ConflictError if it has ended */
@@ -47,7 +55,7 @@ export class RoleLease {
     this.ended.throwIfAborted();
     const granted = { ttlMs: ttlSeconds * 1_000, sentAt };
     const kept: KeptLease = lease.keep(id, granted, {
-      renewed: () => {},
+      renewed: () => (this.#wasRenewed = true),
       gone: () => this.end(),
       refused: () => this.end(),
       mayRenew: () => {

@@ -232,8 +232,14 @@ export class Session {
   /** Returns the lease for a new ticket of an internal role, unless that is the session's lease. @internal */
   roleLease(): RoleLease | undefined {
     if (!this.options.hasRoleLease || this.signal.aborted) return undefined;
-    if (this.#roleLease?.ended.aborted) this.#roleLease = undefined;
-    return (this.#roleLease ??= new RoleLease(this.store, this.options.ttlMs));
+    if (this.#roleLease?.ended.aborted === false) return this.#roleLease;
+    return (this.#roleLease = new RoleLease(this.store, this.options.ttlMs, this.#roleLease));
+  }
+
+  /** Like `roleLease`, for a ticket without which the process cannot start a job. @internal */
+  lastingRoleLease(): RoleLease | undefined {
+    const lease = this.roleLease();
+    return lease?.isLikelyToLast ? lease : undefined;
   }
 
   get ttlMs(): number {

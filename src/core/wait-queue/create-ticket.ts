@@ -1,6 +1,6 @@
 import { toBytes } from '../../base/bytes.js';
 import type { Signal } from '../../base/cancellation.js';
-import { ResourceExhaustedError } from '../../base/errors.js';
+import { isConclaveError, ResourceExhaustedError } from '../../base/errors.js';
 import { fastBackoff, isStoreOpen, isUnavailable, retry } from '../../store/request/retry.js';
 import { compare, type Compare, type Op, put } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
@@ -183,7 +183,12 @@ async function createOnce(
     },
   });
   if (strategy.isListing) for (const waitQueue of waitQueues) request.views.markListing(waitQueue, creating);
-  return creating;
+  if (!roleLease) return creating;
+  return creating.catch((error: unknown) => {
+    if (!isConclaveError(error, 'NOT_FOUND')) throw error;
+    roleLease.end(); // otherwise, retries would use it until its next renewal
+    throw roleLease.ended.reason;
+  });
 }
 
 /**

@@ -5,12 +5,12 @@ import { untilAborted } from '../../base/when-aborted.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 import { Acquirer } from '../../core/hold/acquirer.js';
 import { Hold } from '../../core/hold/hold.js';
-import { isAdmittedImmediately, untilAdmitted } from '../../core/wait-queue/admission.js';
+import type { Session } from '../../core/session/session.js';
+import { untilAdmitted } from '../../core/wait-queue/admission.js';
 import type { TicketSpec } from '../../core/wait-queue/ticket-spec.js';
 import type { Ticket } from '../../core/wait-queue/ticket.js';
 import { WaitQueue } from '../../core/wait-queue/wait-queue.js';
 import { restartBackoff, restartDelayMs } from '../../store/request/retry.js';
-import type { MaintenanceTask, TaskLoop } from './reconcile.js';
 
 /** Work that one process does for all. It must be safe for two processes to do it concurrently. */
 export interface Role {
@@ -20,15 +20,19 @@ export interface Role {
   readonly spec: TicketSpec;
   /** Does the work until the signal aborts. Never rejects. */
   readonly work: (signal: AbortSignal) => Promise<unknown>;
-  /** The loops that `work` is running. */
-  readonly loops: ReadonlyMap<MaintenanceTask, TaskLoop>;
+}
+
+/** One run of a role's work. */
+interface Term {
+  readonly lifetime: Wait;
+  readonly done: Promise<unknown>;
 }
 
 /**
  * Keeps a ticket in the wait queue of a role, and does the work once that ticket is first.
  *
- * The work outlasts a lost ticket, until the next ticket shows that another process has taken over. If it started
- * over after every stall, workers that run one long computation after another would never finish a pass.
+ * Workers that run one long computation after another lose every ticket before they can use it. A process that has
+ * lost its ticket therefore does the work without one, until its own ticket or the holder's proves to last.
  */
 export class Campaign {
   readonly #client: ClientContext;
@@ -36,9 +40,12 @@ export class Campaign {
   readonly #stop: AbortSignal;
   /** The lifetime of the current ticket. */
   #attempt: Wait | undefined;
-  /** The latest run of the role's work. */
-  #term: { readonly lifetime: Wait; readonly done: Promise<unknown> } | undefined;
+  #term: Term | undefined;
   #hadTicket = false;
+  /** Whether the previous ticket was lost with its role lease, as it is in a stall. */
+  #wasLost = false;
+  /** The create revision of the oldest ticket ahead, when the latest ticket was created. */
+  #holder: bigint | undefined;
 
   constructor(client: ClientContext, role: Role, stop: AbortSignal) {
     this.#client = client;
@@ -54,6 +61,9 @@ export class Campaign {
       const startedAt = runtime.now();
       const error = await this.#useOneTicket();
       if (isConclaveError(error, 'SESSION_LOST') && isForOneSession) break;
+      this.#wasLost = isConclaveError(error, 'CONFLICT');
+      const session = this.#client.openSession;
+      if (this.#wasLost && !this.#hadTicket && session) this.#startTerm(session);
       // With a partial permission, a process gets a ticket each time, and is rejected afterward.
       const isRejected = isConclaveError(error, 'AUTH');
       if (isRejected ? runtime.now() - startedAt > restartBackoff.maxMs : this.#hadTicket) failures = 0;
@@ -87,10 +97,7 @@ export class Campaign {
     this.#hadTicket = false;
     try {
       const hold = await acquirer.acquire(spec, { signal: attempt.signal }, (grant) => new Hold(grant));
-      const released = client.track(hold.runAndRelease(() => this.#serve(hold, attempt)));
-      await attempt.race(released).catch(() => {});
-      // A release that waits for new credentials would keep the failure out of `health`.
-      if (!isConclaveError(attempt.ended.reason, 'AUTH')) await released;
+      await client.track(hold.runAndRelease(() => this.#serve(hold, attempt), { needsNoProof: true }));
       return attempt.ended.reason;
     } catch (error) {
       return error;
@@ -100,31 +107,35 @@ export class Campaign {
   }
 
   async #untilFirst(ticket: Ticket, wait: Wait, attempt: Wait): Promise<'admitted'> {
-    const { roleLease } = ticket.request;
+    const { roleLease, session } = ticket.request;
     this.#hadTicket = true;
     if (roleLease) attempt.abortOn(roleLease.ended);
-    const term = this.#term;
-    if (term?.lifetime.ended.aborted === false && !isAdmittedImmediately(ticket)) {
-      // The successor may be stalled too.
-      await Promise.all([...this.#role.loops.values()].map((loop) => loop.untilCaughtUp()));
-      term.lifetime.ended.abort(new Error('another process has taken over'));
-    }
-    return untilAdmitted(ticket, wait.ended, () => {});
+    const standDown = (): void => this.#term?.lifetime.ended.abort(new Error('another process has the role'));
+    const holder = ticket.entries[0]?.ahead?.oldest.createRevision;
+    if (holder !== undefined && holder === this.#holder) standDown();
+    else if (this.#wasLost) this.#startTerm(session);
+    this.#holder = holder;
+    const timer = this.#term && this.#client.runtime.setTimer(session.ttlMs, standDown, { background: true });
+    return untilAdmitted(ticket, wait.ended, () => {}).finally(() => timer?.cancel());
   }
 
   async #serve(hold: Hold, attempt: Wait): Promise<void> {
-    if (!this.#term || this.#term.lifetime.ended.aborted) {
-      if (this.#term) await this.#term.done;
-      if (attempt.ended.aborted) return;
-      const lifetime = this.#startLifetime();
-      lifetime.abortOn(hold.session.signal);
-      const done = this.#client.track(this.#role.work(lifetime.signal).finally(() => lifetime.end()));
-      this.#term = { lifetime, done };
-    }
+    if (attempt.ended.aborted) return;
+    const { lifetime, done } = this.#startTerm(hold.session);
     attempt.abortOn(hold.signal);
-    attempt.abortOn(this.#term.lifetime.ended);
+    attempt.abortOn(lifetime.ended);
     await untilAborted(attempt.ended);
-    if (this.#term.lifetime.ended.aborted) await this.#term.done;
+    if (lifetime.ended.aborted) await done;
+  }
+
+  /** Starts the work, unless it is running. */
+  #startTerm(session: Session): Term {
+    const previous = this.#term;
+    if (previous?.lifetime.ended.aborted === false) return previous;
+    const lifetime = this.#startLifetime();
+    lifetime.abortOn(session.signal);
+    const work = (): Promise<unknown> => this.#role.work(lifetime.signal).finally(() => lifetime.end());
+    return (this.#term = { lifetime, done: this.#client.track(previous?.done.then(work) ?? work()) });
   }
 
   #startLifetime(): Wait {

@@ -18,7 +18,7 @@ import {
 import { enableLimits, isSameRate } from '../limits/limits.js';
 import { pauseEndIn } from '../limits/pause.js';
 import { slotsIn } from '../limits/plan-group.js';
-import { QueueLimits } from '../limits/queue-limits.js';
+import { type KeeperView, QueueLimits } from '../limits/queue-limits.js';
 import { RevisionClock } from '../limits/revision-clock.js';
 import { watchKeys } from '../limits/watch-keys.js';
 import { ifReadable } from '../model/if-readable.js';
@@ -53,11 +53,12 @@ export async function keepLimits(
   const { client, layout, signal } = context;
   const limits = QueueLimits.of(context);
   const clock = new RevisionClock(client.runtime);
+  let view: KeeperView | undefined;
   // No start expires before the workers' rates are known.
   const ratesKnown = new Promise<void>((resolve) => {
     void watchKeys(client, { range: prefix(layout.limitKeepers), signal }, ({ kvs }) => {
       if (signal.aborted) return true;
-      limits.keeper = { clock, groupRate: strictestRate(kvs) };
+      limits.keeper = view = { clock, groupRate: strictestRate(kvs) };
       wake();
       resolve();
       return false;
@@ -65,7 +66,10 @@ export async function keepLimits(
   });
   const task: MaintenanceTask = async (loop) => {
     const [pass] = await Promise.all([new LimitKeeper(loop, limits, clock).start(), ratesKnown]);
-    return pass;
+    return (isResync) => {
+      limits.keeper ??= view; // after a stall, another campaign of this process may have run and cleared it
+      return pass(isResync);
+    };
   };
   const wake = (): void => loops.get(task)?.wakeAt(0);
   const stopListening = limits.onChange(wake);

@@ -93,7 +93,6 @@ export class QueueMaintenance {
       this.#campaign(candidacy, {
         prefix: layout.maintenance,
         spec: exclusive,
-        loops,
         work: (signal) => {
           const context = { ...this.#context, signal };
           return Promise.all([
@@ -125,7 +124,6 @@ export class QueueMaintenance {
     this.#campaign(candidacy, {
       prefix: layout.limitKeepers,
       spec: { ...exclusive, ...ticketSpec(noOlderTicket, rate && { rate }) },
-      loops,
       work: (signal) => keepLimits({ ...this.#context, signal }, loops),
     });
   }

@@ -68,7 +68,7 @@ describe('a process that stalls with the keep-alive thread', () => {
     expect(await candidatesIn(free)).toBe(3);
   });
 
-  it('stops its maintenance once it sees its successor', async () => {
+  it('stops its maintenance one TTL after it sees its successor', async () => {
     await using world = await World.open({ trace: false });
     const fleet = new Fleet(world);
     const [busy, successor] = [await fleet.client({ keepAlive: 'thread' }), await fleet.client()];
@@ -77,7 +77,7 @@ describe('a process that stalls with the keep-alive thread', () => {
     world.stall(busy);
     await world.advance(takeoverMs);
     world.resume(busy);
-    await world.advance(500);
+    await world.advance(takeoverMs);
 
     world.pause(successor);
     await queue.enqueue('due', { delayMs: 100 });
@@ -105,6 +105,27 @@ describe('a process that stalls with the keep-alive thread', () => {
 
     await world.advance(1_000);
     expect(fleet.started).toEqual([1, 2]);
+  });
+
+  it('remains the limit keeper although it has a ticket for each of two group rates', async () => {
+    await using world = await World.open({ trace: false });
+    const fleet = new Fleet(world);
+    const busy = await fleet.client({ keepAlive: 'thread' });
+    const queue = await fleet.join(busy);
+    void busy
+      .queue('q', { groupRate: { max: 1, perMs: 900 } })
+      .work(({ value }) => void fleet.started.push(value));
+
+    for (let stalls = 0; stalls < 4; stalls++) {
+      await world.advance(100);
+      world.stall(busy);
+      await world.advance(takeoverMs);
+      world.resume(busy);
+      await world.advance(takeoverMs);
+      await queue.enqueueAll([1, 2, 3].map((value) => ({ value, group: 'g' })));
+      await world.advance(2_500);
+      expect(fleet.started.splice(0)).toEqual([1, 2, 3]);
+    }
   });
 
   it('gives up the rate tokens that it was waiting for', async () => {
@@ -153,6 +174,41 @@ describe('a process that stalls with the keep-alive thread', () => {
     await queue.clear();
     await world.advance(20_000);
     expect(delayed).toBe(0);
+  });
+});
+
+describe('a process that stalls in every job of another queue', () => {
+  it.each([
+    { what: 'delayed jobs', job: { delayMs: 1_000 } },
+    { what: 'jobs under a rate', work: { rate: { max: 100, perMs: 3_600_000 } } },
+    { what: 'jobs under a group rate', queue: { groupRate: { max: 2, perMs: 10_000 } }, job: { group: 'g' } },
+    { what: 'jobs under maxRunning', queue: { maxRunning: 1 } },
+  ])('starts $what after the last free worker has left', async ({ queue, work, job }) => {
+    await using world = await World.open({ trace: false, seed: 1 });
+    const fleet = new Fleet(world);
+    const [free, busy] = [await fleet.client(), await fleet.client({ keepAlive: 'thread' })];
+    const producer = await fleet.client({ sessionTtlMs: 600_000 });
+    const { runtime } = world.peer();
+    world.latency(busy, { requestMs: 1, replyMs: 1 });
+    for (const client of [free, busy])
+      void client.queue('q', queue).work(({ value }) => void fleet.started.push(value), work);
+    void busy.queue('cpu').work(async () => {
+      world.stall(busy);
+      await new Promise<void>((resolve) => runtime.setTimer(takeoverMs, resolve));
+      world.resume(busy);
+    });
+    await world.advance(100);
+    await producer.queue('cpu').enqueueAll(Array.from({ length: 70 }, (_, value) => ({ value })));
+    await world.advance(3 * takeoverMs);
+
+    await world.run(free.close());
+    await producer.queue('q').enqueueAll([1, 2, 3, 4].map((value) => ({ value, ...job })));
+    for (let jobs = 0; jobs < 60 && fleet.started.length < 4; jobs++) await world.advance(takeoverMs);
+
+    const started = fleet.started.length;
+    await producer.queue('cpu').clear();
+    await world.advance(2 * takeoverMs);
+    expect(started).toBe(4);
   });
 });
 
@@ -279,7 +335,7 @@ it('only a client with the thread or a user pays for a role lease, and with no o
   expect(await callsOf({ mayBeRejected: true })).toEqual({ ...plain, leases: 2, keepAlive: 24 });
 });
 
-it('keeps the session if a ticket finds the role lease revoked', async () => {
+it('keeps the session, and replaces the role lease, if a ticket finds that lease revoked', async () => {
   await using world = await World.open({ trace: false });
   const fleet = new Fleet(world);
   const client = await fleet.client();
@@ -289,7 +345,7 @@ it('keeps the session if a ticket finds the role lease revoked', async () => {
   await client.store.lease.revoke(ticket!.lease);
 
   await fleet.join(client);
-  await world.advance(takeoverMs);
+  await world.advance(100);
 
   expect(lock.isHeld()).toBe(true);
   expect(await candidatesIn(client)).toBe(1);
