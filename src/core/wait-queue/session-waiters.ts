@@ -80,6 +80,10 @@ export class SessionWaiters {
     }
   }
 
+  get #leaseId(): bigint {
+    return this.#request.roleLease?.id ?? this.#request.session.leaseId;
+  }
+
   /** @returns false if the state is not new */
   #advance(state: WaitQueueState): boolean {
     if (state.revision <= this.#state.revision) return false;
@@ -125,7 +129,7 @@ export class SessionWaiters {
       await sleep(session.options.runtime, stallCheckMs, { signal, background: true }).catch(() => {});
       if (signal.aborted) return;
       if (this.#subscription?.watched.length) {
-        if (skipped++ < front().checkersAfter(session.leaseId)) continue;
+        if (skipped++ < front().checkersAfter(this.#leaseId)) continue;
         skipped = 0;
         read = await views.readCurrent(this.#waitQueue).catch(() => read);
       }
@@ -228,7 +232,7 @@ export class SessionWaiters {
   /** An idle view saves this session's next tickets a listing, but receives the events of all sessions. */
   #mayViewLinger(): boolean {
     const { tickets } = this.#state;
-    const own = tickets.filter(({ lease }) => lease === this.#request.session.leaseId);
+    const own = tickets.filter(({ lease }) => lease === this.#leaseId);
     return own.length > maxShortQueueKeys || !hasManySessions(this.#state);
   }
 }
