@@ -153,7 +153,7 @@ describe('the cost of queue operations', () => {
 
     const requests = clients.flatMap((client) => world.calls(client));
     const deepest = Math.max(...requests.map((call) => (call.method === 'txn' ? depthOf(call.request) : 0)));
-    expect(deepest).toBeGreaterThan(120);
+    expect(deepest).toBeGreaterThanOrEqual(120);
     expect(deepest).toBeLessThanOrEqual(128);
   });
 

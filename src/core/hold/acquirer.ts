@@ -41,8 +41,8 @@ export interface AcquirerOptions {
   readonly views?: WaitQueueViews;
   /** Whether a callback can reacquire a lock that it holds. Undefined if the primitive has no such option. */
   readonly isReentrant?: boolean | undefined;
-  /** Whether the tickets are for an internal role. See `RoleLease`. @default false */
-  readonly usesRoleLease?: boolean;
+  /** Selects the `RoleLease` for a ticket of `acquire`. @default the session's lease @internal */
+  readonly roleLeaseOf?: (session: Session) => TicketRequest['roleLease'];
   /** Replaces the standard way to wait. @default waits until the spec's rule admits the ticket */
   readonly admission?: Admission;
 }
@@ -230,8 +230,7 @@ export class Acquirer {
     const { waitQueues, title, views = this.client.views } = this.#options;
     const home =
       waitQueues.length > 1 ? session.names.mostRecentOf(waitQueues.map(({ prefix }) => prefix)) : undefined;
-    const roleLease = this.#options.usesRoleLease ? session.roleLease() : undefined;
-    return { waitQueues, home, title, session, roleLease, spec, views, lock: this.#lock };
+    return { waitQueues, home, title, session, spec, views, lock: this.#lock };
   }
 
   async #enter(session: Session, spec: TicketSpec, wait: Wait, slot: LocalSlot): Promise<Ticket> {
@@ -239,7 +238,12 @@ export class Acquirer {
     const options = { keys: this.#options.waitQueues.length, signal: wait.ended, retriesUnavailable: true };
     let creating = slot.ticket
       ? Promise.resolve(slot.ticket)
-      : withLeaseCapacity(session, options, (owner) => createTicket(this.#request(owner, spec), options));
+      : withLeaseCapacity(session, options, (owner) =>
+          createTicket(
+            { ...this.#request(owner, spec), roleLease: this.#options.roleLeaseOf?.(owner) },
+            options,
+          ),
+        );
     try {
       while (true) {
         wait.waitReason = noResponse;

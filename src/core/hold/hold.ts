@@ -17,6 +17,7 @@ import type { TicketMessages } from '../session/ticket-messages.js';
 import { enclosingCallbacks, type Task } from '../session/tasks.js';
 import { raceSignal } from '../../base/wait.js';
 import { whenAborted } from '../../base/when-aborted.js';
+import type { RoleLease } from '../session/role-lease.js';
 import type { Session } from '../session/session.js';
 import { type ContextGrant, heldInContext } from './held-in-context.js';
 
@@ -331,6 +332,11 @@ export class Hold implements AsyncDisposable {
     return this.grant.ticket.session;
   }
 
+  /** The role lease on which the ticket was created, if any. @internal */
+  get roleLease(): RoleLease | undefined {
+    return this.grant.ticket.request.roleLease;
+  }
+
   /** Aborts `signal` without releasing the hold. Unlike `requestStop`, other classes can call it. @internal */
   interrupt(reason: unknown): void {
     this.requestStop(reason);
@@ -529,7 +535,7 @@ export class Hold implements AsyncDisposable {
     this.#stopped.abort(this.#loss);
     this.#signalEnd();
     // The loss of a role lease is routine, and costs the application nothing.
-    if (!this.grant.ticket.request.roleLease)
+    if (!this.roleLease)
       this.session.store.reporter.report('conclave:lost', () => ({ ...this.#facts(), error: cause }));
     return this.#loss;
   }

@@ -91,7 +91,7 @@ export class Campaign {
       waitQueues: [new WaitQueue({ prefix, title })],
       title,
       views: client.idleViews,
-      usesRoleLease: true,
+      roleLeaseOf: (session) => session.roleLease(),
       admission: (ticket, wait) => this.#untilFirst(ticket, wait, attempt),
     });
     this.#hadTicket = false;

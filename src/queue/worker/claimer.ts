@@ -3,6 +3,7 @@ import type { Hold } from '../../core/hold/hold.js';
 import { noOlderTicket } from '../../core/wait-queue/rules.js';
 import { withLeaseCapacity } from '../../core/session/lease-pool.js';
 import type { Session } from '../../core/session/session.js';
+import { put } from '../../store/model/operations.js';
 import { QueueLimits } from '../limits/queue-limits.js';
 import type { QueueContext } from '../model/context.js';
 import type { CheckedQueueOptions } from '../model/options.js';
@@ -28,7 +29,10 @@ export interface ClaimerContext extends QueueContext {
   readonly onChange: (added?: PendingReceive) => void;
 }
 
-export type PlannedClaim = Omit<ClaimRequest, 'layout' | 'spec' | 'count' | 'options' | 'onOverQuota'> &
+export type PlannedClaim = Omit<
+  ClaimRequest,
+  'layout' | 'spec' | 'count' | 'ops' | 'options' | 'onOverQuota'
+> &
   Pick<ClaimReport, 'mayLeaveJobs'>;
 
 /** Claims jobs for calls, and sees to it that each claimed job is delivered or returned to the queue. */
@@ -38,6 +42,8 @@ export class Claimer {
   readonly #context: ClaimerContext & ReadContext;
   /** The latest claim for each call with a permit, up to the delivery or return of its job. */
   readonly #permitUses = new WeakMap<Hold, Promise<void>>();
+  /** The permits that went to another call, together with the job of an aborted call. */
+  readonly #inherited = new WeakSet<Hold>();
 
   constructor(context: ClaimerContext) {
     this.#context = { ...context, bodies: new BodyReader(context) };
@@ -46,7 +52,7 @@ export class Claimer {
   /** Releases the permit of a call that got no job, once no job is claimed with it. Never rejects. */
   async releaseUnused(permit: Hold): Promise<void> {
     await this.#permitUses.get(permit);
-    await permit[Symbol.asyncDispose]();
+    if (!this.#inherited.has(permit)) await permit[Symbol.asyncDispose]();
   }
 
   /** Puts back the calls that get no job. */
@@ -95,14 +101,30 @@ export class Claimer {
       ...request.if,
       ...receives.flatMap(({ permit }) => permit?.guard() ?? []),
     ];
+    // A permit that expired under a running job would break the limit.
+    const moving = receives.slice(0, count).filter(({ permit }) => permit?.roleLease);
+    const ops = moving.flatMap(({ permit }) =>
+      permit ? put(permit.key, '', { ignoreValue: true, lease: permit.session.leaseId }) : [],
+    );
     const onOverQuota = (error: unknown): void => pending.setFailure(error, receives);
     const sentAt = client.runtime.now();
     const claimed = await withLeaseCapacity(
       request.session,
       { keys: count, signal: request.session.signal },
       (session) =>
-        claim(client, { ...request, session, layout, spec, count, options, if: conditions, onOverQuota }),
+        claim(client, {
+          ...request,
+          session,
+          layout,
+          spec,
+          count,
+          options,
+          if: conditions,
+          ops,
+          onOverQuota,
+        }),
     );
+    if (request.isContended || claimed.length > 0) for (const each of moving) each.isPermitMoved = true;
     const report = {
       roundTripMs: client.runtime.now() - sentAt,
       mayLeaveJobs: request.mayLeaveJobs || count < receives.length,
@@ -141,7 +163,14 @@ export class Claimer {
           [receiver] = pending.take(1);
           onChange();
         }
-        const delivery = this.#deliveryOf(job, receiver, onEnd);
+        // Only the permit of the claim is certain to be on the session, so it stays with the job.
+        const [permit, spare] =
+          receiver !== receive && receiver?.permit?.roleLease
+            ? [receive?.permit, receiver.permit]
+            : [receiver?.permit];
+        const delivery = this.#deliveryOf(job, receiver && { ...receiver, permit }, onEnd);
+        if (spare && permit) this.#inherited.add(permit);
+        void spare?.[Symbol.asyncDispose]();
         if (receiver) receiver.resolve(delivery);
         else await delivery[Symbol.asyncDispose]();
         return;

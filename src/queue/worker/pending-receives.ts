@@ -7,6 +7,8 @@ import { noteRetry, type ReceiveCall } from './receive-call.js';
 export interface PendingReceive extends ReceiveCall {
   /** The permit to run a job, if the queue has `maxRunning`. */
   readonly permit: Hold | undefined;
+  /** Whether a claim may have moved the permit off the role lease, so that it would outlast a stall. */
+  isPermitMoved?: boolean;
   readonly resolve: (delivery: Delivery) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -70,11 +72,14 @@ export class PendingReceives {
   }
 
   rejectLostPermits(): void {
-    for (const receive of this.#all) if (receive.permit?.isHeld() === false) this.reject(receive, permitLost);
+    for (const receive of this.#all)
+      if (receive.permit?.isHeld() === false || receive.permit?.roleLease?.ended.aborted)
+        this.reject(receive, permitLost);
   }
 
-  /** Releases all permits but the first `count`. */
+  /** Releases all permits but the first `count` that no claim has moved. */
   keepPermits(count: number): void {
+    for (const receive of this.#all) if (receive.isPermitMoved) this.reject(receive, permitSpare);
     const spare = this.#all.filter(({ permit }) => permit).slice(count);
     for (const receive of spare) this.reject(receive, permitSpare);
   }

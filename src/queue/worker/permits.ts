@@ -43,7 +43,12 @@ export class Permits {
     const waitQueue = new WaitQueue({ prefix, ticketPrefix: `${prefix}t/`, title, reusesNames: true });
     this.#options = options;
     this.#context = context;
-    this.#acquirer = new Acquirer(client, { waitQueues: [waitQueue], title, queuesLocally: 'until granted' });
+    this.#acquirer = new Acquirer(client, {
+      waitQueues: [waitQueue],
+      title,
+      queuesLocally: 'until granted',
+      roleLeaseOf: (session) => session.lastingRoleLease(),
+    });
   }
 
   /**
@@ -115,7 +120,7 @@ export class Permits {
       } catch (error) {
         wait.signal.throwIfAborted();
         call.outdated.throwIfAborted();
-        if (!isTransient(this.#context.client, error, 'COMPACTED')) throw error;
+        if (!isTransient(this.#context.client, error, 'COMPACTED', 'CONFLICT')) throw error;
         noteRetry(call, this.#context.layout.title, error);
         if (wait.immediate && !isConclaveError(error, 'SESSION_LOST')) throw wait.timeout();
         await sleep(runtime, backoffMs(runtime, failures, defaultBackoff), { signal: wait.signal });

@@ -135,6 +135,26 @@ describe('in a long wait queue', () => {
     world.mend();
   });
 
+  it('the last waiter checks for stalls every second, even if its ticket is on a role lease', async () => {
+    await using world = await World.open({ trace: false });
+    let last = await opened(world, 60_000);
+    for (let i = 0; i < 18; i++) {
+      last = await opened(world, 60_000);
+      void last.queue('q', { maxRunning: 1 }).work(() => {});
+      await world.advance(100);
+    }
+    const before = world.calls(last).length;
+
+    await world.advance(3_000);
+
+    expect(
+      world
+        .calls(last)
+        .slice(before)
+        .filter(({ method }) => method === 'get'),
+    ).toHaveLength(3);
+  });
+
   it('only the last few waiters check for stalls often', async () => {
     await using world = await World.open({ trace: false });
     const { waiters } = await addWaiters(world, 40, 1);

@@ -576,6 +576,20 @@ export const queueMutants: readonly Mutant[] = [
     simulation: { workload: 'progress-crashes', size: 'micro', rule: 'progress', maxSeeds: 1_000 },
   },
   {
+    name: 'queue: the permit of a running job stays on the role lease',
+    file: 'src/queue/worker/claim.ts',
+    find: '...request.ops, ',
+    replace: '',
+    test: 'permit-moved',
+  },
+  {
+    name: 'queue: the job of an aborted call runs with a permit that no claim has moved',
+    file: 'src/queue/worker/claimer.ts',
+    find: 'receiver !== receive &&',
+    replace: 'false &&',
+    test: 'permit-inherited',
+  },
+  {
     name: 'queue: a permit is released while a claim that uses it is in flight',
     file: 'src/queue/worker/consumer.ts',
     find: 'this.#claimer.releaseUnused(permit)',

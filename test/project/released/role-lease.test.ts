@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { World } from '../../../src/testing/index.js';
 import { libraryOf } from '../../evidence/simulation/released.js';
-import { releases } from './released.js';
+import { releases, releasesSince } from './released.js';
 
 it.each(releases)(
   '$commit takes over the maintenance of a stalled process, and returns it',
@@ -31,3 +31,28 @@ it.each(releases)(
     expect(started).toEqual(['during', 'after']);
   },
 );
+
+it.each(releasesSince('eed2243'))('%s gets only the idle permit of a stalled process', async (commit) => {
+  await using world = await World.open({ trace: false });
+  const current = await world.client({ keepAlive: 'thread', sessionTtlMs: 3_000 });
+  const { transport, runtime } = world.peer();
+  const released = libraryOf(commit).open(transport, { runtime });
+  const [ours, theirs] = [current.queue('q', { maxRunning: 2 }), released.queue('q', { maxRunning: 2 })];
+  let received = 0;
+  for (const queue of [ours, ours, theirs, theirs]) {
+    queue.receive().then(
+      () => received++,
+      () => {},
+    );
+    if (received === 0) await ours.enqueue('running');
+    await world.advance(100);
+  }
+
+  world.stall(current);
+  for (const value of [1, 2]) await theirs.enqueue(value);
+  await world.advance(10_000);
+
+  expect(received).toBe(2);
+  world.resume(current);
+  await world.run(released.close());
+});

@@ -20,8 +20,12 @@ it.each(releasesSince())(
       await world.sleep(current, 1_000);
       done.push(job.value);
     };
-    const working = [one, other].map((queue) => queue.work(handler, { concurrency: 3, signal: stop.signal }));
-    await world.advance(100);
+    const working: Promise<void>[] = [];
+    // If the oldest release started first, it would acquire both permits.
+    for (const queue of [other, one]) {
+      working.push(queue.work(handler, { concurrency: 3, signal: stop.signal }));
+      await world.advance(100);
+    }
 
     await world.run(one.enqueueAll([0, 1, 2, 3, 4, 5].map((value) => ({ value }))));
     await world.advance(500);

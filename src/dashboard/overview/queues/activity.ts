@@ -129,8 +129,8 @@ export class ActivityReader {
     const { claims, runningCount } = claimKeysIn(this.#layout, active);
     const previous = this.#revision ?? revision;
     const checked = claims.slice(0, maxTickets).filter(({ claim }) => claim.createRevision <= previous);
-    // The ticket that a session wrote last has its latest profile.
-    const tickets = [...claims.map(({ claim }) => claim), ...idle, ...permits].sort(byLastWrite);
+    // The ticket that a session wrote last has its latest profile. A claim wins over the permit that it moved.
+    const tickets = [...permits, ...claims.map(({ claim }) => claim), ...idle].sort(byLastWrite);
     const newest = [...new Map(tickets.map((kv) => [leaseInKey(kv), kv])).values()].slice(0, maxTickets);
     // A progress report overwrites the time in the claim, and then only the record has the start of the attempt.
     const records = checked.flatMap(({ claim, record }) => (claim.version > 1n && record) || []);

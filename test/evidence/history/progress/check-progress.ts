@@ -112,7 +112,7 @@ class ProgressChecker {
   #tokenOwner: 'running' | 'exited' = 'running';
   readonly #leftTickets = new LeftTickets();
   readonly #absences = new Map<string, { readonly what: Absence; readonly until: number }>();
-  /** The process that holds or awaits each permit of `maxRunning`, by key. */
+  /** The process that holds each permit of `maxRunning` that a claim has moved to its session, by key. */
   readonly #permits = new Map<string, string>();
   #waits = new Map<string, Wait>();
   #recovery = { at: 0, from: 'no fault' };
@@ -139,7 +139,10 @@ class ProgressChecker {
     this.#permits.delete(change.key);
     if (!/^(keepers|permits)\//.test(change.key) || change.type !== 'put') return;
     const { holder } = JSON.parse(change.value) as { readonly holder: { readonly name: string } };
-    if (change.key.startsWith('permits/')) return void this.#permits.set(change.key, holder.name);
+    if (change.key.startsWith('permits/')) {
+      if (change.version > 1) this.#permits.set(change.key, holder.name);
+      return;
+    }
     if (this.#members.has(holder.name)) return;
     this.#members.add(holder.name);
     // A new process does not know of an outage, and may recover jobs before their workers have reconnected.
@@ -239,7 +242,7 @@ class ProgressChecker {
     this.#waits = waits;
   }
 
-  /** An absent process also keeps the permits that have no job. */
+  /** An absent process also keeps a permit whose job has just finished, or went to another worker. */
   #withoutAbsentPermits(limits: ScopeView): ScopeView {
     if (this.#absences.size === 0) return limits;
     const permits = [...this.#permits.values()].filter((holder) => this.#absences.has(holder));
