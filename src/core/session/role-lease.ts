@@ -13,6 +13,8 @@ import type { Store } from '../../store/store.js';
 export class RoleLease {
   /** Aborts when the renewals stop. The tickets then disappear within one TTL. */
   readonly ended: Cancellation = new Cancellation();
+  /** Whether a ticket has been removed, which a restore could bring back. */
+  hasRemovals = false;
   readonly #store: Store;
   readonly #ttlMs: number;
   #granting: Promise<bigint> | undefined;

@@ -170,7 +170,8 @@ export class Session {
       dependents: this.#dependents,
       messages: this.messages,
       onGone,
-      onResynced: () => void this.revived.sweep(this.#roleLease?.id),
+      onResynced: () =>
+        void this.revived.sweep(this.#roleLease?.hasRemovals ? this.#roleLease.id : undefined),
     });
     const { thread } = options;
     this.#inThread = thread?.keep(leaseId, {

@@ -214,7 +214,8 @@ export class Ticket {
     this.#isGone = true;
     const { names, messages } = this.session;
     messages.end(this.key);
-    const { waitQueues } = this.request;
+    const { waitQueues, roleLease } = this.request;
+    if (roleLease) roleLease.hasRemovals = true;
     const waitQueue = namePoolOf(this.request);
     const ageMs = this.session.options.runtime.now() - this.#createdAt;
     const mayHaveBeenSeen = ageMs >= nameReuseLimitMs && waitQueues.some((each) => each.isReleasableByKey);
