@@ -226,11 +226,11 @@ export class Acquirer {
     return queue.enter(wait.ended, (ticket) => ticket.serves(spec, this.#options.waitQueues));
   }
 
-  #request(session: Session, spec: TicketSpec): TicketRequest {
+  #request(session: Session, spec: TicketSpec, roleLease?: TicketRequest['roleLease']): TicketRequest {
     const { waitQueues, title, views = this.client.views } = this.#options;
     const home =
       waitQueues.length > 1 ? session.names.mostRecentOf(waitQueues.map(({ prefix }) => prefix)) : undefined;
-    return { waitQueues, home, title, session, spec, views, lock: this.#lock };
+    return { waitQueues, home, title, session, roleLease, spec, views, lock: this.#lock };
   }
 
   async #enter(session: Session, spec: TicketSpec, wait: Wait, slot: LocalSlot): Promise<Ticket> {
@@ -239,10 +239,7 @@ export class Acquirer {
     let creating = slot.ticket
       ? Promise.resolve(slot.ticket)
       : withLeaseCapacity(session, options, (owner) =>
-          createTicket(
-            { ...this.#request(owner, spec), roleLease: this.#options.roleLeaseOf?.(owner) },
-            options,
-          ),
+          createTicket(this.#request(owner, spec, this.#options.roleLeaseOf?.(owner)), options),
         );
     try {
       while (true) {

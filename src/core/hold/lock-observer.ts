@@ -18,5 +18,5 @@ export interface LockObserver {
 /** The observer of each simulated process. Empty in production. */
 export const lockObservers: WeakMap<Runtime, LockObserver> = new WeakMap();
 
-/** The holds of the current task, including those from `acquire()`. Only an observer fills it. */
+/** The holds of the current task, including those from `acquire()`. Only an observer fills it. @internal */
 export const observedHolds: AsyncLocalStorage<readonly object[] | undefined> = callbackStorage();

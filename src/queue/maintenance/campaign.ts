@@ -110,12 +110,12 @@ export class Campaign {
     const { roleLease, session } = ticket.request;
     this.#hadTicket = true;
     if (roleLease) attempt.abortOn(roleLease.ended);
-    const standDown = (): void => this.#term?.lifetime.ended.abort(new Error('another process has the role'));
+    const stopWork = (): void => this.#term?.lifetime.ended.abort(new Error('another process has the role'));
     const holder = ticket.entries[0]?.ahead?.oldest.createRevision;
-    if (holder !== undefined && holder === this.#holder) standDown();
+    if (holder !== undefined && holder === this.#holder) stopWork();
     else if (this.#wasLost) this.#startTerm(session);
     this.#holder = holder;
-    const timer = this.#term && this.#client.runtime.setTimer(session.ttlMs, standDown, { background: true });
+    const timer = this.#term && this.#client.runtime.setTimer(session.ttlMs, stopWork, { background: true });
     return untilAdmitted(ticket, wait.ended, () => {}).finally(() => timer?.cancel());
   }
 
