@@ -61,7 +61,7 @@ export function parseArguments(args) {
     const groups = hasGroups(shape);
     if (isReal && (crashed || etcdMs))
       throw new RangeError(`${label}: crashed and etcdMs need virtual time; omit --real and --production`);
-    if (peers.includes('bullmq') && (kind !== 'queue' || groups))
+    if (peers.includes('bullmq') && (!['queue', 'debounce'].includes(kind) || groups))
       throw new RangeError(`${label}: BullMQ has no ${groups ? 'groups' : kind}; use --peers conclave`);
   }
   return { shapes, peers, rounds: Number(rounds), isReal, isProduction: values.production };

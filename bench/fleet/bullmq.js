@@ -29,10 +29,11 @@ function openQueue(connection, name, { maxRunning }) {
   };
 }
 
-function optionsOf({ priority, delayMs = 0 }) {
+function optionsOf({ id, replace, priority, delayMs = 0 }) {
   return {
     removeOnComplete: true,
     delay: delayMs,
+    ...(replace && { deduplication: { id, ttl: delayMs, extend: true, replace } }),
     priority: priority === undefined ? 0 : lowestPriority - priority,
   };
 }

@@ -58,6 +58,10 @@ const primitives = {
     const counter = client.counter('shared');
     return (work) => counter.add(1).then(work);
   },
+  debounce(client, _, worker) {
+    const queue = client.queue('shared');
+    return (work) => queue.enqueue(worker, { id: 'document', replace: true, delayMs: 2_000 }).then(work);
+  },
 };
 
 /** A fleet runs until the caller stops its virtual clock or its process. */

@@ -2,7 +2,7 @@
 
 /** @typedef {typeof defaults} Shape */
 export const defaults = {
-  kind: 'queue', // Or mutex, semaphore, limiter or counter.
+  kind: 'queue', // Or mutex, semaphore, limiter, counter or debounce.
   workers: 50, // The number of processes.
   concurrency: 1, // Per process and queue.
   handlerMs: 200, // The mean of an exponential distribution.
@@ -37,7 +37,7 @@ export const defaults = {
   seed: 1,
 };
 
-const kinds = ['queue', 'mutex', 'semaphore', 'limiter', 'counter'];
+const kinds = ['queue', 'mutex', 'semaphore', 'limiter', 'counter', 'debounce'];
 const counts = [
   'workers',
   'concurrency',

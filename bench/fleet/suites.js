@@ -34,6 +34,10 @@ export const suites = {
   semaphore: growing({ kind: 'semaphore', ...withPermits }),
   limiter: growing({ kind: 'limiter', ...withTokens }, 100),
   counter: growing({ kind: 'counter', minMs: 2_000 }),
+  debounce: [
+    { kind: 'debounce', workers: 10, handlerMs: 20, farMs: 50, minMs: 4_000 },
+    ...growing({ kind: 'debounce', minMs: 2_000 }),
+  ],
 };
 
 const smallSizes = [{ workers: 10 }, { workers: 50 }, { workers: 10, concurrency: 5 }];

@@ -20,7 +20,7 @@ export interface CreateRequest {
   mayBeApplied?: boolean;
   /** Set when the call has run out of time. */
   timeout?: Error | undefined;
-  readonly resolve: (outcomes: readonly JobOutcome[]) => void;
+  readonly resolve: (outcomes: readonly JobOutcome[], revision: bigint) => void;
   readonly reject: (error: unknown) => void;
 }
 

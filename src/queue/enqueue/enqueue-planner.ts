@@ -15,6 +15,7 @@ import {
   plainJobsPerTransaction,
   ifIdIsFree,
 } from './enqueue-op.js';
+import { withArrival } from './replace.js';
 
 /** What is known about a transaction before it has a session. */
 export interface Draft {
@@ -63,7 +64,7 @@ export class EnqueuePlanner {
     const enqueues = jobs.map((job, i) => {
       const to = targets[i];
       if (!to) return noMove;
-      const enqueue = enqueueMove(this.#context, job, to);
+      const enqueue = enqueueMove(this.#context, job.replaces ? withArrival(job, reached) : job, to);
       return isFlat ? enqueue : ifIdIsFree(this.#context, job.id, enqueue);
     });
     const guards = [floors, sizeGuard, proofBy(witness)];

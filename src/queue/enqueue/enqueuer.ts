@@ -116,9 +116,10 @@ export class Enqueuer {
       abort,
       result,
       mayBeApplied: false,
-      resolve: (outcomes) => {
+      resolve: (outcomes, revision) => {
         timeout.cancel();
-        settle(call.jobs.some(({ replaces }) => replaces) ? this.#replaceExisting(call, outcomes) : outcomes);
+        const mayReplace = call.jobs.some(({ replaces }) => replaces);
+        settle(mayReplace ? this.#replaceExisting(call, outcomes, revision) : outcomes);
       },
       reject: (error) => {
         timeout.cancel();
@@ -172,20 +173,24 @@ export class Enqueuer {
     return batch;
   }
 
-  #replaceExisting({ jobs, creator }: Call, outcomes: readonly JobOutcome[]): Promise<readonly JobResult[]> {
+  #replaceExisting(
+    { jobs, creator }: Call,
+    outcomes: readonly JobOutcome[],
+    arrival: bigint,
+  ): Promise<readonly JobResult[]> {
     const replacing = outcomes.map(async (outcome, i) => {
       const job = jobs[i];
-      return job?.replaces && outcome.existing ? this.#replace(job, creator) : outcome;
+      return job?.replaces && outcome.existing ? this.#replace(job, arrival, creator) : outcome;
     });
     return Promise.all(replacing);
   }
 
-  async #replace(job: PreparedJob, creator: JobCreator): Promise<JobResult> {
+  async #replace(job: PreparedJob, arrival: bigint, creator: JobCreator): Promise<JobResult> {
     const create = (job: PreparedJob): Promise<readonly JobOutcome[]> =>
       new Promise((resolve, reject) => void creator.create([{ jobs: [job], resolve, reject }]));
     this.#replacing.add(job.id);
     try {
-      const outcome = await replaceJob(this.#context, job, create);
+      const outcome = await replaceJob(this.#context, job, arrival, create);
       enqueueBacklog(this.#context.client).advance();
       return outcome;
     } catch (error) {

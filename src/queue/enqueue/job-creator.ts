@@ -157,7 +157,7 @@ export class JobCreator {
       existing: existing[i],
       groups: this.#planner.groupsToPromote(job, plan?.targets[i], result.responses?.[i]),
     }));
-    resolveAll(requests, draft.jobs, outcomes);
+    resolveAll(requests, draft.jobs, outcomes, result.revision);
     return result;
   }
 
@@ -207,6 +207,7 @@ function resolveAll(
   requests: readonly CreateRequest[],
   sent: readonly PreparedJob[],
   outcomes: readonly JobOutcome[],
+  revision: bigint,
 ): void {
   let next = 0;
   const outcomeOf = (job: PreparedJob): JobOutcome => {
@@ -215,5 +216,5 @@ function resolveAll(
     const first = outcomes[sent.findIndex(({ id }) => id === job.id)];
     return { existing: first?.existing ?? 'waiting', groups: [] };
   };
-  for (const { jobs, resolve } of requests) resolve(jobs.map(outcomeOf));
+  for (const { jobs, resolve } of requests) resolve(jobs.map(outcomeOf), revision);
 }

@@ -1,12 +1,12 @@
-import { sleep } from '../../base/runtime.js';
 import { commitExactlyOnceAcrossSessions } from '../../core/commit/exactly-once.js';
 import { withStoreTimeout } from '../../core/context/with-store-timeout.js';
-import { backoffMs, conflictBackoff } from '../../store/request/retry.js';
 import { combineMoves } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
+import { conflict, editJob } from '../model/edit.js';
 import { lanesOf, readFloors } from '../model/floors.js';
-import { type AtRevision, locate } from '../model/locate.js';
+import type { AtRevision } from '../model/locate.js';
 import {
+  isUnfinished,
   isWaiting,
   type JobLocation,
   type RunningLocation,
@@ -22,31 +22,51 @@ import type { JobOutcome } from './create-request.js';
 /**
  * Implements `EnqueueOptions.replace` for a job whose id was taken.
  *
+ * @param arrival the revision at which the call found the id taken, which orders concurrent calls
  * @param create tries to create the job, in case the existing one has finished in the meantime
  */
 export function replaceJob(
   context: QueueContext,
   requested: PreparedJob,
+  arrival: bigint,
   create: (job: PreparedJob) => Promise<readonly JobOutcome[]>,
 ): Promise<JobOutcome> {
   const { client, layout } = context;
-  const { runtime } = client;
-  return withStoreTimeout(client, `${layout.title}: enqueue`, async (wait) => {
-    const { signal } = wait;
-    for (let conflicts = 0; ; conflicts++) {
-      const job = conflicts === 0 ? requested : restartDelay(requested, runtime.wallNow());
-      const { location, revision } = await locate(context, job.id, { signal });
+  const stamped = withArrival(requested, arrival);
+  return withStoreTimeout(client, `${layout.title}: enqueue`, (wait) =>
+    editJob(context, requested.id, wait, async ({ location, revision }, isRetry) => {
+      const { signal } = wait;
+      const job = isRetry ? restartDelay(stamped, client.runtime.wallNow()) : stamped;
       let outcome: JobOutcome | undefined;
-      if (isWaiting(location)) outcome = await replaceWaiting(context, job, { location, revision }, signal);
+      if (isSuperseded(job, arrival, location))
+        outcome = { existing: location.state === 'running' ? 'running' : 'waiting', groups: [] };
+      else if (isWaiting(location))
+        outcome = await replaceWaiting(context, job, { location, revision }, signal);
       else if (location.state === 'running') outcome = await setNextRun(context, job, location, signal);
       else if (location.nextRun) outcome = await replaceNextRun(context, job, location, signal);
       else outcome = (await create(job)).find(({ existing }) => !existing);
-      if (outcome) return outcome;
-      wait.waitReason =
-        ': the job with this id keeps changing state, or another application overwrote it. Nothing was changed. Retry later, or remove the job with clear().';
-      await sleep(runtime, backoffMs(runtime, conflicts, conflictBackoff), { signal });
-    }
-  });
+      return outcome ?? conflict;
+    }),
+  );
+}
+
+/** Marks the job of a `replace` call for `isSuperseded`. @param arrival a revision that precedes the job's write */
+export function withArrival(job: PreparedJob, arrival: bigint): PreparedJob {
+  const replacement = { arrival: String(arrival), hasDueTime: job.runAt !== undefined };
+  return { ...job, body: { ...job.body, replacement } };
+}
+
+/**
+ * Checks whether a call that arrived later has already replaced the job. That call would have overwritten all of this
+ * one's write, unless it had inherited the due time, so this call counts as applied immediately before it.
+ */
+function isSuperseded(job: PreparedJob, arrival: bigint, location: JobLocation): boolean {
+  const current = isUnfinished(location) ? location : undefined;
+  const other = (location.nextRun ?? current)?.body?.replacement;
+  if (!other || (job.runAt !== undefined && !other.hasDueTime)) return false;
+  // An arrival after its own write is a revision of another cluster, from which the keys were copied.
+  const written = location.nextRun?.modRevision ?? current?.bodyRevision ?? 0n;
+  return arrival < Number(other.arrival) && Number(other.arrival) < written;
 }
 
 async function replaceWaiting(

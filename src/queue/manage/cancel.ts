@@ -8,7 +8,7 @@ import { type Op, put } from '../../store/model/operations.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import type { Move } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
-import { locate } from '../model/locate.js';
+import { conflict, editJob } from '../model/edit.js';
 import {
   isUnfinished,
   isWaiting,
@@ -23,7 +23,7 @@ interface CancelledJob {
   readonly group: string | undefined;
 }
 
-/** Implements `Queue.cancel`. Retries if the job moves between the read and the write. */
+/** Implements `Queue.cancel`. */
 export async function cancel(
   context: QueueContext,
   id: string,
@@ -34,20 +34,18 @@ export async function cancel(
   return withStoreTimeout(
     client,
     `${layout.title}: cancel`,
-    async ({ signal }) => {
-      while (true) {
-        const { location } = await locate(context, id, { signal });
+    (wait) =>
+      editJob<CancelledJob | undefined>(context, id, wait, async ({ location }) => {
         if (!(isUnfinished(location) ? location.body : location.nextRun)) return undefined;
-        const isDone = await cancelAt(context, location, signal).catch((error: unknown) => {
+        const isDone = await cancelAt(context, location, wait.signal).catch((error: unknown) => {
           if (!isConclaveError(error, 'NOT_FOUND')) throw error;
           retention.forget(); // either the retention lease or this session's lease is gone
           return false;
         });
-        if (!isDone) continue;
+        if (!isDone) return conflict;
         const group = isUnfinished(location) ? location.routing.group : undefined;
         return { state: location.state === 'running' ? 'running' : 'waiting', group };
-      }
-    },
+      }),
     abort,
   );
 }

@@ -2,7 +2,7 @@ import type { AbortOptions } from '../../base/abort-options.js';
 import { checkOptions } from '../../base/wait.js';
 import { writeValidatedInOrder } from '../../core/commit/write-in-order.js';
 import type { QueueContext } from '../model/context.js';
-import { locate } from '../model/locate.js';
+import { conflict, editJob } from '../model/edit.js';
 import { isWaiting } from '../model/location.js';
 import { type CheckedQueueOptions, checkEnqueueOptions, type EnqueueOptions } from '../model/options.js';
 import { maxValueBytes, snapshotValue } from '../model/prepare-job.js';
@@ -34,7 +34,7 @@ export async function changeJob(
       ? undefined
       : snapshotValue(options, value, maxValueBytes, { call: what, what: `${what}: value` });
   const call = { key: layout.job(id), what, validate, signal: abort };
-  return writeValidatedInOrder(client, call, async (snapshot, { signal }) => {
+  return writeValidatedInOrder(client, call, async (snapshot, wait) => {
     const update = {
       ...(snapshot && { value: snapshot.value }),
       ...(priority !== undefined && { priority }),
@@ -45,12 +45,11 @@ export async function changeJob(
       delayMs,
       ...(Object.keys(update).length > 0 && { update }),
     } as const;
-    while (true) {
-      const { location, revision } = await locate(context, id, { signal });
+    return editJob(context, id, wait, async ({ location, revision }) => {
       if (!isWaiting(location) || !location.body || location.modRevision === 0n) return undefined;
       const routing = { ...location.routing, ...update };
-      const groups = await rewriteWaiting(context, { location, revision }, { ...rewrite, routing }, signal);
-      if (groups) return groups;
-    }
+      const found = { location, revision };
+      return (await rewriteWaiting(context, found, { ...rewrite, routing }, wait.signal)) ?? conflict;
+    });
   });
 }

@@ -225,6 +225,11 @@ export class QueueLayout {
     return `${this.prefix}place/${encodeName(id)}`;
   }
 
+  /** Returns the prefix of the turns of calls that contend for a job. See `editJob`. */
+  turnsOf(id: string): string {
+    return `${this.prefix}turn/${encodeName(id)}/`;
+  }
+
   /** Returns the key that marks a running job as canceled. */
   cancelOf(id: string): string {
     return `${this.prefix}cancel/${encodeName(id)}`;

@@ -33,37 +33,41 @@ export interface LocateContext extends Pick<QueueContext, 'layout'> {
  * Finds a job at one revision, with its body and its pending next run. Costs one read, or two for a job that
  * is ready, grouped or delayed.
  *
+ * @param options `also` is a further read for the same request, of which the result has the first key
  * @throws TypeError or RangeError for an invalid id, before any I/O
  * @throws ConflictError if a newer version of Conclave wrote the job
  */
 export async function locate(
   context: LocateContext,
   id: string,
-  options: { readonly signal?: AbortSignal } = {},
-): Promise<AtRevision<JobLocation>> {
+  options: { readonly signal?: AbortSignal; readonly also?: GetOp } = {},
+): Promise<AtRevision<JobLocation> & { readonly also: KeyValue | undefined }> {
   const { client, layout } = context;
+  const { signal, also } = options;
   const reads = [
     get(layout.job(id)),
     get(layout.placeOf(id)),
     get(layout.activeOf(id)),
     get(prefix(layout.claimsOf(id))),
     ...finishedReads(layout, id),
+    ...(also ? [also] : []),
   ];
   client.closing.throwIfAborted();
-  const { revision, results } = await readTogether(client.store, reads, options);
+  const { revision, results } = await readTogether(client.store, reads, { signal });
+  const read = { revision, also: also && results.at(-1)?.kvs[0] };
   const [body, pointer, active, claim, held] = results.map(({ kvs }) => kvs[0]);
-  if (!body) return { revision, location: finishedIn(id, results.slice(4)) };
+  if (!body) return { ...read, location: finishedIn(id, results.slice(4)) };
   const nextRun = nextRunIn(held);
-  if (active) return { revision, location: { ...withBody(runningAt(active, claim), body), nextRun } };
+  if (active) return { ...read, location: { ...withBody(runningAt(active, claim), body), nextRun } };
   // The key is unknown if another application overwrote the body.
   const key = (pointer ? toText(pointer.value) : bodyIn(body)?.place) ?? '';
-  if (!waitingAt(layout, key, undefined)) return { revision, location: { id, state: 'absent' } };
+  if (!waitingAt(layout, key, undefined)) return { ...read, location: { id, state: 'absent' } };
   try {
     const isHeld = key === layout.heldOf(id);
-    const kv = isHeld ? held : (await client.store.get(key, { ...options, revision })).kvs[0];
+    const kv = isHeld ? held : (await client.store.get(key, { signal, revision })).kvs[0];
     const waiting = waitingAt(layout, key, kv);
     return {
-      revision,
+      ...read,
       location: waiting ? { ...withBody(waiting, body), nextRun } : { id, state: 'absent' },
     };
   } catch (error) {

@@ -40,6 +40,8 @@ export interface NewBody extends Routing {
   readonly hasDependents?: true;
   /** The time of the first call in a series of replacements, from which `maxWaitMs` counts. */
   readonly debouncedAt?: number;
+  /** Set by `replace`. `arrival` is a revision, in decimal, that etcd reached before the call wrote this body. */
+  readonly replacement?: { readonly arrival: string; readonly hasDueTime: boolean };
   /** The producer's trace context, such as `traceparent`. */
   readonly trace?: Readonly<Record<string, string>>;
 }

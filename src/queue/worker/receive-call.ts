@@ -61,7 +61,7 @@ export function noteRetry({ wait, worker }: ReceiveCall, queue: string, cause: u
   }
   const text =
     'no job can be claimed while etcd is over quota (NOSPACE). Raise the quota, or compact and defragment ' +
-    'etcd (clear() and deadLetters.dropAll() still free space), then run "etcdctl alarm disarm". ' +
+    'etcd, then run "etcdctl alarm disarm". ' +
     'See "etcd is over quota" in docs/operations/runbooks.md.';
   wait.waitReason = `; ${text}`;
   worker?.onError(new ResourceExhaustedError(`${queue}: ${text}`, { cause }));

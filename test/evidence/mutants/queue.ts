@@ -16,6 +16,27 @@ export const queueMutants: readonly Mutant[] = [
     simulation: { workload: 'queue', size: 'micro', rule: 'I5' },
   },
   {
+    name: 'queue: a replace yields to an earlier call',
+    file: 'src/queue/enqueue/replace.ts',
+    find: 'arrival < Number(other.arrival) && ',
+    replace: '',
+    test: 'replace-after-change',
+  },
+  {
+    name: 'queue: a replace yields to a call that would have inherited its due time',
+    file: 'src/queue/enqueue/replace.ts',
+    find: 'job.runAt !== undefined && !other.hasDueTime',
+    replace: 'false',
+    test: 'replace-due-time',
+  },
+  {
+    name: 'queue: a replace yields to a revision of another cluster',
+    file: 'src/queue/enqueue/replace.ts',
+    find: ' && Number(other.arrival) < written',
+    replace: '',
+    test: 'replace-copied',
+  },
+  {
     name: 'queue: a producer trusts a revision that a restored etcd has not reached',
     file: 'src/queue/enqueue/enqueue-planner.ts',
     find: '[floors, sizeGuard, proofBy(witness)]',

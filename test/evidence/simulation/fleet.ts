@@ -12,6 +12,7 @@ import { StoredLimits } from '../history/limits/stored-limits.js';
 import type { Disturbance } from '../history/progress/bounds.js';
 import {
   checkProgress,
+  checkReplacements,
   type ProcessEvent,
   type ProgressEvent,
   type ProgressHistory,
@@ -20,7 +21,7 @@ import {
 import { textOf } from '../history/facts.js';
 import { type Entry, operationsOf, type Violation } from '../history/record.js';
 import { drawQueues, type FleetProcess, type QueueSpec } from '../workload/progress/process.js';
-import { runScript, runService } from '../workload/progress/programs.js';
+import { keepReplacing, runScript, runService } from '../workload/progress/programs.js';
 import { HistoryWriter } from '../workload/history-writer.js';
 import { Dump } from './dump.js';
 import type { Fault } from './faults.js';
@@ -37,6 +38,8 @@ export interface FleetOptions {
   readonly hasResyncs: boolean;
   /** Whether processes have the keep-alive thread. */
   readonly hasThreads: boolean;
+  /** Whether the services are at unequal distances from etcd, and all keep replacing one job. */
+  readonly hasContention: boolean;
   readonly maxJobMs: number;
 }
 
@@ -112,6 +115,7 @@ export class FleetRun {
     return {
       violations: [
         ...this.#errors,
+        ...checkReplacements(operationsOf(this.#entries), history),
         ...this.#queues.flatMap((queue) => [
           ...checkProgress(history, queue),
           ...this.#checkLimits(history, queue),
@@ -143,7 +147,9 @@ export class FleetRun {
   #start(slot: number): void {
     const generation = (this.#slots[slot]?.generation ?? -1) + 1;
     const peer = this.#world.peer({ name: `c${slot}.${generation}`, hasThread: this.#options.hasThreads });
-    const oneWayMs = [this.#roundTripMs / 4, this.#roundTripMs / 2] as const;
+    const isNear = this.#options.hasContention && slot > scriptSlots;
+    const roundTripMs = this.#roundTripMs / (isNear ? slot : 1);
+    const oneWayMs = [roundTripMs / 4, roundTripMs / 2] as const;
     this.#world.latency(peer, { requestMs: oneWayMs, replyMs: oneWayMs });
     this.#slots[slot] = { peer, generation };
     this.#runProgram(slot, this.#open(slot, peer, this.#random.split(1_000 * slot + generation))).then(
@@ -163,6 +169,8 @@ export class FleetRun {
     if (slot < scriptSlots)
       return after(random.between(0, this.#plan.lengthMs / 3)).then(() => runScript(process));
     await process.pause(random.between(0, 500));
+    if (this.#options.hasContention)
+      keepReplacing(process).catch((error: unknown) => this.#fail('error', error));
     return runService(
       process,
       this.#options.hasDeploys ? after(random.between(0, this.#plan.lengthMs / 2)) : never(),

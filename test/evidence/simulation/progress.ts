@@ -22,6 +22,7 @@ interface Conditions {
   readonly hasPoisonJobs?: true;
   readonly hasLimits?: true;
   readonly hasThreads?: true;
+  readonly hasContention?: true;
   readonly drawFaults?: (random: Random, scope: Scope) => Fault[];
 }
 
@@ -54,6 +55,13 @@ export const progressWorkloads: readonly FleetWorkload[] = [
   }),
   under('progress-threads', { ...absences, hasThreads: true, drawFaults: drawStall }),
   under('progress-denials', { ...absences, drawFaults: drawDenial }),
+  under('progress-debounce', {
+    ...shortRuns,
+    lengthMs: 1_500,
+    maxJobMs: 100,
+    deploys: 0,
+    hasContention: true,
+  }),
 ];
 
 function under(name: string, conditions: Conditions): FleetWorkload {
@@ -65,6 +73,7 @@ function under(name: string, conditions: Conditions): FleetWorkload {
     hasPoisonJobs = false,
     hasLimits = false,
     hasThreads = false,
+    hasContention = false,
     drawFaults,
   } = conditions;
   return {
@@ -97,7 +106,7 @@ function under(name: string, conditions: Conditions): FleetWorkload {
       return new FleetRun(
         world,
         { ...plan, seed },
-        { hasDeploys, hasResyncs, hasPoisonJobs, hasLimits, hasThreads, maxJobMs },
+        { hasDeploys, hasResyncs, hasPoisonJobs, hasLimits, hasThreads, hasContention, maxJobMs },
       ).run();
     },
   };

@@ -271,7 +271,7 @@ describe('a replaced job', () => {
     world.latency(slow, { requestMs: 100 });
     const replacing = slow.queue('q').enqueue('slow', options);
     await world.advance(350);
-    await fast.queue('q').enqueue('fast', options);
+    await fast.queue('q').change(id, { value: 'fast' });
 
     await world.run(replacing);
 

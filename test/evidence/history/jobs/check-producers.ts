@@ -62,12 +62,13 @@ function precedes(a: Operation, b: Operation): boolean {
   return (a.client === b.client ? a.invokedAt : a.returnedAt) < b.invokedAt;
 }
 
-/** Returns whether a concurrent later `replace` of the same process was stored instead. */
+/** Returns whether a `replace` that did not precede the call was stored instead, during the call. */
 function isCoalesced(history: JobHistory, call: Operation): boolean {
   const supersedes = (other: Operation): boolean =>
-    other.client === call.client &&
     other.input['id'] === call.input['id'] &&
-    precedes(call, other) &&
-    history.arrivalsOf(textOf(other.input, 'tag')).some(({ at }) => at < call.returnedAt);
+    !precedes(other, call) &&
+    history
+      .arrivalsOf(textOf(other.input, 'tag'))
+      .some(({ at }) => at > call.invokedAt && at < call.returnedAt);
   return isReplace(call) && history.calls('enqueue').filter(isReplace).some(supersedes);
 }

@@ -1,5 +1,5 @@
 import { type Defaults, StoredLimits } from '../limits/stored-limits.js';
-import type { Change, Violation } from '../record.js';
+import type { Change, Operation, Violation } from '../record.js';
 import {
   type Absence,
   boundMs,
@@ -87,6 +87,19 @@ export function checkProgress(history: ProgressHistory, queue: CheckedQueue): Vi
     for (let now = step.at; now < next.at; now += tickMs) checker.check(now);
   }
   return [...checker.violations].map(([rule, what]) => ({ rule, what }));
+}
+
+/** Checks that no contended `replace` fails or starves. @returns the first violation */
+export function checkReplacements(calls: readonly Operation[], timing: Timing): Violation[] {
+  return calls
+    .filter(({ call }) => call === 'debounce')
+    .map((call) => ({ ...call, ms: Math.round(call.returnedAt - call.invokedAt) }))
+    .filter(({ outcome, ms }) => outcome !== 'ok' || ms > boundMs(timing))
+    .slice(0, 1)
+    .map(({ id, error, ms }) => ({
+      rule: 'progress',
+      what: `${id} (replace): ${error ?? 'resolved'} after ${ms} ms`,
+    }));
 }
 
 function prefixOf({ namespace }: ProgressHistory, { name }: CheckedQueue): string {

@@ -88,6 +88,20 @@ export async function runScript(process: FleetProcess): Promise<void> {
   await conclave.close();
 }
 
+/** Replaces one job as fast as it can, with the same kind of options in every process. */
+export async function keepReplacing(process: FleetProcess): Promise<void> {
+  const spec = process.queues[0]!;
+  const actor = openQueueAsCli(process, spec);
+  const delay = process.queues.length === 1 && { delayMs: 100, maxWaitMs: 600 };
+  while (!process.signal.aborted) {
+    const value = actor.payload('replace');
+    await actor.call('debounce', {}, () =>
+      actor.queue.enqueue(value, { id: 'contended', replace: true, ...delay }),
+    );
+    await process.pause(actor.integer(0, 10));
+  }
+}
+
 function act(actor: Actor, process: FleetProcess): Promise<void> {
   return actor.pick(actor.limits && actor.withProbability(0.6) ? limitActions : actions)(actor, process);
 }

@@ -1,0 +1,88 @@
+import { toText } from '../../base/bytes.js';
+import { sleep } from '../../base/runtime.js';
+import type { Wait } from '../../base/wait.js';
+import { get, type GetOp, prefix } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
+import { readTogether } from '../../store/read/read-together.js';
+import { backoffMs, conflictBackoff } from '../../store/request/retry.js';
+import type { QueueContext } from './context.js';
+import type { QueueLayout } from './keys.js';
+import { type AtRevision, locate } from './locate.js';
+import type { JobLocation } from './location.js';
+
+/** The result of an attempt whose comparisons failed. */
+export const conflict: unique symbol = Symbol('conflict');
+
+const conflictsBeforeTurn = 2;
+const turnPollMs = 10;
+/** The longest that a stalled process can delay the edits of others. */
+const maxTurnMs = 1_000;
+
+/**
+ * Runs the compare-and-swap loop of `replace`, `change` and `cancel`.
+ *
+ * An attempt succeeds only if no other process edits the job during its round trips, so near processes would
+ * starve distant ones. A call that keeps losing therefore requests a turn, and other calls wait for it. Turns only
+ * provide fairness: the comparisons of each attempt keep it safe.
+ */
+export async function editJob<T>(
+  context: QueueContext,
+  id: string,
+  wait: Wait,
+  attempt: (found: AtRevision<JobLocation>, isRetry: boolean) => Promise<T | typeof conflict>,
+): Promise<T> {
+  const { client, layout } = context;
+  const { runtime, store } = client;
+  const { signal } = wait;
+  let ownTurn: string | undefined;
+  try {
+    for (let attempts = 1; ; attempts++) {
+      let found = await locate(context, id, { signal, also: firstTurn(layout, id) });
+      const hasWaited = await waitForTurns(context, { id, first: found.also, ownTurn }, wait);
+      if (hasWaited) found = await locate(context, id, { signal });
+      const result = await attempt(found, hasWaited || attempts > 1);
+      if (result !== conflict) return result;
+      if (attempts < conflictsBeforeTurn) continue;
+      wait.waitReason = `: job ${JSON.stringify(id)} was not as expected in ${attempts} attempts. Nothing was changed. Retry later. If this persists, check whether another application has overwritten the key ${layout.job(id)}.`;
+      if (ownTurn)
+        await sleep(runtime, backoffMs(runtime, attempts - conflictsBeforeTurn, conflictBackoff), { signal });
+      const key = (ownTurn ??= layout.turnsOf(id) + runtime.id().toString(16));
+      const requesting = wait
+        .race(client.session())
+        .then(({ leaseId }) => store.put(key, '', { lease: leaseId, signal }));
+      await requesting.catch(() => {}); // `cancel` must also work while etcd is over quota
+    }
+  } finally {
+    if (ownTurn) void store.remove(ownTurn).catch(() => {}); // if this fails, the next call deletes it
+  }
+}
+
+interface Turns {
+  readonly id: string;
+  readonly first: KeyValue | undefined;
+  readonly ownTurn: string | undefined;
+}
+
+/** Waits until no other call has an earlier turn, and deletes turns that last too long. @returns whether it waited */
+async function waitForTurns(
+  { client, layout }: QueueContext,
+  { id, first, ownTurn }: Turns,
+  wait: Wait,
+): Promise<boolean> {
+  const { runtime, store } = client;
+  const { signal } = wait;
+  let current: { readonly turn: bigint; readonly since: number } | undefined;
+  while (first && toText(first.key) !== ownTurn) {
+    wait.waitReason = `: other processes kept editing job ${JSON.stringify(id)}. Nothing was changed. Retry later.`;
+    if (current?.turn !== first.createRevision)
+      current = { turn: first.createRevision, since: runtime.now() };
+    if (runtime.now() - current.since >= maxTurnMs) await store.remove(first.key, { signal }).catch(() => {});
+    await sleep(runtime, turnPollMs, { signal });
+    first = (await readTogether(store, [firstTurn(layout, id)], { signal })).results[0].kvs[0];
+  }
+  return current !== undefined;
+}
+
+function firstTurn(layout: QueueLayout, id: string): GetOp {
+  return get(prefix(layout.turnsOf(id)), { sort: ['create', 'ascend'], limit: 1 });
+}
