@@ -55,6 +55,15 @@ describe('conclave queue push', () => {
     expect(await queue.inspect()).toMatchObject({ ready: 0 });
   });
 
+  it('enqueues a finished id again with --reuse-id', async () => {
+    await queue.enqueue('first', { id: 'reused' });
+    await (await queue.receive()).ack();
+    expect((await run('push', 'second', '--reuse-id')).stderr).toContain('--reuse-id requires --id');
+    const again = await run('push', 'second', '--id', 'reused', '--reuse-id', '--json');
+    expect(again).toEqual({ status: 0, stdout: '{"id":"reused","created":true}\n', stderr: '' });
+    await (await queue.receive()).ack();
+  });
+
   it('enqueues a job for each line of stdin, in order, and prints the count', async () => {
     const lines = Array.from({ length: 100 }, (_, i) => `line ${i}`);
     const ended = await start('push', '-').feed(`${lines.join('\n')}\n\nlast`).ended;

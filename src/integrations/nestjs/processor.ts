@@ -6,8 +6,8 @@ import { decoratorText, handlerDecorator } from './handler.js';
 
 export interface ProcessorOptions extends Pick<WorkOptions, 'concurrency' | 'prefetch' | 'rate'> {
   /**
-   * The options for `conclave.queue`, such as `schema` or `timeoutMs`. `attempts`, `backoff` and `maxSize`
-   * apply when a job is enqueued, so they only cause a warning here.
+   * The options for `conclave.queue`, such as `schema` or `timeoutMs`. `attempts`, `backoff`, `maxSize` and
+   * `reuseId` apply when a job is enqueued, so they only cause a warning here.
    */
   readonly queue?: QueueOptions | TypedQueueOptions | undefined;
 }
@@ -16,7 +16,7 @@ export interface ProcessorOptions extends Pick<WorkOptions, 'concurrency' | 'pre
  * The queue options that only `enqueue` reads. A worker cannot apply `attempts` and `backoff` as defaults,
  * because a stored job does not record whether its producer chose its values.
  */
-const producerOptions = ['attempts', 'backoff', 'maxSize'] as const;
+const producerOptions = ['attempts', 'backoff', 'maxSize', 'reuseId'] as const;
 
 /**
  * Calls a method with the `Delivery` of each job in a queue, as `queue.work` does. The return value becomes

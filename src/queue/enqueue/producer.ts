@@ -62,8 +62,9 @@ export class Producer {
    *
    * @throws synchronously or as a rejection
    */
-  enqueue(jobs: readonly JobInput[], call: SendOptions = {}): Promise<readonly Enqueued[]> {
+  enqueue(inputs: readonly JobInput[], call: SendOptions = {}): Promise<readonly Enqueued[]> {
     const context = this.#context;
+    const jobs = this.#options.reuseId ? inputs.map(reusingId) : inputs;
     const prepared = this.#options.schema
       ? Promise.all(jobs.map(([value, options]) => prepareJob(context, this.#options, value, options)))
       : jobs.map(([value, options]) => prepareWithoutSchema(context, this.#options, value, options));
@@ -166,6 +167,12 @@ export class Producer {
     });
     return { earlier, end };
   }
+}
+
+/** Applies the queue's `reuseId` to a job that is not validated yet. */
+function reusingId([value, options]: JobInput): JobInput {
+  const applies = (options as typeof options | null)?.id !== undefined && options.reuseId === undefined;
+  return [value, applies ? { ...options, reuseId: true } : options];
 }
 
 interface Submission {

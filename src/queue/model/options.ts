@@ -24,6 +24,13 @@ export interface QueueOptions<Schema extends StandardSchema = StandardSchema> {
   /** The exponential backoff between attempts. `enqueue` can override it. */
   readonly backoff?: Backoff | undefined;
   /**
+   * The default of `EnqueueOptions.reuseId` for the jobs of `enqueue` and `enqueueAll` that have an id. Flows,
+   * `next` jobs, schedules and the outbox ignore it, because they rely on a repeated id having no effect.
+   *
+   * @default false
+   */
+  readonly reuseId?: boolean | undefined;
+  /**
    * The timeout of each attempt, in milliseconds. When it expires, `delivery.signal` aborts, the attempt
    * fails, and the job's group continues, even if the handler keeps running. It applies to the jobs that this
    * process runs. `enqueue` can override it.
@@ -98,7 +105,7 @@ export interface EnqueueOptions<Id extends JobId = string> {
    * dead-letter job with that id. While a job with this id is waiting or running, nothing is enqueued.
    * Requires `id`.
    *
-   * @default false
+   * @default the queue's `reuseId` in `enqueue` and `enqueueAll`, and otherwise false
    */
   readonly reuseId?: boolean | undefined;
   /**
@@ -181,6 +188,7 @@ export type CheckedQueueOptions = WithDefaults<Omit<QueueOptions, 'schema' | 'ba
 const queueOptionNames = [
   'schema',
   'types',
+  'reuseId',
   'attempts',
   'backoff',
   'timeoutMs',
@@ -212,6 +220,8 @@ export function checkQueueOptions(options: AnyQueueOptions, what: string): Check
     );
   if (typeof strictGroupOrder !== 'boolean')
     throw new TypeError(`${what}: strictGroupOrder must be true or false`);
+  const { reuseId = false } = options;
+  if (typeof reuseId !== 'boolean') throw new TypeError(`${what}: reuseId must be true or false`);
   if (strictGroupOrder && groupConcurrency !== 1)
     throw new RangeError(
       `${what}: strictGroupOrder requires a groupConcurrency of 1, got ${groupConcurrency}. Jobs that run concurrently have no order.`,
@@ -219,6 +229,7 @@ export function checkQueueOptions(options: AnyQueueOptions, what: string): Check
   return {
     schema,
     types: options.types,
+    reuseId,
     strictGroupOrder,
     attempts: checkIntegerRange(attempts, `${what}: attempts`),
     backoff: checkBackoff(options.backoff ?? {}, defaultBackoff, what),

@@ -428,12 +428,14 @@ function handlers(): void {
   it('warn once of queue options that apply only to enqueue', async () => {
     const warnings = collectWarnings();
     const Invoices = service([
-      Processor('invoices', { queue: { attempts: 7, backoff: { minMs: 50 }, maxSize: 9 } }),
+      Processor('invoices', { queue: { attempts: 7, backoff: { minMs: 50 }, maxSize: 9, reuseId: true } }),
     ]);
     await start(Invoices, service([Processor('mails', { queue: { timeoutMs: 5_000 } })]));
     await start(Invoices);
     expect(warnings).toEqual([
-      expect.stringMatching(mentioning('@Processor("invoices")', 'attempts: 7', 'minMs: 50', 'maxSize: 9')),
+      expect.stringMatching(
+        mentioning('@Processor("invoices")', 'attempts: 7', 'minMs: 50', 'maxSize: 9', 'reuseId'),
+      ),
     ]);
   });
 

@@ -35,6 +35,10 @@ the ID of each job. On failure, reports on stderr how many jobs were enqueued.`,
       description:
         'deduplicate by this job ID until an hour after the job finishes; a duplicate is skipped and reported on stderr',
     },
+    'reuse-id': {
+      description:
+        'with --id, enqueue the job even if one with this ID has finished or is in the dead-letter queue',
+    },
     priority: {
       value: 'N',
       description: 'priority from 0 to 9; higher priorities run first (default 0)',
@@ -48,7 +52,8 @@ the ID of each job. On failure, reports on stderr how many jobs were enqueued.`,
     group: { value: 'G', description: 'job group, such as a tenant; by default, its jobs run one at a time' },
     attempts: { value: 'N', description: 'maximum number of attempts (default 3)', parse: parseCount },
   },
-  prepare({ operands: [name, given], options: { as, delay, ...others } }) {
+  prepare({ operands: [name, given], options: { as, delay, 'reuse-id': reuseId, ...others } }) {
+    if (reuseId && others.id === undefined) throw usageError('--reuse-id requires --id');
     // With a VALUE, stdin usually belongs to a surrounding `while read` loop.
     if (given === undefined && isStdinRedirected())
       warn(
@@ -72,7 +77,7 @@ the ID of each job. On failure, reports on stderr how many jobs were enqueued.`,
       name,
       /** The job value, or `undefined` to read one job from each line of stdin. */
       value: text === '-' ? undefined : read(text, 'VALUE'),
-      jobFor: { read, options: defined({ ...others, delayMs: delay }) },
+      jobFor: { read, options: defined({ ...others, reuseId, delayMs: delay }) },
     };
   },
   statuses: { 65: 'stdin is not valid UTF-8' },
@@ -88,8 +93,8 @@ the ID of each job. On failure, reports on stderr how many jobs were enqueued.`,
 const duplicateMessages: Readonly<Record<NonNullable<Enqueued['reason']>, string>> = {
   waiting: 'a job with this ID is already waiting',
   running: 'a job with this ID is already running',
-  dead: 'a job with this ID is in the dead-letter queue. Retry or drop that job',
-  ended: 'a job with this ID finished recently',
+  dead: 'a job with this ID is in the dead-letter queue. Retry or drop that job, or pass --reuse-id',
+  ended: 'a job with this ID finished recently. To run it again, pass --reuse-id',
 };
 
 function looksLikeObject(text: string): boolean {
