@@ -78,8 +78,8 @@ function under(name: string, conditions: Conditions): FleetWorkload {
   } = conditions;
   return {
     name,
-    weight: 4,
-    sometimes: workerKinds.map((kind) => `${kind} start`),
+    weight: hasContention ? 20 : 4,
+    sometimes: hasContention ? [] : workerKinds.map((kind) => `${kind} start`),
     draw: (size, seed) => {
       const random = new Random(seed ^ hashOf(`${name} ${size}`));
       // With more than six idle workers, some of them do not watch the jobs.
