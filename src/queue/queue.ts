@@ -144,7 +144,8 @@ export class Queue<T = unknown, Result = unknown> {
     const layout = new QueueLayout(client.namespace, name);
     this.#client = client;
     this.#options = checkQueueOptions(options, layout.title);
-    this.#context = { client, layout, retention: Retention.of(client, this.#options.keepMs) };
+    const { keepMs, keepDeadMs } = this.#options;
+    this.#context = { client, layout, retention: Retention.of(client, keepMs), keepDeadMs };
     this.#groups = new GroupPromotion(this.#context, this.#options);
     this.#limits = new LimitControl(this.#context, (group) => this.#groups.promote(group, 'recheck'));
     const onGroup = (group: string | undefined): void => this.#afterWrite(group);
@@ -766,8 +767,8 @@ export class Queue<T = unknown, Result = unknown> {
    * is reported as canceled.
    *
    * @typeParam Expected the type of the result, for a queue that does not declare it
-   * @throws NotFoundError if the job was never enqueued or finished more than `keepMs` ago, or if it finished
-   *   while etcd could not be watched and its outcome was not retained
+   * @throws NotFoundError if the job was never enqueued or its outcome has expired (`keepMs`, `keepDeadMs`), or
+   *   if it finished while etcd could not be watched and its outcome was not retained
    * @throws WaitTimeoutError, the signal's reason, ClosedError, AuthError
    */
   async waitFor<Expected extends Json<Expected>>(

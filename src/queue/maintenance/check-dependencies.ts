@@ -1,7 +1,9 @@
+import { toText } from '../../base/bytes.js';
 import { chunks } from '../../base/chunks.js';
-import { finishedAt, finishedWithin } from '../model/history.js';
-import { locate } from '../model/locate.js';
+import { get, prefix } from '../../store/model/operations.js';
+import { finishedAt, finishedWithin, readHistory } from '../model/history.js';
 import { maxStatusReads, type DependencyStatus, readStatuses } from '../model/dependencies.js';
+import { deadIn, type DeadRecord } from '../model/records.js';
 import type { State } from '../model/state.js';
 import type { Deletion, DependentJob } from './dependency-graph.js';
 import { skipBadJob } from './move-jobs.js';
@@ -12,6 +14,8 @@ export interface DependencyFailure {
   /** The dependency that caused it. */
   readonly cause?: string;
   readonly error: string;
+  /** The setting with which that dependency died, if it is known. */
+  readonly keepDeadMs?: number | undefined;
 }
 
 /** The most characters that a dependent quotes from an error, which would otherwise grow along a chain. */
@@ -25,6 +29,8 @@ export class DependencyCheck {
   readonly #statuses = new Map<string, DependencyStatus>();
   readonly #histories = new Map<string, Promise<State | undefined>>();
   readonly #errors = new Map<string, Promise<string>>();
+  readonly #notes = new Map<string, Promise<ReadonlySet<string>>>();
+  readonly #keepDeadMs = new Map<string, number | undefined>();
 
   /** @param deletions undefined if the caller does not watch them */
   constructor(context: MaintenanceContext, deletions: ReadonlyMap<string, Deletion> | undefined) {
@@ -51,6 +57,7 @@ export class DependencyCheck {
           this.failed.set(job, {
             cause: id,
             error: `the job depends on ${JSON.stringify(id)}, which ${verdict}`,
+            keepDeadMs: this.#keepDeadMs.get(id),
           });
       }
     }
@@ -70,34 +77,65 @@ export class DependencyCheck {
       const fails =
         failsAfter === undefined ? ifFailed === 'fail' : failsAfter !== String(outcome.modRevision);
       if (!fails) return false;
-      return `failed permanently: ${await cached(this.#errors, id, () => this.#errorOf(id))}`;
+      return `failed permanently: ${await cached(this.#errors, id, () => this.#errorOf(id, status.revision))}`;
     }
     // An outcome that is no longer retained does not undo a note, unless the job has finished again since.
-    if (outcome.state === 'absent' && job.satisfied.has(id) && !this.#deletions?.has(id)) return true;
+    if (outcome.state === 'absent' && job.satisfied.has(id) && !this.#deletions?.has(id)) {
+      if (!status.mayHaveExpired || (await this.#hasNote(job, id))) return true;
+    }
     const state =
       outcome.state === 'absent'
-        ? await cached(this.#histories, id, () => this.#pastState(job, id, status.revision))
+        ? await cached(this.#histories, id, () => this.#pastState(job, id, status))
         : outcome.state;
     // The process that watched the job finish may know better, so only that process fails the dependent.
     if (outcome.state === 'absent' && !this.#deletions) return state === 'completed';
     if (state === 'cancelled') return 'was canceled';
     if (state === 'dead') return 'failed permanently and was dropped';
+    if (state === undefined && status.mayHaveExpired)
+      return 'is gone: its dead letter or its outcome was dropped (keepDeadMs, keepMs). Enqueue the flow again with reuseId.';
     if (state === 'completed' || job.satisfied.has(id)) return true;
     return "finished, but its outcome was not retained. Increase the queue's keepMs.";
   }
 
-  /** Returns how a job finished, according to etcd's history. */
-  async #pastState(job: DependentJob, id: string, to: bigint): Promise<State | undefined> {
-    const context = this.#context;
-    const { revision = job.createRevision, wasDead } = this.#deletions?.get(id) ?? {};
-    if (wasDead === false) return (await finishedAt(context, id, revision, context.signal))?.state;
-    const past = await finishedWithin(context, id, { from: revision, to }, context.signal);
-    return past?.state ?? (wasDead && 'dead');
+  /** Reads the note again, because `retractNotes` may have deleted it while the watches were behind. */
+  async #hasNote({ location }: DependentJob, id: string): Promise<boolean> {
+    const { client, layout, signal } = this.#context;
+    const notes = await cached(this.#notes, location.id, async () => {
+      const { kvs } = await client.store.get(prefix(layout.endedFor(location.id)), {
+        keysOnly: true,
+        signal,
+      });
+      return new Set(kvs.map(({ key }) => toText(key)));
+    });
+    return notes.has(layout.noteOf(location.id, id));
   }
 
-  async #errorOf(id: string): Promise<string> {
-    const { location } = await locate(this.#context, id, { signal: this.#context.signal });
-    const letter = location.state === 'dead' ? location.letter : undefined;
+  /** Returns how a job finished, according to etcd's history. */
+  async #pastState(job: DependentJob, id: string, status: DependencyStatus): Promise<State | undefined> {
+    const context = this.#context;
+    const { revision = job.createRevision, wasDead } = this.#deletions?.get(id) ?? {};
+    const past = await (wasDead === false
+      ? finishedAt(context, id, revision, context.signal)
+      : finishedWithin(context, id, { from: revision, to: status.revision }, context.signal));
+    if (past?.state === 'dead') this.#keepDeadMs.set(id, past.letter?.keepDeadMs);
+    else if (status.mayHaveExpired && wasDead && !past)
+      this.#keepDeadMs.set(id, (await this.#letterAt(id, revision - 1n))?.keepDeadMs);
+    // The history shows one run. A later one may have died and expired unnoticed.
+    if (status.mayHaveExpired && past?.state === 'completed') return undefined;
+    return past?.state ?? (wasDead ? 'dead' : undefined);
+  }
+
+  /** Reads the current dead letter instead if the revision is compacted. */
+  async #letterAt(id: string, revision: bigint): Promise<DeadRecord | undefined> {
+    const { client, layout, signal } = this.#context;
+    const past = await readHistory(this.#context, [get(layout.deadOf(id), { revision })], signal);
+    const [kv] = (past?.[0] ?? (await client.store.get(layout.deadOf(id), { signal }))).kvs;
+    return kv && deadIn(kv);
+  }
+
+  async #errorOf(id: string, revision: bigint): Promise<string> {
+    const letter = await this.#letterAt(id, revision);
+    this.#keepDeadMs.set(id, letter?.keepDeadMs ?? Infinity);
     const error = letter?.record.error ?? letter?.reason ?? 'unreadable';
     return error.length > maxQuoted ? `...${error.slice(-maxQuoted)}` : error; // The root cause comes last.
   }

@@ -5,10 +5,13 @@ import type { KeyValue } from '../../store/model/results.js';
 import { ReadPacer } from '../../store/read/read-pacer.js';
 import { readInBatches } from '../../store/read/read-together.js';
 import { type Move, type Sized, splitForTransactions } from '../model/batch.js';
+import { DeadRetention, dropUnlessKept, retractNotes } from '../model/dead-retention.js';
 import { floorsIn, lanesOf, type LanePosition, readFloors } from '../model/floors.js';
 import type { QueueLayout } from '../model/keys.js';
 import { type RunningLocation, type WaitingLocation, withBody } from '../model/location.js';
 import type { Routing } from '../model/records.js';
+import { isKeepMs } from '../model/retention.js';
+import type { DeadExpiry } from '../model/target.js';
 import { transition } from '../model/transition.js';
 import { ifReadable } from '../model/if-readable.js';
 import { type MaintenanceContext, reportRetry } from './reconcile.js';
@@ -17,7 +20,9 @@ import { type MaintenanceContext, reportRetry } from './reconcile.js';
 export interface PlannedMove extends Sized {
   /** Set if the job may enter a lane. Otherwise the position is meaningless. */
   readonly routing?: Routing;
-  readonly build: (position: LanePosition) => Move;
+  /** Set if the job becomes a dead letter that expires. `build` then gets the expiry. */
+  readonly keepDeadMs?: number | undefined;
+  readonly build: (position: LanePosition, expiry?: DeadExpiry) => Move;
   /** Called when etcd has confirmed that the move was applied. */
   readonly onApplied?: (() => void) | undefined;
 }
@@ -51,25 +56,36 @@ export async function moveJobs(
       }
     }
   };
+  await retractNotes(
+    context,
+    moves.flatMap(({ id, keepDeadMs }) => (isKeepMs(keepDeadMs) ? [id] : [])),
+  );
   for (const batch of splitForTransactions(moves)) await commitOrSplit(batch);
   return conflicts;
 }
 
 /** @returns whether each move was applied, or nothing if a floor changed */
 async function commit(
-  { client: { store }, layout, signal }: MaintenanceContext,
+  context: MaintenanceContext,
   batch: readonly PlannedMove[],
 ): Promise<readonly boolean[]> {
+  const { client, layout, signal } = context;
+  const { store } = client;
+  const retentions = batch.map(({ keepDeadMs }) => DeadRetention.of(context, keepDeadMs));
+  const expiries = await Promise.all(retentions.map(async (retention) => retention?.expiry()));
   const lanes = lanesOf(
     layout,
     batch.flatMap(({ routing }) => routing ?? []),
   );
   const floors = lanes.length > 0 ? await readFloors(store, lanes, { signal }) : floorsIn([], [], 0n);
-  const moves = batch.map(({ build }, i) => txn(build(floors.at(i))));
-  const { responses } = await store.commitAlone(
-    { if: floors.if, then: [...floors.then, ...moves] },
-    { signal },
-  );
+  const moves = batch.map(({ build }, i) => txn(build(floors.at(i), expiries[i])));
+  const { responses } = await store
+    .commitAlone({ if: floors.if, then: [...floors.then, ...moves] }, { signal })
+    .catch((error: unknown) => {
+      if (isConclaveError(error, 'NOT_FOUND')) for (const retention of retentions) retention?.forget();
+      throw error;
+    });
+  await Promise.all(batch.map(({ id }, i) => dropUnlessKept(context, id, expiries[i])));
   return responses.flatMap((response) => (response.kind === 'txn' ? [response.succeeded] : []));
 }
 

@@ -84,7 +84,7 @@ async function rescue(
     if (recovery) moves.push(moveOf(context, { ...job, cancelRevision }, recovery, lease));
   }
   const conflicts = await moveJobs(context, moves).catch((error: unknown) => {
-    if (isConclaveError(error, 'NOT_FOUND')) retention.forget(); // These moves use no other lease.
+    if (isConclaveError(error, 'NOT_FOUND')) retention.forget();
     throw error;
   });
   client.runtime.probe('queue.reclaimed');
@@ -102,7 +102,7 @@ function moveOf(
   const { holder, groupConcurrency } = record;
   const at = context.client.runtime.wallNow();
   const text = `its worker ${holder ? `${holder.name} ` : ''}was lost`;
-  const build: PlannedMove['build'] = (position) => {
+  const build: PlannedMove['build'] = (position, expiry) => {
     if (!body) return discard(layout, from);
     if (from.cancelRevision)
       return transition(layout, { cause: 'stop', from, to: { kind: 'cancelled', at, lease } });
@@ -113,7 +113,7 @@ function moveOf(
     return transition(layout, {
       cause: 'crash',
       from,
-      to: isDead ? { kind: 'dead', reason: 'crashed', at } : waiting,
+      to: isDead ? { kind: 'dead', reason: 'crashed', at, expiry } : waiting,
       losses,
       failure: { at, error: text },
     });
@@ -127,5 +127,6 @@ function moveOf(
     reportFailedAttempt(context, { id, attempt: attemptOf(record), error });
     if (isDead) reportDeadLetter(context, { id, reason: 'crashed', error });
   };
-  return { id, bytes: bytesOf(record, isDead && body), routing, build, onApplied };
+  const keepDeadMs = isDead ? record.keepDeadMs : undefined;
+  return { id, bytes: bytesOf(record, isDead && body), routing, keepDeadMs, build, onApplied };
 }

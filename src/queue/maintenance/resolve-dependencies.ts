@@ -6,6 +6,7 @@ import { scan } from '../../store/read/scan.js';
 import { combineMoves, type Move } from '../model/batch.js';
 import { idIn } from '../model/lane.js';
 import { isFinished } from '../model/dependencies.js';
+import type { WaitingLocation } from '../model/location.js';
 import type { HeldRecord } from '../model/records.js';
 import { whenDue } from '../model/target.js';
 import { reportDeadLetter } from '../model/job-failures.js';
@@ -183,23 +184,30 @@ async function failDependents(
   for (const chunk of chunks([...failed], bodiesPerRead)) {
     const jobs = await withBodies(
       context,
-      chunk.map(([{ location }, failure]) => ({ ...location, failure })),
+      chunk.map(([job, failure]) => ({ ...withSatisfied(job), failure })),
     );
-    const moves = jobs.map(({ failure: { cause, error }, ...from }) => {
-      const build = (): Move => {
+    const moves = jobs.map(({ failure: { cause, error, keepDeadMs = context.keepDeadMs }, ...from }) => {
+      const build: PlannedMove['build'] = (_, expiry) => {
         if (!from.body) return discard(layout, from);
-        const to = { kind: 'dead', reason: 'failed', at: client.runtime.wallNow() } as const;
+        const to = { kind: 'dead', reason: 'failed', at: client.runtime.wallNow(), expiry } as const;
         const wasNotRetried = { if: cause === undefined ? [] : isFinished(layout, cause), then: [] };
         return combineMoves([wasNotRetried, transition(layout, { cause: 'failDependent', from, to, error })]);
       };
       const onApplied = (): void => {
         if (from.body) reportDeadLetter(context, { id: from.id, reason: 'failed', dependency: cause });
       };
-      return { id: from.id, bytes: bytesOf(from.record, from.body, error), build, onApplied };
+      return { id: from.id, bytes: bytesOf(from.record, from.body, error), keepDeadMs, build, onApplied };
     });
     conflicts.push(...(await moveJobs(context, moves)));
   }
   return conflicts;
+}
+
+/** Copies a job's notes into its record, because its dead letter outlasts them. */
+function withSatisfied({ location, after, satisfied }: DependentJob): WaitingLocation {
+  if (satisfied.size === 0) return location;
+  const bits = [...after.keys()].map((id) => Number(satisfied.has(id))).join('');
+  return { ...location, record: { ...location.record, satisfied: bits } };
 }
 
 /**

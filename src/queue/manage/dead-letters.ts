@@ -25,7 +25,7 @@ import { idIn } from '../model/lane.js';
 import { deadAt, type DeadLocation } from '../model/location.js';
 import { groupToChange } from '../model/options.js';
 import { overheadBytes } from '../model/prepare-job.js';
-import type { Dependency } from '../model/records.js';
+import { type Dependency, freshRecord, type JobRecord } from '../model/records.js';
 import type { JobTarget } from '../model/target.js';
 import { transition } from '../model/transition.js';
 import { type DeadLetter, type DeadLetterOf, letterIn } from '../read/dead-letter.js';
@@ -49,7 +49,8 @@ const dependenciesPerRead = 40;
 
 /**
  * The dead-letter queue, which holds the jobs that failed permanently. A job stays here until it is retried
- * or dropped. Until then, enqueueing its id again has no effect, unless you pass `reuseId` or `replace`.
+ * or dropped, or for `keepDeadMs`. Until then, enqueueing its id again has no effect, unless you pass `reuseId`
+ * or `replace`.
  *
  * Guarantees: `retry` and `drop` take effect at most once, even if a response is lost. If several processes
  * call them concurrently for the same job, one of them gets `true`. A delayed duplicate request has no
@@ -108,7 +109,8 @@ export class DeadLetters<Input = unknown> {
   /**
    * Moves a job back to the queue, behind the waiting jobs of its priority and without `expiresAt`. Its attempt
    * count restarts at 1 and its previous `errors` are discarded, but its completed steps are kept. If the job
-   * has dependencies, it waits for those that are still in the queue or in the dead-letter queue.
+   * has dependencies, it waits for those that are still in the queue or in the dead-letter queue. If dead letters
+   * expire (`keepDeadMs`), a dependency that is gone without having completed dead-letters the job again.
    *
    * @returns false if there is no such dead-letter job
    * @throws ConflictError if the job is unreadable
@@ -243,7 +245,7 @@ export class DeadLetters<Input = unknown> {
     const floors = await readFloors(client.store, lanesOf(layout, bodies), { signal });
     const moves = [];
     for (const [index, from] of jobs.entries()) {
-      const after = await this.#unresolved(from.letter?.record.after ?? [], signal);
+      const after = await this.#unresolved(from.letter?.record ?? freshRecord, signal);
       const to: JobTarget =
         after.length > 0
           ? { kind: 'held', after, runAt: undefined, index }
@@ -261,20 +263,27 @@ export class DeadLetters<Input = unknown> {
 
   /**
    * Returns the dependencies that a retried job must wait for: those that are unfinished or dead. A dead one may
-   * be retried next, so its current dead letter must not fail the job again.
+   * be retried next, so its current dead letter must not fail the job again. A missing one counts as waived by an
+   * operator, unless it may have expired.
    */
-  async #unresolved(after: readonly Dependency[], signal: AbortSignal): Promise<readonly Dependency[]> {
+  async #unresolved(
+    { after = [], satisfied = '' }: JobRecord,
+    signal: AbortSignal,
+  ): Promise<readonly Dependency[]> {
     const { client, layout } = this.#context;
     const unresolved: Dependency[] = [];
+    const wasSatisfied = new Set(after.flatMap(({ id }, i) => (satisfied[i] === '1' ? [id] : [])));
     for (const some of chunks(after, dependenciesPerRead)) {
       const keys = some.flatMap(({ id }) => [layout.job(id), layout.heldOf(id), layout.deadOf(id)]);
-      const reads = keys.map((key) => get(key, { keysOnly: true }));
+      const reads = [...keys, layout.deadExpires].map((key) => get(key, { keysOnly: true }));
       const { results } = await readTogether(client.store, reads, { signal });
+      const mayHaveExpired = results.at(-1)?.kvs[0] !== undefined;
       for (const [i, { id, ifFailed, failsAfter }] of some.entries()) {
         const [body, nextRun, dead] = results.slice(3 * i, 3 * i + 3).map(({ kvs }) => kvs[0]);
         const policy = failsAfter === undefined ? ifFailed : 'fail';
         if (dead && policy === 'fail') unresolved.push({ id, failsAfter: String(dead.modRevision) });
-        else if (body ?? nextRun ?? dead) unresolved.push(policy ? { id, ifFailed: policy } : { id });
+        else if (body ?? nextRun ?? dead ?? (mayHaveExpired && !wasSatisfied.has(id)))
+          unresolved.push(policy ? { id, ifFailed: policy } : { id });
       }
     }
     return unresolved;

@@ -7,4 +7,5 @@ export interface QueueContext {
   readonly client: ClientContext;
   readonly layout: QueueLayout;
   readonly retention: Retention;
+  readonly keepDeadMs: number;
 }

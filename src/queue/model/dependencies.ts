@@ -12,6 +12,8 @@ export interface DependencyStatus {
   readonly isQueued: boolean;
   /** The job is waiting or running, or it has a pending next run. */
   readonly isUnfinished: boolean;
+  /** Dead letters of this queue can expire, so an absent job may have died. */
+  readonly mayHaveExpired: boolean;
   /** How a finished job finished, or a ConflictError if a newer version of Conclave wrote its result. */
   readonly outcome:
     | { readonly state: 'dead'; readonly modRevision: bigint }
@@ -34,7 +36,9 @@ export async function readStatuses(
     ),
     get(layout.result(id)),
   ]);
-  const found = await new ReadPacer(client.store).readAll(reads, { signal });
+  // The marker comes last, because it is written before any dead letter that expires.
+  const found = await new ReadPacer(client.store).readAll([...reads, [get(layout.deadExpires)]], { signal });
+  const mayHaveExpired = found.at(-1)?.kvs[0] !== undefined;
   return new Map(
     ids.map((id, i) => {
       const { revision = 0n, kvs = [] } = found[i] ?? {};
@@ -42,10 +46,8 @@ export async function readStatuses(
       const outcome: DependencyStatus['outcome'] = dead
         ? { state: 'dead', modRevision: dead.modRevision }
         : ((result && withoutResult(result)) ?? { state: cancelled ? 'cancelled' : 'absent' });
-      return [
-        id,
-        { revision, isQueued: body !== undefined, isUnfinished: (body ?? held) !== undefined, outcome },
-      ];
+      const isUnfinished = (body ?? held) !== undefined;
+      return [id, { revision, isQueued: body !== undefined, isUnfinished, mayHaveExpired, outcome }];
     }),
   );
 }

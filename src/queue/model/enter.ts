@@ -247,9 +247,11 @@ class Mover {
     const { from, body = placeholderBody, record } = this.#job;
     if (to.kind === 'absent') return [];
     if (to.kind === 'dead') {
-      const after = from.state === 'held' && from.record.after;
-      const letter = { body, record: { ...record, ...(after && { after }) }, reason: to.reason, at: to.at };
-      return [put(layout.deadOf(this.#id), encodeDead(letter))];
+      const { after, satisfied } = from.state === 'held' ? from.record : freshRecord;
+      const dependencies = { ...(after && { after }), ...(satisfied && { satisfied }) };
+      const letter = { body, record: { ...record, ...dependencies }, reason: to.reason, at: to.at };
+      const { keepDeadMs, lease = 0n } = to.expiry ?? {};
+      return [put(layout.deadOf(this.#id), encodeDead({ ...letter, keepDeadMs }), { lease })];
     }
     const { kind, result, at, lease } = to;
     if (lease === undefined) return [];

@@ -53,11 +53,15 @@ export class QueueLayout {
   /** The running jobs and their claims. See `activeOf` and `claimsOf`. */
   readonly active: string;
   readonly dead: string;
+  /** A key for each lease of dead letters, so that maintenance finds the leases without reading the jobs. */
+  readonly deadLeases: string;
+  /** A key that exists once a job has died with `keepDeadMs`, so that a missing job may be an expired dead letter. */
+  readonly deadExpires: string;
   /** See `result`. */
   readonly results: string;
   /** See `cancelledOf`. */
   readonly cancelled: string;
-  /** The prefixes of all keys that have a lease from `Retention`. */
+  /** The prefixes whose keys show all leases from `Retention` that the queue uses. */
   readonly retained: readonly string[];
   /** A key that records how old the `retained` keys are. */
   readonly ages: string;
@@ -106,9 +110,11 @@ export class QueueLayout {
     this.ended = `${prefix}ended/`;
     this.active = `${prefix}active/`;
     this.dead = `${prefix}dead/`;
+    this.deadLeases = `${prefix}expiry/lease/`;
+    this.deadExpires = `${prefix}expiry/used`;
     this.results = `${prefix}result/`;
     this.cancelled = `${prefix}cancelled/`;
-    this.retained = [this.results, this.cancelled, this.interruptionOf('')];
+    this.retained = [this.deadLeases, this.results, this.cancelled, this.interruptionOf('')];
     this.ages = `${prefix}ages`;
     this.puts = `${prefix}puts`;
     this.groups = `${prefix}floor/group/`;

@@ -9,6 +9,7 @@ import { checkRate, type Rate } from '../../core/rate-tokens/rate.js';
 import { type JobId, toJobId } from './job-id.js';
 import { checkJobTypes, type JobTypes, schemaOfTypes } from './job-types.js';
 import type { Backoff } from './records.js';
+import { isKeepMs, maxKeepMs } from './retention.js';
 
 export interface QueueOptions<Schema extends StandardSchema = StandardSchema> {
   /**
@@ -83,6 +84,14 @@ export interface QueueOptions<Schema extends StandardSchema = StandardSchema> {
    * @default 3600000
    */
   readonly keepMs?: number | undefined;
+  /**
+   * How long to keep a dead-letter job, in milliseconds. Then it is dropped, its id is free, and the jobs that
+   * still wait for it are dead-lettered. It applies to the jobs that this process runs, and not to existing dead
+   * letters. Must be 0 (drop immediately), from 1000 to 100 years, or Infinity.
+   *
+   * @default Infinity
+   */
+  readonly keepDeadMs?: number | undefined;
 }
 
 /** The options of a queue that has several job types. */
@@ -199,10 +208,8 @@ const queueOptionNames = [
   'groupRate',
   'strictGroupOrder',
   'keepMs',
+  'keepDeadMs',
 ] satisfies (keyof AnyQueueOptions)[];
-
-/** 100 years, which is within the longest lease that etcd grants. */
-const maxKeepMs = 100 * 366 * 86_400_000;
 
 const noBackoff: Backoff = {};
 const defaultBackoff: WithDefaults<Backoff> = { minMs: 1_000, maxMs: 3_600_000 };
@@ -212,12 +219,8 @@ export function checkQueueOptions(options: AnyQueueOptions, what: string): Check
   checkOptions(options, queueOptionNames, what);
   const { attempts = 3, maxCrashes = 3, groupConcurrency = 1, strictGroupOrder = false } = options;
   const { timeoutMs = Infinity, maxSize = Infinity, maxRunning = Infinity, keepMs = 3_600_000 } = options;
+  const { keepDeadMs = Infinity } = options;
   const schema = schemaIn(options, what);
-  checkDuration(keepMs, `${what}: keepMs`);
-  if (keepMs > maxKeepMs || (keepMs > 0 && keepMs < 1_000))
-    throw new RangeError(
-      `${what}: keepMs must be 0, or from 1000 to ${maxKeepMs} (100 years), got ${keepMs}`,
-    );
   if (typeof strictGroupOrder !== 'boolean')
     throw new TypeError(`${what}: strictGroupOrder must be true or false`);
   const { reuseId = false } = options;
@@ -240,8 +243,14 @@ export function checkQueueOptions(options: AnyQueueOptions, what: string): Check
     groupConcurrency: checkIntegerRange(groupConcurrency, `${what}: groupConcurrency`),
     groupRate:
       options.groupRate === undefined ? undefined : checkRate(options.groupRate, `${what}: groupRate`),
-    keepMs,
+    keepMs: checkKeepMs(keepMs, `${what}: keepMs`),
+    keepDeadMs: keepDeadMs === Infinity ? keepDeadMs : checkKeepMs(keepDeadMs, `${what}: keepDeadMs`),
   };
+}
+
+function checkKeepMs(ms: number, what: string): number {
+  if (isKeepMs(checkDuration(ms, what))) return ms;
+  throw new RangeError(`${what} must be 0, or from 1000 to ${maxKeepMs} (100 years), got ${ms}`);
 }
 
 function schemaIn({ schema, types }: AnyQueueOptions, what: string): StandardSchema | undefined {

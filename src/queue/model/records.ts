@@ -77,6 +77,8 @@ export interface JobRecord {
   readonly delay?: DelayRecord;
   /** The dependencies of a held job, or of a job that was dead-lettered while it was held. */
   readonly after?: readonly Dependency[];
+  /** In a dead letter, a digit for each entry of `after`: 1 if it was satisfied. A list of ids might not fit. */
+  readonly satisfied?: string;
 }
 
 /** The limits under which a ready job got its group slot. */
@@ -155,6 +157,7 @@ export interface JobRun {
   readonly maxCrashes: number;
   readonly groupConcurrency: number;
   readonly strictGroupOrder?: true;
+  readonly keepDeadMs?: number;
 }
 
 /** The record of a job that is waiting for dependencies. */
@@ -179,6 +182,8 @@ export interface DeadRecord {
   readonly record: JobRecord;
   readonly reason: DeadReason;
   readonly at: number;
+  /** The setting that the job's dependents inherit. Only the key's lease makes it expire. */
+  readonly keepDeadMs?: number | undefined;
 }
 
 /** What the outcome of a completed or canceled job retains about it. Older releases write none of it. */

@@ -4,6 +4,13 @@ import type { ClientContext } from '../../core/context/client-context.js';
 /** etcd blocks all writes while it deletes the keys of an expired lease. */
 const maxKeysPerLease = 1_000;
 
+/** 100 years, which is within the longest lease that etcd grants. */
+export const maxKeepMs: number = 100 * 366 * 86_400_000;
+
+export function isKeepMs(ms: unknown): ms is number {
+  return ms === 0 || (typeof ms === 'number' && ms >= 1_000 && ms <= maxKeepMs);
+}
+
 /** The retentions of each client, by `keepMs`. */
 const retentionsOf = weakMemo<ClientContext, Map<number, Retention>>(() => new Map());
 

@@ -71,8 +71,19 @@ export interface RunningTarget {
   readonly claim: Op;
 }
 
+/** The lease that removes a dead letter, and the setting that it was granted for. */
+export interface DeadExpiry {
+  readonly keepDeadMs: number;
+  readonly lease: bigint;
+}
+
 export type FinalTarget =
-  | { readonly kind: 'dead'; readonly reason: DeadReason; readonly at: number }
+  | {
+      readonly kind: 'dead';
+      readonly reason: DeadReason;
+      readonly at: number;
+      readonly expiry?: DeadExpiry | undefined;
+    }
   | {
       readonly kind: 'completed' | 'cancelled';
       readonly result?: unknown;

@@ -14,12 +14,13 @@ import { pauseOps, type PauseRequest } from '../limits/pause.js';
 import { combineMoves, type Move } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { afterHealthyRun } from '../model/crashes.js';
+import { DeadRetention, dropUnlessKept, retractNotes } from '../model/dead-retention.js';
 import { deletionOf, readHistory } from '../model/history.js';
 import { reportDeadLetter, reportFailedAttempt } from '../model/job-failures.js';
 import { floorIn } from '../model/lane.js';
 import type { RunningLocation } from '../model/location.js';
 import { attemptOf, type JobBody, type JobRecord } from '../model/records.js';
-import type { JobTarget } from '../model/target.js';
+import type { DeadExpiry, JobTarget } from '../model/target.js';
 import { type Transition, transition } from '../model/transition.js';
 import type { JobVerdict } from './disposition.js';
 import { settleTogether } from './settle-together.js';
@@ -82,6 +83,7 @@ export async function settle(
   const settlement = new Settlement(context, job, disposition);
   if (!(await settlement.attemptTogether())) return settleAlone(settlement, job.ticket, onEnd);
   job.ticket.session.messages.end(job.ticket.key);
+  if (disposition.kind === 'dead') await settlement.dropUnlessKept();
   settlement.reportApplied();
   onEnd();
   return true;
@@ -102,7 +104,9 @@ async function settleAlone(settlement: Settlement, ticket: Ticket, onEnd: () => 
       throw error;
     });
     session.messages.end(ticket.key);
-    if (result === 'applied') settlement.reportApplied();
+    if (result !== 'applied') return result;
+    await settlement.dropUnlessKept();
+    settlement.reportApplied();
     return result;
   };
   let isPostponed = false;
@@ -157,12 +161,16 @@ class Settlement {
   #isOutcomeDropped = false;
   /** The floor of the job's lane, as far as it is known. */
   #floor = 0n;
+  /** Set if the job becomes a dead letter that expires. */
+  readonly #deadRetention: DeadRetention | undefined;
+  #expiry: DeadExpiry | undefined;
 
   constructor(context: QueueContext, job: OwnedJob, disposition: JobVerdict) {
     this.#context = context;
     this.#job = job;
     this.#disposition = disposition;
     this.#pause = disposition.kind === 'requeue' ? disposition.pause : undefined;
+    if (disposition.kind === 'dead') this.#deadRetention = DeadRetention.of(context, context.keepDeadMs);
   }
 
   /** Tries to settle the job together with others. Never rejects. @returns false if `attempt` has to follow */
@@ -215,7 +223,7 @@ class Settlement {
       .catch((error: unknown) => {
         this.#noteFailure(error);
         if (!isConclaveError(error, 'NOT_FOUND')) throw error;
-        retention.forget(); // a pause gets a new lease anyway
+        (this.#disposition.kind === 'dead' ? this.#deadRetention : retention)?.forget(); // a pause gets a new lease anyway
         throw tryAgain;
       });
     session.options.runtime.probe('queue.settled');
@@ -268,6 +276,10 @@ class Settlement {
     return this.#isOutcomeDropped;
   }
 
+  dropUnlessKept(): Promise<void> {
+    return dropUnlessKept(this.#context, this.#job.id, this.#expiry);
+  }
+
   /** Publishes the failed attempt and the dead letter that this settlement stored, if any. */
   reportApplied(): void {
     const { id, record } = this.#job;
@@ -294,6 +306,7 @@ class Settlement {
 
   #needsInputs(): boolean {
     const disposition = this.#disposition;
+    if (this.#deadRetention) return true;
     return disposition.kind === 'requeue' ? disposition.delayMs <= 0 : this.#storesOutcome();
   }
 
@@ -303,6 +316,11 @@ class Settlement {
     if (disposition.kind === 'requeue' && disposition.delayMs <= 0) {
       const { header } = await client.store.get(layout.paused, { keysOnly: true });
       return { revision: header.revision };
+    }
+    if (disposition.kind === 'dead' && this.#deadRetention) {
+      const mayBeNamed = this.#job.body.isNamed ?? disposition.reason === 'unreadable';
+      if (mayBeNamed) await retractNotes(this.#context, [this.#job.id]);
+      this.#expiry = await this.#deadRetention.expiry();
     }
     const next = disposition.kind === 'completed' ? await disposition.next?.() : undefined;
     const pause = this.#pause ? await pauseOps(this.#context, this.#pause) : [];
@@ -342,7 +360,7 @@ class Settlement {
         return { cause: 'release', from, to: { kind: 'front', key: this.#job.readyKey, floor: this.#floor } };
       case 'dead': {
         const { reason, counted, error } = disposition;
-        const to = { kind: 'dead', reason, at } as const;
+        const to = { kind: 'dead', reason, at, expiry: this.#expiry } as const;
         return counted ? { cause: 'fail', from, to, failure: counted } : { cause: 'reject', from, to, error };
       }
       case 'requeue': {

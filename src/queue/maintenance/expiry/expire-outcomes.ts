@@ -22,15 +22,17 @@ interface AgesRecord extends Sweep {
 }
 
 /**
- * Removes outcomes on time, although every etcd election restarts their leases. It measures their age without any
- * wall clock, as described in `docs/internals/queues.md`. Runs until the signal aborts, and never rejects.
+ * Removes outcomes and dead letters on time, although every etcd election restarts their leases. It measures their
+ * age without any wall clock, as described in `docs/internals/queues.md`. Runs until the signal aborts, and never
+ * rejects.
  */
 export async function expireOutcomes(context: MaintenanceContext): Promise<void> {
-  const { client, retention, signal } = context;
+  const { client, retention, keepDeadMs, signal } = context;
   const { runtime } = client;
   const expiry = new Expiry(context);
   // A series of elections must not make a struggling etcd list the outcomes each time.
-  const spacingMs = clamp((retention.keepMs || Infinity) / 10, 1_000, minIntervalMs);
+  const shortestMs = Math.min(retention.keepMs || Infinity, keepDeadMs || Infinity);
+  const spacingMs = clamp(shortestMs / 10, 1_000, minIntervalMs);
   let dueAt = runtime.now() + (expiry.isLong ? 0 : observeMs);
   let quietUntil = -Infinity;
   while (!signal.aborted) {
@@ -49,11 +51,12 @@ export async function expireOutcomes(context: MaintenanceContext): Promise<void>
 }
 
 class Expiry {
-  /** Whether outcomes are likely to outlive this process, so that their ages are stored even before an election. */
-  readonly isLong: boolean;
   readonly #context: MaintenanceContext;
   readonly #restarted: RestartedLeases;
   readonly #generation: number;
+  /** This process's setting, or 0 if it has none. */
+  readonly #keepDeadMs: number;
+  #hasDeadLeases = false;
   /** The ages that this process has observed, as of a monotonic time. They apply while none are stored. */
   #observed: { readonly ages: readonly Age[]; readonly at: number } = { ages: [], at: 0 };
   #checkedTerm: number;
@@ -61,11 +64,20 @@ class Expiry {
   #known: { readonly lease: bigint; readonly at: number } | undefined;
 
   constructor(context: MaintenanceContext) {
-    this.isLong = context.retention.keepMs > hourMs;
+    this.#keepDeadMs = context.keepDeadMs === Infinity ? 0 : context.keepDeadMs;
     this.#context = context;
     this.#restarted = new RestartedLeases(context);
     this.#generation = context.client.store.context.highWater.generation;
     this.#checkedTerm = this.#term;
+  }
+
+  /** Whether outcomes are likely to outlive this process, so that their ages are stored even before an election. */
+  get isLong(): boolean {
+    return this.#context.retention.keepMs > hourMs || this.#expiresDead;
+  }
+
+  get #expiresDead(): boolean {
+    return this.#keepDeadMs > 0 || this.#hasDeadLeases;
   }
 
   get hasNewTerm(): boolean {
@@ -93,6 +105,7 @@ class Expiry {
     const counts = layout.retained.map((start) => get(prefix(start), { countOnly: true }));
     const { revision, results } = await readTogether(store, [get(layout.ages), ...counts], { signal });
     const [kv] = results[0].kvs;
+    this.#hasDeadLeases = results[1 + layout.retained.indexOf(layout.deadLeases)]?.count !== 0;
     const term = this.#term;
     let record: AgesRecord = {
       ages: this.#observed.ages,
@@ -169,11 +182,13 @@ class Expiry {
 
   /** The record lasts as long as the leases that it is needed for, which may come from another `keepMs`. */
   #ttlMsOf({ longestMs }: AgesRecord): number {
-    return Math.max(hourMs, this.#context.retention.ttlSeconds * 1_000, longestMs);
+    return Math.max(hourMs, this.#context.retention.ttlSeconds * 1_000, this.#keepDeadMs, longestMs);
   }
 
   #delayAfter(record: AgesRecord): number {
     if (!this.#isNeeded(record)) return Infinity;
+    // The ages then serve two durations, and must be precise enough for the shorter one.
+    if (this.#expiresDead) return Math.min(record.sweepInMs, minIntervalMs);
     return Math.min(record.sweepInMs, clamp(this.#ttlMsOf(record) / 25, minIntervalMs, hourMs));
   }
 }

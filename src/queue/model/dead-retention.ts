@@ -1,0 +1,98 @@
+import { toText } from '../../base/bytes.js';
+import { chunks } from '../../base/chunks.js';
+import { isConclaveError } from '../../base/errors.js';
+import { weakMemo } from '../../base/weak-memo.js';
+import { compare, prefix, put, remove, txn } from '../../store/model/operations.js';
+import { scan } from '../../store/read/scan.js';
+import type { QueueContext } from './context.js';
+import { idIn } from './lane.js';
+import { isKeepMs, Retention } from './retention.js';
+import type { DeadExpiry } from './target.js';
+
+/** Covers the time between choosing a lease and writing the dead letter. */
+const marginMs = 1_000;
+const notesPerTransaction = 16;
+
+/** The registrations of each lease, by the prefix of the queue. */
+const registrationsOf = weakMemo<Promise<bigint>, Map<string, Promise<bigint>>>(() => new Map());
+
+/**
+ * Makes a dead letter expire by attaching it to a lease. Deleting or overwriting a key detaches it, so the lease
+ * never affects a later job with the same id, whichever release wrote that.
+ */
+export class DeadRetention {
+  readonly #context: QueueContext;
+  readonly #keepDeadMs: number;
+  readonly #retention: Retention;
+
+  /** Returns undefined if dead letters are kept forever, as they are if a stored setting is missing or damaged. */
+  static of(context: QueueContext, keepDeadMs: unknown): DeadRetention | undefined {
+    return isKeepMs(keepDeadMs) ? new DeadRetention(context, keepDeadMs) : undefined;
+  }
+
+  private constructor(context: QueueContext, keepDeadMs: number) {
+    this.#context = context;
+    this.#keepDeadMs = keepDeadMs;
+    this.#retention = Retention.of(context.client, keepDeadMs + marginMs);
+  }
+
+  /** Returns the expiry for one dead letter. If the job can have dependents, call `retractNotes` first. */
+  async expiry(): Promise<DeadExpiry> {
+    const queue = this.#context.layout.prefix;
+    const grant = this.#retention.lease();
+    const registrations = registrationsOf(grant);
+    const registration = registrations.get(queue) ?? grant.then((lease) => this.#register(lease));
+    registrations.set(queue, registration);
+    try {
+      return { keepDeadMs: this.#keepDeadMs, lease: await registration };
+    } catch (error) {
+      registrations.delete(queue);
+      if (!isConclaveError(error, 'NOT_FOUND')) throw error;
+      this.#retention.forget(grant);
+      return this.expiry();
+    }
+  }
+
+  /** Discards a lease that etcd no longer has. */
+  forget(): void {
+    this.#retention.forget();
+  }
+
+  async #register(lease: bigint): Promise<bigint> {
+    const { client, layout } = this.#context;
+    const then = [put(layout.deadLeases + lease.toString(16), '', { lease }), put(layout.deadExpires, '')];
+    await client.store.commit(txn({ then }));
+    return lease;
+  }
+}
+
+/**
+ * Deletes the notes that earlier runs of these jobs have left for their dependents. Once a dead letter has expired,
+ * such a note would pass for the job's latest outcome.
+ */
+export async function retractNotes({ client, layout }: QueueContext, ids: readonly string[]): Promise<void> {
+  if (ids.length === 0) return;
+  for await (const page of scan(client.store, prefix(layout.ended), { pageSize: 5_000, keysOnly: true })) {
+    const removals = page.flatMap(({ key }) => {
+      const id = idIn(toText(key));
+      if (!ids.includes(id)) return [];
+      return txn({ if: [compare.createRevision(layout.job(id), '>', 0n)], then: [remove(key)] });
+    });
+    for (const then of chunks(removals, notesPerTransaction)) await client.store.commit(txn({ then }));
+  }
+}
+
+/**
+ * Deletes a new dead letter if its `keepDeadMs` is 0. It had to be written, because a job that leaves no key in
+ * etcd's history counts as completed. Never rejects: the lease removes what this call does not.
+ */
+export async function dropUnlessKept(
+  { client, layout }: QueueContext,
+  id: string,
+  expiry: DeadExpiry | undefined,
+): Promise<void> {
+  if (expiry?.keepDeadMs !== 0) return;
+  const key = layout.deadOf(id);
+  const drop = txn({ if: [compare.lease(key, '=', expiry.lease)], then: [remove(key)] });
+  await client.store.commit(drop).catch(() => {});
+}
