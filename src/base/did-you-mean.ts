@@ -25,6 +25,7 @@ const synonyms = new Map<string, readonly string[]>(
     retrydelay: ['backoff', 'pauseMs'],
     delay: ['minMs', 'lockDelayMs', 'pauseMs'],
     'removeoncomplete retention': ['keepMs'],
+    removeonfail: ['keepDeadMs'],
     maxstalledcount: ['maxCrashes'],
     'limiter ratelimit': ['rate'],
     batchsize: ['maxBatchSize'],

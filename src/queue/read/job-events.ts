@@ -52,7 +52,7 @@ export type JobEvent<Result = unknown> = { readonly id: string } & (
   | { readonly kind: 'dead'; readonly reason: DeadReason; readonly error: string | undefined }
   /** A dead-letter job was moved back to the queue. */
   | { readonly kind: 'retried' }
-  /** A dead-letter job was deleted. */
+  /** A dead-letter job was deleted, or expired after `keepDeadMs`. */
   | { readonly kind: 'dropped' }
   /** The job was canceled while running. Another event follows when it finishes. */
   | { readonly kind: 'cancelling' }

@@ -31,7 +31,7 @@ export async function waitFor(context: QueueContext, id: string, options: WaitOp
     const { nextRun } = found.location;
     if (!found.body && !nextRun && found.location.state === 'absent')
       throw new NotFoundError(
-        `${title}: there is no such job, or its outcome was not retained. Jobs enqueued with an id are retained for keepMs.`,
+        `${title}: there is no such job, or its outcome was not retained. Jobs enqueued with an id are retained for keepMs, and dead letters for keepDeadMs.`,
       );
     if (wait.immediate && (found.body ?? nextRun)) throw wait.timeout();
     if (nextRun) found = await waitForNextRun(context, id, { revision: found.revision, kv: nextRun }, wait);
