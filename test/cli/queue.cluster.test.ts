@@ -145,6 +145,15 @@ describe('conclave queue work', () => {
     });
   });
 
+  it('drops dead letters after --keep-dead', async () => {
+    await queue.enqueue('x', { id: 'never' });
+    const run = (time: string) =>
+      work('--keep-dead', time, '--until-empty', '--', 'sh', '-c', 'exit 65').ended;
+    expect((await run('5ms')).status).toBe(64);
+    expect((await run('0')).status).toBe(0);
+    expect(await queue.get('never')).toBeUndefined();
+  });
+
   it('runs --concurrency commands concurrently', async () => {
     await queue.enqueueAll(['a', 'b', 'c'].map((value) => ({ value })));
     await using worker = work('--concurrency', '3', '--', 'sh', '-c', 'echo began; sleep 1000');

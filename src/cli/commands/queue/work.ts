@@ -4,7 +4,7 @@ import { type Command, command } from '../../command.js';
 import { exitStatus, Failure, oneLine } from '../../failure.js';
 import { holdOptions } from '../../exec/hold.js';
 import { defined } from '../../args/option.js';
-import { parseCount, parseRate } from '../../args/option-values.js';
+import { parseCount, parseDuration, parseRate } from '../../args/option-values.js';
 import { warn } from '../../io/printing.js';
 import { retrying, warnRetrying } from '../../retrying.js';
 import { Interrupted, type Signals, statusOfSignal } from '../../signals.js';
@@ -58,6 +58,12 @@ SIGTERM to CMD. The third signal exits immediately.`,
         'maximum number of starts per group and duration, such as 100/1m, unless the group has a stored limit',
       parse: parseRate,
     },
+    'keep-dead': {
+      value: 'TIME',
+      description:
+        'drop the jobs that this worker dead-letters after this time: 0, or at least 1s (default: never)',
+      parse: parseDuration,
+    },
     ttl: holdOptions.ttl,
     'until-empty': {
       description:
@@ -75,6 +81,7 @@ SIGTERM to CMD. The third signal exits immediately.`,
     const defaults = defined({
       groupConcurrency: options['group-concurrency'],
       groupRate: options['group-rate'],
+      keepDeadMs: options['keep-dead'],
     });
     return new Work(conclave.queue(name, defaults), {
       command: child,
