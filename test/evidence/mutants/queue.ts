@@ -415,7 +415,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a dead-letter job is not stored',
     file: 'src/queue/model/enter.ts',
-    find: 'return [put(layout.deadOf(this.#id), encodeDead(letter))];',
+    find: 'return [put(layout.deadOf(this.#id), encodeDead({ ...letter, keepDeadMs }), { lease })];',
     replace: 'return [];',
     simulation: { workload: 'retry-queue', size: 'micro', rule: 'I5' },
   },

@@ -360,7 +360,7 @@ describe('a dependent', () => {
     await queue.enqueue(0, { id: 'a', reuseId: true });
     fault(leader);
     await (await queue.receive()).ack();
-    await world.advance(1_000);
+    await world.advance(100);
     await failNext(world, queue);
     await world.run(worker.close());
   }
@@ -375,7 +375,7 @@ describe('a dependent', () => {
 
   it('does not count that run while the watches lag #keep-dead-lag', async () => {
     await using world = await World.open();
-    await failSecondRun(world, (leader) => world.lagWatches(leader, 3_000));
+    await failSecondRun(world, (leader) => world.lagWatches(leader, 300));
     await world.advance(minute);
     expect(await keys(world, 'job/')).toEqual([]);
   });
