@@ -37,6 +37,7 @@ const layers = {
     'base/keys.ts',
     'base/quota.ts',
     'queue/model/keys.ts',
+    'queue/read/job-search.ts',
     'transport/etcd/address.ts',
     'transport/etcd/dial.ts',
     'transport/etcd/pem.ts',

@@ -16,7 +16,21 @@ const shapes: Readonly<Record<ViewRequest['view'], Shape>> = {
   ...{ locks: list, elections: list, queues: list, groups: list, gates: list },
   ...{ barriers: list, rateLimiters: list, processes: list },
   line: { fields: ['thing'], kinds: ['mutex', 'rwLock', 'semaphore', 'election'] },
-  queue: { fields: ['thing', 'state', 'after', 'order', 'errorGroup', 'group', 'history'], kinds: ['queue'] },
+  queue: {
+    fields: [
+      'thing',
+      'state',
+      'after',
+      'order',
+      'errorGroup',
+      'group',
+      'type',
+      'search',
+      'isStopped',
+      'history',
+    ],
+    kinds: ['queue'],
+  },
   job: { fields: ['thing', 'id'], kinds: ['queue'] },
   group: { fields: ['thing'], kinds: ['group'] },
   barrier: { fields: ['thing'], kinds: ['cyclicBarrier', 'doubleBarrier', 'latch'] },
@@ -37,7 +51,7 @@ export function checkViewRequest(request: ViewRequest): void {
     throw new RangeError(`view must be one of ${Object.keys(shapes).join(', ')}`);
   const shape = shapes[request.view];
   checkOptions(request, ['view', ...shape.fields], `the ${view} view`);
-  for (const name of ['search', 'after', 'errorGroup'])
+  for (const name of ['search', 'type', 'after', 'errorGroup'])
     if (fields[name] !== undefined && typeof fields[name] !== 'string')
       throw new TypeError(`${name} must be a string`);
   if (fields['namespace'] !== undefined) checkNamespace(fields['namespace'] as string);
@@ -45,6 +59,11 @@ export function checkViewRequest(request: ViewRequest): void {
   checkChoice(fields['state'], 'state', states);
   checkChoice(fields['order'], 'order', ['newest']);
   checkChoice(fields['history'], 'history', [true, false]);
+  checkChoice(fields['isStopped'], 'isStopped', [true, false]);
+  if (fields['state'] === 'completed' && (fields['type'] ?? fields['search']) !== undefined)
+    throw new RangeError(
+      'cannot search completed jobs, because their values are not retained. Use another state',
+    );
   if (shape.kinds) checkResource(fields['thing'], shape.kinds);
   if (request.view === 'job') checkJobId(request.id);
   if (request.view === 'process') checkProcess(request.process);

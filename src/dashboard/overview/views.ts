@@ -210,6 +210,8 @@ export interface JobView {
   readonly state: JobTab | 'cancelled';
   /** The value as JSON, truncated to about 2,000 characters. Empty for a completed or canceled job. */
   readonly value: string;
+  /** The `type` field of the value. */
+  readonly type?: string;
   readonly priority: number;
   readonly group?: string;
   readonly enqueuedAt?: string;
@@ -519,7 +521,25 @@ export interface QueueRequest {
   readonly errorGroup?: string;
   /** Lists only the jobs of one job group. Finished jobs are then ordered by id, and `errorGroup` is ignored. */
   readonly group?: string;
+  /**
+   * Searches for the jobs of one type. In a search, `order` and `errorGroup` are ignored, `auto` means `ready`, and
+   * `completed` is invalid.
+   */
+  readonly type?: string;
+  /** Searches for the jobs whose value contains this text. */
+  readonly search?: string;
+  /** Shows the matches so far, without continuing the search. */
+  readonly isStopped?: boolean;
   readonly history?: boolean;
+}
+
+/** How far the search for one page of jobs got. */
+export interface SearchProgress {
+  readonly searched: number;
+  /** How many of those jobs could not be searched in full. */
+  readonly undecided: number;
+  /** When the search filled the page or reached the last job. */
+  readonly finishedAt?: string;
 }
 
 export type ViewRequest =
@@ -565,6 +585,8 @@ export type View = { readonly summary: Summary } & (
       /** The state of `jobs`. */
       readonly state: JobTab;
       readonly jobs: Page<JobView>;
+      /** Set in a search. `jobs.count` then includes the jobs that do not match. */
+      readonly search?: SearchProgress;
       /** Set if `jobs` has no rows because they could not be read. */
       readonly isUnread?: true;
       /** Set if `jobs` lists dead letters by time. */

@@ -72,7 +72,7 @@ export type ValueReader = (
 ) => Promise<readonly JobValues[]>;
 
 /** A job takes up to four of the 128 operations that etcd allows in a transaction. */
-const jobsPerRead = 25;
+export const jobsPerRead = 25;
 
 /** See `Queue.jobs`. The keys and the values of a page are read at one revision. */
 export async function listJobs(
@@ -120,13 +120,17 @@ export async function readValues(
   return found;
 }
 
-function rangesOf(layout: QueueLayout, state: ListableState, group: string | undefined): readonly KeyRange[] {
+export function rangesOf(
+  layout: QueueLayout,
+  state: ListableState,
+  group: string | undefined,
+): readonly KeyRange[] {
   const states = state === 'waiting' ? (['ready', 'grouped', 'delayed', 'held'] as const) : [state];
   return states.flatMap((each) => layout.prefixesOf(each, group)).map((start) => prefix(start));
 }
 
 /** Returns the reads that describe the job at a key, in the order that `jobIn` expects. */
-function readsOf(layout: QueueLayout, key: string, revision: bigint): readonly GetOp[] {
+export function readsOf(layout: QueueLayout, key: string, revision: bigint): readonly GetOp[] {
   const { body, held, claims } = layout.relatedTo(key);
   const role = layout.parse(key)?.role;
   const isFinished = role === 'dead' || role === 'result' || role === 'cancelled';
@@ -138,17 +142,17 @@ function readsOf(layout: QueueLayout, key: string, revision: bigint): readonly G
   ].map((target) => get(target, { revision }));
 }
 
-/** @returns undefined if the job is in another state */
-function jobIn(
+/** Decodes a job. An outcome needs `state`, and is undefined if it is in the other state. */
+export function jobIn(
   layout: QueueLayout,
   [kv, body, held, claim]: JobValues,
-  state: ListableState,
+  state?: ListableState,
 ): ListedJob | undefined {
   if (!kv) return undefined;
   const key = toText(kv.key);
   const id = idIn(key);
   const role = layout.parse(key)?.role;
-  if (state === 'dead') return { state, ...letterIn(kv) };
+  if (key.startsWith(layout.dead)) return { state: 'dead', ...letterIn(kv) };
   if (state === 'completed' || state === 'cancelled') {
     const { state: stored, result, group } = outcomeAt(kv);
     if (role === 'result' && stored !== state) return undefined;

@@ -1,4 +1,5 @@
 import type { Conclave, DeadLetter } from '../../../index.js';
+import { typeIn } from '../../../queue/read/job-search.js';
 import { type Command, command, type Context } from '../../command.js';
 import { oneLine, usageError } from '../../failure.js';
 import { printJson, printTable, warn, wording } from '../../io/printing.js';
@@ -116,10 +117,22 @@ async function settle(
   print({ id, did }, did === 'retry' ? wording({ terminal: 'retried', piped: 'put back' }) : 'dropped');
 }
 
-export const deadColumns: readonly string[] = ['ID', 'REASON', 'ATTEMPTS', 'SINCE', 'ERROR'];
+export const deadColumns: readonly string[] = ['ID', 'TYPE', 'REASON', 'ATTEMPTS', 'SINCE', 'ERROR'];
 
-export function deadCells({ id, reason, attempts, diedAt, error = '' }: DeadLetter): readonly string[] {
-  return [id, reason, String(attempts), diedAt.toISOString(), oneLine(error)];
+export function deadCells({
+  id,
+  value,
+  reason,
+  attempts,
+  diedAt,
+  error = '',
+}: DeadLetter): readonly string[] {
+  return [id, typeCell(value), reason, String(attempts), diedAt.toISOString(), oneLine(error)];
+}
+
+/** Returns a job's type only on a terminal, so that the columns that scripts parse stay the same. */
+export function typeCell(value: unknown): string {
+  return wording({ terminal: typeIn(value) ?? '', piped: '' });
 }
 
 async function list(
@@ -132,7 +145,7 @@ async function list(
     if (isJson) printJson(letter);
     rows.push(deadCells(letter));
   }
-  if (!isJson) printTable(deadColumns, rows);
+  if (!isJson) printTable(deadColumns, rows, ['TYPE']);
   if (rows.length === 0)
     await reportEmpty(`queue ${JSON.stringify(name)} has no dead-letter jobs${inGroup(group)}`);
 }

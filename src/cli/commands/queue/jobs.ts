@@ -1,13 +1,22 @@
 import { errorDetailLines } from '../../../base/format.js';
 import type { JobInfo, JobsByState } from '../../../index.js';
-import { deadColumns, deadCells } from './dead.js';
+import { deadColumns, deadCells, typeCell } from './dead.js';
 import { type Command, command } from '../../command.js';
-import { oneLine } from '../../failure.js';
+import { oneLine, usageError } from '../../failure.js';
 import { oneOf, parseCount } from '../../args/option-values.js';
-import { formatHolder, printJson, printLine, printTable, warn } from '../../io/printing.js';
+import {
+  formatHolder,
+  printJson,
+  printLine,
+  printTable,
+  shortened,
+  textOf,
+  warn,
+} from '../../io/printing.js';
 import { notFoundFailure } from '../../hints/other-namespaces.js';
 import { groupOption, inGroup } from './group-option.js';
 import { remaining } from './observe-state.js';
+import { printMatches } from './search.js';
 import { summary } from './stat.js';
 
 type ListedJob = JobsByState[keyof JobsByState];
@@ -27,22 +36,49 @@ const parseState = oneOf(listedStates);
 
 export const queueJobs: Command = command({
   name: 'queue jobs',
-  description: `List the jobs in one state.
+  description: `List the jobs in one state, or search for jobs.
 
 Ready jobs are listed in queue order, and delayed jobs by due time. The state waiting stands for ready, grouped, delayed
-and held together. Completed and cancelled jobs are listed for as long as their outcome is retained.`,
-  examples: ['conclave queue jobs mails', 'conclave queue jobs mails --state delayed --limit 100 --json'],
+and held together. Completed and cancelled jobs are listed for as long as their outcome is retained.
+
+--type and --search scan the waiting, running and dead-letter jobs, or only the jobs in --state. The scan stops at
+--limit matches or on Ctrl-C, and reports on stderr how far it got.`,
+  examples: [
+    'conclave queue jobs mails',
+    'conclave queue jobs mails --state delayed --limit 100 --json',
+    'conclave queue jobs mails --type welcome --search ada@example.org',
+  ],
   operands: ['NAME'],
   options: {
     state: {
       value: 'STATE',
-      description: `one of ${listedStates.join(', ')} (default ready)`,
+      description: `one of ${listedStates.join(', ')} (default ready, except in a search)`,
       parse: parseState,
     },
     group: groupOption('list only the jobs in this group'),
+    type: { value: 'TYPE', description: 'search for jobs of this job type' },
+    search: { value: 'TEXT', description: 'search for jobs whose value contains this text, ignoring case' },
+    after: { value: 'CURSOR', description: 'continue a search at the cursor that it printed' },
     limit: { value: 'N', description: 'maximum number of jobs to list (default 20)', parse: parseCount },
   },
-  async run(conclave, { operands: [name], options }, { isJson, reportEmpty }) {
+  prepare({ operands: [name], options }) {
+    const { state, type, search, after, limit = 20 } = options;
+    for (const [option, text] of Object.entries({ type, search, after }))
+      if (text === '') throw usageError(`--${option} is empty. Pass a value, or omit the option`);
+    if ((type ?? search) === undefined) {
+      if (after !== undefined) throw usageError('--after continues a search. Repeat its --type or --search');
+      return { name, options };
+    }
+    if (state === 'completed' || state === 'cancelled')
+      throw usageError(
+        `cannot search ${state} jobs, because their values are not retained. Use another --state`,
+      );
+    const states = state ? [state] : (['waiting', 'running', 'dead'] as const);
+    return { name, options, search: { ...options, name, states, limit } };
+  },
+  async run(conclave, { name, options, search }, context) {
+    if (search) return printMatches(conclave, search, context);
+    const { isJson, reportEmpty } = context;
     const { state = 'ready', group, limit = 20 } = options;
     const queue = conclave.queue(name);
     const found: ListedJob[] = [];
@@ -64,13 +100,24 @@ and held together. Completed and cancelled jobs are listed for as long as their 
       for (const job of jobs) printJson(job);
       return;
     }
-    if (state === 'dead') printTable(deadColumns, jobs.map(rowOf));
+    if (state === 'dead') printTable(deadColumns, jobs.map(rowOf), ['TYPE']);
     else if (state === 'completed' || state === 'cancelled')
       printTable(['ID', 'RESULT'], jobs.map(rowOf), ['RESULT']);
     else {
-      const columns = ['ID', 'STATE', 'GROUP', 'FAILED', 'SINCE', 'RUNS AT', 'AFTER', 'WORKER', 'VALUE'];
+      const columns = [
+        'ID',
+        'STATE',
+        'TYPE',
+        'GROUP',
+        'FAILED',
+        'SINCE',
+        'RUNS AT',
+        'AFTER',
+        'WORKER',
+        'VALUE',
+      ];
       const rows = jobs.map((job) => rowOf(job).toSpliced(1, 0, state === 'waiting' ? job.state : ''));
-      printTable(columns, rows, ['STATE', 'GROUP', 'RUNS AT', 'AFTER', 'WORKER']);
+      printTable(columns, rows, ['STATE', 'TYPE', 'GROUP', 'RUNS AT', 'AFTER', 'WORKER']);
     }
   },
 });
@@ -128,6 +175,7 @@ function cellsOf({
   const text = oneLine(textOf(value));
   return [
     id,
+    typeCell(value),
     group,
     String(failures),
     enqueuedAt.toISOString(),
@@ -136,14 +184,4 @@ function cellsOf({
     who,
     shortened(text),
   ];
-}
-
-function shortened(text: string): string {
-  return text.length > 60 ? `${text.slice(0, 59)}…` : text;
-}
-
-function textOf(value: unknown): string {
-  if (value instanceof Date) return value.toISOString();
-  if (value === undefined) return '';
-  return typeof value === 'string' ? value : JSON.stringify(value);
 }

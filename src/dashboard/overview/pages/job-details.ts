@@ -12,11 +12,16 @@ import { HeldJobs } from '../queues/held-jobs.js';
 import { versionId } from '../queues/version-cache.js';
 import type { JobDetails, JobView, ResourceId } from '../views.js';
 import { readJobLinks } from './job-links.js';
-import { deadLetterView, jobView, truncatedJson, outcomeView, unlessNewerVersion } from './job-views.js';
+import {
+  deadLetterView,
+  jobView,
+  maxValueLength,
+  truncatedJson,
+  outcomeView,
+  unlessNewerVersion,
+} from './job-views.js';
 import type { PageReader } from './page-cache.js';
 import { maxOnPage } from './rows.js';
-
-const maxValueLength = 100_000;
 
 export interface JobRequest {
   readonly queue: ResourceId;

@@ -4,7 +4,8 @@ import type { Conclave } from '../../../client/conclave.js';
 import { QueueLayout } from '../../../queue/model/keys.js';
 import { outcomeAt } from '../../../queue/model/location.js';
 import { letterIn } from '../../../queue/read/dead-letter.js';
-import { type JobValues, type ListedJob, listJobs } from '../../../queue/read/jobs.js';
+import { checkJob } from '../../../queue/read/job-search.js';
+import { type JobValues, type ListedJob, listJobs, readsOf } from '../../../queue/read/jobs.js';
 import type { Schedule } from '../../../queue/schedule/schedule.js';
 import { get, prefix } from '../../../store/model/operations.js';
 import type { KeyValue } from '../../../store/model/results.js';
@@ -12,17 +13,27 @@ import { readInBatches } from '../../../store/read/read-together.js';
 import { type DatedKey, maxScannedKeys, newestFirst, newestKeys } from '../queues/newest-keys.js';
 import type { PolledQueue } from '../queues/queue-state.js';
 import type { JobView, JobTab, Page, QueueRequest, ScheduleView } from '../views.js';
+import type { SearchResult } from './job-search.js';
 import { JobValueCache } from './job-value-cache.js';
-import { deadLetterView, jobView, outcomeView, timeField, unlessNewerVersion } from './job-views.js';
+import {
+  deadLetterView,
+  jobView,
+  outcomeView,
+  timeField,
+  unlessNewerVersion,
+  visibleLength,
+} from './job-views.js';
 import type { PageReader } from './page-cache.js';
 
-const jobsPerPage = 20;
+export const jobsPerPage = 20;
 /** Matches the cursor of a list that is ordered by time: a mod revision and a key. */
 const timeCursor = /^(\d{1,19}) (.+)$/s;
 
-export interface JobListRequest extends Pick<QueueRequest, 'after' | 'order' | 'errorGroup' | 'group'> {
+export interface JobListRequest extends QueueRequest {
   readonly queue: PolledQueue;
   readonly state: JobTab;
+  /** The jobs to list, if the request is a search. */
+  readonly found: SearchResult | undefined;
 }
 
 type Jobs = Omit<Page<JobView>, 'count'>;
@@ -59,12 +70,13 @@ export class JobListReader implements PageReader<JobListRequest, JobListData> {
       schedules: schedules?.map(scheduleView),
       jobs,
       completedCount: count,
-      ...(listsDeadLettersByTime(request) && { order: 'newest' }),
+      ...(!request.found && listsDeadLettersByTime(request) && { order: 'newest' }),
     };
   }
 
   async #jobs(layout: QueueLayout, request: JobListRequest): Promise<Jobs> {
-    const { queue, state, after, errorGroup, group } = request;
+    const { queue, state, after, errorGroup, group, found } = request;
+    if (found) return this.#matches(layout, request, found);
     if (state === 'completed' && group === undefined)
       return this.#page(await this.#newestOutcomes(layout, queue), after, (kv) => outcomeView(outcomeAt(kv)));
     if (listsDeadLettersByTime(request)) {
@@ -86,6 +98,16 @@ export class JobListReader implements PageReader<JobListRequest, JobListData> {
       state === 'completed'
         ? values.flatMap(([kv]) => (kv ? outcomeView(outcomeAt(kv)) : []))
         : jobs.flatMap(rowsOf);
+    return { rows, ...(next !== undefined && { next }) };
+  }
+
+  /** Omits the jobs that have moved, or no longer match, since the search found them. */
+  async #matches(layout: QueueLayout, request: JobListRequest, found: SearchResult): Promise<Jobs> {
+    const reads = found.keys.map((key) => readsOf(layout, key, 0n));
+    const values = await this.#values.read(this.#conclave.store, reads);
+    const filter = { ...request, maxLength: visibleLength };
+    const rows = values.flatMap((each) => checkJob(layout, each, filter).job ?? []).flatMap(rowsOf);
+    const next = values.length < reads.length ? found.keys[values.length - 1] : found.next;
     return { rows, ...(next !== undefined && { next }) };
   }
 

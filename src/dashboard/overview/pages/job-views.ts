@@ -5,16 +5,26 @@ import type { FailedAttempt } from '../../../queue/model/attempts.js';
 import type { OutcomeLocation } from '../../../queue/model/location.js';
 import type { DeadLetter } from '../../../queue/read/dead-letter.js';
 import type { JobInfo } from '../../../queue/read/job-info.js';
+import { type SearchedJob, typeIn } from '../../../queue/read/job-search.js';
 import type { JobView } from '../views.js';
 
-/** The length to which values are truncated in a list. */
+/** The length to which values are truncated in a list, and on the page of a job. */
 const maxListedLength = 2_000;
+export const maxValueLength = 100_000;
+
+/**
+ * Returns how much of a value any page shows. A search of the rest would reveal it, one guess at a time. A dead
+ * letter that cannot be decoded has no time, and only the list shows its content.
+ */
+export function visibleLength(job: SearchedJob): number {
+  return job.state === 'dead' && job.diedAt.getTime() === 0 ? maxListedLength : maxValueLength;
+}
 
 export function jobView(job: JobInfo, maxLength: number = maxListedLength): JobView {
   const { id, state, value, priority, group, enqueuedAt, runAt, after, running } = job;
   const { attempts, failures, crashes, errors, nextRun } = job;
   return {
-    ...{ id, state, value: truncatedJson(value, maxLength), priority, attempts, failures, crashes },
+    ...{ id, state, ...valueFields(value, maxLength), priority, attempts, failures, crashes },
     ...(group !== undefined && { group }),
     ...timeField('enqueuedAt', enqueuedAt),
     ...timeField('runAt', runAt),
@@ -31,7 +41,7 @@ export function deadLetterView(letter: DeadLetter, maxLength: number = maxListed
   const { id, value, group, reason, error, errors, attempts, enqueuedAt, diedAt } = letter;
   const known = errors.length > 0 ? errors.map(errorView) : [{ attempt: attempts, error: error ?? reason }];
   return {
-    ...{ id, state: 'dead', value: truncatedJson(value, maxLength), priority: 0 },
+    ...{ id, state: 'dead', ...valueFields(value, maxLength), priority: 0 },
     ...{ attempts, failures: attempts, crashes: 0, errors: known },
     ...(group !== undefined && { group }),
     ...timeField('enqueuedAt', enqueuedAt),
@@ -49,6 +59,11 @@ export function outcomeView(outcome: OutcomeLocation, maxLength: number = maxLis
     ...(result !== undefined && { result: truncatedJson(result, maxLength) }),
     ...timeField('finishedAt', toDate(finishedAt)),
   };
+}
+
+function valueFields(value: unknown, maxLength: number): Pick<JobView, 'value' | 'type'> {
+  const type = typeIn(value);
+  return { value: truncatedJson(value, maxLength), ...(type !== undefined && { type }) };
 }
 
 function errorView(failure: FailedAttempt): JobView['errors'][number] {

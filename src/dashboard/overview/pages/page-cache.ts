@@ -13,6 +13,8 @@ const readerIdleMs = 10_000;
 
 /** Reads one page repeatedly. */
 export interface PageReader<Input, Page> {
+  /** Set if the reader limits its own load on etcd, and so needs no delay between reads. */
+  readonly isSelfPaced?: boolean;
   read(input: Input): Promise<Page>;
 }
 
@@ -43,6 +45,11 @@ export class PageCache<Input, Page> {
   /** Returns the page as it was last read, without I/O. */
   last(id: string): Page | undefined {
     return this.#entries.get(id)?.page;
+  }
+
+  /** Like `last`, but counts as a view, so the page keeps its reader. */
+  keep(id: string): Page | undefined {
+    return this.#use(id).page;
   }
 
   /** Returns the last page if etcd does not respond. @throws the other errors of the reader */
@@ -78,8 +85,8 @@ export class PageCache<Input, Page> {
       entry.tookMs = 0;
       if (!isConclaveError(error, 'UNAVAILABLE')) throw error;
     } finally {
-      entry.staleAt =
-        this.#runtime.now() + Math.max(freshMs, Math.min(previousMs, entry.tookMs) / maxDutyCycle);
+      const delayMs = Math.max(freshMs, Math.min(previousMs, entry.tookMs) / maxDutyCycle);
+      entry.staleAt = this.#runtime.now() + (entry.reader?.isSelfPaced ? 0 : delayMs);
     }
   }
 }

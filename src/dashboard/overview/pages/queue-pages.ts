@@ -20,7 +20,9 @@ import type {
 import { type JobPageData, JobReader, type JobRequest } from './job-details.js';
 import { type CountedGroup, type JobGroupRequest, readJobGroup } from './job-group.js';
 import { readJobLinks } from './job-links.js';
-import { type JobListData, JobListReader, type JobListRequest } from './job-list.js';
+import { type JobListData, JobListReader, type JobListRequest, jobsPerPage } from './job-list.js';
+import { JobSearchReader, type SearchRequest, type SearchResult, searchTurns } from './job-search.js';
+import { visibleLength } from './job-views.js';
 import { PageCache, type PageReader } from './page-cache.js';
 import { waitView } from './processes.js';
 import { emptyQueueView, jobGroupView, maxOnPage, queueView, withProblem } from './rows.js';
@@ -54,6 +56,7 @@ export class QueuePages {
   readonly #jobs: PageCache<JobRequest, JobPageData>;
   readonly #groups: PageCache<JobGroupRequest, CountedGroup | undefined>;
   readonly #searches: PageCache<readonly JobRequest[], readonly JobLink[]>;
+  readonly #scans: PageCache<SearchRequest, SearchResult>;
 
   constructor(conclave: Conclave, closing: AbortSignal) {
     const { store } = conclave;
@@ -64,18 +67,24 @@ export class QueuePages {
     this.#jobs = new PageCache(store.runtime, () => new JobReader(store, closing));
     this.#groups = new PageCache(store.runtime, () => ({ read: (input) => readJobGroup(conclave, input) }));
     this.#searches = new PageCache(store.runtime, () => search);
+    const turns = searchTurns(closing);
+    this.#scans = new PageCache(store.runtime, () => new JobSearchReader(store, turns));
   }
 
   /** @throws AuthError; RangeError for an `after` of another list */
   async queue(snapshot: Snapshot, request: QueueRequest): Promise<View & { readonly view: 'queue' }> {
-    const { thing, after, order, errorGroup, group } = request;
-    // A cursor belongs to one state, which is the default unless the request names it.
-    const wanted = (request.state === 'auto' && after !== undefined ? undefined : request.state) ?? 'ready';
+    const { thing, after, order, group, type, search } = request;
+    const isSearch = (type ?? search) !== undefined;
+    const errorGroup = isSearch ? undefined : request.errorGroup;
+    // A cursor or a search belongs to one state, which is the default unless the request names it.
+    const wanted =
+      (request.state === 'auto' && (isSearch || after !== undefined) ? undefined : request.state) ?? 'ready';
     const queue = snapshot.queues.find((each) => isSameResource(each, thing));
     const diagnosed = snapshot
       .problemsOf(thing)
       .filter((problem) => group === undefined || (problem.group ?? group) === group);
     const jobGroup = queue && (await this.#jobGroup(snapshot, queue, group));
+    const found = queue && isSearch ? await this.#scan(snapshot, request) : undefined;
     const readList = async (state: JobTab): Promise<JobListData | undefined> => {
       const id = JSON.stringify([
         idOf(thing),
@@ -83,8 +92,9 @@ export class QueuePages {
         after,
         group,
         ...(state === 'dead' ? [order, errorGroup] : []),
+        ...(found ? [type, search, found.keys, found.next] : []),
       ]);
-      return queue && read(this.#lists, snapshot, { id, input: { ...request, queue, state } });
+      return queue && read(this.#lists, snapshot, { id, input: { ...request, queue, state, found } });
     };
     let state =
       wanted === 'auto'
@@ -110,11 +120,31 @@ export class QueuePages {
       ...(queue && { jobGroups: queue.groups.longest.map((each) => jobGroupView(queue, each)) }),
       ...(jobGroup && { jobGroup }),
       jobs: { ...jobs, count: counts[state] ?? jobs.rows.length },
+      ...(found && { search: found.progress }),
       ...((queue ? !list?.jobs : mayBeMissing(snapshot, thing)) && { isUnread: true }),
       ...(list?.order && { order: list.order }),
       errorGroups: groups.slice(0, maxErrorGroups),
       groupedCount: summaries.length,
     };
+  }
+
+  async #scan(snapshot: Snapshot, request: QueueRequest): Promise<SearchResult> {
+    const { thing, state = 'auto', after, group, type, search, isStopped } = request;
+    const input: SearchRequest = {
+      ...{
+        queue: resourceOf(thing),
+        after,
+        group,
+        type,
+        search,
+        limit: jobsPerPage,
+        maxLength: visibleLength,
+      },
+      states: [state === 'auto' || state === 'completed' ? 'ready' : state],
+    };
+    const id = JSON.stringify(input);
+    const result = isStopped ? this.#scans.keep(id) : await read(this.#scans, snapshot, { id, input });
+    return result ?? { keys: [], progress: { searched: 0, undecided: 0 } };
   }
 
   async #jobGroup(

@@ -67,10 +67,20 @@ function partsOf(route: PageRoute): Parts {
     return { path: ['process', host, String(pid), name] };
   }
   if (route.view === 'queue') {
-    const { thing, group, state, order, errorGroup, after } = route;
+    const { thing, group, state, order, errorGroup, type, search, after } = route;
+    const stopped = route.isStopped ? 'true' : undefined;
     return {
       path: pathOf(thing),
-      query: { group, state: state === 'auto' ? undefined : state, order, errorGroup, after },
+      query: {
+        group,
+        state: state === 'auto' ? undefined : state,
+        order,
+        errorGroup,
+        type,
+        search,
+        after,
+        stopped,
+      },
     };
   }
   if ('thing' in route) return { path: pathOf(route.thing) };
@@ -118,6 +128,8 @@ function parseResource(path: readonly string[], query: URLSearchParams): PageRou
     ...(state && { state }),
     ...(query.get('order') === 'newest' && { order: 'newest' }),
     ...pick(query, ['group', 'errorGroup', 'after']),
+    ...(state !== 'completed' && pick(query, ['type', 'search'])),
+    ...(query.has('stopped') && { isStopped: true }),
   };
 }
 

@@ -11,8 +11,10 @@ import { stateLabels } from './states.js';
 /** The number of dependencies that a row names. The job's page lists more. */
 const maxDependencies = 3;
 
+const typeColumn: Column<JobView> = { title: 'Type', cell: ({ type }) => type && <Name>{type}</Name> };
+
 /** Returns the columns of the table of jobs in one state. */
-export function jobColumns(queue: QueueView, state: JobTab): Column<JobView>[] {
+export function jobColumns(queue: QueueView, state: JobTab, jobs: readonly JobView[]): Column<JobView>[] {
   const name: Column<JobView> = { title: 'Job', cell: (job) => <JobName queue={queue} job={job} /> };
   if (state === 'completed')
     return [
@@ -22,6 +24,7 @@ export function jobColumns(queue: QueueView, state: JobTab): Column<JobView>[] {
     ];
   return [
     name,
+    ...(jobs.some(({ type }) => type !== undefined) ? [typeColumn] : []),
     { title: 'Value', cell: (job) => <JobSummary job={job} /> },
     ...stateColumns(queue, state),
     { title: state === 'dead' ? 'Attempts' : 'Failed attempts', isNumber: true, cell: failuresText },

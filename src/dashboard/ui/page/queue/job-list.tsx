@@ -1,10 +1,12 @@
 import type { JSX } from 'preact';
 import type { View } from '../../../overview/views.js';
+import { SearchText } from '../names.js';
 import { Pagination } from '../pagination.js';
 import { hrefOf, type QueueRoute } from '../route.js';
 import { Table } from '../table.js';
 import { DeadLetterPanel, GroupDeadLetters } from './dead-letters.js';
 import { jobColumns } from './job-columns.js';
+import { JobFilterForm, SearchStatus } from './job-filter.js';
 import { retentionNote, stateLabels } from './states.js';
 
 interface JobListProps {
@@ -14,14 +16,18 @@ interface JobListProps {
 
 /** Shows the content of the selected tab. */
 export function JobList({ view, route }: JobListProps): JSX.Element {
-  const { queue, state, jobs, jobGroup } = view;
+  const { queue, state, jobs, jobGroup, search } = view;
+  // "Retry all" above the matches of a search would seem to apply only to them.
+  const showsAllDead = state === 'dead' && !search;
   const isFiltered = route.group !== undefined;
   return (
     <div class="job-list">
-      {state === 'dead' && jobGroup && <GroupDeadLetters queue={queue} group={jobGroup} />}
-      {state === 'dead' && !isFiltered && queue.jobs.dead > 0 && (
-        <DeadLetterPanel view={view} route={route} />
+      {state !== 'completed' && (
+        <JobFilterForm key={JSON.stringify([route.type, route.search])} route={route} />
       )}
+      {search && <SearchStatus route={route} progress={search} total={jobs.count} />}
+      {showsAllDead && jobGroup && <GroupDeadLetters queue={queue} group={jobGroup} />}
+      {showsAllDead && !isFiltered && queue.jobs.dead > 0 && <DeadLetterPanel view={view} route={route} />}
       {state === 'completed' && (
         <p class="note">
           {isFiltered ? 'Ordered by id' : 'Newest first'}. {retentionNote}
@@ -30,27 +36,32 @@ export function JobList({ view, route }: JobListProps): JSX.Element {
       {jobs.rows.length === 0 ? (
         <p class="empty">{emptyText({ view, route })}</p>
       ) : (
-        <Table
-          // A table keeps its rows under the pointer, but must not keep the rows of another list.
-          key={hrefOf(route)}
-          label={`Jobs: ${stateLabels[state]}`}
-          columns={jobColumns(queue, state)}
-          rows={jobs.rows}
-          keyOf={({ id }) => id}
-        />
+        <SearchText.Provider value={route.search ?? ''}>
+          <Table
+            // A table keeps its rows under the pointer, but must not keep the rows of another list.
+            key={hrefOf(route)}
+            label={`Jobs: ${stateLabels[state]}`}
+            columns={jobColumns(queue, state, jobs.rows)}
+            rows={jobs.rows}
+            keyOf={({ id }) => id}
+          />
+        </SearchText.Provider>
       )}
       <Pagination
-        route={route}
-        page={isFiltered && state === 'completed' ? { ...jobs, count: undefined } : jobs}
+        route={{ ...route, isStopped: false }}
+        page={search || (isFiltered && state === 'completed') ? { ...jobs, count: undefined } : jobs}
       />
     </div>
   );
 }
 
-function emptyText({ view: { jobs, state, summary, isUnread }, route }: JobListProps): string {
+function emptyText({ view: { jobs, state, summary, isUnread, search }, route }: JobListProps): string {
   if (jobs.count > 0 && !summary.store.isAnswering)
     return 'These jobs cannot be read while etcd is unreachable.';
   if (isUnread) return 'These jobs cannot be read at the moment.';
+  if (search && (search.finishedAt === undefined || jobs.next !== undefined)) return 'No matches so far.';
+  if (search && route.after === undefined)
+    return `No ${state} jobs match. Select another state to search its jobs.`;
   if (route.group !== undefined && jobs.next !== undefined)
     return 'No jobs of this group were found so far. The search continues on the next page.';
   if (route.after !== undefined) return 'No more jobs.';

@@ -33,17 +33,30 @@ function Search({ name, label, routeTo }: SearchProps): JSX.Element {
   };
   return (
     <form class="job-search" role="search" aria-label={name} onSubmit={submit}>
-      <input
-        type="search"
-        aria-label={label}
-        placeholder={label}
-        enterKeyHint="go"
-        autocapitalize="off"
-        autocomplete="off"
-        spellcheck={false}
-        value={text}
-        onInput={(event) => setText(event.currentTarget.value)}
-      />
+      <SearchField label={label} text={text} onInput={setText} />
     </form>
+  );
+}
+
+interface SearchFieldProps {
+  readonly label: string;
+  readonly text: string;
+  readonly onInput: (text: string) => void;
+}
+
+export function SearchField({ label, text, onInput }: SearchFieldProps): JSX.Element {
+  return (
+    <input
+      type="search"
+      aria-label={label}
+      placeholder={label}
+      maxLength={600}
+      enterKeyHint="go"
+      autocapitalize="off"
+      autocomplete="off"
+      spellcheck={false}
+      value={text}
+      onInput={(event) => onInput(event.currentTarget.value)}
+    />
   );
 }

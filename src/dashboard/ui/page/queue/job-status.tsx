@@ -90,6 +90,11 @@ function JobStats({ queue, job }: JobStatusProps): JSX.Element {
           <Name>{queue.name}</Name>
         </a>
       </Stat>
+      {job.type !== undefined && (
+        <Stat title="Type">
+          <Name>{job.type}</Name>
+        </Stat>
+      )}
       {enqueuedAt && (
         <Stat title="Enqueued">
           <Ago time={enqueuedAt} />

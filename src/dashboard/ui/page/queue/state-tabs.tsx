@@ -23,6 +23,7 @@ export function StateTabs({ route, selected, counts }: StateTabsProps): JSX.Elem
             thing: route.thing,
             state,
             ...(route.group !== undefined && { group: route.group }),
+            ...(state !== 'completed' && { type: route.type ?? '', search: route.search ?? '' }),
           })}
           title={stateDescriptions[state]}
           aria-current={state === selected ? 'true' : undefined}

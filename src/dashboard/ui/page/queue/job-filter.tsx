@@ -1,0 +1,51 @@
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import { counted, numberText } from '../../../../base/format.js';
+import type { SearchProgress } from '../../../overview/views.js';
+import { hrefOf, type QueueRoute } from '../route.js';
+import { Ago } from './job-columns.js';
+import { SearchField } from './job-search.js';
+
+/** Searches the jobs of the selected tab. It waits for Enter, because each search scans the queue. */
+export function JobFilterForm({ route }: { readonly route: QueueRoute }): JSX.Element {
+  const [type, setType] = useState(route.type ?? '');
+  const [search, setSearch] = useState(route.search ?? '');
+  const all = { ...route, type: '', search: '', after: '', errorGroup: '', isStopped: false };
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    location.hash = hrefOf({ ...all, type: type.trim(), search: search.trim() });
+  };
+  return (
+    <form class="job-filter" role="search" aria-label="Job values" onSubmit={submit}>
+      <SearchField label="Text in the value" text={search} onInput={setSearch} />
+      <SearchField label="Job type" text={type} onInput={setType} />
+      <button type="submit">Search</button>
+      {(route.type ?? route.search) !== undefined && <a href={hrefOf(all)}>Show all</a>}
+    </form>
+  );
+}
+
+interface SearchStatusProps {
+  readonly route: QueueRoute;
+  readonly progress: SearchProgress;
+  readonly total: number;
+}
+
+/** Shows how far a search got, and lets the user stop and continue it. */
+export function SearchStatus({ route, progress, total }: SearchStatusProps): JSX.Element {
+  const { searched, undecided, finishedAt } = progress;
+  const toggle = (): void => location.replace(hrefOf({ ...route, isStopped: !route.isStopped }));
+  return (
+    <p class="search-status">
+      {finishedAt === undefined && (
+        <button type="button" onClick={toggle}>
+          {route.isStopped ? 'Continue' : 'Stop'}
+        </button>
+      )}
+      Searched {numberText(searched)} {route.after !== undefined && 'more '}of{' '}
+      {counted(Math.max(searched, total), `${route.state} job`)}{' '}
+      {finishedAt === undefined ? 'so far' : <Ago time={finishedAt} />}.
+      {undecided > 0 && ` Too long to search in full here, or unreadable: ${counted(undecided, 'job')}.`}
+    </p>
+  );
+}
