@@ -40,6 +40,23 @@ describe('queue push', () => {
   });
 
   it.each([
+    ['{\n  "to": "ann"\n}', 1],
+    ['[\n  1,\n  2\n]', 1],
+    ['[{\n  "to": "ann"\n}]', 1],
+    ['{ "to": "ann",\n  "cents": 250 }', 1],
+    ['["ann","bob"]\n["eve"]', 1],
+    ['[1, 2]', 1],
+    ['[info] started\n[1] done\n{name} joined', 0],
+  ])('reads the lines of %j with %i warnings about JSON', async (input, count) => {
+    using write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+    const { jobFor } = (await queuePush.prepare(['q', '-'])) as {
+      jobFor: { read(line: string, what: string): unknown };
+    };
+    for (const line of input.split('\n')) expect(jobFor.read(line, 'line 1')).toBe(line);
+    expect(write.mock.calls).toEqual(Array(count).fill([expect.stringContaining('--as json')]));
+  });
+
+  it.each([
     [['q', '-', '--id', 'a'], ['--id']],
     [
       ['q', 'a', '--as', 'xml'],

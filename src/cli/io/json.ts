@@ -37,7 +37,7 @@ function isRepresentable(number: string): boolean {
 /** Explains common mistakes that Node's error message does not. */
 function syntaxHint(text: string, what: string): string | undefined {
   if (what.startsWith('line ') && /^[\s[{]+$/.test(text))
-    return "each line must be a complete JSON value. To split an array into lines, use jq -c '.[]'";
+    return "each line must be a complete JSON value. Compact indented JSON with jq -c . first. To split an array into lines, use jq -c '.[]'";
   return what === 'stdin' || what.startsWith('line ') ? undefined : quotingHint(text);
 }
 

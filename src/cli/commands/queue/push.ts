@@ -65,10 +65,12 @@ the ID of each job. On failure, reports on stderr how many jobs were enqueued.`,
     let skipJsonWarning = as !== undefined;
     const read = (line: string, what: string): unknown => {
       if (as === 'json') return parseJson(line, what);
-      if (!skipJsonWarning && looksLikeObject(line)) {
+      if (!skipJsonWarning && looksLikeJson(line)) {
         skipJsonWarning = true;
+        const advice =
+          text === '-' ? '. Each line becomes a job, so pipe indented JSON through jq -c . first' : '';
         warn(
-          `${what} looks like JSON but will be enqueued as a string. Use --as json to enqueue an object, or --as text to silence this warning`,
+          `${what} looks like JSON but will be enqueued as a string. Use --as json to enqueue an object, or --as text to silence this warning${advice}`,
         );
       }
       return line;
@@ -97,9 +99,9 @@ const duplicateMessages: Readonly<Record<NonNullable<Enqueued['reason']>, string
   ended: 'a job with this ID finished recently. To run it again, pass --reuse-id',
 };
 
-function looksLikeObject(text: string): boolean {
-  const typed = text.trim();
-  return typed.startsWith('{') && typed.endsWith('}');
+/** Recognizes an object, an array, or the first line of either, but not text such as `[info] started`. */
+function looksLikeJson(text: string): boolean {
+  return /^(\{.*\}$|\[[-\d\s.,]*\]$|[[{][\s[{]*("|$))/s.test(text.trim());
 }
 
 function parsePriority(text: string, option: string): number {
