@@ -183,6 +183,8 @@ export interface QueueView extends ResourceId, PauseView {
   readonly perMinute?: { readonly enqueued: number; readonly ended: number };
   /** The most urgent of its problems. */
   readonly problem?: Problem;
+  /** A label for a pause of the queue, or of a group with `grouped` jobs, even if that is not a problem. */
+  readonly note?: string;
   /** The distinct causes of all its problems. Present only in lists. */
   readonly causes?: readonly ProblemCause[];
 }

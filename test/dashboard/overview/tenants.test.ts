@@ -236,3 +236,21 @@ it('the group filter restricts the counts and lists, and a finished job keeps it
   expect(job).toMatchObject({ ...acme, attempts: 1, enqueuedAt: expect.any(String) as string });
   await expect(fixture.read({ view: 'queue', thing: mails, group: '' })).rejects.toThrow('group');
 });
+
+it('notes a pause immediately, without reporting a problem', async () => {
+  const note = async (): Promise<string | undefined> => {
+    expect(await causesAfter(4)).toEqual([]);
+    return (await fixture.queues())[0]?.note;
+  };
+  await fixture.work(fixture.worker.queue('mails'), () => {});
+  await queue().pause(acme);
+  await queue().enqueue(1, acme);
+  expect(await note()).toBe('Group acme paused');
+  await queue().pause({ group: 'other' });
+  await queue().enqueue(1, { group: 'other' });
+  expect(await note()).toBe('Group acme and others paused');
+  for (const group of ['acme', 'other']) await queue().resume({ group });
+  expect(await note()).toBeUndefined();
+  await queue().pause({ forMs: 60_000 });
+  expect(await note()).toBe('Paused');
+});

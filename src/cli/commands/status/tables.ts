@@ -67,7 +67,7 @@ export function tablesOf(
       DEAD: ({ jobs }) => unlessZero(jobs.dead),
       WORKERS: ({ isPaused, processes }) => (isPaused ? 'paused' : numberText(processes)),
       'IN/OUT PER MIN': ({ perMinute }) => (perMinute ? `${perMinute.enqueued}/${perMinute.ended}` : ''),
-      WHY: ({ problem }) => problem?.title ?? '',
+      WHY: ({ problem, note }) => problem?.title ?? note ?? '',
     }),
     table('election', first.elections, {
       LEADER: holdersOf,

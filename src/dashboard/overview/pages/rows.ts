@@ -36,7 +36,14 @@ export function queueView(queue: PolledQueue): QueueView {
     ...(oldestSince !== undefined && { oldestSince: isoTime(oldestSince) }),
     ...(due < queue.countedAt && { overdueSince: isoTime(due) }),
     ...(perMinute && { perMinute }),
+    ...pauseNote(queue),
   };
+}
+
+function pauseNote({ paused, groups }: PolledQueue): Pick<QueueView, 'note'> {
+  if (paused) return { note: 'Paused' };
+  const [first, second] = groups.longest.filter(({ stored }) => stored.pause);
+  return first ? { note: `Group ${first.name}${second ? ' and others' : ''} paused` } : {};
 }
 
 export function jobGroupView(queue: PolledQueue, group: JobGroup): JobGroupView {

@@ -143,9 +143,16 @@ function About({ resource }: { readonly resource: ResourceId | undefined }): JSX
 }
 
 /** Returns a table column with the title of each row's problem, or no column if no row has a problem. */
-export function whyColumn<Row extends { readonly problem?: Problem }>(rows: readonly Row[]): Column<Row>[] {
-  if (rows.every(({ problem }) => problem === undefined)) return [];
-  return [{ title: 'Why', cell: ({ problem }) => problem && <Why problem={problem} /> }];
+export function whyColumn<Row extends { readonly problem?: Problem; readonly note?: string }>(
+  rows: readonly Row[],
+): Column<Row>[] {
+  if (rows.every(({ problem, note }) => (problem ?? note) === undefined)) return [];
+  return [
+    {
+      title: 'Why',
+      cell: ({ problem, note }) => (problem ? <Why problem={problem} /> : note && <Name>{note}</Name>),
+    },
+  ];
 }
 
 function Why({ problem: { severity, title, text } }: { readonly problem: Problem }): JSX.Element {

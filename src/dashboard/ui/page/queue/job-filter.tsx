@@ -1,5 +1,5 @@
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
+import { useLayoutEffect, useState } from 'preact/hooks';
 import { counted, numberText } from '../../../../base/format.js';
 import type { SearchProgress } from '../../../overview/views.js';
 import { hrefOf, type QueueRoute } from '../route.js';
@@ -8,8 +8,10 @@ import { SearchField } from './job-search.js';
 
 /** Searches the jobs of the selected tab. It waits for Enter, because each search scans the queue. */
 export function JobFilterForm({ route }: { readonly route: QueueRoute }): JSX.Element {
-  const [type, setType] = useState(route.type ?? '');
-  const [search, setSearch] = useState(route.search ?? '');
+  const [type, setType] = useState('');
+  const [search, setSearch] = useState('');
+  useLayoutEffect(() => setType(route.type ?? ''), [route.type]);
+  useLayoutEffect(() => setSearch(route.search ?? ''), [route.search]);
   const all = { ...route, type: '', search: '', after: '', errorGroup: '', isStopped: false };
   const submit = (event: Event): void => {
     event.preventDefault();

@@ -22,15 +22,13 @@ export function JobList({ view, route }: JobListProps): JSX.Element {
   const isFiltered = route.group !== undefined;
   return (
     <div class="job-list">
-      {state !== 'completed' && (
-        <JobFilterForm key={JSON.stringify([route.type, route.search])} route={route} />
-      )}
+      {state !== 'completed' && <JobFilterForm route={route} />}
       {search && <SearchStatus route={route} progress={search} total={jobs.count} />}
       {showsAllDead && jobGroup && <GroupDeadLetters queue={queue} group={jobGroup} />}
       {showsAllDead && !isFiltered && queue.jobs.dead > 0 && <DeadLetterPanel view={view} route={route} />}
       {state === 'completed' && (
         <p class="note">
-          {isFiltered ? 'Ordered by id' : 'Newest first'}. {retentionNote}
+          {isFiltered ? 'Ordered by id' : 'Newest first'}. Only retained outcomes are counted. {retentionNote}
         </p>
       )}
       {jobs.rows.length === 0 ? (
@@ -65,6 +63,7 @@ function emptyText({ view: { jobs, state, summary, isUnread, search }, route }: 
   if (route.group !== undefined && jobs.next !== undefined)
     return 'No jobs of this group were found so far. The search continues on the next page.';
   if (route.after !== undefined) return 'No more jobs.';
+  if (state === 'completed') return 'No completed jobs are retained.';
   if (state !== 'dead') return `No ${state} jobs.`;
   return route.errorGroup === undefined ? 'No dead-letter jobs.' : 'No dead-letter jobs with this error.';
 }

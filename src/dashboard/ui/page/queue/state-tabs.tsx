@@ -29,7 +29,13 @@ export function StateTabs({ route, selected, counts }: StateTabsProps): JSX.Elem
           aria-current={state === selected ? 'true' : undefined}
           class={counts[state] === 0 ? 'state-empty' : `state-${state}`}
         >
-          {stateLabels[state]} {counts[state] !== undefined && <b>{numberText(counts[state])}</b>}
+          {stateLabels[state]}{' '}
+          {counts[state] !== undefined && (
+            <b>
+              {numberText(counts[state])}
+              {state === 'completed' && <small> retained</small>}
+            </b>
+          )}
         </a>
       ))}
     </nav>
