@@ -10,6 +10,7 @@ const names = [
   'history',
   'failover',
   'dashboard',
+  'search',
   'startup',
   'transport',
 ];
@@ -31,6 +32,8 @@ if (name === '' || name.startsWith('--')) {
   await (await import('./failover/failover.js')).main(args.slice(1));
 } else if (name === 'dashboard') {
   await (await import('./dashboard/dashboard.js')).main(args.slice(1));
+} else if (name === 'search') {
+  await (await import('./search.js')).main(args.slice(1));
 } else if (name === 'startup') {
   (await import('./startup.js')).main(args.slice(1));
 } else if (name === 'transport') {

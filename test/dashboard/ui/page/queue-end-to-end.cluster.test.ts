@@ -159,3 +159,50 @@ it('filters by group, and retries and clears only the jobs of that group', async
   expect(await storedIds('dead')).toEqual(['globex-dead']);
   expect(await storedIds('delayed')).toEqual(['globex-delayed']);
 });
+
+it.each([1280, 360])('finds jobs by type and text in a window of %i pixels', async (width) => {
+  const queue = cli.other.queue(cli.name);
+  const to = 'Zoë "Z" <a/b?c#d>';
+  await queue.enqueue({ type: 'bill', to }, { id: 'dead' });
+  await (await queue.receive()).fail('no');
+  await queue.enqueueAll(Array.from({ length: 150 }, () => ({ value: { type: 'bill', to: 'ann' } })));
+  for (const type of ['bill', 'mail']) await queue.enqueue({ type, to }, { id: type });
+  const page = await browser.open(`${url}#/queue/conclave/${cli.name}?state=ready`, { width });
+  await page.getByLabel('Text in the value').fill(to.toLowerCase());
+  await page.keyboard.press('Enter');
+  await listedIds(page).toEqual(['bill', 'mail']);
+  await page.getByText('Searched 152 of 152 ready jobs').waitFor();
+  expect(await page.locator('td[data-title=Type]').allInnerTexts()).toEqual(['bill', 'mail']);
+  expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(width);
+
+  await page.getByLabel('Job type').fill('bill');
+  await page.getByRole('button', { name: 'Search' }).click();
+  await listedIds(page).toEqual(['bill']);
+  await page.getByRole('link', { name: 'Dead 1' }).click();
+  await page.reload();
+  await listedIds(page).toEqual(['dead']);
+  expect(await page.getByRole('button', { name: 'Drop all' }).count()).toBe(0);
+  await confirm(page, 'Retry');
+  await page.getByText('No dead jobs match').waitFor();
+  await page.getByRole('link', { name: 'Show all' }).click();
+  await page.getByText('No dead-letter jobs.').waitFor();
+});
+
+it('continues a stopped search', async () => {
+  await cli.other.queue(cli.name).enqueue('ada', { id: 'a' });
+  const page = await openQueue('?state=ready&search=ada&stopped=true');
+  await page.getByText('Searched 0 of 1 ready job so far').waitFor();
+  await page.getByRole('button', { name: 'Continue' }).click();
+  await listedIds(page).toEqual(['a']);
+});
+
+it('explains a paused group and a count of zero completed jobs', async () => {
+  const queue = cli.other.queue(cli.name);
+  await queue.pause({ group: 'acme' });
+  await queue.enqueueAll([1, 2].map((value) => ({ value, group: 'acme' })));
+  const page = await browser.open(`${url}#/queues?search=${cli.name}`);
+  await page.getByRole('cell', { name: 'Group acme paused' }).waitFor();
+  await openQueue();
+  await page.getByRole('link', { name: 'Completed 0 retained' }).click();
+  await page.getByText('Only retained outcomes are counted').waitFor();
+});

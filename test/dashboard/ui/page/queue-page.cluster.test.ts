@@ -215,7 +215,7 @@ it('offers no actions unless changes are allowed', async () => {
   ui.server.show(() => queuePage({ ...deadLetters, schedules }));
   const page = await ui.open(`${address}?state=dead`);
   await row(page, 'nightly').waitFor();
-  expect(await page.locator('main button').count()).toBe(0);
+  expect(await page.locator('main button').allInnerTexts()).toEqual(['Search']);
 });
 
 it('opens the page of a job from its row and from the search field', async () => {

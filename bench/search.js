@@ -1,0 +1,68 @@
+// `npm run bench -- search`: the memory of a job search, and its effect on the latency of a lock.
+import { execFile } from 'node:child_process';
+import { setTimeout as delay } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { parseArgs, promisify } from 'node:util';
+import { connect } from 'conclave';
+import { machine, table } from './comparison/report.js';
+import { servers } from './comparison/servers.js';
+
+const cli = fileURLToPath(new URL('../dist/cli/main.js', import.meta.url));
+const printPeakMemory = `data:text/javascript,process.on('exit', () => console.log(process.resourceUsage().maxRSS))`;
+
+export async function main(args) {
+  const { tiny } = parseArgs({ args, options: { tiny: { type: 'boolean' } } }).values;
+  const sizes = tiny
+    ? [[100, 500]]
+    : [
+        [1, 500],
+        [100_000, 500],
+        [500, 500_000],
+      ];
+  const rows = [['Jobs', 'Value size', 'Search', 'Peak RSS', 'Lock p50 / p99 before', 'During the search']];
+  const etcd = await servers.etcd();
+  const conclave = await connect(etcd.address);
+  try {
+    for (const [jobs, bytes] of sizes) rows.push(await measure(conclave, etcd.address, { jobs, bytes }));
+  } finally {
+    await conclave.close();
+    await etcd.stop();
+  }
+  console.log(`${machine([`etcd ${etcd.version}`])}\n\n${table(rows)}`);
+}
+
+async function measure(conclave, address, { jobs, bytes }) {
+  const name = `search-${jobs}`;
+  const batch = Array(Math.min(jobs, 500_000 / bytes)).fill({ value: 'x'.repeat(bytes) });
+  for (let count = 0; count < jobs; count += batch.length) await conclave.queue(name).enqueueAll(batch);
+  const before = await lockLatency(conclave, delay(3_000));
+  const command = ['queue', 'jobs', name, '--search', 'absent', '--endpoints', address];
+  const startedAt = performance.now();
+  const search = promisify(execFile)(process.execPath, ['--import', printPeakMemory, cli, ...command]);
+  const during = await lockLatency(conclave, search);
+  const seconds = (performance.now() - startedAt) / 1_000;
+  const { stdout, stderr } = await search;
+  if (!stderr.replaceAll(',', '').includes(`searched ${jobs} job`))
+    throw new Error(`incomplete search: ${stderr}`);
+  return [
+    `${jobs}`,
+    `${bytes} B`,
+    `${seconds.toFixed(1)} s`,
+    `${Math.round(Number(stdout) / 1_024)} MB`,
+    before,
+    during,
+  ];
+}
+
+/** Acquires and releases a lock until `work` settles. */
+async function lockLatency(conclave, work) {
+  const settled = Promise.allSettled([work]);
+  const times = [];
+  do {
+    const startedAt = performance.now();
+    await conclave.mutex('probe').run(() => {});
+    times.push(performance.now() - startedAt);
+  } while (!(await Promise.race([settled, delay(5)])));
+  times.sort((a, b) => a - b);
+  return `${[0.5, 0.99].map((share) => times[Math.floor(share * times.length)].toFixed(1)).join(' / ')} ms`;
+}

@@ -1,0 +1,173 @@
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import type { Conclave, Queue } from '../../../src/index.js';
+import { QueueLayout } from '../../../src/queue/model/keys.js';
+import { JobSearch, type JobSearchOptions } from '../../../src/queue/read/job-search.js';
+import type { GetResult } from '../../../src/store/model/results.js';
+import { World } from '../../../src/testing/index.js';
+
+const layout = new QueueLayout('conclave', 'q');
+const { signal } = new AbortController();
+let world: World;
+let reader: Conclave;
+let queue: Queue;
+
+beforeEach(async () => {
+  world = await World.open({ trace: false, members: 1 });
+  reader = await world.client();
+  queue = (await world.client()).queue('q');
+});
+afterEach(() => world[Symbol.asyncDispose]());
+
+function searchFor(options: Partial<JobSearchOptions>): JobSearch {
+  return new JobSearch(reader.store, layout, {
+    states: ['waiting', 'running', 'dead'],
+    limit: 100,
+    ...options,
+  });
+}
+
+async function matchesOf(search: JobSearch): Promise<string[]> {
+  const found: string[] = [];
+  while (!search.isDone)
+    for (const { id, state } of (await world.run(search.nextPage(signal))).values())
+      found.push(`${id} ${state}`);
+  return found;
+}
+
+async function fill(length: number, value: unknown = 'x', name = 'job'): Promise<void> {
+  await queue.enqueueAll(Array.from({ length }, (_, i) => ({ id: `${name}-${i}`, value })));
+}
+
+it.each([
+  ['MÜLLER', 'Müller'],
+  ['Müller', 'Mu\u0308ller'],
+  ['strasse', 'Straße'],
+  ['ΟΔΟΣ', 'οδοστρωτήρας'],
+  ['東京 🎉', 'in 東京 🎉'],
+  ['say "hi"', 'they say "hi"'],
+  ['C:\\new\\a', 'C:\\new\\a.txt'],
+  ['/a/b?c=1&d', 'https://example.org/a/b?c=1&d'],
+  ['a\nb', 'a\nb'],
+  ['.*', 'a.*'],
+  ['"to":"ann"', 'ann'],
+  ['"to": "ann", "n": 1', 'ann'],
+  ['"a":"b"', '{"a":"b"}'],
+  ['4711', [4711]],
+])('finds %j in %j', async (search, to) => {
+  await queue.enqueue({ to, n: 1 }, { id: 'a' });
+  await queue.enqueue({ to: 'other', n: 1 });
+  expect(await matchesOf(searchFor({ search }))).toEqual(['a ready']);
+});
+
+it('matches the exact type, and nothing that is stored beside the value', async () => {
+  const values = [
+    { type: 'mail' },
+    { type: 'mails' },
+    { type: ['mail'] },
+    { a: { type: 'mail' } },
+    'mail',
+    null,
+  ];
+  await queue.enqueueAll(values.map((value, i) => ({ value, id: `job-${i}` })));
+  expect(await matchesOf(searchFor({ type: 'mail' }))).toEqual(['job-0 ready']);
+  expect(await matchesOf(searchFor({ type: 'mail', search: 'mails' }))).toEqual([]);
+  for (const search of ['job-', 'backoff']) expect(await matchesOf(searchFor({ search }))).toEqual([]);
+});
+
+it('searches groups, flows, pending next runs and dead letters, and continues at any cursor', async () => {
+  await queue.enqueue('x', { id: 'a', group: 'g' });
+  await (await world.run(queue.receive())).fail('no');
+  await queue.enqueue('x', { id: 'b' });
+  const running = await world.run(queue.receive());
+  await queue.enqueue('x new', { id: 'b', replace: true });
+  await queue.enqueueAll(['c', 'd'].map((id) => ({ id, value: 'x', group: 'g' })));
+  await queue.enqueueFlow([
+    { id: 'e', value: 'x', delayMs: 60_000 },
+    { id: 'f', value: 'x', after: ['e'] },
+  ]);
+
+  let search: JobSearch | undefined;
+  for (const match of ['c ready', 'd grouped', 'e delayed', 'b held', 'f held', 'b running', 'a dead']) {
+    search = searchFor({ search: 'x', limit: 1, after: search?.cursor });
+    expect(await matchesOf(search)).toEqual([match]);
+    expect(search).toMatchObject({ searched: 1, isAtEnd: match === 'a dead' });
+  }
+  expect(await matchesOf(searchFor({ search: 'new' }))).toEqual(['b held']);
+  search = searchFor({ search: 'x', group: 'g' });
+  expect(await matchesOf(search)).toEqual(['c ready', 'd grouped', 'a dead']);
+  expect(search.searched).toBe(3);
+  await running.ack();
+});
+
+it('counts a job of a newer version, and continues', async () => {
+  await fill(2);
+  await world.store.put(layout.job('job-0'), '{"v":2,"value":"x"}');
+  const search = searchFor({ search: 'x' });
+  expect(await matchesOf(search)).toEqual(['job-1 ready']);
+  expect(search).toMatchObject({ searched: 2, undecided: 1 });
+});
+
+it('skips no job after an interruption or a compaction', async () => {
+  await fill(30);
+  const search = searchFor({ search: 'x' });
+  const controller = new AbortController();
+  const page = search.nextPage(controller.signal);
+  controller.abort(new Error('interrupted'));
+  await expect(page).rejects.toThrow('interrupted');
+  await world.settle();
+  const get = reader.store.get.bind(reader.store);
+  vi.spyOn(reader.store, 'get').mockImplementationOnce(async (...args) => {
+    await queue.pause();
+    await world.store.compact((await queue.inspect()).revision);
+    return get(...args);
+  });
+  expect(await matchesOf(search)).toHaveLength(30);
+});
+
+describe('the cost', () => {
+  /** Returns the megabytes of values that each page of a search reads. */
+  async function pageSizes(): Promise<number[]> {
+    const txn = vi.spyOn(reader.store, 'txn');
+    const sizes: number[] = [];
+    for (const search = searchFor({ search: 'absent' }); !search.isDone; txn.mockClear()) {
+      await world.run(search.nextPage(signal));
+      const kvs = txn.mock.settledResults
+        .flatMap(({ value }) => (value as { responses: GetResult[] }).responses)
+        .flatMap((response) => response.kvs);
+      sizes.push(kvs.reduce((sum, { value }) => sum + value.length, 0) / 1e6);
+    }
+    return sizes;
+  }
+
+  it('is fewer than seven requests per 100 jobs', async () => {
+    await fill(4_000);
+    const [get, txn] = [vi.spyOn(reader.store, 'get'), vi.spyOn(reader.store, 'txn')];
+    const search = searchFor({ search: 'absent', states: ['ready'] });
+    await matchesOf(search);
+    expect(search.searched).toBe(4_000);
+    expect(get.mock.calls.length + txn.mock.calls.length).toBeLessThan(7 * 40);
+  });
+
+  it('is about 1 MB per page of large values', async () => {
+    await fill(40, 'x'.repeat(200_000));
+    expect(Math.max(...(await pageSizes()))).toBeLessThan(1.2);
+  });
+
+  it('is one page of at most 25 values if large values follow small ones', async () => {
+    await fill(84);
+    await fill(80, 'x'.repeat(100_000), 'large');
+    expect((await pageSizes()).filter((size) => size > 1.2)).toEqual([expect.closeTo(2.5, 1)]);
+  });
+
+  it('leaves etcd idle for half of the time', async () => {
+    await fill(200);
+    const get = reader.store.get.bind(reader.store);
+    const slow = vi.spyOn(reader.store, 'get').mockImplementation(async (...args) => {
+      await world.sleep(reader, 10);
+      return get(...args);
+    });
+    const startedAt = world.now();
+    await matchesOf(searchFor({ search: 'absent' }));
+    expect(world.now() - startedAt).toBeGreaterThanOrEqual(2 * 10 * slow.mock.calls.length);
+  });
+});
