@@ -44,10 +44,12 @@ export function SearchStatus({ route, progress, total }: SearchStatusProps): JSX
           {route.isStopped ? 'Continue' : 'Stop'}
         </button>
       )}
-      Searched {numberText(searched)} {route.after !== undefined && 'more '}of{' '}
-      {counted(Math.max(searched, total), `${route.state} job`)}{' '}
-      {finishedAt === undefined ? 'so far' : <Ago time={finishedAt} />}.
-      {undecided > 0 && ` Too long to search in full here, or unreadable: ${counted(undecided, 'job')}.`}
+      <span>
+        Searched {numberText(searched)} {route.after !== undefined && 'more '}of{' '}
+        {counted(Math.max(searched, total), `${route.state} job`)}{' '}
+        {finishedAt === undefined ? 'so far' : <Ago time={finishedAt} />}.
+        {undecided > 0 && ` Too long to search in full here, or unreadable: ${counted(undecided, 'job')}.`}
+      </span>
     </p>
   );
 }
