@@ -30,4 +30,15 @@ export class Reporter {
     if (this.#listeners['conclave:warning']) this.report('conclave:warning', () => ({ message, ...cause }));
     else emitWarning(message, cause);
   }
+
+  /** Waits for the result of a user's listener, which may be a promise although its type is `void`. */
+  async warnIfRejected(result: unknown, listener: string): Promise<void> {
+    try {
+      await result;
+    } catch (error) {
+      this.warn(`${listener} rejected, which does not stop the call. Catch the error in the listener.`, {
+        error,
+      });
+    }
+  }
 }

@@ -13,6 +13,7 @@ export interface Task {
   readonly ended: Cancellation;
   /** Aborts with `ended`, or later if the task ended without waiting for its callback. */
   returned: Cancellation;
+  readonly isListener?: boolean;
 }
 
 const tasksInContext = new CallbackContext<Task>();
@@ -63,14 +64,25 @@ export class Tasks {
   run<T>(start: () => Promise<T>, title?: string): Promise<T> {
     const ended = new Cancellation();
     const task: Task = { title, client: this, ended, returned: ended };
-    this.#running.add(task);
-    const work = tasksInContext.run(() => (task.returned.aborted ? undefined : task), start);
+    const work = this.#start(task, start);
     const onEnd = (): void => {
       this.#running.delete(task);
       ended.abort(undefined);
     };
     work.then(onEnd, onEnd);
     return work;
+  }
+
+  /** Calls a user's listener as a task. It runs under no hold, so calling `close` ends the task too. */
+  runListener(listener: () => unknown, title: string, ended: Cancellation): unknown {
+    const task: Task = { title, client: this, ended, returned: ended, isListener: true };
+    ended.whenAborted(() => this.#running.delete(task));
+    return this.#start(task, listener);
+  }
+
+  #start<T>(task: Task, start: () => T): T {
+    this.#running.add(task);
+    return tasksInContext.run(() => (task.returned.aborted ? undefined : task), start);
   }
 
   /** Returns the running tasks, without those of the children. */
@@ -97,6 +109,8 @@ export class Tasks {
 
   /** Marks the enclosing tasks of this client as waiting for `close`, and returns them. */
   exemptCallers(): Task[] {
+    for (const task of tasksInContext.around())
+      if (task.isListener && this.#includes(task)) task.ended.abort(undefined);
     const callers = tasksInContext.around().filter((task) => this.#includes(task));
     for (const task of callers) for (const tasks of this.#tree()) tasks.#calledClose(task).abort(undefined);
     return callers;
