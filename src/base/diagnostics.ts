@@ -19,13 +19,16 @@ export interface DiagnosticEvents {
   'conclave:lost': { key: string; fencingToken: bigint; heldMs: number; error: Error };
   /**
    * An attempt of a job failed, or its worker was lost. The process that stores the failure publishes it.
-   * `queue` is a description, such as `queue "mails"`. `error` is never undefined or null.
+   * `queue` is a description, such as `queue "mails"`. `error` is never undefined or null. `type` is set only
+   * if that process declares it in `types`.
    */
   'conclave:job-failed': {
     namespace: string;
     queue: string;
     queueName: string;
     id: string;
+    group?: string;
+    type?: string;
     attempt: number;
     error: unknown;
   };
@@ -38,6 +41,8 @@ export interface DiagnosticEvents {
     queue: string;
     queueName: string;
     id: string;
+    group?: string;
+    type?: string;
     reason: 'failed' | 'crashed' | 'expired' | 'unreadable';
     error?: unknown;
     dependency?: string | undefined;

@@ -144,8 +144,8 @@ export class Queue<T = unknown, Result = unknown> {
     const layout = new QueueLayout(client.namespace, name);
     this.#client = client;
     this.#options = checkQueueOptions(options, layout.title);
-    const { keepMs, keepDeadMs } = this.#options;
-    this.#context = { client, layout, retention: Retention.of(client, keepMs), keepDeadMs };
+    const { keepMs, keepDeadMs, types } = this.#options;
+    this.#context = { client, layout, retention: Retention.of(client, keepMs), keepDeadMs, types };
     this.#groups = new GroupPromotion(this.#context, this.#options);
     this.#limits = new LimitControl(this.#context, (group) => this.#groups.promote(group, 'recheck'));
     const onGroup = (group: string | undefined): void => this.#afterWrite(group);

@@ -124,8 +124,8 @@ function moveOf(
       key: from.key,
       fencingToken: from.modRevision,
     });
-    reportFailedAttempt(context, { id, attempt: attemptOf(record), error });
-    if (isDead) reportDeadLetter(context, { id, reason: 'crashed', error });
+    reportFailedAttempt(context, body, { id, attempt: attemptOf(record), error });
+    if (isDead) reportDeadLetter(context, body, { id, reason: 'crashed', error });
   };
   const keepDeadMs = isDead ? record.keepDeadMs : undefined;
   return { id, bytes: bytesOf(record, isDead && body), routing, keepDeadMs, build, onApplied };

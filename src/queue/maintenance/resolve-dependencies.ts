@@ -194,7 +194,8 @@ async function failDependents(
         return combineMoves([wasNotRetried, transition(layout, { cause: 'failDependent', from, to, error })]);
       };
       const onApplied = (): void => {
-        if (from.body) reportDeadLetter(context, { id: from.id, reason: 'failed', dependency: cause });
+        if (from.body)
+          reportDeadLetter(context, from.body, { id: from.id, reason: 'failed', dependency: cause });
       };
       return { id: from.id, bytes: bytesOf(from.record, from.body, error), keepDeadMs, build, onApplied };
     });

@@ -1,4 +1,5 @@
 import type { ClientContext } from '../../core/context/client-context.js';
+import type { JobTypes } from './job-types.js';
 import type { QueueLayout } from './keys.js';
 import type { Retention } from './retention.js';
 
@@ -8,4 +9,5 @@ export interface QueueContext {
   readonly layout: QueueLayout;
   readonly retention: Retention;
   readonly keepDeadMs: number;
+  readonly types?: JobTypes | undefined;
 }

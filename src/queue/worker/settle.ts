@@ -282,12 +282,13 @@ class Settlement {
 
   /** Publishes the failed attempt and the dead letter that this settlement stored, if any. */
   reportApplied(): void {
-    const { id, record } = this.#job;
+    const { id, record, body } = this.#job;
     const verdict = this.#disposition;
     // A subscriber that reads `error.message` would crash the process if `error` were undefined.
     const failure = verdict.failure && { error: verdict.failure.error ?? new Error('no reason was given') };
-    if (failure) reportFailedAttempt(this.#context, { id, attempt: attemptOf(record), ...failure });
-    if (verdict.kind === 'dead') reportDeadLetter(this.#context, { id, reason: verdict.reason, ...failure });
+    if (failure) reportFailedAttempt(this.#context, body, { id, attempt: attemptOf(record), ...failure });
+    if (verdict.kind === 'dead')
+      reportDeadLetter(this.#context, body, { id, reason: verdict.reason, ...failure });
   }
 
   sessionEndedError(cause: unknown): Error {
