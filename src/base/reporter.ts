@@ -13,11 +13,18 @@ export type Listeners = {
 export class Reporter {
   /** Makes the listeners write what they have held back. The client calls it after it has closed. */
   readonly flush: () => void;
+  /** Checks whether the client's logger has already reported an error. */
+  readonly hasLogged: (error: unknown) => boolean;
   readonly #listeners: Listeners;
 
-  constructor(listeners: Listeners = {}, flush: () => void = () => {}) {
+  constructor(
+    listeners: Listeners = {},
+    flush: () => void = () => {},
+    hasLogged: (error: unknown) => boolean = () => false,
+  ) {
     this.#listeners = listeners;
     this.flush = flush;
+    this.hasLogged = hasLogged;
   }
 
   /** Publishes one event. `payload` is called only if the event has a subscriber or a listener. */

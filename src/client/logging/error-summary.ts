@@ -1,6 +1,6 @@
 import { isNativeError } from 'node:util/types';
 import { isConclaveError } from '../../base/errors.js';
-import { failureText } from '../../queue/model/attempts.js';
+import { failureText, serializedObjects } from '../../queue/model/attempts.js';
 import { isUnknownJobType } from '../../queue/model/job-types.js';
 import { isFailJob } from '../../queue/worker/fail-job.js';
 
@@ -59,16 +59,22 @@ function quotesCause(error: Error): boolean {
   const isObject =
     typeof cause === 'string' ? isSerialized(cause) : typeof cause === 'object' && cause !== null;
   if (!isObject || isError(cause)) return false;
+  if (isFailJob(error) || message.includes(failureText(cause).slice(0, 20))) return true;
   // The message may format the object in another way, truncate it, or predate the clone that changed it.
-  return isFailJob(error) || /[{[][\s"]/.test(message) || message.includes(failureText(cause).slice(0, 20));
+  return /[{[][\s"]/.test(message) && !isProse(message);
 }
 
-/**
- * Recognizes the output of `JSON.stringify` and `inspect`, as which a handler process sends an object that it
- * cannot clone. A leading `[tag] ` and a `{placeholder}` are not such output.
- */
+/** Conclave marks what it serializes. The application's own `JSON.stringify` or `inspect` leaves only its syntax. */
 function isSerialized(text: string): boolean {
-  return /^"|^\[(?![\w-]+\] )|\{[\s"]/.test(text);
+  return serializedObjects.has(text) || (/^"|^\[(?![\w-]+\] )|\{[\s"]/.test(text) && !isProse(text));
+}
+
+/** Checks that no bracket or leading quote can start a serialized value, even a truncated one. */
+function isProse(text: string): boolean {
+  const leadingName = /^"[^"\\[{]*":? (?=\p{L})/u; // "Sent" folder
+  const leadingTag = /^\[(?! |-?\d+(\.\d+)?\]|\w+: )[\w .:/#-]+\]:? /; // [2/3] upload
+  const bareWords = /[[{] ?(?!(true|false|null)\b)\p{L}[\p{L}\d_ ./#-]*[\]}]/gu; // [ try 2 ]
+  return !/^"|[[{]/.test(text.replace(leadingName, '').replace(leadingTag, '').replace(bareWords, '_'));
 }
 
 function chainOf(error: Error): readonly Error[] {

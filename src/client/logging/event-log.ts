@@ -1,4 +1,5 @@
 import type { DiagnosticEvents } from '../../base/diagnostics.js';
+import { RecentStrings } from '../../base/recent-strings.js';
 import { Reporter } from '../../base/reporter.js';
 import type { Clock } from '../../base/runtime.js';
 import { summarizeError } from './error-summary.js';
@@ -17,6 +18,7 @@ export function reporterFor(logger: Logger | undefined, clock: Clock): Reporter 
   return new Reporter(
     Object.fromEntries(names.map((name) => [name, (event: never) => log.write(name, event)])),
     () => log.throttle.flush(),
+    (error) => log.has(error),
   );
 }
 
@@ -26,6 +28,7 @@ class EventLog {
   readonly throttle: Throttle;
   readonly #logger: Logger;
   readonly #loggedErrors = new WeakSet<object>();
+  readonly #loggedPrimitives = new RecentStrings();
 
   constructor(logger: Logger, clock: Clock) {
     this.#logger = logger;
@@ -36,17 +39,27 @@ class EventLog {
     const entry = this.rules[name]?.(event);
     if (!entry) return;
     const error: unknown = Reflect.get(event, 'error');
-    const isObject = typeof error === 'object' && error !== null;
-    if (entry.mayRepeat && isObject && this.#loggedErrors.has(error)) return;
-    if (!this.#admit(name, entry)) return;
-    if (isObject) this.#loggedErrors.add(error);
+    if (entry.mayRepeat && isObject(error) && this.#loggedErrors.has(error)) return;
+    const isAdmitted = this.#admit(name, entry);
+    // The summary of a queue accounts for the failed attempts that get no line.
+    if (isAdmitted || name === 'conclave:job-failed') {
+      if (isObject(error)) this.#loggedErrors.add(error);
+      else this.#loggedPrimitives.add(String(error));
+    }
+    if (!isAdmitted) return;
     const fields = {
       event: name,
       ...entry.scope,
-      ...entry.fields,
+      ...Object.fromEntries(Object.entries(entry.fields).filter(([, value]) => value !== undefined)),
       ...(error !== undefined && { error: summarizeError(error) }),
     };
     writeLine(this.#logger, { ...entry, fields });
+  }
+
+  has(error: unknown): boolean {
+    if (isObject(error)) return this.#loggedErrors.has(error);
+    // An attempt that fails without an error is logged with a placeholder.
+    return this.#loggedPrimitives.has(String(error)) || error === undefined || error === null;
   }
 
   #admit(event: EventName, { level, message, perMinute, scope }: LogEntry): boolean {
@@ -57,4 +70,8 @@ class EventLog {
     };
     return this.throttle.admit({ key: message, perMinute, source: JSON.stringify({ scope }), onSuppressed });
   }
+}
+
+function isObject(value: unknown): value is object {
+  return Object(value) === value;
 }

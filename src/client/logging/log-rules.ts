@@ -7,7 +7,7 @@ export interface LogEntry extends LogLine {
   readonly perMinute?: number;
   /** Further fields. Each scope gets one line per minute despite the limit, so that no queue hides another. */
   readonly scope?: Record<string, string>;
-  /** Drops the line if its error already has one, as when a worker also reports the error of a failed attempt. */
+  /** Drops the line if its error already has one. */
   readonly mayRepeat?: boolean;
 }
 
@@ -62,8 +62,8 @@ export function logRules(): LogRules {
     'conclave:config-failed': ({ key }) => {
       return { level: 'warn', message: 'configuration not updated', fields: { key }, perMinute: 10 };
     },
-    'conclave:job-failed': ({ namespace, queueName: queue, id, attempt }) => {
-      const fields = { id, attempt };
+    'conclave:job-failed': ({ namespace, queueName: queue, id, group, type, attempt }) => {
+      const fields = { id, group, type, attempt };
       return {
         level: 'warn',
         message: 'job attempt failed',
@@ -72,8 +72,8 @@ export function logRules(): LogRules {
         perMinute: 200,
       };
     },
-    'conclave:job-dead': ({ namespace, queueName: queue, id, reason, dependency }) => {
-      const fields = { id, reason, ...(dependency !== undefined && { dependency }) };
+    'conclave:job-dead': ({ namespace, queueName: queue, id, group, type, reason, dependency }) => {
+      const fields = { id, group, type, reason, dependency };
       return {
         level: 'error',
         message: 'job dead-lettered',
@@ -85,6 +85,6 @@ export function logRules(): LogRules {
     'conclave:shutdown': ({ namespace, state }) => {
       return { level: 'info', message: `shutdown ${state}`, fields: { namespace } };
     },
-    'conclave:warning': ({ message }) => ({ level: 'warn', message, fields: {}, mayRepeat: true }),
+    'conclave:warning': ({ message }) => ({ level: 'warn', message, fields: {} }),
   };
 }

@@ -1,6 +1,6 @@
 import { Console } from 'node:console';
 
-/** A structured logger, such as pino or `console`. Its errors and rejections are ignored. */
+/** A structured logger, such as pino, winston or `console`. Its errors and rejections are ignored. */
 export interface Logger {
   info(fields: Record<string, unknown>, message: string): unknown;
   warn(fields: Record<string, unknown>, message: string): unknown;
@@ -26,10 +26,16 @@ export function checkLogger(logger: unknown): void {
 
 /** Never throws, because events are reported in the middle of protocol steps. */
 export function writeLine(logger: Logger, { level, message, fields }: LogLine): void {
-  // A console prints its arguments in order, and treats the first as a format.
-  const write = (): unknown =>
-    logger instanceof Console
-      ? logger[level]('conclave: %s', message, fields)
-      : logger[level](fields, message);
+  const write = (): unknown => {
+    // A console and winston both treat a leading string as a format.
+    if (logger instanceof Console) return logger[level]('conclave: %s', message, fields);
+    return isWinston(logger) ? logger.log({ ...fields, level, message }) : logger[level](fields, message);
+  };
   new Promise((resolve) => resolve(write())).catch(() => {});
+}
+
+/** Recognizes a winston logger or the module itself, but not a wrapper that overrides the methods of a logger. */
+function isWinston(logger: Logger): logger is Logger & { log(entry: object): unknown } {
+  const isWrapper = Object.hasOwn(logger, 'warn') && !('createLogger' in logger);
+  return !isWrapper && ['log', 'transports', 'exceptions'].every((name) => name in logger);
 }

@@ -16,6 +16,7 @@ export class ErrorWarnings {
   }
 
   report(error: unknown, job?: { readonly id: string; readonly attempt: number }): void {
+    if (this.#client.reporter.hasLogged(error)) return;
     const now = this.#client.runtime.now();
     if (now - this.#warnedAt < intervalMs) {
       this.#omitted++;

@@ -1,11 +1,19 @@
 import assert from 'node:assert';
 import { Console } from 'node:console';
 import { Writable } from 'node:stream';
-import { EventEmitter } from 'node:events';
+import { EventEmitter, once } from 'node:events';
 import { inspect } from 'node:util';
 import { describe, expect, it, vi } from 'vitest';
 import { logRules } from '../../../src/client/logging/log-rules.js';
-import { type Conclave, connect, FailJob, jobType, type StandardSchema } from '../../../src/index.js';
+import {
+  type Conclave,
+  connect,
+  type Delivery,
+  FailJob,
+  jobType,
+  type StandardSchema,
+} from '../../../src/index.js';
+import { packError, unpackError } from '../../../src/queue/worker/processes/packed-error.js';
 import { World } from '../../../src/testing/index.js';
 import { RecordingLogger } from './recording-logger.js';
 
@@ -142,6 +150,73 @@ describe('what is logged', () => {
   });
 });
 
+describe('the lines of a job', () => {
+  const types = { mail: jobType(), report: jobType() };
+
+  it('have its group and type after a failure, a lost worker and a failed dependency', async () => {
+    await using world = await World.open();
+    const { client, log } = await logged(world);
+    const queue = client.queue('q', { types, maxCrashes: 1 });
+    await queue.enqueue({ type: 'report' }, { id: 'a', group: 'acme', delayMs: 60_000 });
+    await queue.enqueue({ type: 'mail' }, { id: 'a', group: 'acme', replace: true });
+    await (await world.run(queue.receive())).fail('no');
+    await queue.enqueueFlow([
+      { id: 'b', value: { type: 'mail' }, group: 'bolt', dependentsIfFailed: 'fail' },
+      { id: 'c', value: { type: 'report' }, group: 'core', after: ['b'] },
+    ]);
+    await world.store.remove((await world.run(queue.receive())).key);
+    await world.advance(5_000);
+
+    const jobs = (event: string) => log.of(event).map(({ id, group, type }) => [id, group, type].join(' '));
+    expect(jobs('job-failed')).toEqual(['a acme mail', 'b bolt mail']);
+    expect(jobs('job-dead')).toEqual(['a acme mail', 'b bolt mail', 'c core report']);
+  });
+
+  it.each([{}, { types }])(
+    'have no undeclared type, with the options %j #log-undeclared-type',
+    async (options) => {
+      await using world = await World.open();
+      const { client, log } = await logged(world);
+      for (const value of [{ type: secret }, { type: 'toString' }, null])
+        await client.queue('q').enqueue(value, { expiresAt: 0 });
+      void client.queue('q', options as object).work(() => {});
+      await world.advance(1_000);
+
+      expect(log.of('job-dead').map((line) => 'type' in line || 'group' in line)).toEqual([
+        false,
+        false,
+        false,
+      ]);
+    },
+  );
+});
+
+describe.each(['work', 'prefetch', 'workBatches'])('the one warning per minute of %s', (method) => {
+  it.each<[string, number, (job: Delivery) => unknown]>([
+    ['an error', 1, throwing(new Error('no'))],
+    ['a string', 1, throwing('no')],
+    ['undefined', 1, throwing(undefined)],
+    ['a timeout', 1, ({ signal }) => once(signal, 'abort')],
+    ['suppressed lines', 201, () => Promise.reject(new Error('no'))],
+  ])('is not used up by %s', async (_, length, fail) => {
+    await using world = await World.open();
+    const { client, log } = await logged(world);
+    const queue = client.queue('q', { attempts: 1, timeoutMs: 500 });
+    const handler = (job: Delivery) =>
+      job.id === 'last' ? job.ack().then(throwing(new Error('unseen'))) : fail(job);
+    if (method === 'workBatches')
+      void queue.workBatches((jobs) => Promise.all(jobs.map(handler)), { maxBatchSize: 1 });
+    else void queue.work(handler, method === 'prefetch' ? { prefetch: 4 } : {});
+    world.latency(client, { requestMs: 1, replyMs: 1 });
+    await world.run(queue.enqueueAll(Array.from({ length }, () => ({ value: 1 }))));
+    await world.advance(5_000);
+    await world.run(queue.enqueue(1, { id: 'last' }));
+    await world.advance(1_000);
+
+    expect(log.of('warning')).toMatchObject([{ error: { message: 'unseen' } }]);
+  });
+});
+
 describe('a queue that exceeds the limit of lines', () => {
   async function flood(world: World) {
     const { client, log } = await logged(world);
@@ -250,6 +325,14 @@ describe('values and secrets', () => {
     'an object as JSON': JSON.stringify({ secret }),
     'an array as JSON': JSON.stringify([1, secret]),
     'a string as JSON': JSON.stringify(secret),
+    'truncated JSON': JSON.stringify([1, secret, 2]).slice(0, -2),
+    'JSON before text': `${JSON.stringify([secret])} was rejected`,
+    'JSON in JSON before text': `${JSON.stringify(JSON.stringify({ secret }))} was rejected`,
+    'JSON after a tag': `[smtp relay] refused ${JSON.stringify([1, secret])}`,
+    'JSON after a name': `"Sent" lacks ${JSON.stringify({ secret })}`,
+    'an inspected set': inspect(new Set([secret])),
+    'a value that a handler process cannot clone': unpackError(packError(Symbol(secret))),
+    'a FailJob of such a value': unpackError(packError(new FailJob(Symbol(secret)))),
     'an inspected map': inspect(new Map([[1, secret]])),
     'an inspected object on several lines': inspect({ secret }, { compact: false }),
     'a message that quotes an object': new Error(`crashed: {"secret":"${secret}"}`, { cause: { secret } }),
@@ -263,7 +346,7 @@ describe('values and secrets', () => {
     'a getter that throws': Object.defineProperty(new Error(), 'message', { get: throwing(secret) }),
   };
 
-  it('are not logged, whatever a handler throws', async () => {
+  it('are not logged, whatever a handler throws #log-thrown-values', async () => {
     for (const [name, thrown] of Object.entries(thrownValues)) {
       await using world = await World.open();
       const { client, log } = await logged(world);
@@ -282,6 +365,12 @@ describe('values and secrets', () => {
       new Error('send failed', { cause: { secret } }),
       '[smtp] refused',
       'no user {id}',
+      'no user { id }',
+      '[2/3] upload failed',
+      new FailJob('[smtp relay] refused'),
+      new FailJob('"Sent" folder is missing'),
+      unpackError(packError(new FailJob('[smtp relay] refused'))) as Error,
+      new Error('GET /rates [ try 2 ] failed', { cause: { secret } }),
     ]) {
       await using world = await World.open();
       const { client, log } = await logged(world);
@@ -353,6 +442,20 @@ it('prints the message first on a console', async () => {
   await failJob(world, client, throwing('no'));
 
   expect(output).toMatch(/^conclave: job attempt failed \{.*id: 'a',.*message: 'no'/s);
+});
+
+it('passes one entry to winston, and two arguments to a wrapper that inherits from it', async () => {
+  const [log, wrapped] = [vi.fn(), vi.fn()];
+  const winston = { log, transports: [], exceptions: {}, info() {}, warn() {}, error() {} };
+  await using world = await World.open();
+  for (const methods of [{}, { info: wrapped, warn: wrapped, error: wrapped }]) {
+    const logger = Object.assign(Object.create(winston) as typeof winston, methods);
+    await world.run((await world.client({ logger })).shutdown());
+  }
+
+  const fields = { event: 'conclave:shutdown', namespace: 'conclave' };
+  expect(log).toHaveBeenCalledWith({ ...fields, level: 'info', message: 'shutdown started' });
+  expect(wrapped).toHaveBeenCalledWith(fields, 'shutdown started');
 });
 
 it.each([null, true, 'pino', () => {}, { info() {}, warn() {} }])(

@@ -2,6 +2,20 @@ import type { Mutant } from './mutant.js';
 
 export const queueMutants: readonly Mutant[] = [
   {
+    name: 'the log shows a value that a handler process converted to a string',
+    file: 'src/queue/worker/processes/packed-error.ts',
+    find: "if (packed.kind === 'serialized') serializedObjects.add(packed.value);",
+    replace: '',
+    test: 'log-thrown-values',
+  },
+  {
+    name: 'the log shows an undeclared job type',
+    file: 'src/queue/model/job-failures.ts',
+    find: "Object.keys(types).find((name) => name === Reflect.get(Object(value), 'type'))",
+    replace: "Reflect.get(Object(value), 'type')",
+    test: 'log-undeclared-type',
+  },
+  {
     name: 'queue: a flat enqueue overwrites the job that has its id',
     file: 'src/queue/enqueue/enqueue-op.ts',
     find: 'return { if: compares, then: packed(',

@@ -1,12 +1,13 @@
 import { isNativeError } from 'node:util/types';
 import { serialize } from 'node:v8';
 import * as errors from '../../../base/errors.js';
-import { failureText } from '../../model/attempts.js';
+import { failureText, serializedObjects } from '../../model/attempts.js';
 import { FailJob, isFailJob } from '../fail-job.js';
 
 /** A thrown value in transit to another process. A structured clone would lose an error's name and fields. */
 export type PackedError =
   | { readonly kind: 'value'; readonly value: unknown }
+  | { readonly kind: 'serialized'; readonly value: string }
   | { readonly kind: 'list'; readonly items: readonly PackedError[] }
   | {
       readonly kind: 'error' | 'conclave' | 'fail-job';
@@ -48,13 +49,14 @@ export function packError(error: unknown, parents: readonly unknown[] = []): Pac
     const kind = isFailJob(error) ? 'fail-job' : errors.isConclaveError(error) ? 'conclave' : 'error';
     return { kind, name: failureText(error.name), fields };
   } catch {
-    return { kind: 'value', value: failureText(error) };
+    return { kind: 'serialized', value: failureText(error) };
   }
 }
 
 /** Restores the class of built-in and Conclave errors. Any other error becomes an `Error` with its name. */
 export function unpackError(packed: PackedError): unknown {
-  if (packed.kind === 'value') return packed.value;
+  if (packed.kind === 'serialized') serializedObjects.add(packed.value);
+  if ('value' in packed) return packed.value;
   if (packed.kind === 'list') return packed.items.map(unpackError);
   const error = packed.kind === 'fail-job' ? new FailJob('') : blankError(packed.kind, packed.name);
   for (const { name, value, enumerable } of packed.fields)
