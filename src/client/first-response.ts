@@ -72,7 +72,7 @@ export async function waitForFirstResponse(
       signal?.throwIfAborted();
       const failure = toConnectError(error, store.endpoints.join(', '));
       if (leftMs <= attemptMs || !(failure instanceof UnavailableError)) throw failure;
-      onUnavailable?.(failure);
+      void store.reporter.warnIfRejected(onUnavailable?.(failure), 'connect: onUnavailable');
     }
   }
 }

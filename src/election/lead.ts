@@ -1,5 +1,6 @@
 import { checkOptions } from '../base/wait.js';
 import type { ClientContext } from '../core/context/client-context.js';
+import { errorListener } from '../core/context/error-listener.js';
 import { runMonitored } from '../core/context/long-running.js';
 import { checkWheneverHeld, wheneverHeld, type WheneverHeldOptions } from '../core/hold/whenever-held.js';
 import type { Leadership } from './leadership.js';
@@ -39,7 +40,8 @@ export async function lead(
   checkWheneverHeld(work, others, 'lead');
   const acquire = (signal: AbortSignal): Promise<Leadership> =>
     election.campaign(value, { signal, ...(priority !== undefined && { priority }) });
-  await runMonitored(client, { title, onError: others.onError }, (monitor) =>
-    wheneverHeld(client, { title, monitor, acquire, work }, others),
+  const onError = errorListener(client, title, others);
+  await runMonitored(client, { title, onError }, (monitor) =>
+    wheneverHeld(client, { title, monitor, acquire, work }, { ...others, onError }),
   );
 }

@@ -164,7 +164,7 @@ export class Store {
     });
     this.cluster = new Cluster(admin, this.#endpoints, runtime, timeoutMs);
     this.auth = new Auth(admin);
-    this.maintenance = new Maintenance(admin, this.#endpoints, runtime, timeoutMs);
+    this.maintenance = new Maintenance(admin, context, timeoutMs);
   }
 
   /** Excludes time during which the event loop is blocked from the default request timeout. @internal */

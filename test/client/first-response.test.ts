@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { waitForFirstResponse, type FirstAnswerOptions } from '../../src/client/first-response.js';
 import { Conclave, connect, type ConnectOptions, type UnavailableError } from '../../src/index.js';
 import { type Peer, World } from '../../src/testing/index.js';
@@ -47,6 +47,17 @@ describe('connect while no member responds', () => {
     world.heal(peer);
     await world.advance(2_000);
     expect(await ending).toBe('succeeded');
+  });
+
+  it('warns and keeps waiting if onUnavailable rejects', async () => {
+    using warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
+    await using world = await World.open();
+    const onUnavailable = (): unknown => Promise.reject(new Error('no'));
+    const { peer, ending } = start(world, { connectTimeoutMs: Infinity, onUnavailable });
+    await world.advance(6_000);
+    world.heal(peer);
+    expect(await world.run(ending)).toBe('succeeded');
+    expect(warn.mock.calls[0]?.[0]).toContain('onUnavailable rejected');
   });
 
   it('times out after `connectTimeoutMs`, which defaults to `dialTimeoutMs`', async () => {

@@ -1,6 +1,5 @@
 import type { CallMonitor } from '../../base/call-failures.js';
 import type { ErrorCode } from '../../base/errors.js';
-import { inOwnContext } from '../../base/in-own-context.js';
 import { isAwaitingCredentials } from '../../store/request/rejections.js';
 import type { ClientContext } from './client-context.js';
 import { isTransient } from './is-transient.js';
@@ -20,7 +19,7 @@ export function mayPass(client: ClientContext, error: unknown, ...others: readon
 
 interface LongRunningCall {
   readonly title: string;
-  /** Gets the rejected credentials among the errors that the monitor receives. */
+  /** Gets the rejected credentials among the errors that the monitor receives. See `errorListener`. */
   readonly onError?: ((error: unknown) => void) | undefined;
 }
 
@@ -38,7 +37,7 @@ export function runMonitored(
         monitor.retrying(error, delayMs);
         if (!isAwaitingCredentials(error) || runtime.now() - reportedAt < repeatedErrorMs) return;
         reportedAt = runtime.now();
-        inOwnContext(() => onError?.(error));
+        onError?.(error);
       },
     }),
   );

@@ -64,6 +64,7 @@ const minBackoffMs = 100;
 
 interface Failure {
   readonly error: unknown;
+  readonly isFatal?: boolean;
 }
 
 /** How one period of holding ended. */
@@ -121,7 +122,7 @@ export async function wheneverHeld<H extends Hold>(
         return backOff(minBackoffMs, { error });
       });
       if (!hold) continue;
-      const outcome = await runWhileHeld(client, hold, parts, drain);
+      const outcome = await runWhileHeld(client, hold, { ...parts, onError }, drain);
       if (typeof outcome === 'string') {
         failures = 0;
         await (outcome === 'done'
@@ -129,11 +130,7 @@ export async function wheneverHeld<H extends Hold>(
           : backOff(minBackoffMs));
         continue;
       }
-      // Rejected credentials are not the callback's fault, and the monitor reports them.
-      if (!isAwaitingCredentials(outcome.error)) {
-        if (!onError) throw outcome.error;
-        inOwnContext(() => onError(outcome.error));
-      }
+      if (outcome.isFatal) throw outcome.error;
       await backOff(Math.max(pauseMs, minBackoffMs), outcome);
     }
   } catch (error) {
@@ -147,7 +144,13 @@ export async function wheneverHeld<H extends Hold>(
 async function runWhileHeld<H extends Hold>(
   client: ClientContext,
   hold: H,
-  { title, work, awaitsCallback, outlastsDrain }: WheneverHeldParts<H>,
+  {
+    title,
+    work,
+    awaitsCallback,
+    outlastsDrain,
+    onError,
+  }: WheneverHeldParts<H> & Pick<WheneverHeldOptions, 'onError'>,
   drain: CallbackDrain,
 ): Promise<HoldOutcome> {
   let outcome: HoldOutcome = 'done';
@@ -168,7 +171,12 @@ async function runWhileHeld<H extends Hold>(
             'To keep the hold, catch errors whose inDoubt is true, and check again later.',
         );
       outcome = isExpected ? 'lost' : { error };
-    });
+      // Rejected credentials are not the callback's fault, and the monitor reports them.
+      if (isExpected || isAwaitingCredentials(error)) return;
+      if (!onError) throw error;
+      onError(error);
+    })
+    .catch((error: unknown) => void (outcome = { error, isFatal: true }));
   try {
     await raceSignal(finished, drain.stopping);
   } catch {

@@ -1,7 +1,7 @@
-import { inOwnContext } from '../../base/in-own-context.js';
 import { checkIntegerRange } from '../../base/numbers.js';
 import type { InputOf } from '../../base/schema.js';
 import { checkOptions } from '../../base/wait.js';
+import { errorListener } from '../../core/context/error-listener.js';
 import type { EnqueueOptions } from '../../queue/model/options.js';
 import { Queue } from '../../queue/queue.js';
 
@@ -93,8 +93,8 @@ export function checkOutboxOptions<T, Id extends OutboxId>(
     if (typeof value !== 'function') throw new TypeError(`relayOutbox: ${option} must be a function`);
   for (const [option, ms] of Object.entries({ pollMs, timeoutMs }))
     checkIntegerRange(ms, `relayOutbox: ${option}`);
-  const { name = Queue.contextOf(queue).layout.name } = options;
+  const { client, layout } = Queue.contextOf(queue);
+  const { name = layout.name } = options;
   const title = `outbox ${JSON.stringify(name)}`;
-  const report: typeof onError = (...args) => inOwnContext(() => onError(...args));
-  return { ...options, name, pollMs, timeoutMs, title, ...(options.onError && { onError: report }) };
+  return { ...options, name, pollMs, timeoutMs, title, onError: errorListener(client, title, options) };
 }

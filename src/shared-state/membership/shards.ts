@@ -13,6 +13,7 @@ import { CallbackDrain } from '../../core/context/drain.js';
 import { handledOnClose } from '../../core/context/handled-on-close.js';
 import { Hold } from '../../core/hold/hold.js';
 import { readTicket, type TicketInfo } from '../../core/wait-queue/ticket-value.js';
+import { errorListener } from '../../core/context/error-listener.js';
 import { checkWheneverHeld, wheneverHeld, type WheneverHeldOptions } from '../../core/hold/whenever-held.js';
 import { get, prefix } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
@@ -132,11 +133,12 @@ export class Shards<Membership extends ShardMember = ShardMember> {
     const { signal } = others;
     this.#client.closing.throwIfAborted();
     if (signal?.aborted || this.#client.stopping.aborted) return;
-    await runMonitored(this.#client, { title: `${title}: run`, onError: others.onError }, async (monitor) => {
+    const onError = errorListener(this.#client, `${title}: run`, others);
+    await runMonitored(this.#client, { title: `${title}: run`, onError }, async (monitor) => {
       const joined = member ?? (await this.#joinUnless(signal, monitor));
       if (!joined) return;
       try {
-        await this.#runAs(joined, work, { ...others, monitor });
+        await this.#runAs(joined, work, { ...others, onError, monitor });
       } finally {
         if (!member) await joined.leave();
       }

@@ -1,5 +1,6 @@
 import { pathText } from '../../base/addresses.js';
 import { isConclaveError, UnavailableError } from '../../base/errors.js';
+import type { Reporter } from '../../base/reporter.js';
 import { type Runtime, sleep } from '../../base/runtime.js';
 import { checkOptions, checkTimeout } from '../../base/wait.js';
 import type { CallOptions } from '../request/caller.js';
@@ -35,12 +36,18 @@ export class Maintenance {
   readonly #caller: AdminCaller;
   readonly #endpoints: Endpoints;
   readonly #runtime: Runtime;
+  readonly #reporter: Reporter;
   readonly #timeoutMs: number;
 
-  constructor(caller: AdminCaller, endpoints: Endpoints, runtime: Runtime, timeoutMs: number) {
+  constructor(
+    caller: AdminCaller,
+    { endpoints, runtime, reporter }: { endpoints: Endpoints; runtime: Runtime; reporter: Reporter },
+    timeoutMs: number,
+  ) {
     this.#caller = caller;
     this.#endpoints = endpoints;
     this.#runtime = runtime;
+    this.#reporter = reporter;
     this.#timeoutMs = timeoutMs;
   }
 
@@ -139,7 +146,7 @@ export class Maintenance {
    */
   async snapshot(path: string | URL, options: SnapshotOptions = {}): Promise<SavedSnapshot> {
     return saveSnapshot(
-      { caller: this.#caller, endpoints: this.#endpoints, runtime: this.#runtime },
+      { caller: this.#caller, endpoints: this.#endpoints, runtime: this.#runtime, reporter: this.#reporter },
       pathText(path),
       options,
     );

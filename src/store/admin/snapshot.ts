@@ -1,5 +1,6 @@
 import { access } from 'node:fs/promises';
 import { ClosedError, UnavailableError, WaitTimeoutError } from '../../base/errors.js';
+import type { Reporter } from '../../base/reporter.js';
 import type { Runtime } from '../../base/runtime.js';
 import { checkOptions, Wait } from '../../base/wait.js';
 import type { AdminCaller, MemberOptions } from './admin-caller.js';
@@ -21,7 +22,7 @@ export interface SnapshotOptions extends MemberOptions {
   readonly overwrite?: boolean | undefined;
   /**
    * Called after each chunk is written. Progress restarts from zero if a member fails and the next member is
-   * tried. If the callback throws, the snapshot is aborted.
+   * tried. If the callback throws, the snapshot is aborted. A rejection only causes a warning.
    */
   readonly onProgress?: ((progress: SnapshotProgress) => void) | undefined;
   /**
@@ -47,12 +48,13 @@ interface Parts {
   readonly caller: AdminCaller;
   readonly endpoints: Endpoints;
   readonly runtime: Runtime;
+  readonly reporter: Reporter;
 }
 
 const method = 'maintenance.snapshot';
 
 export async function saveSnapshot(
-  { caller, endpoints, runtime }: Parts,
+  { caller, endpoints, runtime, reporter }: Parts,
   path: string,
   options: SnapshotOptions,
 ): Promise<SavedSnapshot> {
@@ -64,11 +66,13 @@ export async function saveSnapshot(
   if (typeof onProgress !== 'function') throw new TypeError(`${method}: onProgress must be a function`);
   if (options.endpoint !== undefined) caller.checkEndpoint(options.endpoint, method);
   const wait = Wait.start(runtime, { signal, timeoutMs }, method);
+  const report = (progress: SnapshotProgress): void =>
+    void reporter.warnIfRejected(onProgress(progress), `${method}: onProgress`);
   const save = async (endpoint: string): Promise<SavedSnapshot> => {
     if (!overwrite && (await exists(path))) throw alreadyExists(path);
     const file = await PartialFile.create(path, runtime.id());
     const source = { admin, endpoint, runtime, signal: wait.signal };
-    return { endpoint, sizeBytes: await receive(source, file, overwrite, onProgress) };
+    return { endpoint, sizeBytes: await receive(source, file, overwrite, report) };
   };
   try {
     // Fail over to the next member, unless the caller specified an endpoint.

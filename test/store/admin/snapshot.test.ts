@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 
 import { UnavailableError } from '../../../src/base/errors.js';
 import type { SnapshotPiece } from '../../../src/store/admin/admin-calls.js';
@@ -86,6 +86,13 @@ describe('a snapshot', () => {
       onProgress: () => ahead.push(pulled - ++written),
     });
     expect(Math.max(...ahead)).toBe(0);
+  });
+
+  it('warns and continues if onProgress rejects', async () => {
+    using warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
+    const onProgress = (): unknown => Promise.reject(new Error('no'));
+    await storeOver(() => pieces(whole), 'a').maintenance.snapshot(path, { onProgress });
+    expect(warn.mock.calls[0]?.[0]).toContain('onProgress rejected');
   });
 
   it('restarts on the next member after a lost connection, unless an endpoint was specified', async () => {
