@@ -60,14 +60,15 @@ export async function saveSnapshot(
 ): Promise<SavedSnapshot> {
   const admin = caller.transport(method);
   checkOptions(options, ['signal', 'timeoutMs', 'endpoint', 'overwrite', 'onProgress'], method);
-  const { overwrite = false, onProgress = () => {}, signal, timeoutMs } = options;
+  const { overwrite = false, onProgress, signal, timeoutMs } = options;
   if (typeof path !== 'string' || path === '')
     throw new TypeError(`${method}: path must be a non-empty string`);
-  if (typeof onProgress !== 'function') throw new TypeError(`${method}: onProgress must be a function`);
+  if (onProgress !== undefined && typeof onProgress !== 'function')
+    throw new TypeError(`${method}: onProgress must be a function`);
   if (options.endpoint !== undefined) caller.checkEndpoint(options.endpoint, method);
   const wait = Wait.start(runtime, { signal, timeoutMs }, method);
   const report = (progress: SnapshotProgress): void =>
-    void reporter.warnIfRejected(onProgress(progress), `${method}: onProgress`);
+    void reporter.warnIfRejected(onProgress?.(progress), `${method}: onProgress`);
   const save = async (endpoint: string): Promise<SavedSnapshot> => {
     if (!overwrite && (await exists(path))) throw alreadyExists(path);
     const file = await PartialFile.create(path, runtime.id());
