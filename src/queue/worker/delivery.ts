@@ -27,6 +27,7 @@ import {
   completed,
   type Completion,
   type AttemptFailure,
+  isLastAttempt,
   type JobVerdict,
 } from './disposition.js';
 import { FailJob } from './fail-job.js';
@@ -140,6 +141,15 @@ export class Delivery<T = unknown, Result = unknown> extends Hold {
    */
   get isCancelled(): boolean {
     return this.#job.ticket.messages.releaseRequest.aborted;
+  }
+
+  /**
+   * Whether failing this attempt dead-letters the job, because it has no `attempts` left. `attempt` cannot show
+   * that, because it also counts lost workers. Becomes false if the job is canceled or lost.
+   */
+  get isLastAttempt(): boolean {
+    const isLost = this.#job.ticket.isLost || isConclaveError(this.stopped.reason, 'HOLD_LOST');
+    return isLastAttempt(this.#job) && !this.isCancelled && !isLost;
   }
 
   /** Aborts when the job is lost or its settlement starts, before any request is sent. @internal */

@@ -53,14 +53,23 @@ export interface AttemptFailure {
   readonly reason?: DeadReason;
 }
 
+interface StoredJob {
+  readonly body: JobBody;
+  readonly record: JobRecord;
+}
+
+export function isLastAttempt({ body, record }: StoredJob): boolean {
+  return record.failures + 1 >= body.attempts;
+}
+
 /** Decides whether a job whose attempt failed is retried or dead-lettered. */
 export function afterFailure(
   runtime: Runtime,
-  { body, record }: { readonly body: JobBody; readonly record: JobRecord },
+  { body, record }: StoredJob,
   { error, delayMs, reason = 'failed' }: AttemptFailure,
 ): Disposition {
   const counted = storedFailure(runtime, error);
-  if (record.failures + 1 >= body.attempts) return { kind: 'dead', reason, counted };
+  if (isLastAttempt({ body, record })) return { kind: 'dead', reason, counted };
   const backoff = { ...body.backoff, jitter: 'half' } as const;
   return { kind: 'requeue', counted, delayMs: delayMs ?? backoffMs(runtime, record.failures, backoff) };
 }

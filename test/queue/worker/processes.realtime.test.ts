@@ -233,6 +233,12 @@ describe('a handler in a child process', () => {
     expect((await conclave.store.get('any')).header.revision).toBeLessThan(1_000);
   });
 
+  it('knows its last attempt', async () => {
+    const { run } = await start();
+    expect(await run('return delivery.isLastAttempt', 2)).toBe(false);
+    expect(await run('return delivery.isLastAttempt', 1)).toBe(true);
+  });
+
   it('cannot settle the next job through an earlier delivery, or enqueue next jobs', async () => {
     const { run } = await start();
     await run('globalThis.earlier = delivery');

@@ -18,6 +18,7 @@ export const queueWork: Command = command({
 
 CMD receives the job's value on stdin: a string as is, any other value as JSON. CONCLAVE_JOB_ID contains the job ID,
 CONCLAVE_JOB_GROUP its group or an empty string, and CONCLAVE_JOB_ATTEMPT the attempt number, starting at 1.
+CONCLAVE_JOB_IS_LAST_ATTEMPT is true if the job has no attempts left after this one, and false otherwise.
 The exit status of CMD determines the outcome:
 
   0              the job is completed
@@ -182,13 +183,18 @@ class Work {
    */
   #runFor(delivery: Delivery): Promise<number> {
     const { command, ttlMs } = this.#options;
-    const { id, value, attempt, group = '' } = delivery;
+    const { id, value, attempt, isLastAttempt, group = '' } = delivery;
     return runChild(delivery, {
       command,
       noun: `job ${JSON.stringify(id)}`,
       ttlMs,
       input: typeof value === 'string' ? value : JSON.stringify(value),
-      env: { CONCLAVE_JOB_ID: id, CONCLAVE_JOB_GROUP: group, CONCLAVE_JOB_ATTEMPT: String(attempt) },
+      env: {
+        CONCLAVE_JOB_ID: id,
+        CONCLAVE_JOB_GROUP: group,
+        CONCLAVE_JOB_ATTEMPT: String(attempt),
+        CONCLAVE_JOB_IS_LAST_ATTEMPT: String(isLastAttempt),
+      },
       stop: this.#stop.signal,
     });
   }

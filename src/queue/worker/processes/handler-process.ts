@@ -128,7 +128,8 @@ export class HandlerProcess {
 
   /** Runs one job, and settles like the handler. Rejects if the process exits first. */
   async run(delivery: Delivery): Promise<unknown> {
-    const { id, value, group, attempt, enqueuedAt, key, fencingToken, signal, stopping } = delivery;
+    const { id, value, group, attempt, isLastAttempt, enqueuedAt, key, fencingToken, signal, stopping } =
+      delivery;
     const guard = delivery.guard();
     signal.throwIfAborted(); // `guard` has just checked the session deadline
     this.#delivery = delivery;
@@ -136,7 +137,16 @@ export class HandlerProcess {
     this.#renewDeadline();
     const running = this.#channel.call(
       'run',
-      { id, value, attempt, enqueuedAt, key, fencingToken, ...(group !== undefined && { group }) },
+      {
+        id,
+        value,
+        attempt,
+        isLastAttempt,
+        enqueuedAt,
+        key,
+        fencingToken,
+        ...(group !== undefined && { group }),
+      },
       guard,
     );
     const forwardAbort = (): void =>

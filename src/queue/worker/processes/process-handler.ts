@@ -30,6 +30,8 @@ export interface ProcessDelivery<T = unknown, Result = unknown> extends Pick<
   | 'guard'
   | 'commit'
 > {
+  /** See `Delivery.isLastAttempt`. It is always set, and optional only so that a test double may omit it. */
+  readonly isLastAttempt?: boolean;
   /**
    * Acknowledges the job like `Delivery.ack`, but without follow-up jobs, because the queues are in the
    * parent process.

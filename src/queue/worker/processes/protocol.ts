@@ -1,6 +1,5 @@
 import type { Compare, Op } from '../../../store/model/operations.js';
-import type { PostponeOptions } from '../delivery.js';
-import type { ProcessDelivery } from './process-handler.js';
+import type { Delivery, PostponeOptions } from '../delivery.js';
 import type { PackedError } from './packed-error.js';
 import type { PackedJson } from './packed-json.js';
 import type { TsNodeSetup } from './ts-node.js';
@@ -13,8 +12,8 @@ import type { TsNodeSetup } from './ts-node.js';
 export const lifelineFd = 4;
 
 export type JobFields = Pick<
-  ProcessDelivery,
-  'id' | 'value' | 'group' | 'attempt' | 'enqueuedAt' | 'key' | 'fencingToken'
+  Delivery,
+  'id' | 'value' | 'group' | 'attempt' | 'isLastAttempt' | 'enqueuedAt' | 'key' | 'fencingToken'
 >;
 
 /** The calls from the parent to the child, which runs one job at a time. */

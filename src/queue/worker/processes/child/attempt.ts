@@ -71,6 +71,7 @@ export class Attempt {
 
   #delivery(): ProcessDelivery {
     const isCancelled = (): boolean => this.#isCancelled;
+    const { isLastAttempt } = this.#job;
     const stopping = this.#stopping;
     const progress = new ProgressReporter<PackedJson>(systemRuntime, (value) =>
       this.#call('progress', value),
@@ -83,6 +84,9 @@ export class Attempt {
       },
       get isCancelled() {
         return isCancelled();
+      },
+      get isLastAttempt() {
+        return isLastAttempt && !isCancelled();
       },
       ack: async (result, options?: object) => {
         if (Object.keys(options ?? {}).length > 0)
