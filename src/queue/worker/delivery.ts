@@ -4,7 +4,7 @@ import { ConflictError, isConclaveError, WaitTimeoutError } from '../../base/err
 import { checkJson, type Json } from '../../base/json.js';
 import { checkDuration } from '../../base/numbers.js';
 import { type Timer, toDate } from '../../base/runtime.js';
-import { checkOptions, raceWithGrace } from '../../base/wait.js';
+import { checkOptions, raceSignal, raceWithGrace, settledWithin } from '../../base/wait.js';
 import { whenAborted } from '../../base/when-aborted.js';
 import { isCausedByDrain, type StopSignals } from '../../core/context/drain.js';
 import { commitExactlyOnce } from '../../core/commit/exactly-once.js';
@@ -38,6 +38,9 @@ import { Steps } from './steps.js';
 import { beginProcessing, reportSettling } from './tracing.js';
 import { inUploadWindow, valueBytesOf } from './upload-window.js';
 import { type ProfileOptions, WorkerStats } from './worker-stats.js';
+
+/** The longest that a settlement waits for the latest progress report. */
+const progressTimeoutMs = 500;
 
 export interface RetryOptions {
   /**
@@ -100,6 +103,7 @@ export class Delivery<T = unknown, Result = unknown> extends Hold {
   readonly #decision = new SettleDecision();
   #steps: Steps | undefined;
   #progress: ProgressWriter | undefined;
+  #dropsProgress = false;
   /** Aborts when the job is canceled, lost or timed out. */
   readonly #unwanted = new Cancellation();
   /** Identifies the follow-up jobs of the `ack` that decided the delivery. */
@@ -319,7 +323,7 @@ export class Delivery<T = unknown, Result = unknown> extends Hold {
   /**
    * Reports the job's progress to `queue.events()` and `queue.inspect()`. Costs one round trip. You do not
    * need to await it: reports that arrive while one is being written are coalesced into the latest, and a
-   * failure never causes an unhandled rejection.
+   * failure never causes an unhandled rejection. Settling the job waits up to 500 ms for the latest report.
    *
    * @throws HoldLostError if the job was lost, in which case `signal` has aborted
    * @throws TypeError if the value is not JSON-serializable; RangeError if it exceeds 900,000 bytes
@@ -472,7 +476,7 @@ export class Delivery<T = unknown, Result = unknown> extends Hold {
   async #writeProgress(claim: TicketWriter, report: string): Promise<void> {
     try {
       await inUploadWindow(this.session, report.length, () => {
-        this.assertActive();
+        if (this.#dropsProgress) this.assertActive();
         return claim.write(report);
       });
     } catch (error) {
@@ -539,6 +543,16 @@ export class Delivery<T = unknown, Result = unknown> extends Hold {
 
   #commitDecision(): Promise<boolean> {
     this.#decision.over.abort(undefined);
+    const report = this.#progress?.pending;
+    if (!report || this.isRevoked) return this.#sendDecision();
+    // The wait must not use up the time that the settlement needs before the session ends.
+    const { runtime, closing } = this.#context.client;
+    const timeoutMs = Math.min(progressTimeoutMs, this.remainingMs / 4);
+    return settledWithin(runtime, raceSignal(report, closing), timeoutMs).then(() => this.#sendDecision());
+  }
+
+  #sendDecision(): Promise<boolean> {
+    this.#dropsProgress = true;
     const { verdict, processing } = this.#decision;
     const settled = settle(this.#context, this.#job, verdict, () => {
       this.#limit?.cancel();

@@ -10,6 +10,11 @@ export class ProgressWriter {
     this.#write = write;
   }
 
+  /** The write of the latest report, unless it has finished. */
+  get pending(): Promise<void> | undefined {
+    return this.#next?.written ?? this.#inFlight;
+  }
+
   /** Resolves when this report or a later one is stored. */
   write(report: string): Promise<void> {
     if (this.#next) {

@@ -22,6 +22,7 @@ import { VirtualClock } from '../../../src/testing/index.js';
 import { RecordingLogger } from '../../client/logging/recording-logger.js';
 import { programFolder } from '../../project/program.js';
 import { errorMatching } from '../../support/error-matching.js';
+import { collectEventsUntil } from '../pair.js';
 import { isRunning, pollOptions, progressOf, untilGone } from './processes.js';
 
 const folder = programFolder();
@@ -231,6 +232,15 @@ describe('a handler in a child process', () => {
     await startJob('for (let n = 1; n <= 5_000; n++) delivery.progress(n); await new Promise(() => {})');
     await expect.poll(() => progressOf(queue), pollOptions).toBe(5_000);
     expect((await conclave.store.get('any')).header.revision).toBeLessThan(1_000);
+  });
+
+  it('has its last progress report stored before its job completes', async () => {
+    const { queue, run } = await start();
+    for (const end of ['return', 'await delivery.ack()']) {
+      const events = await collectEventsUntil(queue, 'completed');
+      await run(`for (let n = 1; n <= 500; n++) delivery.progress(n); ${end}`);
+      expect((await events()).at(-2)).toMatchObject({ kind: 'progress', value: 500 });
+    }
   });
 
   it('knows its last attempt', async () => {

@@ -26,6 +26,9 @@ export class Attempt {
   readonly #stopping = new Cancellation();
   readonly #stopped = new Cancellation();
   readonly #steps = new Map<number, () => unknown>();
+  readonly #progress = new ProgressReporter<PackedJson>(systemRuntime, (value) =>
+    this.#call('progress', value),
+  );
   #isCancelled = false;
   #isFinished = false;
 
@@ -46,6 +49,7 @@ export class Attempt {
       if (!this.#stopped.aborted && isCausedByDrain(error, this.#stopping)) return 'stopped';
       throw error;
     } finally {
+      this.#progress.flush();
       this.#isFinished = true;
       // An unhandled rejection crashes the process in this event loop turn. Wait for that, so that it fails
       // this job instead of the next.
@@ -73,9 +77,6 @@ export class Attempt {
     const isCancelled = (): boolean => this.#isCancelled;
     const { isLastAttempt } = this.#job;
     const stopping = this.#stopping;
-    const progress = new ProgressReporter<PackedJson>(systemRuntime, (value) =>
-      this.#call('progress', value),
-    );
     return {
       ...this.#job,
       signal: this.#stopped.signal,
@@ -99,7 +100,7 @@ export class Attempt {
       fail: (error) => this.#call('fail', packError(error)),
       postpone: (options) => this.#call('postpone', options),
       release: () => this.#call('release'),
-      progress: (value) => progress.report(packJson(value)),
+      progress: (value) => this.#progress.report(packJson(value)),
       step: (name: string, work: () => unknown) => this.#step(name, work),
       guard: () => [...this.#guard],
       commit: (async (ops) =>
@@ -129,6 +130,7 @@ export class Attempt {
    * Rejects calls made after the handler has finished, because the parent would apply them to the next job.
    */
   readonly #call: Parent['call'] = (name, ...args) => {
+    if (name !== 'progress') this.#progress.flush(); // the call may settle the job
     if (!this.#isFinished) return this.#parent.call(name, ...args);
     const text = `the handler of job ${JSON.stringify(this.#job.id)} has already finished, so this ${name} call had no effect`;
     return Promise.reject(new HoldLostError(text, this.#job));

@@ -37,11 +37,15 @@ export class ProgressReporter<T> {
   }
 
   #sendIfDue(): void {
+    if (this.#inFlight < maxInFlight || this.#clock.now() - this.#sentAt >= intervalMs) this.flush();
+  }
+
+  /** Sends the report that is held back, if any. */
+  flush(): void {
     const next = this.#next;
-    const now = this.#clock.now();
-    if (!next || (this.#inFlight >= maxInFlight && now - this.#sentAt < intervalMs)) return;
+    if (!next) return;
     this.#next = undefined;
-    this.#sentAt = now;
+    this.#sentAt = this.#clock.now();
     this.#inFlight++;
     next.settleAs(
       this.#send(next.value).finally(() => {
