@@ -79,7 +79,8 @@ async function replaceWaiting(
   // `because` is set once the job has been delivered, which ends a series of replacements.
   const { body, runAt, delayMs } = debounced(job, nextRun?.body ?? (record.because ? undefined : current));
   // The backoff belonged to the old value.
-  const inherited = nextRun?.runAt ?? (state === 'delayed' && record.because === 'failed' ? 0 : undefined);
+  const isBackoff = record.because === 'failed' || record.because === 'unknown type';
+  const inherited = nextRun?.runAt ?? (state === 'delayed' && isBackoff ? 0 : undefined);
   const rewrite = { cause: 'replace', body, routing: body, runAt: runAt ?? inherited, delayMs } as const;
   const groups = await rewriteWaiting(context, found, rewrite, signal);
   return groups && { existing: 'waiting', groups };

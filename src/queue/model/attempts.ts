@@ -67,12 +67,14 @@ export function withFailure(record: JobRecord, failure: StoredFailure): readonly
 }
 
 export function failedAttemptsIn({ errors = [] }: JobRecord): readonly FailedAttempt[] {
-  return errors.map(({ attempt, at, error, ...details }) => ({
-    attempt,
-    failedAt: toDate(at),
-    error,
-    ...details,
-  }));
+  return errors
+    .filter((each) => !each.isUnknownType)
+    .map(({ attempt, at, error, ...details }) => ({
+      attempt,
+      failedAt: toDate(at),
+      error,
+      ...details,
+    }));
 }
 
 /** Omits a cause that adds nothing to the text of the error that wraps it, such as the reason of a FailJob. */

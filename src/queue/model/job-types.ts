@@ -100,6 +100,11 @@ function validateJob(
   return 'then' in result ? result.then((each) => withType(each, type)) : withType(result, type);
 }
 
+/** Checks whether a value names a type that is not declared, and that a newer worker may therefore know. */
+export function hasUndeclaredType(value: unknown, types: JobTypes): boolean {
+  return isRecord(value) && typeof value['type'] === 'string' && !Object.hasOwn(types, value['type']);
+}
+
 const expectedTypes = 'expected one of the job types';
 
 /** Recognizes the rejection of a value whose `type` is missing or not declared. */

@@ -73,7 +73,7 @@ export interface JobRecord {
   /** The failed attempts, oldest first. */
   readonly errors?: readonly StoredError[];
   /** The reason why the job is waiting again. */
-  readonly because?: 'failed' | 'crashed' | 'returned' | 'retried';
+  readonly because?: 'failed' | 'crashed' | 'returned' | 'retried' | 'unknown type';
   readonly delay?: DelayRecord;
   /** The dependencies of a held job, or of a job that was dead-lettered while it was held. */
   readonly after?: readonly Dependency[];
@@ -127,6 +127,11 @@ export interface StoredError {
   readonly code?: string;
   readonly causes?: readonly { readonly error: string; readonly code?: string }[];
   readonly stack?: string;
+  /**
+   * Marks the first rejection of the job's type, which used no attempt. It is stored among the errors, because
+   * older releases keep those when they move a job, but drop unknown fields of the record.
+   */
+  readonly isUnknownType?: true;
 }
 
 /** The details of a delayed job. An older release may leave stale ones in the record. */

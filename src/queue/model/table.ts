@@ -44,6 +44,7 @@ export type TransitionCause =
   | 'fail'
   | 'crash'
   | 'release'
+  | 'deferUnknownType'
   | 'reject'
   | 'requestCancel'
   | 'stop'
@@ -89,6 +90,7 @@ export const transitions: Readonly<Record<TransitionCause, TransitionRule>> = {
     because: 'failed',
   },
   release: { ...keep, from: ['running'], to: ['delayed', 'ready'], because: 'returned' },
+  deferUnknownType: { ...keep, from: ['running'], to: ['delayed'], because: 'unknown type' },
   reject: { ...keep, from: ['running'], to: ['dead'] },
   stop: { ...keep, from: ['running'], to: ['cancelled'] },
 

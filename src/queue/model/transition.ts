@@ -37,6 +37,8 @@ export interface Transition {
   readonly losses?: WorkerLosses | undefined;
   /** An error to record that does not count as an attempt. */
   readonly error?: string | undefined;
+  /** With `error`, replaces the record's. */
+  readonly errors?: JobRecord['errors'];
   readonly nextRun?: Pick<NextRunRecord, 'next' | 'runAt'>;
   /** Marks a running job as canceled at this time. */
   readonly cancelledAt?: number;
@@ -107,10 +109,10 @@ function nextBody(rule: TransitionRule, body: JobBody | undefined, request: Tran
 function nextRecord(
   rule: TransitionRule,
   record: JobRecord,
-  { failure, losses, error }: Transition,
+  { failure, losses, error, errors }: Transition,
 ): JobRecord {
   const kept = history(rule, losses ? { ...record, losses } : record, failure);
-  const next = error === undefined ? kept : { ...kept, error };
+  const next = error === undefined ? kept : { ...kept, error, ...(errors && { errors }) };
   return rule.because ? { ...next, because: rule.because } : next;
 }
 

@@ -365,11 +365,12 @@ class Settlement {
         return counted ? { cause: 'fail', from, to, failure: counted } : { cause: 'reject', from, to, error };
       }
       case 'requeue': {
-        const { delayMs, counted } = disposition;
+        const { delayMs, counted, unknownType } = disposition;
         const to: JobTarget =
           revision === undefined
             ? { kind: 'delayed', runAt: at + delayMs, delayMs, keepsSlot: this.#job.keepsSlot }
             : { kind: 'lane', position: { revision } };
+        if (unknownType) return { cause: 'deferUnknownType', from, to, ...unknownType };
         const requeue = { from, to, losses: afterHealthyRun(from.record) };
         return counted ? { ...requeue, cause: 'fail', failure: counted } : { ...requeue, cause: 'release' };
       }

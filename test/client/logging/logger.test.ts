@@ -388,7 +388,7 @@ describe('values and secrets', () => {
     void client.queue('q', { types: { mail: jobType() } }).work(() => {});
     await world.advance(1_000);
 
-    expect(log.of('job-dead')[0]).toHaveProperty('error.message', expect.stringContaining('got "resize"'));
+    expect(log.of('job-failed')[0]).toHaveProperty('error.message', expect.stringContaining('got "resize"'));
     expect(JSON.stringify(log.lines)).not.toContain(secret);
   });
 

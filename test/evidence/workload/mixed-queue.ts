@@ -26,7 +26,10 @@ import { type WorkloadContext, type Evidence, nemesis, type Workload } from './w
  */
 export const expectedRows: readonly string[] = Object.keys(transitions)
   .filter(
-    (cause) => !['discard', 'deferSuspect', 'claimSuspect', 'replaceNextRun', 'readmit'].includes(cause),
+    (cause) =>
+      !['discard', 'deferSuspect', 'deferUnknownType', 'claimSuspect', 'replaceNextRun', 'readmit'].includes(
+        cause,
+      ),
   )
   .map((cause) => `row ${cause}`);
 

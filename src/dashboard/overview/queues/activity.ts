@@ -270,5 +270,6 @@ function retryIn({ id, record, routing: { group } }: WaitingLocation): readonly 
 }
 
 function postponedIn({ key, record, routing: { group } }: WaitingLocation): readonly Postponed[] {
-  return record.because === 'returned' ? [{ key, group, delayMs: record.delay?.ms ?? Infinity }] : [];
+  const isPostponed = record.because === 'returned' || record.because === 'unknown type';
+  return isPostponed ? [{ key, group, delayMs: record.delay?.ms ?? Infinity }] : [];
 }

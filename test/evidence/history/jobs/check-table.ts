@@ -102,6 +102,8 @@ function isPossible(cause: TransitionCause, history: JobHistory, transition: Tra
       return after.token !== undefined;
     case 'deferSuspect':
       return before.record.crashes !== 0;
+    case 'deferUnknownType':
+      return false; // no workload declares job types
     case 'claimSuspect':
       return before.record.crashes !== 0 && after.token !== undefined;
     case 'step':
