@@ -128,7 +128,7 @@ describe('a job of a type that the worker does not know', () => {
     const working = start(old, () => void (calls += 1), stop.signal);
     const { id } = await world.run(jobs.enqueue({ type: 'resize', width: '20' }));
     await world.advance(200);
-    expect(await world.run(jobs.get(id))).toMatchObject({ state: 'delayed', failures: 1 });
+    expect(await world.run(jobs.get(id))).toMatchObject({ state: 'delayed', failures: 0, errors: [] });
 
     stop.abort();
     await world.run(working);
@@ -137,20 +137,84 @@ describe('a job of a type that the worker does not know', () => {
     expect(calls).toBe(0);
   });
 
-  it('is reported for each attempt, and dead-lettered as unreadable after the last', async () => {
-    await using setup = await open();
-    const { world, conclave, jobs } = setup;
+  it('is reported, uses no attempt for an hour, and is then dead-lettered as unreadable', async () => {
+    await using world = await World.open({ trace: false });
+    const conclave = await world.client({ sessionTtlMs: 600_000 });
+    const jobs = conclave.queue('jobs', { types });
     const errors: unknown[] = [];
     const onError = (error: unknown) => errors.push(error);
     void conclave.queue('jobs', { types: older }).work({ mail: handlers.mail }, { onError });
     const { id } = await world.run(jobs.enqueue({ type: 'sweep' }));
 
-    expect(await world.run(jobs.waitFor(id))).toMatchObject({
-      state: 'dead',
+    await world.advance(59 * 60_000);
+    expect(await world.run(jobs.get(id))).toMatchObject({ state: 'delayed', failures: 0 });
+    expect(errors[0]).toBeInstanceOf(InvalidValueError);
+    expect(errors.length).toBeLessThan(120);
+
+    await world.advance(3 * 60_000);
+    expect(await world.run(jobs.deadLetters.get(id))).toMatchObject({
       reason: 'unreadable',
       error: expect.stringContaining('type: expected one of the job types mail, got "sweep"') as string,
+      errors: [{ attempt: 1 }, { attempt: 2 }, { attempt: 3 }],
     });
-    expect(errors).toEqual(Array.from({ length: 3 }, () => expect.any(InvalidValueError) as unknown));
+
+    await world.run(jobs.deadLetters.retry(id));
+    await world.advance(10_000);
+    expect(await world.run(jobs.get(id))).toMatchObject({ failures: 0 });
+  });
+
+  it.each([true, false])(
+    'blocks only its dependents and a strict group (%s), until it is replaced',
+    async (strictGroupOrder) => {
+      await using setup = await open();
+      const { world, conclave, jobs } = setup;
+      const value = { type: 'mail', to: 'ann' } as const;
+      await world.run(
+        jobs.enqueueFlow([
+          { id: 'new', value: { type: 'sweep' }, group: 'g' },
+          { id: 'dependent', value, after: ['new'] },
+        ]),
+      );
+      await world.run(jobs.enqueueAll(['g', 'other'].map((id) => ({ id, value, group: id }))));
+      const done: string[] = [];
+      const old = conclave.queue('jobs', { types: older, strictGroupOrder });
+      void old.work(({ id }) => void done.push(id), { onError() {} });
+
+      await world.advance(60_000);
+      expect(done.toSorted()).toEqual(strictGroupOrder ? ['other'] : ['g', 'other']);
+
+      await world.run(jobs.enqueue(value, { id: 'new', group: 'g', replace: true }));
+      await world.advance(200);
+      expect(done).toHaveLength(4);
+    },
+  );
+
+  it('keeps its crash count, because a rejection is not a healthy run', async () => {
+    await using setup = await open();
+    const { world, conclave } = setup;
+    const jobs = conclave.queue('jobs', { types, maxCrashes: 2 });
+    const { id } = await world.run(jobs.enqueue({ type: 'sweep' }));
+    const crash = () => world.run(jobs.receive().then(() => jobs.forceRelease(id)));
+
+    await crash();
+    await world.run(
+      conclave
+        .queue('jobs', { types: older })
+        .receive({ timeoutMs: 3_000 })
+        .catch(() => {}),
+    );
+    await crash();
+
+    expect(await world.run(jobs.waitFor(id, { timeoutMs: 5_000 }))).toMatchObject({ reason: 'crashed' });
+  });
+
+  it('uses its attempts immediately if it has no type at all', async () => {
+    await using setup = await open();
+    const { world, conclave, jobs } = setup;
+    void jobs.work(handlers, { onError() {} });
+    const { id } = await world.run(conclave.queue('jobs').enqueue({}));
+
+    expect(await world.run(jobs.waitFor(id, { timeoutMs: 5_000 }))).toMatchObject({ reason: 'unreadable' });
   });
 
   it('fails if its type was declared after the worker started', async () => {

@@ -2,11 +2,12 @@ import { toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
 import { type StandardSchema, validateMaybeSync } from '../../base/schema.js';
 import type { QueueContext } from '../model/context.js';
+import { hasUndeclaredType } from '../model/job-types.js';
 import type { CheckedQueueOptions } from '../model/options.js';
 import { bodyIn, type JobBody, placeholderBody } from '../model/records.js';
 import type { BodyReader } from './body-reader.js';
 import type { ClaimedJob } from './claim.js';
-import { afterFailure, type JobVerdict } from './disposition.js';
+import { afterFailure, afterUnknownType, type JobVerdict } from './disposition.js';
 import { interruptible, type InterruptionContext } from './interruptible.js';
 import type { ReceiveCall } from './receive-call.js';
 import { type OwnedJob, settle } from './settle.js';
@@ -20,7 +21,7 @@ export interface ReadJob {
 }
 
 export interface ReadContext extends QueueContext, InterruptionContext {
-  readonly options: Pick<CheckedQueueOptions, 'schema' | 'timeoutMs'>;
+  readonly options: Pick<CheckedQueueOptions, 'schema' | 'types' | 'timeoutMs'>;
   readonly bodies: BodyReader;
   /** Called with the group of a job that was settled instead of delivered. */
   readonly onGroup: (group: string | undefined) => void;
@@ -29,6 +30,7 @@ export interface ReadContext extends QueueContext, InterruptionContext {
 /**
  * Reads, decodes and validates a claimed job. An expired or unreadable job is dead-lettered. If the schema
  * rejects the value or times out, only this attempt fails, because the next worker may have a newer schema.
+ * An unknown job type uses no attempt at first.
  *
  * @returns undefined if the job was settled instead
  * @throws ConflictError if a newer version of Conclave wrote the job. It is requeued for a newer worker.
@@ -85,7 +87,12 @@ async function validateJob(
   } catch (error) {
     beginProcessing(context, job)?.fail(error).end();
     const reason = isConclaveError(error, 'WAIT_TIMEOUT') ? 'failed' : 'unreadable';
-    const verdict = { ...afterFailure(client.runtime, job, { error, reason }), failure: { error } };
+    const isUnknown = options.types && hasUndeclaredType(body.value, options.types);
+    const deferral = isUnknown ? afterUnknownType(client.runtime, job.record, error) : undefined;
+    const verdict = {
+      ...(deferral ?? afterFailure(client.runtime, job, { error, reason })),
+      failure: { error },
+    };
     return drop(context, job, verdict).finally(() => call?.worker?.onError(error));
   }
   return drop(context, job, returned);
