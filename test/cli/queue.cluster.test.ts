@@ -133,9 +133,10 @@ describe('conclave queue work', () => {
   });
 
   it('retries a failed command, and dead-letters the job immediately on exit status 65', async () => {
-    await queue.enqueue('x', { id: 'later', backoff: { minMs: 50 } });
+    await queue.enqueue('x', { id: 'later', attempts: 2, backoff: { minMs: 50 } });
     await queue.enqueue('x', { id: 'never' });
-    const script = '[ $CONCLAVE_JOB_ID = never ] && exit 65; [ $CONCLAVE_JOB_ATTEMPT = 2 ] || exit 3';
+    const script =
+      '[ $CONCLAVE_JOB_ID = never ] && exit 65; [ $CONCLAVE_JOB_ATTEMPT-$CONCLAVE_JOB_IS_LAST_ATTEMPT = 2-true ] || exit 3';
     expect((await work('--until-empty', '--', 'sh', '-c', script).ended).status).toBe(0);
     expect(await queue.waitFor('later')).toEqual({ state: 'completed', result: undefined });
     expect(await queue.deadLetters.get('never')).toMatchObject({

@@ -13,6 +13,7 @@ import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { isAwaitingCredentials } from '../../store/request/rejections.js';
 import { queueTokens } from '../limits/queue-limits.js';
 import type { QueueContext } from '../model/context.js';
+import { observeQueue, remaining } from '../read/observe.js';
 import type { Delivery } from './delivery.js';
 import { ErrorWarnings } from './error-warnings.js';
 import { WorkerStats } from './worker-stats.js';
@@ -20,20 +21,30 @@ import { WorkerStats } from './worker-stats.js';
 /** See `WorkOptions`. */
 interface SupervisorOptions extends DrainOptions {
   readonly rate?: Rate | undefined;
+  readonly untilEmpty?: boolean | undefined;
   readonly onError?: ((error: unknown, delivery?: Delivery) => void) | undefined;
 }
 
-export const supervisorOptionNames = ['rate', 'signal', 'drain', 'drainTimeoutMs', 'onError'] as const;
+export const supervisorOptionNames = [
+  'rate',
+  'signal',
+  'untilEmpty',
+  'drain',
+  'drainTimeoutMs',
+  'onError',
+] as const;
 
 /** Starts, stops and drains the loops of one `work` or `workBatches` call, and handles their errors. */
 export class WorkerSupervisor {
-  /** Aborts with the caller's signal, on shutdown or close, or with an error that stops all loops. */
+  /** Ends the loops. Aborts with `#draining`, or earlier for `untilEmpty`, which lets handlers run undisturbed. */
   readonly stop: AbortController = new AbortController();
   readonly drain: CallbackDrain;
   readonly drainTimeoutMs: number;
   readonly title: string;
   /** Undefined if the worker has no `rate`. */
   readonly tokens: TokenSupply | undefined;
+  /** Aborts with the caller's signal, on shutdown or close, or with an error that stops all loops. */
+  readonly #draining = new AbortController();
   readonly #context: QueueContext;
   readonly #options: SupervisorOptions;
   readonly #warnings: ErrorWarnings;
@@ -44,13 +55,18 @@ export class WorkerSupervisor {
   /** @throws TypeError, RangeError for an invalid option */
   constructor(context: QueueContext, options: SupervisorOptions, title: string) {
     const { client, layout } = context;
-    const { rate, drainTimeoutMs = defaultDrainTimeoutMs, onError } = options;
+    const { rate, drainTimeoutMs = defaultDrainTimeoutMs, untilEmpty = false, onError } = options;
     this.#context = context;
     this.#options = options;
     this.#warnings = new ErrorWarnings(client, title);
     this.title = title;
     checkDrainOptions(options, title);
-    this.drain = new CallbackDrain(client, this.stop.signal, { ...options, callbacks: 'finite' });
+    if (typeof untilEmpty !== 'boolean')
+      throw new TypeError(
+        `${title}: untilEmpty must be true or false, got a value of type ${typeof untilEmpty}`,
+      );
+    abortWith(this.stop, this.#draining.signal);
+    this.drain = new CallbackDrain(client, this.#draining.signal, { ...options, callbacks: 'finite' });
     this.drainTimeoutMs = drainTimeoutMs;
     if (onError !== undefined && typeof onError !== 'function')
       throw new TypeError('onError must be a function');
@@ -73,7 +89,7 @@ export class WorkerSupervisor {
 
   async #run(concurrency: number, start: () => readonly Promise<void>[]): Promise<void> {
     const { client } = this.#context;
-    const { signal } = this.#options;
+    const { signal, untilEmpty } = this.#options;
     client.closing.throwIfAborted();
     if (signal?.aborted || client.stopping.aborted) return;
 
@@ -81,11 +97,11 @@ export class WorkerSupervisor {
     const lifetime = Wait.start(runtime, { signal }, this.title);
     const keepAlive = keepProcessAlive(runtime);
     lifetime.abortOn(client.stopping);
-    abortWith(this.stop, lifetime.signal);
+    abortWith(this.#draining, lifetime.signal);
     const removeWorker = WorkerStats.addWorker(this.#context, { concurrency, rate: this.#rate });
-    const loops = start();
+    const loops = untilEmpty ? [...start(), this.#stopWhenEmpty()] : start();
     try {
-      await raceSignal(Promise.all(loops), this.stop.signal);
+      await raceSignal(Promise.all(loops), this.#draining.signal);
     } catch (error) {
       // A handler that outlasts this wait still settles its job. `close` may cut the wait short.
       await this.drain.wait(Promise.allSettled(loops));
@@ -94,6 +110,16 @@ export class WorkerSupervisor {
       removeWorker();
       keepAlive.cancel();
       lifetime.end();
+    }
+  }
+
+  async #stopWhenEmpty(): Promise<void> {
+    const options = { signal: this.stop.signal, onRetry: (error: unknown) => this.report(error) };
+    try {
+      for await (const { state } of observeQueue(this.#context, options))
+        if (remaining(state) === 0) return this.stop.abort();
+    } catch (error) {
+      this.#draining.abort(error);
     }
   }
 
@@ -109,7 +135,7 @@ export class WorkerSupervisor {
     if (signal.aborted) {
       // A job that could not be settled during a drain will run again, so that must not go unnoticed.
       if (delivery && !this.drain.ending.aborted && error !== signal.reason) this.report(error, delivery);
-    } else if (this.#isFatal(error, delivery)) this.stop.abort(error);
+    } else if (this.#isFatal(error, delivery)) this.#draining.abort(error);
     else if (delivery) this.report(error, delivery);
     else this.reportWhileWaiting(error);
   }
@@ -135,11 +161,11 @@ export class WorkerSupervisor {
       inOwnContext(() => onError(error, delivery));
     } catch (thrown) {
       // A worker that is already stopping does not reject with this error.
-      if (this.stop.signal.aborted)
+      if (this.#draining.signal.aborted)
         this.#context.client.reporter.warn(`${this.title}: onError threw while the worker was stopping`, {
           error: thrown,
         });
-      else this.stop.abort(thrown);
+      else this.#draining.abort(thrown);
     }
   }
 

@@ -33,6 +33,13 @@ export interface WorkOptions<T = unknown, Result = unknown> {
   /** Stops the worker when it aborts. @default never */
   readonly signal?: AbortSignal | undefined;
   /**
+   * Resolves the call when the queue has no waiting jobs, and no running jobs on any worker. Delayed jobs and jobs
+   * awaiting a retry count as waiting. Use it in scripts and tests.
+   *
+   * @default false
+   */
+  readonly untilEmpty?: boolean | undefined;
+  /**
    * Whether running jobs may finish when the worker stops. With true, `delivery.stopping` aborts, and
    * `delivery.signal` aborts only after `drainTimeoutMs`. With false, both abort immediately.
    *

@@ -243,6 +243,16 @@ describe('a handler in a child process', () => {
     }
   });
 
+  it('runs until the queue is empty', async () => {
+    await using conclave = await connect('memory:processes-until-empty');
+    const queue = conclave.queue('q');
+    await queue.enqueue(pid, { id: 'a' });
+    await queue.work(moduleOf(interpreter), { untilEmpty: true });
+    const { result } = (await queue.get('a')) as { result: number };
+    expect(result).toBeTypeOf('number');
+    expect(isRunning(result)).toBe(false);
+  });
+
   it('knows its last attempt', async () => {
     const { run } = await start();
     expect(await run('return delivery.isLastAttempt', 2)).toBe(false);

@@ -15,8 +15,8 @@ import {
 } from '../../io/printing.js';
 import { notFoundFailure } from '../../hints/other-namespaces.js';
 import { groupOption, inGroup } from './group-option.js';
-import { remaining } from './observe-state.js';
 import { printMatches } from './search.js';
+import { remaining } from '../../../queue/read/observe.js';
 import { summary } from './stat.js';
 
 type ListedJob = JobsByState[keyof JobsByState];

@@ -1,10 +1,11 @@
 import { plural } from '../../../base/format.js';
-import type { Queue, QueueState, RunningJob } from '../../../index.js';
+import { Queue, type QueueState, type RunningJob } from '../../../index.js';
 import { type Command, command, type Context } from '../../command.js';
 import { formatHolder, printTable, wording } from '../../io/printing.js';
 import { progressBar, StatusLine } from '../../io/status-line.js';
+import { warnRetrying } from '../../retrying.js';
 import { groupOption, inGroup } from './group-option.js';
-import { observeQueue, type QueueProgress, remaining } from './observe-state.js';
+import { observeQueue, type QueueProgress, remaining } from '../../../queue/read/observe.js';
 
 export const queueStat: Command = command({
   name: 'queue stat',
@@ -46,7 +47,7 @@ async function watch(
   using status = new StatusLine();
   await signals.untilStopped(async (signal) => {
     let last = '';
-    for await (const view of observeQueue(queue, signal, group)) {
+    for await (const view of observeQueue(Queue.contextOf(queue), { signal, group, onRetry: warnRetrying })) {
       const text = summary(name, view.state, group);
       // A revision that advanced because of unrelated writes is not a change.
       const seen = isJson ? JSON.stringify({ ...view.state, revision: 0 }) : text;

@@ -1,4 +1,4 @@
-import { type Delivery, isConclaveError, type Queue } from '../../../index.js';
+import { type Delivery, isConclaveError, Queue } from '../../../index.js';
 import { runChild } from '../../exec/child.js';
 import { type Command, command } from '../../command.js';
 import { exitStatus, Failure, oneLine } from '../../failure.js';
@@ -6,10 +6,10 @@ import { holdOptions } from '../../exec/hold.js';
 import { defined } from '../../args/option.js';
 import { parseCount, parseDuration, parseRate } from '../../args/option-values.js';
 import { warn } from '../../io/printing.js';
-import { retrying, warnRetrying } from '../../retrying.js';
+import { warnRetrying } from '../../retrying.js';
 import { Interrupted, type Signals, statusOfSignal } from '../../signals.js';
 import { StatusLine } from '../../io/status-line.js';
-import { observeQueue, remaining } from './observe-state.js';
+import { observeQueue } from '../../../queue/read/observe.js';
 import { barOf } from './stat.js';
 
 export const queueWork: Command = command({
@@ -120,12 +120,26 @@ class Work {
 
   async run(signals: Signals): Promise<void> {
     signals.forwardTo((name) => this.#onSignal(name));
-    const workers = Array.from({ length: this.#options.concurrency }, () => this.#workLoop());
-    // If one worker fails, the others stop claiming jobs. All of them are still awaited.
-    for (const worker of workers) worker.catch(() => this.#draining.abort());
-    if (this.#options.isUntilEmpty) await this.#untilEmpty();
-    const ends = await Promise.allSettled(workers);
-    for (const end of ends) if (end.status === 'rejected') throw end.reason;
+    const { concurrency, isUntilEmpty: untilEmpty } = this.#options;
+    // The worker reports the errors that would end the progress bar.
+    const showing = untilEmpty && process.stderr.isTTY ? this.#showProgress().catch(() => {}) : undefined;
+    try {
+      await this.#queue.work((delivery) => this.#workOn(delivery), {
+        concurrency,
+        untilEmpty,
+        signal: this.#draining.signal,
+        drain: true,
+        drainTimeoutMs: Infinity,
+        onError(error, delivery) {
+          if (delivery) return; // `#workOn` reports it
+          if (isConclaveError(error, 'CONFLICT')) throw error;
+          warnRetrying(error);
+        },
+      });
+    } finally {
+      this.#draining.abort();
+      await showing;
+    }
     if (this.#failure) throw this.#failure;
     if (this.#signal && this.#options.isUntilEmpty) throw new Interrupted(this.#signal);
   }
@@ -137,26 +151,10 @@ class Work {
     this.#draining.abort();
   }
 
-  async #untilEmpty(): Promise<void> {
+  async #showProgress(): Promise<void> {
     using status = new StatusLine();
-    try {
-      for await (const view of observeQueue(this.#queue, this.#draining.signal)) {
-        status.show(barOf(view));
-        if (remaining(view.state) === 0) return;
-      }
-    } finally {
-      this.#draining.abort();
-    }
-  }
-
-  async #workLoop(): Promise<void> {
     const { signal } = this.#draining;
-    const receive = (): Promise<Delivery> => this.#queue.receiveAsWorker({ signal }, warnRetrying);
-    try {
-      for (;;) await this.#workOn(await retrying(receive, signal));
-    } catch (error) {
-      if (!signal.aborted) throw error;
-    }
+    for await (const view of observeQueue(Queue.contextOf(this.#queue), { signal })) status.show(barOf(view));
   }
 
   /** Runs and settles one job. Never rejects, because the failure of one job must not stop the worker. */

@@ -10,7 +10,7 @@ import { type BatchHandler, runBatch } from './run-batch.js';
 
 export interface BatchWorkOptions<T = unknown, Result = unknown> extends Pick<
   WorkOptions,
-  'rate' | 'signal' | 'drain' | 'drainTimeoutMs'
+  'rate' | 'signal' | 'untilEmpty' | 'drain' | 'drainTimeoutMs'
 > {
   /** The maximum number of jobs in a batch. @default 50 */
   readonly maxBatchSize?: number | undefined;

@@ -49,13 +49,15 @@ export function work(
   worker.start(concurrency, prefetch > 0 ? prefetchMs : 0);
   if (kind === 'plain' || kind === 'prefetching')
     return actor.queue.work((job) => worker.handle([job]), { ...options, prefetch });
-  const receive = (): Promise<Delivery> =>
-    kind === 'cli'
-      ? actor.queue.receiveAsWorker({ signal: stopping }, () => {})
-      : actor.queue.receive({ signal: stopping });
+  if (kind === 'cli')
+    return actor.queue.work((job) => worker.handleAndSettle(job), {
+      ...options,
+      drain: true,
+      drainTimeoutMs: Infinity,
+    });
   const runSlot = async (): Promise<void> => {
     try {
-      for (;;) await worker.handleAndSettle(await receive());
+      for (;;) await worker.handleAndSettle(await actor.queue.receive({ signal: stopping }));
     } catch (error) {
       if (!stopping.aborted) throw error;
     }

@@ -1,11 +1,23 @@
-import { setTimeout as delay } from 'node:timers/promises';
-import type { Queue, QueueState } from '../../../index.js';
-import { mayPass, warnRetrying } from '../../retrying.js';
+import { Cancellation } from '../../base/cancellation.js';
+import { sleep } from '../../base/runtime.js';
+import { raceSignal } from '../../base/wait.js';
+import { whenAborted } from '../../base/when-aborted.js';
+import { mayPass } from '../../core/context/long-running.js';
+import type { QueueContext } from '../model/context.js';
+import { queueEvents } from './events.js';
+import { inspectGroup, inspectQueue, type QueueState } from './inspect.js';
 
 /** The state of a queue, and the number of jobs that have finished since observation started. */
 export interface QueueProgress {
   readonly state: QueueState;
   readonly ended: number;
+}
+
+interface ObserveQueueOptions {
+  readonly signal: AbortSignal;
+  /** A group is polled, because events do not name their group. `ended` then stays 0. */
+  readonly group?: string | undefined;
+  readonly onRetry?: (error: unknown) => void;
 }
 
 /** The minimum interval between reads, however many events arrive. */
@@ -17,35 +29,34 @@ const maxIntervalMs = 2_000;
  * Yields the state of a queue, initially and after each change. Keeps running after errors that may pass,
  * and stops when the signal aborts.
  *
- * @param group is polled, because events do not name their group. `ended` then stays 0.
  * @throws AuthError
  */
 export async function* observeQueue(
-  queue: Queue,
-  signal: AbortSignal,
-  group?: string,
+  context: QueueContext,
+  { signal, group, onRetry }: ObserveQueueOptions,
 ): AsyncGenerator<QueueProgress, void, undefined> {
+  const { client } = context;
   const stop = new AbortController();
   const observed = { ended: 0, wake: (): void => {}, error: undefined as unknown };
-  const onAbort = (): void => stop.abort();
-  signal.addEventListener('abort', onAbort, { once: true });
-  if (signal.aborted) onAbort();
-  const reading = group === undefined ? readEvents(queue, observed, stop.signal) : undefined;
+  const forget = whenAborted(signal, () => observed.wake());
+  const reading = group === undefined ? readEvents(context, observed, stop.signal) : undefined;
   try {
-    while (!stop.signal.aborted) {
-      const woken = new Promise<void>((resolve) => (observed.wake = resolve));
-      const state = await queue.inspect({ group }).catch((error: unknown) => {
-        if (!mayPass(error)) throw error;
-        warnRetrying(error);
+    while (!signal.aborted) {
+      const woken = new Cancellation();
+      observed.wake = () => woken.abort(undefined);
+      const inspecting = group === undefined ? inspectQueue(context) : inspectGroup(context, group, signal);
+      const state = await raceSignal(inspecting, signal).catch((error: unknown) => {
+        if (signal.aborted) return;
+        if (!mayPass(client, error)) throw error;
+        onRetry?.(error);
       });
       if (state) yield { state, ended: observed.ended };
       if (observed.error !== undefined) throw observed.error;
-      const timerOptions = { signal: stop.signal, ref: true };
-      await delay(minIntervalMs, undefined, timerOptions).catch(() => {});
-      await Promise.race([woken, delay(maxIntervalMs, undefined, timerOptions).catch(() => {})]);
+      await sleep(client.runtime, minIntervalMs, { signal }).catch(() => {});
+      await sleep(client.runtime, maxIntervalMs, { signal: woken }).catch(() => {});
     }
   } finally {
-    signal.removeEventListener('abort', onAbort);
+    forget();
     stop.abort();
     await reading;
   }
@@ -53,12 +64,12 @@ export async function* observeQueue(
 
 /** Counts finished jobs and wakes the observer on each event. Never rejects. */
 async function readEvents(
-  queue: Queue,
+  context: QueueContext,
   observed: { ended: number; wake: () => void; error: unknown },
   signal: AbortSignal,
 ): Promise<void> {
   try {
-    for await (const { kind } of queue.events({ signal })) {
+    for await (const { kind } of queueEvents(context, { signal })) {
       if (kind === 'completed' || kind === 'cancelled' || kind === 'dead') observed.ended++;
       observed.wake();
     }
