@@ -316,21 +316,6 @@ export class Queue<T = unknown, Result = unknown> {
     );
   }
 
-  /**
-   * Like `receive`, for the CLI's own work loop. As in `work`, a job that keeps crashing runs alone, and
-   * `onError` gets the errors after which the call keeps waiting.
-   *
-   * @internal
-   */
-  async receiveAsWorker(
-    options: WaitOptions,
-    onError: WorkerSlot['onError'],
-  ): Promise<Delivery<OutputOf<T>>> {
-    const delivery = await this.#receive(options, { token: undefined, onError });
-    delivery.begin();
-    return delivery;
-  }
-
   async #receive(options: WaitOptions, worker: WorkerSlot | undefined): Promise<Delivery<OutputOf<T>>> {
     const { layout } = this.#context;
     const wait = Wait.start(this.#client.runtime, options, `${layout.title}: receive`);
