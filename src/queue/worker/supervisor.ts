@@ -1,11 +1,11 @@
 import type { CallMonitor } from '../../base/call-failures.js';
 import { isConclaveError } from '../../base/errors.js';
-import { inOwnContext } from '../../base/in-own-context.js';
 import { outsideCallbacks } from '../../base/outside-callbacks.js';
 import { keepProcessAlive } from '../../base/runtime.js';
 import { abortWith, raceSignal, Wait } from '../../base/wait.js';
 import { defaultDrainTimeoutMs } from '../../core/context/client-context.js';
 import { checkDrainOptions, CallbackDrain, type DrainOptions } from '../../core/context/drain.js';
+import { errorListener } from '../../core/context/error-listener.js';
 import { mayPass, repeatedErrorMs, runMonitored } from '../../core/context/long-running.js';
 import { checkRate, type Rate } from '../../core/rate-tokens/rate.js';
 import type { TokenSupply } from '../../core/rate-tokens/token-supply.js';
@@ -47,6 +47,7 @@ export class WorkerSupervisor {
   readonly #draining = new AbortController();
   readonly #context: QueueContext;
   readonly #options: SupervisorOptions;
+  readonly #onError: SupervisorOptions['onError'];
   readonly #warnings: ErrorWarnings;
   readonly #rate: Rate | undefined;
   #monitor: CallMonitor | undefined;
@@ -70,6 +71,7 @@ export class WorkerSupervisor {
     this.drainTimeoutMs = drainTimeoutMs;
     if (onError !== undefined && typeof onError !== 'function')
       throw new TypeError('onError must be a function');
+    this.#onError = errorListener(client, title, options);
     this.#rate = rate === undefined ? undefined : checkRate(rate, `${layout.title}: rate`);
     if (this.#rate) this.tokens = queueTokens(context, this.#rate);
   }
@@ -155,10 +157,9 @@ export class WorkerSupervisor {
 
   /** Calls `onError`, and stops the worker if that throws. Without `onError`, emits a warning. */
   report(error: unknown, delivery?: Delivery): void {
-    const { onError } = this.#options;
-    if (!onError) return this.#warnings.report(error, delivery);
+    if (!this.#onError) return this.#warnings.report(error, delivery);
     try {
-      inOwnContext(() => onError(error, delivery));
+      this.#onError(error, delivery);
     } catch (thrown) {
       // A worker that is already stopping does not reject with this error.
       if (this.#draining.signal.aborted)

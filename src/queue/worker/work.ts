@@ -57,6 +57,8 @@ export interface WorkOptions<T = unknown, Result = unknown> {
    * Called with the errors that handlers throw, and with other errors that do not stop the worker. These
    * include a job that cannot be settled, a result that cannot be stored, etcd being over quota, and a
    * password or certificate that is rotated late. If `onError` throws, `work` stops and rejects with that error.
+   * If it returns a promise, a rejection only causes a warning. `shutdown` and `close` wait for the promise, but
+   * the worker does not.
    *
    * @default emits a process warning, at most once per minute
    */
@@ -187,8 +189,8 @@ class Worker<T> {
         const wasStopped = isStopped();
         supervisor.stopOrReport(error, delivery);
         if (wasStopped) break;
-        // Do not back off after a lost delivery, or if the next job may already be claimed.
-        if (next || isConclaveError(error, 'HOLD_LOST')) continue;
+        // Do not back off after a lost delivery.
+        if (isConclaveError(error, 'HOLD_LOST')) continue;
         token.refund();
         const delayMs = restartDelayMs(client.runtime, failures++, error);
         await sleep(client.runtime, delayMs, { signal }).catch(() => {});
@@ -205,21 +207,21 @@ class Worker<T> {
 
   /** Like `#handle`, but leaves the settlement to run in the background. */
   #handleWithOverlap(delivery: Delivery<T>, settlements: Settlements): Promise<void> {
-    return settlements.overlap((onHandled) =>
-      this.#handle(delivery, onHandled).catch((error: unknown) =>
-        this.#supervisor.stopOrReport(error, delivery),
-      ),
-    );
+    return settlements.overlap((onHandled) => this.#handle(delivery, onHandled));
   }
 
+  /** Never rejects. Calls `onError` before the callback ends, so that a drain cannot finish in between. */
   async #handle(delivery: Delivery<T>, onHandled: () => void): Promise<void> {
     const { client } = this.#context;
     const supervisor = this.#supervisor;
     const handling = { stop: supervisor.drain, graceMs: supervisor.drainTimeoutMs, onHandled };
-    const problem = await client.runCallback(
-      () => delivery.handle(this.#handler, handling),
+    await client.runCallback(
+      () =>
+        delivery.handle(this.#handler, handling).then(
+          (problem) => problem && supervisor.report(problem.error, delivery),
+          (error: unknown) => supervisor.stopOrReport(error, delivery),
+        ),
       supervisor.title,
     );
-    if (problem) supervisor.report(problem.error, delivery);
   }
 }
