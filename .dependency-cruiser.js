@@ -38,6 +38,8 @@ const layers = {
     'base/quota.ts',
     'queue/model/keys.ts',
     'queue/read/job-search.ts',
+    'queue/queue.ts',
+    'queue/read/observe.ts',
     'transport/etcd/address.ts',
     'transport/etcd/dial.ts',
     'transport/etcd/pem.ts',

@@ -1,5 +1,6 @@
 import { plural } from '../../../base/format.js';
-import { Queue, type QueueState, type RunningJob } from '../../../index.js';
+import type { QueueState, RunningJob } from '../../../index.js';
+import { Queue } from '../../../queue/queue.js';
 import { type Command, command, type Context } from '../../command.js';
 import { formatHolder, printTable, wording } from '../../io/printing.js';
 import { progressBar, StatusLine } from '../../io/status-line.js';

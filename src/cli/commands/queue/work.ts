@@ -1,4 +1,5 @@
-import { type Delivery, isConclaveError, Queue } from '../../../index.js';
+import { type Delivery, isConclaveError } from '../../../index.js';
+import { Queue } from '../../../queue/queue.js';
 import { runChild } from '../../exec/child.js';
 import { type Command, command } from '../../command.js';
 import { exitStatus, Failure, oneLine } from '../../failure.js';
