@@ -119,7 +119,7 @@ export class WorkerSupervisor {
     const options = { signal: this.stop.signal, onRetry: (error: unknown) => this.report(error) };
     try {
       for await (const { state } of observeQueue(this.#context, options))
-        if (remaining(state) === 0) return this.stop.abort();
+        if (remaining(state) === 0) this.stop.abort();
     } catch (error) {
       this.#draining.abort(error);
     }

@@ -26,10 +26,11 @@ describe.each<[string, Start]>([
       { id: 'c', value: 'replaces', after: ['b'] },
     ]);
     const seen: unknown[] = [];
-    const handler = async ({ id, value, attempt, fail, retry }: Delivery): Promise<void> => {
+    const handler = async (job: Delivery): Promise<void> => {
+      const { id, value, attempt } = job;
       seen.push(value);
-      if (value === 'dies') await fail('no');
-      if (value === 'retries' && attempt === 1) await retry();
+      if (value === 'dies') await job.fail('no');
+      if (value === 'retries' && attempt === 1) await job.retry();
       if (value === 'replaces') await queue.enqueue('last', { id, replace: true, delayMs: 3_000 });
     };
 
