@@ -189,6 +189,18 @@ describe('a job of a type that the worker does not know', () => {
     },
   );
 
+  it('reaches a busy new worker, although an old worker is always free', async () => {
+    await using setup = await open();
+    const { world, conclave, jobs } = setup;
+    void (await world.client()).queue('jobs', { types: older }).work(() => {}, { onError() {} });
+    void jobs.work(() => world.sleep(conclave, 1_000), { concurrency: 4 });
+    await world.run(jobs.enqueueAll(Array.from({ length: 40 }, () => ({ value: { type: 'sweep' } }))));
+
+    await world.advance(25_000);
+
+    expect(await jobs.inspect()).toMatchObject({ ready: 0, delayed: 0, dead: 0, running: [] });
+  });
+
   it('keeps its crash count, because a rejection is not a healthy run', async () => {
     await using setup = await open();
     const { world, conclave } = setup;
