@@ -87,8 +87,8 @@ export class Wait {
    */
   waitReason: string | (() => string) = '';
 
-  /** False if the wait has no timeout, in which case `waitReason` is never shown. */
-  readonly mayTimeOut: boolean;
+  /** False if no timeout applies to the wait, in which case `waitReason` is never shown. */
+  mayTimeOut: boolean;
 
   readonly #clock: Clock;
   readonly #what: string;
@@ -146,6 +146,12 @@ export class Wait {
   /** Returns the current text of `waitReason`. */
   describe(): string {
     return typeof this.waitReason === 'string' ? this.waitReason : this.waitReason();
+  }
+
+  /** Makes the timeout message give the reason of `step`, a wait that this one limits. */
+  explainBy(step: Wait, prefix: string): void {
+    step.mayTimeOut ||= this.mayTimeOut;
+    this.waitReason = () => prefix + step.describe();
   }
 
   /** Creates the timeout error of this wait. */

@@ -1,6 +1,6 @@
 import type { WaitOptions } from '../base/wait.js';
 import type { ClientContext } from '../core/context/client-context.js';
-import { Acquirer } from '../core/hold/acquirer.js';
+import { Acquirer, type AcquirerOptions } from '../core/hold/acquirer.js';
 import { Hold } from '../core/hold/hold.js';
 import { lockObservers } from '../core/hold/lock-observer.js';
 import { waitQueueOf } from '../core/wait-queue/kinds.js';
@@ -18,12 +18,11 @@ export class OnceMutex {
   readonly #acquirer: Acquirer;
   readonly #waitQueue: WaitQueue;
 
-  /** @param title replaces the name in messages */
-  constructor(client: ClientContext, name: string, title: string) {
+  constructor(client: ClientContext, name: string, options: Pick<AcquirerOptions, 'title' | 'onWait'>) {
     this.#waitQueue = waitQueueOf(client.namespace, 'mutex', name);
     this.#acquirer = new Acquirer(client, {
+      ...options,
       waitQueues: [this.#waitQueue],
-      title,
       queuesLocally: 'until released',
       isApplicationLock: true,
     });

@@ -89,7 +89,6 @@ export class Once {
     const stored = known.kv && new Result(known.kv);
     if (stored && !stored.isExpired(Math.max(calledAt, runtime.wallNow()))) return stored;
 
-    wait.waitReason = `; there is no result yet: a runner holds mutex ${JSON.stringify(this.#lockName)}, or etcd is unreachable or over quota`;
     const stop = (reason: unknown): void => wait.ended.abort(reason);
     const offer = (written: WrittenResult): void => {
       if (written.modRevision === known.kv?.modRevision) return;
@@ -125,6 +124,7 @@ export class Once {
     let reached = 0n;
     // The watch may lag, so only a read under the hold proves that the previous holder stored nothing.
     const precondition = async (): Promise<void> => {
+      wait.waitReason = noResponse;
       const { kv, revision } = await resultKey.read(wait.ended);
       reached = revision;
       if (!kv) return;
@@ -147,7 +147,9 @@ export class Once {
       }
     };
     const options = { precondition, signal: wait.signal, timeoutMs: wait.immediate ? 0 : Infinity };
-    return retry(runtime, () => this.#mutex().run(runAndStore, options), {
+    const reason = `; no result yet, waiting for mutex ${JSON.stringify(this.#lockName)}`;
+    const mutex = this.#mutex((step) => wait.explainBy(step, reason));
+    return retry(runtime, () => mutex.run(runAndStore, options), {
       signal: wait.ended,
       // A waiter that loses its session has done nothing yet, so it queues again under a new session.
       shouldRetry: (error) =>
@@ -155,8 +157,8 @@ export class Once {
     });
   }
 
-  #mutex(): OnceMutex {
-    return new OnceMutex(this.#client, this.#lockName, this.#title);
+  #mutex(onWait?: (wait: Wait) => void): OnceMutex {
+    return new OnceMutex(this.#client, this.#lockName, { title: this.#title, onWait });
   }
 }
 

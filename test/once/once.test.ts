@@ -460,6 +460,21 @@ describe('callers in one process', () => {
     expect(run.hold.signal.aborted).toBe(false);
   });
 
+  it('names the runner when once or resetOnce times out', async () => {
+    await using world = await World.open();
+    const run = await startRun(await world.client({ holder: 'api-7' }));
+    const waiter = await world.client();
+    const options = { timeoutMs: 1_000 };
+
+    const waited = await world.run(outcomeOf(waiter.once('x', mustNotRun, options)));
+    const reset = await world.run(outcomeOf(waiter.resetOnce('x', options)));
+    run.finish(1);
+
+    expect(String(waited)).toMatch(/timed out.*held by.*api-7/);
+    expect(String(reset)).toMatch(/timed out.*held by.*api-7/);
+    expect(await run.outcome).toBe(1);
+  });
+
   it('does not blame only a runner for a timeout while etcd is over quota', async () => {
     await using world = await World.open();
     const client = await world.client();

@@ -45,6 +45,8 @@ export interface AcquirerOptions {
   readonly roleLeaseOf?: (session: Session) => TicketRequest['roleLease'];
   /** Replaces the standard way to wait. @default waits until the spec's rule admits the ticket */
   readonly admission?: Admission;
+  /** Receives the wait of each call when it starts. */
+  readonly onWait?: ((wait: Wait) => void) | undefined;
 }
 
 /**
@@ -210,6 +212,7 @@ export class Acquirer {
   #startWait(options: WaitOptions): Wait {
     const wait = Wait.start(this.client.runtime, options, this.#what);
     wait.abortOn(this.client.closing);
+    this.#options.onWait?.(wait);
     return wait;
   }
 
