@@ -1,3 +1,5 @@
+import { warnOnce } from './warnings.js';
+
 export interface Bounds {
   /** @default 1 */
   readonly min?: number;
@@ -20,11 +22,22 @@ export function checkNumber(value: number, what: string): number {
 /**
  * Validates and returns a duration in milliseconds, which may be months or Infinity.
  *
+ * @param advice is passed to `warnOfTimestamp`
  * @throws TypeError, RangeError
  */
-export function checkDuration(ms: number, what: string): number {
-  if (checkNumber(ms, what) >= 0) return ms;
+export function checkDuration(ms: number, what: string, advice?: string): number {
+  if (checkNumber(ms, what) >= 0) return warnOfTimestamp(ms, what, advice);
   throw new RangeError(`${what} must be 0 or more, got ${ms}`);
+}
+
+/**
+ * Returns a duration, and warns if it would be a time from 2020 to 2065. That range needs no clock, and
+ * excludes 50 and 100 years, which applications use for "forever".
+ */
+export function warnOfTimestamp(ms: number, what: string, advice = 'Subtract Date.now() from it.'): number {
+  if (ms > 1.6e12 && ms < 3e12)
+    warnOnce(`${what} is ${ms}, which looks like a timestamp but is a duration of decades. ${advice}`, what);
+  return ms;
 }
 
 /**

@@ -1,7 +1,7 @@
 import { createServer, type Server, type Socket } from 'node:net';
 
 import { pathText } from '../base/addresses.js';
-import { checkIntegerRange } from '../base/numbers.js';
+import { checkIntegerRange, warnOfTimestamp } from '../base/numbers.js';
 import { type Runtime, systemRuntime } from '../base/runtime.js';
 import { checkOptions } from '../base/wait.js';
 import { Engine, type EngineOptions } from '../transport/memory/engine.js';
@@ -70,7 +70,7 @@ export class DevServer implements AsyncDisposable {
     this.#runtime = runtime;
     const rpcs = servicesOf(engine, {
       runtime,
-      progressNotifyMs,
+      progressNotifyMs: warnOfTimestamp(progressNotifyMs, 'progressNotifyMs'),
       fragmentBytes: maxRequestBytes,
       address: () => this.address,
     });
