@@ -180,7 +180,7 @@ function checkPauseEnd(
   if (forMs === undefined) return { until: checkTime(until, now, `${what}: until`) ?? Infinity };
   if (until !== undefined)
     throw new TypeError(`${what}: forMs and until are mutually exclusive. Pass only one of them.`);
-  return { until: now + checkDuration(forMs, `${what}: forMs`), forMs };
+  return { until: now + checkDuration(forMs, `${what}: forMs`, 'Pass it as until.'), forMs };
 }
 
 /** Returns a copy that has only the limits that change. */

@@ -285,13 +285,8 @@ export function checkEnqueueOptions(
   const backoff = options.backoff ?? noBackoff;
   if (delayMs !== undefined && options.runAt !== undefined)
     throw new TypeError(`${what}: runAt and delayMs are mutually exclusive. Pass only one of them.`);
-  if (delayMs !== undefined && checkDuration(delayMs, `${what}: delayMs`) === Infinity)
+  if (delayMs !== undefined && checkDuration(delayMs, `${what}: delayMs`, 'Pass it as runAt.') === Infinity)
     throw new RangeError(`${what}: delayMs must be finite`);
-  if (delayMs !== undefined && Math.abs(delayMs - now) < now / 10)
-    warnOnce(
-      `${what}: delayMs is ${delayMs}, which looks like a timestamp and delays the job by decades. Pass it as runAt.`,
-      `${what}: delayMs`,
-    );
   if (id !== undefined) checkName(id, `${what}: id`);
   for (const option of ['reuseId', 'replace'] as const) {
     const value = options[option];

@@ -1,5 +1,5 @@
 import type * as Croner from 'croner';
-import { checkIntegerRange } from '../../base/numbers.js';
+import { checkIntegerRange, warnOfTimestamp } from '../../base/numbers.js';
 import { toDate } from '../../base/runtime.js';
 import { checkOptions } from '../../base/wait.js';
 import { TimeZone } from './time-zone.js';
@@ -78,12 +78,9 @@ export async function checkTiming(when: Timing | string, now: number, label: str
   if (everyMs !== undefined) {
     if (timeZone !== undefined)
       throw new TypeError(`${label}: timeZone applies only to cron, not to everyMs`);
-    return {
-      everyMs: checkIntegerRange(everyMs as number, `${label}: everyMs`, {
-        min: minEveryMs,
-        max: maxEveryMs,
-      }),
-    };
+    const what = `${label}: everyMs`;
+    const ms = checkIntegerRange(everyMs as number, what, { min: minEveryMs, max: maxEveryMs });
+    return { everyMs: warnOfTimestamp(ms, what) };
   }
   const checked = { cron: checkCron(cron, label), timeZone: checkTimeZone(timeZone, label) };
   if ((await cronCalendar(checked, label)).next(now) === undefined)

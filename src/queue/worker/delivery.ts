@@ -230,7 +230,7 @@ export class Delivery<T = unknown, Result = unknown> extends Hold {
    */
   async postpone(options: PostponeOptions): Promise<void> {
     checkOptions(options, ['delayMs', 'pause'], 'postpone');
-    const delayMs = checkDuration(options.delayMs, 'delayMs');
+    const delayMs = checkDuration(options.delayMs, 'postpone: delayMs');
     if (options.pause === undefined) return this.#settle('postpone', { kind: 'requeue', delayMs });
 
     checkChoice(options.pause, ['group', 'queue'], 'postpone: pause');
@@ -292,7 +292,7 @@ export class Delivery<T = unknown, Result = unknown> extends Hold {
    */
   async retry(options: RetryOptions = {}): Promise<void> {
     checkOptions(options, ['delayMs', 'error'], 'retry');
-    if (options.delayMs !== undefined) checkDuration(options.delayMs, 'delayMs');
+    if (options.delayMs !== undefined) checkDuration(options.delayMs, 'retry: delayMs');
     const { error, delayMs } = options;
     return this.#settle('retry', this.#afterFailure({ error, delayMs }));
   }
