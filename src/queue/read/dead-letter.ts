@@ -51,11 +51,13 @@ export interface DeadLetter {
  */
 export type DeadLetterOf<Value> = DeadLetter & (Readable<Value> | Unreadable);
 
+/** The fields of a dead letter whose value has the queue's type. */
 export interface Readable<Value> {
   readonly reason: Exclude<DeadReason, 'unreadable'>;
   readonly value: Value;
 }
 
+/** The fields of a dead letter whose value may have any type. */
 export interface Unreadable {
   readonly reason: 'unreadable';
 }

@@ -1,10 +1,9 @@
 import { toText } from '../../base/bytes.js';
 import { decodeName } from '../../base/keys.js';
 import { isoTime, toDate } from '../../base/runtime.js';
-import type { WithDefaults } from '../../base/with-defaults.js';
 import type { KeyValue } from '../../store/model/results.js';
 import type { Calendar, CheckedTiming } from './calendar.js';
-import { type Backoff, decode, type JobBody } from '../model/records.js';
+import { decode, type JobBody } from '../model/records.js';
 
 /**
  * How a schedule handles occurrences that were missed because no process was running or a clock jumped
@@ -66,7 +65,7 @@ export interface Schedule {
   readonly set: string | undefined;
   readonly priority: number;
   readonly attempts: number;
-  readonly backoff: WithDefaults<Backoff>;
+  readonly backoff: { readonly minMs: number; readonly maxMs: number };
   readonly group: string | undefined;
   /** The most recent occurrence that fired. */
   readonly last: Date | undefined;
