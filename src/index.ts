@@ -65,7 +65,12 @@ export type { ShardMember, ShardRunOptions, Shards, ShardState } from './shared-
 export type { Backoff, IfFailed } from './queue/model/records.js';
 export type { CronTiming, IntervalTiming, Timing } from './queue/schedule/calendar.js';
 export type { DeadLetters, DropOptions } from './queue/manage/dead-letters.js';
-export type { DeadLetter, DeadLetterOf } from './queue/read/dead-letter.js';
+export type {
+  DeadLetter,
+  DeadLetterOf,
+  Readable as ReadableDeadLetter,
+  Unreadable as UnreadableDeadLetter,
+} from './queue/read/dead-letter.js';
 export type { JobChange } from './queue/manage/change.js';
 export type { ClearOptions } from './queue/manage/clear.js';
 export type { BatchContext, BatchHandler } from './queue/worker/batches/run-batch.js';
@@ -111,9 +116,16 @@ export type { FlowJob, NewJob, Queue } from './queue/queue.js';
 export type { JobId } from './queue/model/job-id.js';
 export type { EnqueueOptions, QueueOptions, TypedQueueOptions } from './queue/model/options.js';
 export { jobType } from './queue/model/job-types.js';
-export type { JobInput, JobOutput, JobResult, JobType, JobTypes } from './queue/model/job-types.js';
+export type {
+  JobInput,
+  JobOutput,
+  JobResult,
+  JobType,
+  JobTypeName,
+  JobTypes,
+} from './queue/model/job-types.js';
 export type { TypedJobId, TypedQueue } from './queue/typed-queue.js';
-export type { JobHandler, JobHandlers } from './queue/worker/job-handlers.js';
+export type { HandlerResult, JobHandler, JobHandlers } from './queue/worker/job-handlers.js';
 export type { CatchUp, Overlap, Schedule } from './queue/schedule/schedule.js';
 export type { NewSchedule, ScheduleEntry, ScheduleOptions } from './queue/schedule/schedules.js';
 export type { WorkOptions } from './queue/worker/work.js';
@@ -141,7 +153,7 @@ export type { Place } from './base/keys.js';
 export type { WaitOptions } from './base/wait.js';
 export type { Bytes } from './base/bytes.js';
 export { toText } from './base/bytes.js';
-export type { Json, NotJson } from './base/json.js';
+export type { Json, JsonOnly, MustSurviveJson, NotJson } from './base/json.js';
 export type {
   InferInput,
   InferOutput,
@@ -196,6 +208,7 @@ export type {
   Alarm,
   AlarmType,
   ClusterMember,
+  Done as AdminResult,
   MembersResult,
   MemberStatus,
   Permission,

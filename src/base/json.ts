@@ -14,7 +14,7 @@ export type JsonOnly<T> = ([T] extends [Same<T>]
   : { readonly type: MustSurviveJson })['type'];
 
 /** No value has this type. Its name appears in the compiler's error. */
-interface MustSurviveJson {
+export interface MustSurviveJson {
   readonly 'JSON does not preserve a Date, Map, bigint or method': never;
 }
 

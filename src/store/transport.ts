@@ -169,6 +169,7 @@ export interface Calls {
   };
 }
 
+/** The name of a request to etcd, such as `txn`. */
 export type Method = keyof Calls;
 
 export interface WatchRequest {

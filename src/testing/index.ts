@@ -21,4 +21,6 @@ export { Random } from './random.js';
 export { type Drain, VirtualClock } from './virtual-clock.js';
 export type { Probe } from '../base/probes.js';
 export type { Engine } from '../transport/memory/engine.js';
-export type { Calls, KeepAliveCommand, WatchRequest } from '../store/transport.js';
+export type { Calls, KeepAliveCommand, Method as CallMethod, WatchRequest } from '../store/transport.js';
+// Lets the compiler name `Conclave` in the declarations of a program that imports only this entry point.
+export type {} from '../index.js';

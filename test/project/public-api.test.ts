@@ -1,7 +1,25 @@
+import ts from 'typescript';
 import { expect, it } from 'vitest';
-import { publicApi } from './public-api.js';
+import { root } from './program.js';
+import { publicApi, unnameableTypes } from './public-api.js';
 
 /** A diff of public-api.txt shows a reviewer what changes for users. */
 it('public-api.txt matches the public API; `npm run api-report` regenerates it', async () => {
   await expect(publicApi()).toMatchFileSnapshot('public-api.txt');
 }, 60_000);
+
+it('an application can name every type in a public signature of any entry point', () => {
+  // Only the library implements a transport, and no call returns one.
+  expect(unnameableTypes(['Transport'])).toEqual([]);
+}, 60_000);
+
+// The compiler names a type only through a file that it has loaded.
+it.each(['testing', 'integrations/nestjs'])(
+  '%s, which creates clients, loads the main entry point',
+  (folder) => {
+    const options = { module: ts.ModuleKind.NodeNext, noLib: true, types: [] };
+    const program = ts.createProgram([`${root}/dist/${folder}/index.d.ts`], options);
+
+    expect(program.getSourceFile(`${root}/dist/index.d.ts`)).toBeDefined();
+  },
+);

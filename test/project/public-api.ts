@@ -34,26 +34,12 @@ interface Name {
  * options, followed by the unexported types that they refer to. It reads the sources, so no build is needed.
  */
 export function publicApi(): string {
-  const modules = new Map<string, Module>();
-  const moduleAt = (path: string): Module => {
-    const module = modules.get(path) ?? readModule(path);
-    modules.set(path, module);
-    return module;
-  };
-  /** Resolves a name to its declaration. Returns undefined if it is declared outside the package. */
-  const find = (name: Name): Name | undefined => {
-    const module = moduleAt(name.path);
-    if (module.declared.has(name.name)) return name;
-    const from = module.borrowed.get(name.name);
-    return from && find({ ...from, isType: name.isType || from.isType });
-  };
-
   const printed = new Set<string>();
   const mentioned: Name[] = [];
   const print = ({ path, name, isType }: Name): string => {
     printed.add(`${path} ${name}`);
-    const { declared, file } = moduleAt(path);
-    const usable = (declared.get(name) ?? []).map((each) => withoutInside(each, isType));
+    const { file } = moduleAt(path);
+    const usable = declarationsOf({ path, name, isType });
     const names = usable.flatMap(namesIn).map(({ text }) => find({ path, name: text, isType: true }));
     mentioned.push(...names.filter((each) => each !== undefined));
     const prefix = isType && usable.some(ts.isClassDeclaration) ? 'type of ' : '';
@@ -75,6 +61,60 @@ export function publicApi(): string {
   }
   const others = [...inner.keys()].sort().map((key) => inner.get(key));
   return `${[...exported, '== not exported, but part of the above', ...others].join('\n\n')}\n`;
+}
+
+/**
+ * Returns the types in public signatures that an application with `declaration: true` cannot name. A type
+ * needs no export if it is only extended, or if it is an alias private to its file, which the compiler expands.
+ *
+ * @param opaque the types to skip, together with their members
+ */
+export function unnameableTypes(opaque: readonly string[]): string[] {
+  const keyOf = ({ path, name }: Name): string => `${path} ${name}`;
+  const names = Object.values(entries).flatMap((path) =>
+    [...moduleAt(path).borrowed.keys()].flatMap((name) => find({ path, name, isType: false }) ?? []),
+  );
+  const exported = new Set(names.map(keyOf));
+  const reached = new Map(names.map((name) => [keyOf(name), name]));
+  const unnameable = new Set<string>();
+  // The map grows during the loop.
+  for (const user of reached.values()) {
+    for (const { text, parent } of declarationsOf(user).flatMap(namesIn)) {
+      const used = find({ path: user.path, name: text, isType: true });
+      if (!used || opaque.includes(text) || exported.has(keyOf(used))) continue;
+      reached.set(keyOf(used), used);
+      const needsName = ts.isTypeReferenceNode(parent) && !ts.findAncestor(parent, ts.isHeritageClause);
+      if (needsName && !declarationsOf(used).every(isPrivateAlias)) unnameable.add(keyOf(used));
+    }
+  }
+  return [...unnameable];
+}
+
+function isPrivateAlias(statement: ts.Statement): boolean {
+  return (
+    ts.isTypeAliasDeclaration(statement) &&
+    (ts.getCombinedModifierFlags(statement) & ts.ModifierFlags.Export) === 0
+  );
+}
+
+function declarationsOf({ path, name, isType }: Name): ts.Statement[] {
+  return (moduleAt(path).declared.get(name) ?? []).map((each) => withoutInside(each, isType));
+}
+
+/** Resolves a name to its declaration. Returns undefined if it is declared outside the package. */
+function find(name: Name): Name | undefined {
+  const module = moduleAt(name.path);
+  if (module.declared.has(name.name)) return name;
+  const from = module.borrowed.get(name.name);
+  return from && find({ ...from, isType: name.isType || from.isType });
+}
+
+const modules = new Map<string, Module>();
+
+function moduleAt(path: string): Module {
+  const module = modules.get(path) ?? readModule(path);
+  modules.set(path, module);
+  return module;
 }
 
 function readModule(path: string): Module {

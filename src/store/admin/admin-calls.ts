@@ -72,7 +72,7 @@ export interface StoreHash {
   readonly compactRevision: bigint;
 }
 
-/** The response to a change that returns only a header. @inline */
+/** The response to a change that returns only a header. */
 export interface Done {
   readonly header: Header;
 }
