@@ -33,6 +33,7 @@ const verify = {
   'etcd-versions': clusterTests('store/{newer,configured}-etcd', 'operations/upgrade'),
   runtimes: clusterTests('project/runtimes/*', 'project/{bundlers,tsx,hot-reload,git-install,publishing}'),
   interop: clusterTests('**/go', 'dev-server/{clients,languages}'),
+  migration: clusterTests('migration/*'),
   dashboard: clusterTests('dashboard/ui/page/*'),
   deploy: [...clusterTests('deploy/*'), 'test/deploy/certificates.realtime.test.ts'],
   drill: clusterTests('drill/*', 'cli/long-running'),
@@ -155,6 +156,8 @@ const config: ViteUserConfig = {
       clusterProject('chaos-rig', 4, { include: verify['chaos-rig'], maxWorkers: 1 }),
       clusterProject('runtimes', 5, { include: verify.runtimes }),
       clusterProject('interop', 5, { include: verify.interop }),
+      // The libraries' default time zones differ only outside UTC.
+      clusterProject('migration', 5, { include: verify.migration, env: { TZ: 'Asia/Tokyo' } }),
       clusterProject('dashboard', 5, { include: verify.dashboard }),
       clusterProject('deploy', 5, { include: verify.deploy }),
       clusterProject('drill', 5, { include: verify.drill, testTimeout: 300 * seconds }),

@@ -27,6 +27,7 @@ const parts = new Map([
   ['dashboard', { setup: [etcd, chromium] }],
   ['etcd-versions', { setup: [etcd, newerEtcd] }],
   ['interop', { setup: [etcd, newerEtcd] }],
+  ['migration', { setup: [etcd, 'node scripts/ensure-redis.js'] }],
   ['runtimes', { setup: [etcd] }],
   ['deploy', { setup: [etcd, newerEtcd, chaosTools, promtool] }],
   ['drill', { setup: [etcd, newerEtcd, promtool] }],

@@ -32,6 +32,7 @@ jobs:
           - dashboard
           - etcd-versions
           - interop
+          - migration
           - runtimes
           - deploy
           - drill

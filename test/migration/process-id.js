@@ -1,0 +1,2 @@
+// A handler for child processes, in both libraries.
+export default () => process.pid;
