@@ -34,6 +34,7 @@ const calls: Record<string, (subjects: Subjects) => unknown> = {
   'schedule everyMs': ({ queue }) => queue.schedule('s', { everyMs: ms }),
   'workBatches maxWaitMs': ({ queue }) => queue.workBatches(nothing, { maxBatchSize: 2, maxWaitMs: ms }),
   'queue keepMs': ({ client }) => client.queue('kept', { keepMs: ms }),
+  'queue keepDeadMs': ({ client }) => client.queue('kept', { keepDeadMs: ms }),
   'once keepMs': ({ client }) => client.once('o', nothing, { keepMs: ms }),
   'rateLimiter perMs': ({ client }) => client.rateLimiter('r', { max: 1, perMs: ms }),
   'mutex lockDelayMs': ({ client }) => client.mutex('m', { lockDelayMs: ms }),

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { finalLength, outcomeOf, sleep, until } from '../steps.js';
+import { fail, finalLength, outcomeOf, sleep, until } from '../steps.js';
 
 export const enqueueing = {
   'queue.add(name, data)': {
@@ -47,6 +47,36 @@ export const enqueueing = {
     differences: {
       'A completed job reserves its id only for `keepMs`': { ran: [['first'], ['first', 'late']] },
     },
+  },
+
+  'removeOnComplete: true': {
+    async before({ queue, name, Worker, idle }) {
+      const runs = { good: 0, bad: 0 };
+      new Worker(name, async ({ id }) => {
+        runs[id]++;
+        if (id === 'bad') fail();
+      });
+      for (const jobId of ['good', 'good', 'bad', 'bad']) {
+        await queue.add('job', 1, { jobId, removeOnComplete: true });
+        await idle();
+      }
+      return runs;
+    },
+    async after({ conclave, name, idle }) {
+      const queue = conclave.queue(name, { reuseId: true, attempts: 1 });
+      const runs = { good: 0, bad: 0 };
+      void queue.work(({ id }) => {
+        runs[id]++;
+        if (id === 'bad') fail();
+      });
+      for (const id of ['good', 'good', 'bad', 'bad']) {
+        await queue.enqueue(1, { id });
+        await idle();
+      }
+      return runs;
+    },
+    same: { good: 2 },
+    differences: { 'A new job also replaces a dead letter': { bad: [1, 2] } },
   },
 
   'removeOnComplete: { age }': {

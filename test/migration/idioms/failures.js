@@ -1,6 +1,6 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { FailJob } from '../../../src/index.js';
-import { fail, finalLength, hourMs, outcomeOf, until } from '../steps.js';
+import { fail, finalLength, hourMs, outcomeOf, sleep, until } from '../steps.js';
 
 export const failures = {
   attempts: {
@@ -116,6 +116,45 @@ export const failures = {
     same: { failed: ['a failed', 'a failed'], reported: 2 },
   },
 
+  'job.attemptsMade + 1 >= job.opts.attempts': {
+    async before({ queue, name, Worker, idle, crash }) {
+      const isLast = [];
+      const numbers = [];
+      await queue.add('job', 1, { attempts: 2 });
+      await crash({ lockDuration: 1_000, stalledInterval: 500 });
+      const handler = async (job) => {
+        isLast.push(job.attemptsMade + 1 >= job.opts.attempts);
+        numbers.push(job.attemptsMade + 1);
+        fail();
+      };
+      new Worker(name, handler, { stalledInterval: 500 });
+      await idle();
+      return { isLast, numbers };
+    },
+    async after({ queue, crash }) {
+      const isLast = [];
+      const numbers = [];
+      await queue.enqueue(1, { id: 'a', attempts: 2 });
+      await crash({ sessionTtlMs: 2_000 });
+      void queue.work((delivery) => {
+        isLast.push(delivery.isLastAttempt);
+        numbers.push(delivery.attempt);
+        fail();
+      });
+      await queue.waitFor('a');
+      return { isLast, numbers };
+    },
+    same: { isLast: [false, true] },
+    differences: {
+      '`attempt` also counts crashes': {
+        numbers: [
+          [1, 2],
+          [2, 3],
+        ],
+      },
+    },
+  },
+
   lockDuration: {
     async before({ queue, name, Worker, idle, crash }) {
       const options = { lockDuration: 1_000, stalledInterval: 500 };
@@ -177,6 +216,61 @@ export const failures = {
       '0 is a `RangeError`': { zero: [0, 'RangeError'] },
       '`onError` is not called for a job that fails by crashing': { errors: [1, 0] },
     },
+  },
+
+  'removeOnFail: { age }': {
+    async before({ queue, name, Worker, idle }) {
+      new Worker(name, fail);
+      const run = (jobId) => queue.add('job', 1, { jobId, removeOnFail: { age: 3 } }).then(idle);
+      await run('a');
+      const isKept = Boolean(await queue.getJob('a'));
+      await sleep(3_100);
+      await run('b'); // BullMQ removes old jobs when another one fails
+      await until(async () => !(await queue.getJob('a')));
+      return { isKept };
+    },
+    async after({ conclave, name, idle }) {
+      const queue = conclave.queue(name, { keepDeadMs: 3_000, attempts: 1 });
+      void queue.work(fail);
+      await queue.enqueue(1, { id: 'a' }).then(idle);
+      const isKept = Boolean(await queue.get('a'));
+      await until(async () => !(await queue.get('a')));
+      return { isKept };
+    },
+    same: { isKept: true },
+  },
+
+  'removeOnFail: true': {
+    async before({ queue, name, Worker, idle }) {
+      let runs = 0;
+      let wasStored = false;
+      new Worker(name, async () => {
+        runs++;
+        fail();
+      });
+      for (const n of [1, 2]) {
+        await queue.add('job', n, { jobId: 'a', removeOnFail: true }).then(idle);
+        wasStored ||= Boolean(await queue.getJob('a'));
+      }
+      return { runs, wasStored, kept: await queue.getFailedCount() };
+    },
+    async after({ conclave, name }) {
+      const queue = conclave.queue(name, { keepDeadMs: 0, reuseId: true, attempts: 1 });
+      let runs = 0;
+      void queue.work(() => {
+        runs++;
+        fail();
+      });
+      const deaths = [];
+      for await (const { kind, revision } of queue.events()) {
+        if (kind === 'dead') deaths.push(revision);
+        if (['watching', 'dead'].includes(kind) && deaths.length < 2) await queue.enqueue(1, { id: 'a' });
+        if (kind === 'dropped' && deaths.length === 2)
+          return { runs, wasStored: revision > deaths[1], kept: (await queue.inspect()).dead };
+      }
+    },
+    same: { runs: 2, kept: 0 },
+    differences: { 'The dead letter exists for a moment': { wasStored: [false, true] } },
   },
 
   'job.retry()': {

@@ -75,6 +75,26 @@ export const workers = {
     differences: { 'Running jobs are aborted after `drainTimeoutMs`': { long: ['finished', 'AbortError'] } },
   },
 
+  "worker.on('drained')": {
+    async before({ queue, name, Worker }) {
+      const ran = [];
+      await queue.add('job', 'ready');
+      await queue.add('job', 'delayed', { delay: 5_000 });
+      const worker = new Worker(name, async (job) => ran.push(job.data));
+      await new Promise((resolve) => worker.on('drained', resolve));
+      await worker.close();
+      return { ran };
+    },
+    async after({ queue }) {
+      const ran = [];
+      await queue.enqueue('ready');
+      await queue.enqueue('delayed', { delayMs: 5_000 });
+      await queue.work(({ value }) => ran.push(value), { untilEmpty: true });
+      return { ran };
+    },
+    differences: { 'It also waits for delayed jobs': { ran: [['ready'], ['ready', 'delayed']] } },
+  },
+
   'job.data': {
     async before({ queue, queueEvents, name, Worker }) {
       new Worker(name, async (job) => ({ value: job.data, id: job.id, attempt: job.attemptsMade }));
