@@ -191,12 +191,16 @@ describe('a job of a type that the worker does not know', () => {
 
   it('reaches a busy new worker, although an old worker is always free', async () => {
     await using setup = await open();
-    const { world, conclave, jobs } = setup;
+    const { world, jobs } = setup;
     void (await world.client()).queue('jobs', { types: older }).work(() => {}, { onError() {} });
-    void jobs.work(() => world.sleep(conclave, 1_000), { concurrency: 4 });
-    await world.run(jobs.enqueueAll(Array.from({ length: 40 }, () => ({ value: { type: 'sweep' } }))));
+    for (let i = 0; i < 4; i++) {
+      const client = await world.client();
+      void client.queue('jobs', { types }).work(() => world.sleep(client, 1_000));
+    }
+    await world.run(jobs.enqueueAll(Array.from({ length: 100 }, () => ({ value: { type: 'sweep' } }))));
 
-    await world.advance(25_000);
+    // The work takes 25 s. Idle workers take turns, so the last jobs may be rejected a few more times.
+    await world.advance(60_000);
 
     expect(await jobs.inspect()).toMatchObject({ ready: 0, delayed: 0, dead: 0, running: [] });
   });
