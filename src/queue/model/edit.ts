@@ -43,7 +43,7 @@ export async function editJob<T>(
       const result = await attempt(found, hasWaited || attempts > 1);
       if (result !== conflict) return result;
       if (attempts < conflictsBeforeTurn) continue;
-      wait.waitReason = `: job ${JSON.stringify(id)} was not as expected in ${attempts} attempts. Nothing was changed. Retry later. If this persists, check whether another application has overwritten the key ${layout.job(id)}.`;
+      wait.waitReason = `: job ${JSON.stringify(id)} was not as expected in ${attempts} attempts. Nothing was changed. Retry later. If this persists, check whether another application overwrote the key ${layout.job(id)}.`;
       if (ownTurn)
         await sleep(runtime, backoffMs(runtime, attempts - conflictsBeforeTurn, conflictBackoff), { signal });
       const key = (ownTurn ??= layout.turnsOf(id) + runtime.id().toString(16));
