@@ -22,6 +22,35 @@ export const enqueueing = {
     same: { ran: ['mail ann', 'text bob'] },
   },
 
+  data: {
+    async before({ queue, queueEvents, name, Worker }) {
+      const data = 'x'.repeat(900_000);
+      const errors = [];
+      new Worker(name, async () => data).on('error', (error) => errors.push(error));
+      const job = await queue.add('job', 1);
+      const result = await job.waitUntilFinished(queueEvents);
+      const large = await outcomeOf(() => queue.add('job', data).then(() => 'accepted'));
+      return { state: await job.getState(), length: result.length, errors: errors.length, large };
+    },
+    async after({ queue }) {
+      const value = 'x'.repeat(900_000);
+      const errors = [];
+      await queue.enqueue(1, { id: 'a' });
+      await queue.work(() => value, { untilEmpty: true, onError: (error) => errors.push(error) });
+      const { state, result } = await queue.get('a');
+      const large = await outcomeOf(() => queue.enqueue(value));
+      return { state, length: result?.length, errors: errors.length, large };
+    },
+    same: { state: 'completed' },
+    differences: {
+      'A value of more than 900,000 bytes of JSON is a `RangeError`. Such a result is dropped': {
+        large: ['accepted', 'RangeError'],
+        length: [900_000, undefined],
+        errors: [0, 1],
+      },
+    },
+  },
+
   jobId: {
     async before({ queue, name, Worker, idle }) {
       const ran = [];

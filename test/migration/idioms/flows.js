@@ -28,6 +28,34 @@ export const flows = {
     differences: { 'The results expire after `keepMs`': { afterRemoval: [7, undefined] } },
   },
 
+  'opts: { jobId, removeOnComplete: true }': {
+    async before({ flowProducer, name, Worker, idle }) {
+      const ran = [];
+      new Worker(name, async ({ id }) => ran.push(id));
+      const node = (jobId) => ({ name: 'job', queueName: name, opts: { jobId, removeOnComplete: true } });
+      const run = async () => {
+        await flowProducer.add({ ...node('parent'), children: [node('child')] }).then(idle);
+        return ran.splice(0).join();
+      };
+      return { first: await run(), byQueue: await run(), byJob: await run() };
+    },
+    async after({ conclave, name }) {
+      const queue = conclave.queue(name, { reuseId: true });
+      const run = async (options) => {
+        const ran = [];
+        await queue.enqueueFlow([
+          { id: 'parent', value: 1, after: ['child'], ...options },
+          { id: 'child', value: 1, ...options },
+        ]);
+        await queue.work(({ id }) => ran.push(id), { untilEmpty: true });
+        return ran.join();
+      };
+      return { first: await run(), byQueue: await run(), byJob: await run({ reuseId: true }) };
+    },
+    same: { first: 'child,parent', byJob: 'child,parent' },
+    differences: { 'Flows ignore the queue option': { byQueue: ['child,parent', ''] } },
+  },
+
   'opts: { delay }': {
     async before({ queueEvents, flowProducer, name, Worker }) {
       const node = { name: 'job', queueName: name };
