@@ -43,6 +43,8 @@ export interface JobSearchOptions extends JobFilter {
 const pageBytes = 1_000_000;
 const maxPageSize = 100;
 const maxRestMs = 1_000;
+/** Matches a string, which it captures, or whitespace. A JSON fragment can start in a key and end in a string. */
+const stringOrSpace = /("(?!:\s)(?:\\.|[^"\\])*"?)|\s+/g;
 
 /**
  * Scans the jobs of a queue for those that match a filter, and keeps nothing but its position. Each page is read
@@ -152,7 +154,7 @@ export function typeIn(value: unknown): string | undefined {
 
 /** The text can be compact JSON, indented JSON, or part of a string, whose quotes and backslashes JSON escapes. */
 function hasText(json: string, text: string): boolean {
-  const compact = text.replace(/(?<=":)\s+|(?<=[,{[])\s+(?=")/g, '');
+  const compact = /":|^\s*[[{]/.test(text) ? text.replace(stringOrSpace, '$1') : text;
   const folded = foldCase(json);
   return [text, compact, JSON.stringify(text).slice(1, -1)].some((form) => folded.includes(foldCase(form)));
 }

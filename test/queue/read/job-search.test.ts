@@ -53,10 +53,18 @@ it.each([
   ['"to": "ann", "n": 1', 'ann'],
   ['"a":"b"', '{"a":"b"}'],
   ['4711', [4711]],
+  ['to": "ann', 'ann'],
+  ['"to": [1, 2]', [1, 2]],
+  ['{\n  "name": "Doe, Ann"\n}', { name: 'Doe, Ann' }],
 ])('finds %j in %j', async (search, to) => {
   await queue.enqueue({ to, n: 1 }, { id: 'a' });
   await queue.enqueue({ to: 'other', n: 1 });
   expect(await matchesOf(searchFor({ search }))).toEqual(['a ready']);
+});
+
+it.each(['a b', '"to": "a b"'])('does not ignore the space in the string of %j', async (search) => {
+  await queue.enqueue({ to: 'ab' });
+  expect(await matchesOf(searchFor({ search }))).toEqual([]);
 });
 
 it('matches the exact type, and nothing that is stored beside the value', async () => {
