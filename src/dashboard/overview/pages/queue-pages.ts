@@ -1,3 +1,4 @@
+import { CallOrder } from '../../../base/call-order.js';
 import { encodeName } from '../../../base/keys.js';
 import { isoTime } from '../../../base/runtime.js';
 import type { Conclave } from '../../../client/conclave.js';
@@ -21,7 +22,7 @@ import { type JobPageData, JobReader, type JobRequest } from './job-details.js';
 import { type CountedGroup, type JobGroupRequest, readJobGroup } from './job-group.js';
 import { readJobLinks } from './job-links.js';
 import { type JobListData, JobListReader, type JobListRequest, jobsPerPage } from './job-list.js';
-import { JobSearchReader, type SearchRequest, type SearchResult, searchTurns } from './job-search.js';
+import { type NextPage, searchReader, type SearchRequest, type SearchResult } from './job-search.js';
 import { visibleLength } from './job-views.js';
 import { PageCache, type PageReader } from './page-cache.js';
 import { waitView } from './processes.js';
@@ -67,8 +68,10 @@ export class QueuePages {
     this.#jobs = new PageCache(store.runtime, () => new JobReader(store, closing));
     this.#groups = new PageCache(store.runtime, () => ({ read: (input) => readJobGroup(conclave, input) }));
     this.#searches = new PageCache(store.runtime, () => search);
-    const turns = searchTurns(closing);
-    this.#scans = new PageCache(store.runtime, () => new JobSearchReader(store, turns));
+    // The scans take turns, so that more viewers do not put more load on etcd.
+    const turns = new CallOrder();
+    const nextPage: NextPage = (scan) => turns.run('scan', closing, () => scan.nextPage(closing));
+    this.#scans = new PageCache(store.runtime, () => searchReader(store, nextPage));
   }
 
   /** @throws AuthError; RangeError for an `after` of another list */
@@ -130,18 +133,9 @@ export class QueuePages {
 
   async #scan(snapshot: Snapshot, request: QueueRequest): Promise<SearchResult> {
     const { thing, state = 'auto', after, group, type, search, isStopped } = request;
-    const input: SearchRequest = {
-      ...{
-        queue: resourceOf(thing),
-        after,
-        group,
-        type,
-        search,
-        limit: jobsPerPage,
-        maxLength: visibleLength,
-      },
-      states: [state === 'auto' || state === 'completed' ? 'ready' : state],
-    };
+    const states = [state === 'auto' || state === 'completed' ? 'ready' : state] as const;
+    const filter = { group, type, search, maxLength: visibleLength };
+    const input = { ...resourceOf(thing), ...filter, states, after, limit: jobsPerPage };
     const id = JSON.stringify(input);
     const result = isStopped ? this.#scans.keep(id) : await read(this.#scans, snapshot, { id, input });
     return result ?? { keys: [], progress: { searched: 0, undecided: 0 } };

@@ -147,12 +147,9 @@ export function whyColumn<Row extends { readonly problem?: Problem; readonly not
   rows: readonly Row[],
 ): Column<Row>[] {
   if (rows.every(({ problem, note }) => (problem ?? note) === undefined)) return [];
-  return [
-    {
-      title: 'Why',
-      cell: ({ problem, note }) => (problem ? <Why problem={problem} /> : note && <Name>{note}</Name>),
-    },
-  ];
+  const cell: Column<Row>['cell'] = ({ problem, note }) =>
+    problem ? <Why problem={problem} /> : note && <Name>{note}</Name>;
+  return [{ title: 'Why', cell }];
 }
 
 function Why({ problem: { severity, title, text } }: { readonly problem: Problem }): JSX.Element {

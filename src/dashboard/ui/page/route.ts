@@ -67,21 +67,10 @@ function partsOf(route: PageRoute): Parts {
     return { path: ['process', host, String(pid), name] };
   }
   if (route.view === 'queue') {
-    const { thing, group, state, order, errorGroup, type, search, after } = route;
+    const { thing, group, order, errorGroup, type, search, after } = route;
+    const state = route.state === 'auto' ? undefined : route.state;
     const stopped = route.isStopped ? 'true' : undefined;
-    return {
-      path: pathOf(thing),
-      query: {
-        group,
-        state: state === 'auto' ? undefined : state,
-        order,
-        errorGroup,
-        type,
-        search,
-        after,
-        stopped,
-      },
-    };
+    return { path: pathOf(thing), query: { group, state, order, errorGroup, type, search, after, stopped } };
   }
   if ('thing' in route) return { path: pathOf(route.thing) };
   const { view, namespace, search, after } = route;

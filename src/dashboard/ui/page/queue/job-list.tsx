@@ -6,7 +6,7 @@ import { hrefOf, type QueueRoute } from '../route.js';
 import { Table } from '../table.js';
 import { DeadLetterPanel, GroupDeadLetters } from './dead-letters.js';
 import { jobColumns } from './job-columns.js';
-import { JobFilterForm, SearchStatus } from './job-filter.js';
+import { JobFilterForm, SearchStatus } from './job-search.js';
 import { retentionNote, stateLabels } from './states.js';
 
 interface JobListProps {

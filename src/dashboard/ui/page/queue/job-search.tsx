@@ -1,7 +1,9 @@
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
-import type { ResourceId } from '../../../overview/views.js';
-import { hrefOf, type PageRoute } from '../route.js';
+import { useLayoutEffect, useState } from 'preact/hooks';
+import { counted, numberText } from '../../../../base/format.js';
+import type { ResourceId, SearchProgress } from '../../../overview/views.js';
+import { hrefOf, type PageRoute, type QueueRoute } from '../route.js';
+import { Ago } from './job-columns.js';
 
 /** Opens the page of the job whose id the user enters. */
 export function JobSearch({ queue }: { readonly queue: ResourceId }): JSX.Element {
@@ -16,6 +18,54 @@ export function GroupSearch({ queue }: { readonly queue: ResourceId }): JSX.Elem
       label="Filter by group"
       routeTo={(group) => ({ view: 'queue', thing: queue, group })}
     />
+  );
+}
+
+/** Searches the jobs of the selected tab. It waits for Enter, because each search scans the queue. */
+export function JobFilterForm({ route }: { readonly route: QueueRoute }): JSX.Element {
+  const [type, setType] = useState('');
+  const [search, setSearch] = useState('');
+  useLayoutEffect(() => setType(route.type ?? ''), [route.type]);
+  useLayoutEffect(() => setSearch(route.search ?? ''), [route.search]);
+  const all = { ...route, type: '', search: '', after: '', errorGroup: '', isStopped: false };
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    location.hash = hrefOf({ ...all, type: type.trim(), search: search.trim() });
+  };
+  return (
+    <form class="job-filter" role="search" aria-label="Job values" onSubmit={submit}>
+      <SearchField label="Text in the value" text={search} onInput={setSearch} />
+      <SearchField label="Job type" text={type} onInput={setType} />
+      <button type="submit">Search</button>
+      {(route.type ?? route.search) !== undefined && <a href={hrefOf(all)}>Show all</a>}
+    </form>
+  );
+}
+
+interface SearchStatusProps {
+  readonly route: QueueRoute;
+  readonly progress: SearchProgress;
+  readonly total: number;
+}
+
+/** Shows how far a search got, and lets the user stop and continue it. */
+export function SearchStatus({ route, progress, total }: SearchStatusProps): JSX.Element {
+  const { searched, undecided, finishedAt } = progress;
+  const toggle = (): void => location.replace(hrefOf({ ...route, isStopped: !route.isStopped }));
+  return (
+    <p class="search-status">
+      {finishedAt === undefined && (
+        <button type="button" onClick={toggle}>
+          {route.isStopped ? 'Continue' : 'Stop'}
+        </button>
+      )}
+      <span>
+        Searched {numberText(searched)} {route.after !== undefined && 'more '}of{' '}
+        {counted(Math.max(searched, total), `${route.state} job`)}{' '}
+        {finishedAt === undefined ? 'so far' : <Ago time={finishedAt} />}.
+        {undecided > 0 && ` Too long to search in full here, or unreadable: ${counted(undecided, 'job')}.`}
+      </span>
+    </p>
   );
 }
 
@@ -44,7 +94,7 @@ interface SearchFieldProps {
   readonly onInput: (text: string) => void;
 }
 
-export function SearchField({ label, text, onInput }: SearchFieldProps): JSX.Element {
+function SearchField({ label, text, onInput }: SearchFieldProps): JSX.Element {
   return (
     <input
       type="search"
