@@ -96,13 +96,3 @@ export function escapeControls(text: string): string {
     return `\\u{${code.toString(16)}}`;
   });
 }
-
-export function shortened(text: string): string {
-  return text.length > 60 ? `${text.slice(0, 59)}…` : text;
-}
-
-export function textOf(value: unknown): string {
-  if (value instanceof Date) return value.toISOString();
-  if (value === undefined) return '';
-  return typeof value === 'string' ? value : JSON.stringify(value);
-}

@@ -119,14 +119,8 @@ async function settle(
 
 export const deadColumns: readonly string[] = ['ID', 'TYPE', 'REASON', 'ATTEMPTS', 'SINCE', 'ERROR'];
 
-export function deadCells({
-  id,
-  value,
-  reason,
-  attempts,
-  diedAt,
-  error = '',
-}: DeadLetter): readonly string[] {
+export function deadCells(letter: DeadLetter): readonly string[] {
+  const { id, value, reason, attempts, diedAt, error = '' } = letter;
   return [id, typeCell(value), reason, String(attempts), diedAt.toISOString(), oneLine(error)];
 }
 

@@ -1,22 +1,16 @@
-import { errorDetailLines } from '../../../base/format.js';
-import type { JobInfo, JobsByState } from '../../../index.js';
+import { counted, errorDetailLines, numberText } from '../../../base/format.js';
+import type { Conclave, JobInfo, JobsByState } from '../../../index.js';
+import { QueueLayout } from '../../../queue/model/keys.js';
+import { JobSearch, type JobSearchOptions, typeIn } from '../../../queue/read/job-search.js';
+import { remaining } from '../../../queue/read/observe.js';
 import { deadColumns, deadCells, typeCell } from './dead.js';
-import { type Command, command } from '../../command.js';
+import { type Command, command, type Context } from '../../command.js';
 import { oneLine, usageError } from '../../failure.js';
 import { oneOf, parseCount } from '../../args/option-values.js';
-import {
-  formatHolder,
-  printJson,
-  printLine,
-  printTable,
-  shortened,
-  textOf,
-  warn,
-} from '../../io/printing.js';
+import { formatHolder, printJson, printLine, printTable, warn } from '../../io/printing.js';
+import { StatusLine } from '../../io/status-line.js';
 import { notFoundFailure } from '../../hints/other-namespaces.js';
 import { groupOption, inGroup } from './group-option.js';
-import { printMatches } from './search.js';
-import { remaining } from '../../../queue/read/observe.js';
 import { summary } from './stat.js';
 
 type ListedJob = JobsByState[keyof JobsByState];
@@ -33,6 +27,7 @@ const listedStates: readonly (keyof JobsByState)[] = [
   'dead',
 ];
 const parseState = oneOf(listedStates);
+const columns = ['ID', 'STATE', 'TYPE', 'GROUP', 'FAILED', 'SINCE', 'RUNS AT', 'AFTER', 'WORKER', 'VALUE'];
 
 export const queueJobs: Command = command({
   name: 'queue jobs',
@@ -104,18 +99,6 @@ and held together. Completed and cancelled jobs are listed for as long as their 
     else if (state === 'completed' || state === 'cancelled')
       printTable(['ID', 'RESULT'], jobs.map(rowOf), ['RESULT']);
     else {
-      const columns = [
-        'ID',
-        'STATE',
-        'TYPE',
-        'GROUP',
-        'FAILED',
-        'SINCE',
-        'RUNS AT',
-        'AFTER',
-        'WORKER',
-        'VALUE',
-      ];
       const rows = jobs.map((job) => rowOf(job).toSpliced(1, 0, state === 'waiting' ? job.state : ''));
       printTable(columns, rows, ['STATE', 'TYPE', 'GROUP', 'RUNS AT', 'AFTER', 'WORKER']);
     }
@@ -155,9 +138,48 @@ stack. For a finished job, shows the outcome for as long as it is retained.`,
   },
 });
 
+/** Prints the matching jobs and how far the search got, even if it is interrupted or fails. */
+async function printMatches(
+  { store, namespace }: Conclave,
+  { name, ...options }: JobSearchOptions & { readonly name: string },
+  { isJson, signals, reportEmpty }: Context,
+): Promise<void> {
+  const after = options.after && Buffer.from(options.after, 'base64url').toString();
+  const search = new JobSearch(store, new QueueLayout(namespace, name), { ...options, after });
+  const scope = `${inGroup(options.group)} (${options.states.join(', ')})`;
+  const progress = (): string =>
+    `searched ${counted(search.searched, 'job')}${scope} and found ${numberText(search.found)}`;
+  const signal = signals.interruption();
+  const status = new StatusLine();
+  const rows: (readonly string[])[] = [];
+  try {
+    while (!search.isDone) {
+      const matches = await search.nextPage(signal);
+      status.clear();
+      for (const job of matches.values()) {
+        const { id, state, value, group = '', error } = job;
+        const cells = [id, state, typeIn(value) ?? '', group, preview(value), preview(error)];
+        if (isJson) printJson(job);
+        else rows.push(structuredClone(cells)); // a substring would keep the whole value in memory
+      }
+      status.show(progress());
+    }
+  } finally {
+    status.clear();
+    if (rows.length > 0)
+      printTable(['ID', 'STATE', 'TYPE', 'GROUP', 'VALUE', 'ERROR'], rows, ['TYPE', 'GROUP', 'ERROR']);
+    if (search.undecided > 0)
+      warn(`could not read ${counted(search.undecided, 'job')}, which a newer version may have written`);
+    const cursor = Buffer.from(search.cursor ?? '').toString('base64url');
+    if (search.isAtEnd) warn(`${progress()}; the search is complete`);
+    else if (search.cursor !== after) warn(`${progress()}; to search the rest, use --after ${cursor}`);
+  }
+  if (search.cursor === undefined) await reportEmpty(`queue ${JSON.stringify(name)} has no jobs${scope}`);
+}
+
 function rowOf(job: ListedJob): readonly string[] {
   if (job.state === 'dead') return deadCells(job);
-  if (job.state === 'completed') return [job.id, shortened(oneLine(textOf(job.result)))];
+  if (job.state === 'completed') return [job.id, preview(job.result)];
   return job.state === 'cancelled' ? [job.id, ''] : cellsOf(job);
 }
 
@@ -172,7 +194,6 @@ function cellsOf({
   value,
 }: JobInfo): readonly string[] {
   const who = running ? formatHolder(running.holder) : '';
-  const text = oneLine(textOf(value));
   return [
     id,
     typeCell(value),
@@ -182,6 +203,20 @@ function cellsOf({
     runAt?.toISOString() ?? '',
     shortened(after.join(', ')),
     who,
-    shortened(text),
+    preview(value),
   ];
+}
+
+function preview(value: unknown): string {
+  return shortened(oneLine(textOf(value)));
+}
+
+function shortened(text: string): string {
+  return text.length > 60 ? `${text.slice(0, 59)}…` : text;
+}
+
+function textOf(value: unknown): string {
+  if (value instanceof Date) return value.toISOString();
+  if (value === undefined) return '';
+  return typeof value === 'string' ? value : JSON.stringify(value);
 }
