@@ -119,6 +119,18 @@ describe('a long search', () => {
     expect(pages.started).toBe(9);
   });
 
+  it.each([3_000, 30_000])('starts over long after a viewer watched it for %i ms', async (ms) => {
+    using _pages = await slowQueue();
+    fixture.watch({ view: 'queues' }); // keeps the caches alive
+    const leaving = new AbortController();
+    fixture.watch({ ...request, search: 'ada' }, leaving.signal);
+    await fixture.world.advance(ms);
+    leaving.abort();
+    await fixture.api.queue('mails').change('0', { value: 'ada' });
+    await fixture.world.advance(310_000);
+    expect(await find({ search: 'ada' })).toMatchObject({ ids: ['0'], searched: 4 });
+  });
+
   it('is shared by its viewers, and takes turns with other searches', async () => {
     using pages = await slowQueue();
     for (const search of ['a', 'b', 'c'])

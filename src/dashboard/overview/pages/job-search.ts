@@ -8,6 +8,8 @@ import type { PageReader } from './page-cache.js';
 
 /** How long one read continues the scan. An open page reads about once per second. */
 const sliceMs = 800;
+/** A search that was not read for this long starts over, because the jobs behind it may have changed. */
+const maxIdleMs = 300_000;
 
 export type SearchRequest = ResourceId & JobSearchOptions;
 export type NextPage = (search: JobSearch) => ReturnType<JobSearch['nextPage']>;
@@ -26,9 +28,12 @@ export function searchReader(store: Store, nextPage: NextPage): PageReader<Searc
   /** The result of the last finished scan, which stays visible while the scan is repeated. */
   let finished: SearchResult | undefined;
   let repeatAt = -Infinity;
+  let readAt = -Infinity;
 
   async function read({ namespace, name, ...options }: SearchRequest): Promise<SearchResult> {
     const startedAt = runtime.now();
+    if (startedAt - readAt > maxIdleMs) scan = finished = undefined;
+    readAt = startedAt;
     if (finished && startedAt < repeatAt) return finished;
     scan ??= { search: new JobSearch(store, new QueueLayout(namespace, name), options), keys: [], tookMs: 0 };
     const { search, keys } = scan;
