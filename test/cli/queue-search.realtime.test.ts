@@ -4,7 +4,7 @@ import { Interrupted, Signals } from '../../src/cli/signals.js';
 import { connect } from '../../src/index.js';
 import { devServer } from '../../src/testing/index.js';
 import { mentioning } from '../support/mentioning.js';
-import { usageErrorOf } from './usage-error.js';
+import { usageErrorOf, usageMessageOf } from './usage-error.js';
 
 let server: Awaited<ReturnType<typeof devServer>>;
 
@@ -52,7 +52,19 @@ it('reports how far an interrupted search got, and continues there', async () =>
   expect(first.stderr).toContain('searched 4 jobs');
   const rest = await jobs([...args, '--after', /--after (\S+)/.exec(first.stderr)![1]!]);
   expect([...first.lines, ...rest.lines]).toEqual((await jobs(['--json'])).lines);
-  expect((await jobs([...args, '--after', 'typo'])).status).toBe(64);
+});
+
+it('explains a cursor of another search', async () => {
+  const args = ['q', '--type', 'mail', '--after', 'typo', '--endpoints', server.address];
+  expect(await usageMessageOf(() => queueJobs.run(args))).toContain('same queue, state and group');
+});
+
+it('shows the part of a long value that matches', async () => {
+  await using client = await connect({ endpoints: [server.address] });
+  await client.queue('q').enqueue({ body: 'x'.repeat(99), to: 'Ada' }, { id: 'long' });
+  const { lines } = await jobs(['--search', 'ada']);
+  await client.queue('q').cancel('long');
+  expect(lines[1]).toMatch(/^long ready …x+","to":"Ada"}$/);
 });
 
 it.each([

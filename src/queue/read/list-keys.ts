@@ -32,7 +32,7 @@ export function parseCursor(after: string | undefined, ranges: readonly KeyRange
   const from = toBytes(`${key}\0`);
   const index = ranges.findIndex((range) => contains(spanOf(range), keyText(from)));
   if (index < 0)
-    throw new RangeError(`${what}: after must be the \`next\` cursor of a page from the same listing`);
+    throw new RangeError(`${what}: after must be a cursor from a listing of the same queue, state and group`);
   return {
     ranges: ranges.slice(index),
     position: { from, depth: depth === undefined ? depth : Number(depth) },

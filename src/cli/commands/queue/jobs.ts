@@ -158,7 +158,7 @@ async function printMatches(
       status.clear();
       for (const job of matches.values()) {
         const { id, state, value, group = '', error } = job;
-        const cells = [id, state, typeIn(value) ?? '', group, preview(value), preview(error)];
+        const cells = [id, state, typeIn(value) ?? '', group, preview(value, options.search), preview(error)];
         if (isJson) printJson(job);
         else rows.push(structuredClone(cells)); // a substring would keep the whole value in memory
       }
@@ -207,8 +207,11 @@ function cellsOf({
   ];
 }
 
-function preview(value: unknown): string {
-  return shortened(oneLine(textOf(value)));
+/** Shortens a value to its start or, if that would cut off `search`, to the part around it. */
+function preview(value: unknown, search = ''): string {
+  const text = oneLine(textOf(value));
+  const index = text.toLowerCase().indexOf(search.toLowerCase());
+  return shortened(index > 20 && index + search.length >= 60 ? `…${text.slice(index - 20)}` : text);
 }
 
 function shortened(text: string): string {
