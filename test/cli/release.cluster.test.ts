@@ -30,7 +30,7 @@ it('exits with 75 and names the holder if the lock is still held after the deadl
   const { status, stdout, stderr } = await release('--deadline', '200ms');
   expect(status).toBe(75);
   expect(stdout).toMatch(linePattern('asked'));
-  expect(stderr).toMatch(mentioning('other', process.pid, '--force'));
+  expect(stderr).toMatch(mentioning('other', process.pid, '--force', '--ticket', '--token'));
   await until(() => hold.releaseRequested.aborted, 'the release is requested');
   expect([hold.isHeld(), hold.releaseRequested.aborted]).toEqual([true, true]);
   expect(

@@ -8,6 +8,9 @@ import { parseInt64, parseTimeout } from '../args/option-values.js';
 import { withHints } from '../hints/unknown-resource.js';
 import { formatHolder, nameOf, printLine, warn, wording } from '../io/printing.js';
 
+/** `--force` alone removes the oldest ticket, which may belong to another holder. */
+const forceAdvice = 'To force-release a holder, use --force with the --ticket and --token that inspect shows';
+
 export const release: Command = command({
   name: 'release',
   description: `Ask holders to release NAME, or force-release it.
@@ -81,7 +84,7 @@ the notification arrives, so the system that it writes to should check the fenci
     if (asked.length === 0) await warnNotHeld(conclave, place);
     if (held.length === 0) return;
     const who = held.map(({ holder }) => formatHolder(holder)).join(', ');
-    throw new Failure(exitStatus.notAcquired, `still held by ${who}. Use --force to force-release it`);
+    throw new Failure(exitStatus.notAcquired, `still held by ${who}. ${forceAdvice}`);
   },
 });
 
@@ -141,8 +144,7 @@ async function hasDelete(changes: ReturnType<Conclave['store']['watch']>): Promi
 
 function rethrowUnsupported(error: unknown): never {
   if (!isConclaveError(error, 'UNSUPPORTED')) throw error;
-  const text =
-    'still held by another program, which cannot receive release requests. Use --force to force-release it';
+  const text = `still held by another program, which cannot receive release requests. ${forceAdvice}`;
   throw new Failure(exitStatus.notAcquired, text, { cause: error });
 }
 

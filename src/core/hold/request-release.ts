@@ -249,6 +249,6 @@ function checkTicket(ticket: string, waitQueue: WaitQueue, what: string): void {
 
 function foreignTicketError({ key }: KeyValue, waitQueue: WaitQueue): UnsupportedError {
   return new UnsupportedError(
-    `${waitQueue.title}: ticket ${toText(key)} belongs to another program, which cannot receive release requests. Use forceRelease to remove it.`,
+    `${waitQueue.title}: ticket ${toText(key)} belongs to another program, which cannot receive release requests. To remove it, pass its key to forceRelease as the ticket option.`,
   );
 }

@@ -326,7 +326,7 @@ describe('a release request', () => {
     const rejected = await outcome(requester.requestRelease('mutex', { path: '/raw' }, releaseOptions));
     expect(rejected).toBeInstanceOf(UnsupportedError);
     expect(rejected).toMatchObject({
-      message: expect.stringMatching(/\/raw\/694d\b.*forceRelease/) as unknown,
+      message: expect.stringMatching(/\/raw\/694d\b.*forceRelease.*ticket/) as unknown,
     });
 
     await using hold = await holder.rwLock('l').read.acquire();
