@@ -216,7 +216,7 @@ groups:
           summary: 'Queue {{ $labels.queue }} ({{ $labels.namespace }}) has new dead-letter jobs ({{ $value }} in total)'
           description: >-
             A job failed its final attempt within the last hour. Run `conclave queue dead {{ $labels.queue }}` to see
-            the errors. Fix the cause, then retry or drop the jobs. They remain in etcd until you do.
+            the errors. Fix the cause, then retry or drop the jobs. Without `keepDeadMs`, they stay in etcd.
 
       - alert: ConclaveLockWait
         expr: conclave_lock_longest_wait_seconds > 1800

@@ -126,6 +126,12 @@ it('lists every cause of a queue in its row', async () => {
   expect(await fixture.queues()).toMatchObject([{ causes: ['paused', 'dead-letters'] }]);
 });
 
+it('mentions keepDeadMs for dead letters', async () => {
+  await fixture.enqueue('mails', 1);
+  await (await fixture.worker.queue('mails').receive()).fail('declined');
+  expect((await firstProblem()).advice).toContain('keepDeadMs');
+});
+
 describe('a handler', () => {
   it('is hung after a minute if jobs are usually fast, which is critical if it blocks the queue', async () => {
     await fixture.enqueue('mails', 5);

@@ -117,6 +117,7 @@ function checkDeadLetters(queue: PolledQueue): Finding | undefined {
   return {
     ...{ cause: 'dead-letters', about: queue, ageMs: -1, severity: 'warning', title: 'Dead letters' },
     text: `${counted(dead, 'dead-letter job')} in queue ${queue.name}${largest ? `${share} with ${largest.error}` : ''}`,
-    advice: 'Check the errors and fix the cause, then retry or drop the jobs.',
+    advice:
+      'Check the errors and fix the cause, then retry or drop the jobs. Without keepDeadMs, they stay in etcd.',
   };
 }
