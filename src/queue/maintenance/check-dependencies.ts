@@ -1,6 +1,7 @@
 import { toText } from '../../base/bytes.js';
 import { chunks } from '../../base/chunks.js';
-import { get, prefix } from '../../store/model/operations.js';
+import { get } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
 import { finishedAt, finishedWithin, readHistory } from '../model/history.js';
 import { maxStatusReads, type DependencyStatus, readStatuses } from '../model/dependencies.js';
 import { deadIn, type DeadRecord } from '../model/records.js';
@@ -24,12 +25,15 @@ const maxQuoted = 2_000;
 /** Evaluates dependencies during one pass. It reads each job once, however many jobs depend on it. */
 export class DependencyCheck {
   readonly failed: Map<DependentJob, DependencyFailure> = new Map();
+  /** The tombstones of jobs that have completed since. */
+  readonly obsolete: Set<KeyValue> = new Set();
+  /** Whether the queue was seen to use `keepDeadMs`. */
+  mayHaveExpired = false;
   readonly #context: MaintenanceContext;
   readonly #deletions: ReadonlyMap<string, Deletion> | undefined;
   readonly #statuses = new Map<string, DependencyStatus>();
   readonly #histories = new Map<string, Promise<State | undefined>>();
   readonly #errors = new Map<string, Promise<string>>();
-  readonly #notes = new Map<string, Promise<ReadonlySet<string>>>();
   readonly #keepDeadMs = new Map<string, number | undefined>();
 
   /** @param deletions undefined if the caller does not watch them */
@@ -67,11 +71,12 @@ export class DependencyCheck {
   async #evaluate(job: DependentJob, id: string): Promise<boolean | string> {
     const status = this.#statuses.get(id);
     if (!status) return false;
+    this.mayHaveExpired ||= status.mayHaveExpired;
     if (job.nextRun) return !status.isQueued;
     if (status.isUnfinished) return false;
     const { ifFailed = 'hold', failsAfter } = job.after.get(id) ?? {};
     if (ifFailed === 'run') return true;
-    const { outcome } = status;
+    const { outcome, tombstone } = status;
     if (outcome instanceof Error) throw outcome;
     if (outcome.state === 'dead') {
       const fails =
@@ -79,35 +84,27 @@ export class DependencyCheck {
       if (!fails) return false;
       return `failed permanently: ${await cached(this.#errors, id, () => this.#errorOf(id, status.revision))}`;
     }
-    // An outcome that is no longer retained does not undo a note, unless the job has finished again since.
-    if (outcome.state === 'absent' && job.satisfied.has(id) && !this.#deletions?.has(id)) {
-      if (!status.mayHaveExpired || (await this.#hasNote(job, id))) return true;
+    // Notes and history may be about an earlier run than the one that left the tombstone.
+    const since = this.#deletions?.get(id)?.revision ?? job.createRevision;
+    if (outcome.state === 'absent' && tombstone && tombstone.modRevision >= since) {
+      this.#keepDeadMs.set(id, Number(toText(tombstone.value)));
+      return this.#deletions ? 'failed permanently and was dropped' : false;
     }
+    // An outcome that is no longer retained does not undo a note, unless the job has finished again since.
+    if (outcome.state === 'absent' && job.satisfied.has(id) && !this.#deletions?.has(id)) return true;
     const state =
       outcome.state === 'absent'
         ? await cached(this.#histories, id, () => this.#pastState(job, id, status))
         : outcome.state;
+    if (state === 'completed' && tombstone) this.obsolete.add(tombstone);
     // The process that watched the job finish may know better, so only that process fails the dependent.
     if (outcome.state === 'absent' && !this.#deletions) return state === 'completed';
     if (state === 'cancelled') return 'was canceled';
     if (state === 'dead') return 'failed permanently and was dropped';
-    if (state === undefined && status.mayHaveExpired)
-      return 'is gone: its dead letter or its outcome was dropped (keepDeadMs, keepMs). Enqueue the flow again with reuseId.';
     if (state === 'completed' || job.satisfied.has(id)) return true;
+    if (status.mayHaveExpired)
+      return 'is gone: its dead letter or its outcome was dropped (keepDeadMs, keepMs). Enqueue the flow again with reuseId.';
     return "finished, but its outcome was not retained. Increase the queue's keepMs.";
-  }
-
-  /** Reads the note again, because `retractNotes` may have deleted it while the watches were behind. */
-  async #hasNote({ location }: DependentJob, id: string): Promise<boolean> {
-    const { client, layout, signal } = this.#context;
-    const notes = await cached(this.#notes, location.id, async () => {
-      const { kvs } = await client.store.get(prefix(layout.endedFor(location.id)), {
-        keysOnly: true,
-        signal,
-      });
-      return new Set(kvs.map(({ key }) => toText(key)));
-    });
-    return notes.has(layout.noteOf(location.id, id));
   }
 
   /** Returns how a job finished, according to etcd's history. */
@@ -120,8 +117,8 @@ export class DependencyCheck {
     if (past?.state === 'dead') this.#keepDeadMs.set(id, past.letter?.keepDeadMs);
     else if (status.mayHaveExpired && wasDead && !past)
       this.#keepDeadMs.set(id, (await this.#letterAt(id, revision - 1n))?.keepDeadMs);
-    // The history shows one run. A later one may have died and expired unnoticed.
-    if (status.mayHaveExpired && past?.state === 'completed') return undefined;
+    // A lagging watch can report a run from before this dependent, for which no tombstone is kept.
+    if (status.mayHaveExpired && revision < job.createRevision) return undefined;
     return past?.state ?? (wasDead ? 'dead' : undefined);
   }
 

@@ -38,6 +38,8 @@ export interface Pending {
 export class DependencyGraph {
   /** The ids of jobs that are no longer held, but may still have notes. */
   readonly leftovers: Set<string> = new Set();
+  /** Whether the queue is known to use `keepDeadMs`. Other queues need no requests for tombstones. */
+  mayHaveTombstones = false;
   readonly #layout: QueueLayout;
   readonly #jobs = new Map<string, DependentJob>();
   readonly #dependentsOf = new Map<string, Set<DependentJob>>();
@@ -59,6 +61,10 @@ export class DependencyGraph {
   skipHeldDependencies(): void {
     for (const [job, ids] of this.#pending.edges)
       for (const id of ids) if (!job.nextRun && this.#jobs.has(id)) ids.delete(id);
+  }
+
+  hasDependents(id: string): boolean {
+    return this.#dependentsOf.has(id);
   }
 
   takePending(): Pending {

@@ -5,12 +5,11 @@ import type { KeyValue } from '../../store/model/results.js';
 import { ReadPacer } from '../../store/read/read-pacer.js';
 import { readInBatches } from '../../store/read/read-together.js';
 import { type Move, type Sized, splitForTransactions } from '../model/batch.js';
-import { DeadRetention, dropUnlessKept, retractNotes } from '../model/dead-retention.js';
+import { DeadRetention, dropUnlessKept } from '../model/dead-retention.js';
 import { floorsIn, lanesOf, type LanePosition, readFloors } from '../model/floors.js';
 import type { QueueLayout } from '../model/keys.js';
 import { type RunningLocation, type WaitingLocation, withBody } from '../model/location.js';
 import type { Routing } from '../model/records.js';
-import { isKeepMs } from '../model/retention.js';
 import type { DeadExpiry } from '../model/target.js';
 import { transition } from '../model/transition.js';
 import { ifReadable } from '../model/if-readable.js';
@@ -56,10 +55,6 @@ export async function moveJobs(
       }
     }
   };
-  await retractNotes(
-    context,
-    moves.flatMap(({ id, keepDeadMs }) => (isKeepMs(keepDeadMs) ? [id] : [])),
-  );
   for (const batch of splitForTransactions(moves)) await commitOrSplit(batch);
   return conflicts;
 }

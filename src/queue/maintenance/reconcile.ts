@@ -153,6 +153,11 @@ export class TaskLoop {
     return !this.#hasEnded && this.#conflicts === 0;
   }
 
+  /** A revision up to which the mirror has reported every key. */
+  get verifiedAt(): bigint {
+    return this.#mirror?.verifiedAt ?? 0n;
+  }
+
   /** Waits for the pass that is running, and for the pass that is due. */
   async untilCaughtUp(): Promise<void> {
     for (let passes = 0; passes < 2 && this.isBusy; passes++) {

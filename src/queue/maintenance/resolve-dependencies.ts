@@ -1,6 +1,7 @@
 import { chunks } from '../../base/chunks.js';
 import { toText } from '../../base/bytes.js';
 import { compare, get, prefix, put, remove } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { scan } from '../../store/read/scan.js';
 import { combineMoves, type Move } from '../model/batch.js';
@@ -43,6 +44,8 @@ export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
   let deletionWatches: readonly (() => void)[] = [];
   /** The numbers of jobs and dead letters at the last resync, unless there has been an event since. */
   let idleCounts: string | undefined;
+  let sweptAt = 0n;
+  graph.mayHaveTombstones = context.keepDeadMs !== Infinity;
 
   const watchDeletions = (start: string, startRevision: bigint): (() => void) =>
     loop.watch(start, { startRevision, exclude: ['put'] }, (events, revision) => {
@@ -82,6 +85,13 @@ export async function resolveDependencies(loop: TaskLoop): Promise<TaskPass> {
       graph.check(job);
       loop.retry();
     }
+    if (!graph.mayHaveTombstones || sweptAt === loop.verifiedAt) return;
+    sweptAt = loop.verifiedAt; // The dependents of a newer tombstone may not be in the graph yet.
+    const isUnneeded = (kv: KeyValue): boolean =>
+      kv.modRevision <= sweptAt && !graph.hasDependents(idIn(toText(kv.key)));
+    const options = { pageSize: 1_000, keysOnly: true, signal };
+    for await (const page of scan(client.store, prefix(layout.tombstones), options))
+      await moveJobs(context, page.filter(isUnneeded).map(removeTombstone));
   };
 }
 
@@ -126,6 +136,7 @@ async function resolve(
   const candidates = jobs.filter(isReady);
   for (const job of candidates) edges.set(job, new Set(job.after.keys()));
   await check.run(candidates.map((job) => [job, [...job.after.keys()]]));
+  graph.mayHaveTombstones ||= check.mayHaveExpired;
 
   const ready = candidates.filter(isReady).sort(inEnqueueOrder);
   const conflicts = new Set([
@@ -146,7 +157,7 @@ async function resolve(
   const notes = waiting.flatMap((job) => updateNotes(context, job, edges.get(job) ?? []));
   const leftovers = [...graph.leftovers].map((id) => removeNotes(context, id));
   graph.leftovers.clear();
-  await moveJobs(context, [...notes, ...leftovers]);
+  await moveJobs(context, [...notes, ...leftovers, ...[...check.obsolete].map(removeTombstone)]);
   if (notes.length > 0) context.client.runtime.probe('queue.noted');
   return { conflicts: moved.filter(({ location }) => conflicts.has(location.id)), failures: failed.size };
 }
@@ -240,6 +251,11 @@ function removeNotes({ layout }: MaintenanceContext, id: string): PlannedMove {
     then: [remove(prefix(layout.endedFor(id)))],
   });
   return { id, bytes: bytesOf(), build };
+}
+
+function removeTombstone({ key, modRevision }: KeyValue): PlannedMove {
+  const move = { if: [compare.modRevision(key, '=', modRevision)], then: [remove(key)] };
+  return { id: idIn(toText(key)), bytes: bytesOf(), build: () => move };
 }
 
 function inEnqueueOrder(a: DependentJob, b: DependentJob): number {

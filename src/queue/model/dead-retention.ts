@@ -1,17 +1,12 @@
-import { toText } from '../../base/bytes.js';
-import { chunks } from '../../base/chunks.js';
 import { isConclaveError } from '../../base/errors.js';
 import { weakMemo } from '../../base/weak-memo.js';
-import { compare, prefix, put, remove, txn } from '../../store/model/operations.js';
-import { scan } from '../../store/read/scan.js';
+import { compare, put, remove, txn } from '../../store/model/operations.js';
 import type { QueueContext } from './context.js';
-import { idIn } from './lane.js';
 import { isKeepMs, Retention } from './retention.js';
 import type { DeadExpiry } from './target.js';
 
 /** Covers the time between choosing a lease and writing the dead letter. */
 const marginMs = 1_000;
-const notesPerTransaction = 16;
 
 /** The registrations of each lease, by the prefix of the queue. */
 const registrationsOf = weakMemo<Promise<bigint>, Map<string, Promise<bigint>>>(() => new Map());
@@ -36,7 +31,7 @@ export class DeadRetention {
     this.#retention = Retention.of(context.client, keepDeadMs + marginMs);
   }
 
-  /** Returns the expiry for one dead letter. If the job can have dependents, call `retractNotes` first. */
+  /** Returns the expiry for one dead letter. */
   async expiry(): Promise<DeadExpiry> {
     const queue = this.#context.layout.prefix;
     const grant = this.#retention.lease();
@@ -63,22 +58,6 @@ export class DeadRetention {
     const then = [put(layout.deadLeases + lease.toString(16), '', { lease }), put(layout.deadExpires, '')];
     await client.store.commit(txn({ then }));
     return lease;
-  }
-}
-
-/**
- * Deletes the notes that earlier runs of these jobs have left for their dependents. Once a dead letter has expired,
- * such a note would pass for the job's latest outcome.
- */
-export async function retractNotes({ client, layout }: QueueContext, ids: readonly string[]): Promise<void> {
-  if (ids.length === 0) return;
-  for await (const page of scan(client.store, prefix(layout.ended), { pageSize: 5_000, keysOnly: true })) {
-    const removals = page.flatMap(({ key }) => {
-      const id = idIn(toText(key));
-      if (!ids.includes(id)) return [];
-      return txn({ if: [compare.createRevision(layout.job(id), '>', 0n)], then: [remove(key)] });
-    });
-    for (const then of chunks(removals, notesPerTransaction)) await client.store.commit(txn({ then }));
   }
 }
 

@@ -1,6 +1,7 @@
 import { compare, type Compare, get } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { ReadPacer } from '../../store/read/read-pacer.js';
+import { readInBatches } from '../../store/read/read-together.js';
 import type { QueueContext } from './context.js';
 import type { QueueLayout } from './keys.js';
 import { outcomeAt } from './location.js';
@@ -14,6 +15,7 @@ export interface DependencyStatus {
   readonly isUnfinished: boolean;
   /** Dead letters of this queue can expire, so an absent job may have died. */
   readonly mayHaveExpired: boolean;
+  readonly tombstone: KeyValue | undefined;
   /** How a finished job finished, or a ConflictError if a newer version of Conclave wrote its result. */
   readonly outcome:
     | { readonly state: 'dead'; readonly modRevision: bigint }
@@ -39,6 +41,8 @@ export async function readStatuses(
   // The marker comes last, because it is written before any dead letter that expires.
   const found = await new ReadPacer(client.store).readAll([...reads, [get(layout.deadExpires)]], { signal });
   const mayHaveExpired = found.at(-1)?.kvs[0] !== undefined;
+  const more = ids.map((id, i) => get(layout.tombstoneOf(id), { revision: found[i]?.revision ?? 0n }));
+  const tombstones = mayHaveExpired ? await readInBatches(client.store, more, signal) : [];
   return new Map(
     ids.map((id, i) => {
       const { revision = 0n, kvs = [] } = found[i] ?? {};
@@ -47,7 +51,11 @@ export async function readStatuses(
         ? { state: 'dead', modRevision: dead.modRevision }
         : ((result && withoutResult(result)) ?? { state: cancelled ? 'cancelled' : 'absent' });
       const isUnfinished = (body ?? held) !== undefined;
-      return [id, { revision, isQueued: body !== undefined, isUnfinished, mayHaveExpired, outcome }];
+      const tombstone = tombstones[i]?.kvs[0];
+      return [
+        id,
+        { revision, isQueued: body !== undefined, isUnfinished, mayHaveExpired, tombstone, outcome },
+      ];
     }),
   );
 }

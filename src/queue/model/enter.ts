@@ -250,8 +250,9 @@ class Mover {
       const { after, satisfied } = from.state === 'held' ? from.record : freshRecord;
       const dependencies = { ...(after && { after }), ...(satisfied && { satisfied }) };
       const letter = { body, record: { ...record, ...dependencies }, reason: to.reason, at: to.at };
-      const { keepDeadMs, lease = 0n } = to.expiry ?? {};
-      return [put(layout.deadOf(this.#id), encodeDead({ ...letter, keepDeadMs }), { lease })];
+      const { keepDeadMs, lease = 0n, hasTombstone = lease !== 0n } = to.expiry ?? {};
+      const tombstone = hasTombstone ? [put(layout.tombstoneOf(this.#id), String(keepDeadMs))] : [];
+      return [put(layout.deadOf(this.#id), encodeDead({ ...letter, keepDeadMs }), { lease }), ...tombstone];
     }
     const { kind, result, at, lease } = to;
     if (lease === undefined) return [];

@@ -57,6 +57,7 @@ export class QueueLayout {
   readonly deadLeases: string;
   /** A key that exists once a job has died with `keepDeadMs`, so that a missing job may be an expired dead letter. */
   readonly deadExpires: string;
+  readonly tombstones: string;
   /** See `result`. */
   readonly results: string;
   /** See `cancelledOf`. */
@@ -112,6 +113,7 @@ export class QueueLayout {
     this.dead = `${prefix}dead/`;
     this.deadLeases = `${prefix}expiry/lease/`;
     this.deadExpires = `${prefix}expiry/used`;
+    this.tombstones = `${prefix}expiry/died/`;
     this.results = `${prefix}result/`;
     this.cancelled = `${prefix}cancelled/`;
     this.retained = [this.deadLeases, this.results, this.cancelled, this.interruptionOf('')];
@@ -229,6 +231,11 @@ export class QueueLayout {
   /** Returns the key that points to a waiting job once it has left `JobBody.place`. */
   placeOf(id: string): string {
     return `${this.prefix}place/${encodeName(id)}`;
+  }
+
+  /** Returns the key that outlasts an expiring dead letter for as long as a held job depends on it. */
+  tombstoneOf(id: string): string {
+    return this.tombstones + encodeName(id);
   }
 
   /** Returns the prefix of the turns of calls that contend for a job. See `editJob`. */

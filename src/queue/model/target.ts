@@ -75,6 +75,8 @@ export interface RunningTarget {
 export interface DeadExpiry {
   readonly keepDeadMs: number;
   readonly lease: bigint;
+  /** See `QueueLayout.tombstoneOf`. @default true */
+  readonly hasTombstone?: boolean;
 }
 
 export type FinalTarget =

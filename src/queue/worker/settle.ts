@@ -6,7 +6,7 @@ import {
 } from '../../base/errors.js';
 import { leaveWaitQueue } from '../../core/wait-queue/remove-ticket.js';
 import type { Ticket } from '../../core/wait-queue/ticket.js';
-import { get, type Op, remove, txn } from '../../store/model/operations.js';
+import { get, type Op, prefix, remove, txn } from '../../store/model/operations.js';
 import { type KeyValue, kvsOf } from '../../store/model/results.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { fastBackoff, isUnreachableOrUnknown, retry, tryAgain } from '../../store/request/retry.js';
@@ -14,7 +14,7 @@ import { pauseOps, type PauseRequest } from '../limits/pause.js';
 import { combineMoves, type Move } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { afterHealthyRun } from '../model/crashes.js';
-import { DeadRetention, dropUnlessKept, retractNotes } from '../model/dead-retention.js';
+import { DeadRetention, dropUnlessKept } from '../model/dead-retention.js';
 import { deletionOf, readHistory } from '../model/history.js';
 import { reportDeadLetter, reportFailedAttempt } from '../model/job-failures.js';
 import { floorIn } from '../model/lane.js';
@@ -319,9 +319,12 @@ class Settlement {
       return { revision: header.revision };
     }
     if (disposition.kind === 'dead' && this.#deadRetention) {
-      const mayBeNamed = this.#job.body.isNamed ?? disposition.reason === 'unreadable';
-      if (mayBeNamed) await retractNotes(this.#context, [this.#job.id]);
-      this.#expiry = await this.#deadRetention.expiry();
+      const { hasDependents, isNamed = disposition.reason === 'unreadable' } = this.#job.body;
+      // Only a job that is already held can have seen an earlier run of this one complete.
+      const hasTombstone =
+        hasDependents ??
+        (isNamed && (await client.store.get(prefix(layout.held), { countOnly: true })).count > 0);
+      this.#expiry = { ...(await this.#deadRetention.expiry()), hasTombstone };
     }
     const next = disposition.kind === 'completed' ? await disposition.next?.() : undefined;
     const pause = this.#pause ? await pauseOps(this.#context, this.#pause) : [];

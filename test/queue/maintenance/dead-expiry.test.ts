@@ -35,6 +35,10 @@ function failNext(world: World, queue: Queue): Promise<void> {
   return world.run(queue.receive().then((job) => job.fail('no')));
 }
 
+function isPut(request: object): boolean {
+  return inspect(request, { depth: 9 }).includes("'put'");
+}
+
 async function keys(world: World, path = ''): Promise<string[]> {
   const { kvs } = await world.store.get(prefix(start + path), { keysOnly: true });
   return kvs.map(({ key }) => toText(key).slice(start.length + path.length));
@@ -313,6 +317,116 @@ describe('a dependent', () => {
     expect(await world.run(queue.receive())).toMatchObject({ id: 'c' });
   });
 
+  it.each([0, 1_000])('starts after a completion that only history shows, with keepMs %i', async (keepMs) => {
+    await using world = await World.open();
+    const [producer, leader] = await maintain(world);
+    const [queue] = await open(world, { keepDeadMs, keepMs });
+    await producer.enqueueFlow([...jobsOf(['unrelated']), ...flow]);
+    await failNext(world, queue);
+    world.pause(leader);
+    for (let i = 0; i < 2; i++) await (await queue.receive()).ack();
+    await world.advance(5_000);
+    world.resume(leader);
+    await world.advance(5_000);
+    expect(await queue.get('c')).toMatchObject({ state: 'ready' });
+  });
+
+  it.each([0, 1_000])('starts after its dead dependency is retried, with keepMs %i', async (keepMs) => {
+    await using world = await World.open();
+    const [queue] = await open(world, { keepDeadMs, keepMs });
+    await (await open(world))[0].enqueueFlow(flow);
+    await failNext(world, queue);
+    const b = await queue.receive();
+    await queue.deadLetters.retry('a');
+    await (await queue.receive()).ack();
+    await world.advance(expiryMs);
+    world.compact();
+    await b.ack();
+    await world.advance(1_000);
+    expect(await queue.get('c')).toMatchObject({ state: 'ready' });
+  });
+
+  it.each([0, keepDeadMs])('waits for the next run of a dead dependency, with %i', async (ms) => {
+    await using world = await World.open();
+    const [queue] = await open(world, { keepDeadMs: ms });
+    await queue.enqueueFlow(flow);
+    const a = await queue.receive();
+    await queue.enqueue(0, { id: 'a', replace: true });
+    await world.run(a.fail('no'));
+    await (await queue.receive()).ack();
+    await world.advance(expiryMs);
+    expect(await queue.get('c')).toMatchObject({ state: 'held' });
+    await (await queue.receive()).ack();
+    expect(await world.run(queue.receive())).toMatchObject({ id: 'c' });
+  });
+
+  it.each([0, keepDeadMs])('follows its policy after an unwatched expiry, with %i', async (ms) => {
+    await using world = await World.open();
+    const [producer, leader] = await maintain(world);
+    const [queue] = await open(world, { keepDeadMs: ms });
+    world.lagWatches(leader, 2 * expiryMs);
+    for (const id of ['hold', 'fail', 'run'] as const) {
+      await producer.enqueueFlow([
+        { id, value: 0, dependentsIfFailed: id },
+        { id: `after-${id}`, value: 0, after: [id] },
+      ]);
+      await failNext(world, queue);
+    }
+    await world.advance(15 * minute);
+    expect(await keys(world, 'job/')).toEqual(['after-run']);
+    expect([await keys(world, 'dead/'), await keys(world, 'expiry/')]).toEqual([[], ['used']]);
+  });
+
+  it('adds no reads to the deaths of a flow', async () => {
+    await using world = await World.open();
+    await maintain(world);
+    const [queue, worker] = await open(world, { keepDeadMs });
+    const ids = named(20);
+    await queue.enqueueFlow([...jobsOf(ids), { id: 'last', value: 0, after: ids }]);
+    const jobs = await world.run(Promise.all(ids.map(() => queue.receive())));
+    await world.advance(1_000);
+    const before = world.calls(worker).length;
+    await world.run(Promise.all(jobs.map((job) => job.fail('no'))));
+    expect(world.calls(worker).length - before).toBeLessThanOrEqual(3);
+  });
+
+  it('does not count a note that arrives after the next run has expired', async () => {
+    await using world = await World.open();
+    const [, leader] = await maintain(world);
+    const [queue] = await open(world, { keepDeadMs: 0 });
+    await queue.enqueueFlow(flow);
+    const [a, b] = [await queue.receive(), await queue.receive()];
+    await world.advance(1_000);
+    const fault = world.repeatRequest(leader, { method: 'txn', where: isPut, ms: 2_000 });
+    await a.ack();
+    await world.advance(500);
+    world.crash(leader);
+    await queue.enqueue(0, { id: 'a', reuseId: true });
+    await failNext(world, queue);
+    await world.advance(3_000);
+    expect([fault.hasFired, await keys(world, 'ended/')]).toEqual([true, ['c/a']]);
+    await b.ack();
+    await world.advance(11 * minute);
+    expect(await keys(world, 'job/')).toEqual([]);
+  });
+
+  it('keeps the tombstone of a later death from a late removal #keep-dead-late-removal', async () => {
+    await using world = await World.open();
+    const [, leader] = await maintain(world, { keepDeadMs });
+    const [queue] = await open(world, { keepDeadMs: year });
+    await queue.enqueueFlow(flow);
+    await failNext(world, queue);
+    await queue.receive();
+    await queue.deadLetters.retry('a');
+    const fault = world.repeatRequest(leader, { method: 'txn', where: isPut, ms: 2_000 });
+    await (await queue.receive()).ack();
+    await world.advance(1_000);
+    await queue.enqueue(0, { id: 'a', reuseId: true });
+    await failNext(world, queue);
+    await world.advance(3 * minute);
+    expect([fault.hasFired, await keys(world, 'expiry/died/')]).toEqual([true, ['a']]);
+  });
+
   it('inherits the setting of its dependency #keep-dead-inherit', async () => {
     await using world = await World.open();
     await maintain(world, { keepDeadMs: 1_000 });
@@ -370,10 +484,10 @@ describe('a dependent', () => {
     await failSecondRun(world, (leader) => world.crash(leader));
     await maintain(world);
     await world.advance(11 * minute);
-    expect([await keys(world, 'job/'), await keys(world, 'dead/')]).toEqual([[], ['c']]);
+    expect([await keys(world, 'job/'), await keys(world, 'dead/')]).toEqual([[], []]);
   });
 
-  it('does not count that run while the watches lag #keep-dead-lag', async () => {
+  it('does not count that run while the watches lag', async () => {
     await using world = await World.open();
     await failSecondRun(world, (leader) => world.lagWatches(leader, 300));
     await world.advance(minute);
