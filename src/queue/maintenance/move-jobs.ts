@@ -5,7 +5,7 @@ import type { KeyValue } from '../../store/model/results.js';
 import { ReadPacer } from '../../store/read/read-pacer.js';
 import { readInBatches } from '../../store/read/read-together.js';
 import { type Move, type Sized, splitForTransactions } from '../model/batch.js';
-import { DeadRetention, dropUnlessKept } from '../model/dead-retention.js';
+import { DeadRetention } from '../model/dead-retention.js';
 import { floorsIn, lanesOf, type LanePosition, readFloors } from '../model/floors.js';
 import type { QueueLayout } from '../model/keys.js';
 import { type RunningLocation, type WaitingLocation, withBody } from '../model/location.js';
@@ -80,7 +80,7 @@ async function commit(
       if (isConclaveError(error, 'NOT_FOUND')) for (const retention of retentions) retention?.forget();
       throw error;
     });
-  await Promise.all(batch.map(({ id }, i) => dropUnlessKept(context, id, expiries[i])));
+  await Promise.all(batch.map(async ({ id }, i) => retentions[i]?.afterWrite(id)));
   return responses.flatMap((response) => (response.kind === 'txn' ? [response.succeeded] : []));
 }
 

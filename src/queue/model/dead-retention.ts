@@ -12,13 +12,15 @@ const marginMs = 1_000;
 const registrationsOf = weakMemo<Promise<bigint>, Map<string, Promise<bigint>>>(() => new Map());
 
 /**
- * Makes a dead letter expire by attaching it to a lease. Deleting or overwriting a key detaches it, so the lease
+ * Makes one dead letter expire by attaching it to a lease. Deleting or overwriting a key detaches it, so the lease
  * never affects a later job with the same id, whichever release wrote that.
  */
 export class DeadRetention {
   readonly #context: QueueContext;
   readonly #keepDeadMs: number;
   readonly #retention: Retention;
+  /** When each lease was chosen. After a lost response, the dead letter can have any of them. */
+  readonly #chosenAt = new Map<bigint, number>();
 
   /** Returns undefined if dead letters are kept forever, as they are if a stored setting is missing or damaged. */
   static of(context: QueueContext, keepDeadMs: unknown): DeadRetention | undefined {
@@ -31,21 +33,41 @@ export class DeadRetention {
     this.#retention = Retention.of(context.client, keepDeadMs + marginMs);
   }
 
-  /** Returns the expiry for one dead letter. */
+  /** Returns the expiry for one attempt to write the dead letter. */
   async expiry(): Promise<DeadExpiry> {
     const queue = this.#context.layout.prefix;
+    const now = this.#context.client.runtime.now();
     const grant = this.#retention.lease();
     const registrations = registrationsOf(grant);
     const registration = registrations.get(queue) ?? grant.then((lease) => this.#register(lease));
     registrations.set(queue, registration);
     try {
-      return { keepDeadMs: this.#keepDeadMs, lease: await registration };
+      const lease = await registration;
+      this.#chosenAt.set(lease, now);
+      return { keepDeadMs: this.#keepDeadMs, lease };
     } catch (error) {
       registrations.delete(queue);
       if (!isConclaveError(error, 'NOT_FOUND')) throw error;
       this.#retention.forget(grant);
       return this.expiry();
     }
+  }
+
+  /**
+   * Restarts the lease if the write took longer than its margin. With a `keepDeadMs` of 0, deletes the dead letter,
+   * which had to be written because a job that leaves no key in etcd's history counts as completed. Never rejects.
+   */
+  async afterWrite(id: string): Promise<void> {
+    const { store, runtime } = this.#context.client;
+    const key = this.#context.layout.deadOf(id);
+    const requests = [...this.#chosenAt].map(async ([lease, at]) => {
+      if (this.#keepDeadMs === 0)
+        await store.commit(txn({ if: [compare.lease(key, '=', lease)], then: [remove(key)] }));
+      // Maintenance measures the age of a lease from its registration.
+      else if (runtime.now() - at > marginMs)
+        await Promise.all([store.lease.keepAliveOnce(lease), this.#register(lease)]);
+    });
+    await Promise.allSettled(requests);
   }
 
   /** Discards a lease that etcd no longer has. */
@@ -59,19 +81,4 @@ export class DeadRetention {
     await client.store.commit(txn({ then }));
     return lease;
   }
-}
-
-/**
- * Deletes a new dead letter if its `keepDeadMs` is 0. It had to be written, because a job that leaves no key in
- * etcd's history counts as completed. Never rejects: the lease removes what this call does not.
- */
-export async function dropUnlessKept(
-  { client, layout }: QueueContext,
-  id: string,
-  expiry: DeadExpiry | undefined,
-): Promise<void> {
-  if (expiry?.keepDeadMs !== 0) return;
-  const key = layout.deadOf(id);
-  const drop = txn({ if: [compare.lease(key, '=', expiry.lease)], then: [remove(key)] });
-  await client.store.commit(drop).catch(() => {});
 }

@@ -14,7 +14,7 @@ import { pauseOps, type PauseRequest } from '../limits/pause.js';
 import { combineMoves, type Move } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { afterHealthyRun } from '../model/crashes.js';
-import { DeadRetention, dropUnlessKept } from '../model/dead-retention.js';
+import { DeadRetention } from '../model/dead-retention.js';
 import { deletionOf, readHistory } from '../model/history.js';
 import { reportDeadLetter, reportFailedAttempt } from '../model/job-failures.js';
 import { floorIn } from '../model/lane.js';
@@ -83,7 +83,7 @@ export async function settle(
   const settlement = new Settlement(context, job, disposition);
   if (!(await settlement.attemptTogether())) return settleAlone(settlement, job.ticket, onEnd);
   job.ticket.session.messages.end(job.ticket.key);
-  if (disposition.kind === 'dead') await settlement.dropUnlessKept();
+  if (disposition.kind === 'dead') await settlement.afterWrite();
   settlement.reportApplied();
   onEnd();
   return true;
@@ -105,7 +105,7 @@ async function settleAlone(settlement: Settlement, ticket: Ticket, onEnd: () => 
     });
     session.messages.end(ticket.key);
     if (result !== 'applied') return result;
-    await settlement.dropUnlessKept();
+    await settlement.afterWrite();
     settlement.reportApplied();
     return result;
   };
@@ -137,6 +137,7 @@ type Result = 'applied' | 'claim lost' | 'unknown';
 interface Inputs {
   /** The lease that retains the outcome. */
   readonly lease?: bigint | undefined;
+  readonly expiry?: DeadExpiry;
   /** The current revision, for a job that goes to the back of its lane without a delay. */
   readonly revision?: bigint;
   /** Enqueues the follow-up jobs. */
@@ -163,7 +164,6 @@ class Settlement {
   #floor = 0n;
   /** Set if the job becomes a dead letter that expires. */
   readonly #deadRetention: DeadRetention | undefined;
-  #expiry: DeadExpiry | undefined;
 
   constructor(context: QueueContext, job: OwnedJob, disposition: JobVerdict) {
     this.#context = context;
@@ -276,8 +276,8 @@ class Settlement {
     return this.#isOutcomeDropped;
   }
 
-  dropUnlessKept(): Promise<void> {
-    return dropUnlessKept(this.#context, this.#job.id, this.#expiry);
+  async afterWrite(): Promise<void> {
+    await this.#deadRetention?.afterWrite(this.#job.id);
   }
 
   /** Publishes the failed attempt and the dead letter that this settlement stored, if any. */
@@ -324,7 +324,7 @@ class Settlement {
       const hasTombstone =
         hasDependents ??
         (isNamed && (await client.store.get(prefix(layout.held), { countOnly: true })).count > 0);
-      this.#expiry = { ...(await this.#deadRetention.expiry()), hasTombstone };
+      return { expiry: { ...(await this.#deadRetention.expiry()), hasTombstone } };
     }
     const next = disposition.kind === 'completed' ? await disposition.next?.() : undefined;
     const pause = this.#pause ? await pauseOps(this.#context, this.#pause) : [];
@@ -352,7 +352,7 @@ class Settlement {
     return [remove(this.#context.layout.tokenOf(admission.group, slot))];
   }
 
-  #transition(from: RunningLocation, { lease, revision }: Inputs): Transition {
+  #transition(from: RunningLocation, { lease, revision, expiry }: Inputs): Transition {
     const disposition = this.#disposition;
     const at = this.#context.client.runtime.wallNow();
     switch (disposition.kind) {
@@ -364,7 +364,7 @@ class Settlement {
         return { cause: 'release', from, to: { kind: 'front', key: this.#job.readyKey, floor: this.#floor } };
       case 'dead': {
         const { reason, counted, error } = disposition;
-        const to = { kind: 'dead', reason, at, expiry: this.#expiry } as const;
+        const to = { kind: 'dead', reason, at, expiry } as const;
         return counted ? { cause: 'fail', from, to, failure: counted } : { cause: 'reject', from, to, error };
       }
       case 'requeue': {

@@ -67,7 +67,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a late drop deletes a later dead letter',
     file: 'src/queue/model/dead-retention.ts',
-    find: "if: [compare.lease(key, '=', expiry.lease)]",
+    find: "if: [compare.lease(key, '=', lease)]",
     replace: 'if: []',
     test: 'keep-dead-late-drop',
   },

@@ -157,6 +157,33 @@ describe('a dead letter', () => {
     expect(await keys(world, 'dead/')).toEqual(['b']);
   });
 
+  it.each([3_000, 8_000, 30_000])('is kept for its full time after an outage of %i ms', async (ms) => {
+    await using world = await World.open();
+    const [queue, client] = await open(world, { keepDeadMs });
+    await queue.enqueueAll([{ value: 0 }, { value: 0 }]);
+    await failNext(world, queue);
+    const job = await world.run(queue.receive());
+    world.partition(client);
+    const failing = job.fail('no');
+    await world.advance(ms);
+    world.heal(client);
+    await world.run(failing);
+    await world.advance(keepDeadMs);
+    expect(await keys(world, 'dead/')).toContain(job.id);
+  });
+
+  it('frees its id with 0, even if the response is lost', async () => {
+    await using world = await World.open();
+    const [queue, client] = await open(world, { keepDeadMs: 0 });
+    await queue.enqueue(0, { id: 'a' });
+    const job = await world.run(queue.receive());
+    await world.advance(1_000);
+    world.latency(client, { requestMs: 60 });
+    world.dropReply(client, { method: 'txn', where: isPut, nth: 2 });
+    await world.run(job.fail('no'));
+    expect(await keys(world, 'dead/')).toEqual([]);
+  });
+
   it('gets a new lease if the shared one was revoked', async () => {
     await using world = await World.open();
     const [queue] = await open(world, { keepDeadMs: year });
