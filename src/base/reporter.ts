@@ -13,14 +13,14 @@ export type Listeners = {
 export class Reporter {
   /** Makes the listeners write what they have held back. The client calls it after it has closed. */
   readonly flush: () => void;
-  /** Checks whether the client's logger has already reported an error. */
-  readonly hasLogged: (error: unknown) => boolean;
+  /** Checks whether the client's logger has reported an error. It cannot recognize a thrown primitive. */
+  readonly hasLogged: (error: unknown) => 'yes' | 'no' | 'unknown';
   readonly #listeners: Listeners;
 
   constructor(
     listeners: Listeners = {},
     flush: () => void = () => {},
-    hasLogged: (error: unknown) => boolean = () => false,
+    hasLogged: Reporter['hasLogged'] = () => 'no',
   ) {
     this.#listeners = listeners;
     this.flush = flush;

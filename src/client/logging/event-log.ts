@@ -1,5 +1,4 @@
 import type { DiagnosticEvents } from '../../base/diagnostics.js';
-import { RecentStrings } from '../../base/recent-strings.js';
 import { Reporter } from '../../base/reporter.js';
 import type { Clock } from '../../base/runtime.js';
 import { summarizeError } from './error-summary.js';
@@ -18,7 +17,7 @@ export function reporterFor(logger: Logger | undefined, clock: Clock): Reporter 
   return new Reporter(
     Object.fromEntries(names.map((name) => [name, (event: never) => log.write(name, event)])),
     () => log.throttle.flush(),
-    (error) => log.has(error),
+    (error) => (!isObject(error) ? 'unknown' : log.errors.has(error) ? 'yes' : 'no'),
   );
 }
 
@@ -26,9 +25,8 @@ export function reporterFor(logger: Logger | undefined, clock: Clock): Reporter 
 class EventLog {
   readonly rules = logRules();
   readonly throttle: Throttle;
+  readonly errors = new WeakSet<object>();
   readonly #logger: Logger;
-  readonly #loggedErrors = new WeakSet<object>();
-  readonly #loggedPrimitives = new RecentStrings();
 
   constructor(logger: Logger, clock: Clock) {
     this.#logger = logger;
@@ -39,13 +37,10 @@ class EventLog {
     const entry = this.rules[name]?.(event);
     if (!entry) return;
     const error: unknown = Reflect.get(event, 'error');
-    if (entry.mayRepeat && isObject(error) && this.#loggedErrors.has(error)) return;
+    if (entry.mayRepeat && isObject(error) && this.errors.has(error)) return;
     const isAdmitted = this.#admit(name, entry);
     // The summary of a queue accounts for the failed attempts that get no line.
-    if (isAdmitted || name === 'conclave:job-failed') {
-      if (isObject(error)) this.#loggedErrors.add(error);
-      else this.#loggedPrimitives.add(String(error));
-    }
+    if (isObject(error) && (isAdmitted || name === 'conclave:job-failed')) this.errors.add(error);
     if (!isAdmitted) return;
     const fields = {
       event: name,
@@ -54,12 +49,6 @@ class EventLog {
       ...(error !== undefined && { error: summarizeError(error) }),
     };
     writeLine(this.#logger, { ...entry, fields });
-  }
-
-  has(error: unknown): boolean {
-    if (isObject(error)) return this.#loggedErrors.has(error);
-    // An attempt that fails without an error is logged with a placeholder.
-    return this.#loggedPrimitives.has(String(error)) || error === undefined || error === null;
   }
 
   #admit(event: EventName, { level, message, perMinute, scope }: LogEntry): boolean {

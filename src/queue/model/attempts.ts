@@ -1,7 +1,6 @@
 import { inspect } from 'node:util';
 import { isNativeError } from 'node:util/types';
 import { checkJson } from '../../base/json.js';
-import { RecentStrings } from '../../base/recent-strings.js';
 import { type Runtime, toDate } from '../../base/runtime.js';
 import { without } from '../../base/without.js';
 import { attemptOf, type JobRecord, type StoredError } from './records.js';
@@ -116,8 +115,8 @@ function truncate(text: string, length: number): string {
   return text.length > length ? `${text.slice(0, length)}...` : text;
 }
 
-/** The strings that replace objects that a handler process could not clone. They must not be logged. */
-export const serializedObjects: RecentStrings = new RecentStrings();
+/** The latest strings that replaced objects that a handler process could not clone. They must not be logged. */
+export const serializedObjects: Set<string> = new Set();
 
 /** Describes any thrown value in about 1,000 characters at most, since it may contain a whole response. */
 export function failureText(error: unknown): string {

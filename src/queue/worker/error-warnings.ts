@@ -1,3 +1,4 @@
+import { report } from '../../base/diagnostics.js';
 import { counted } from '../../base/format.js';
 import type { ClientContext } from '../../core/context/client-context.js';
 
@@ -7,8 +8,8 @@ const intervalMs = 60_000;
 export class ErrorWarnings {
   readonly #client: ClientContext;
   readonly #title: string;
-  #warnedAt = -Infinity;
-  #omitted = 0;
+  /** One limit for each result of `hasLogged`, so that logged errors cannot hide the others. */
+  readonly #latest = new Map<string, { readonly at: number; omitted: number }>();
 
   constructor(client: ClientContext, title: string) {
     this.#client = client;
@@ -16,19 +17,18 @@ export class ErrorWarnings {
   }
 
   report(error: unknown, job?: { readonly id: string; readonly attempt: number }): void {
-    if (this.#client.reporter.hasLogged(error)) return;
-    const now = this.#client.runtime.now();
-    if (now - this.#warnedAt < intervalMs) {
-      this.#omitted++;
+    const { reporter, runtime } = this.#client;
+    const logged = reporter.hasLogged(error);
+    const latest = this.#latest.get(logged);
+    if (latest && runtime.now() - latest.at < intervalMs) {
+      latest.omitted++;
       return;
     }
+    this.#latest.set(logged, { at: runtime.now(), omitted: 0 });
     const where = job ? ` in attempt ${job.attempt} of job ${JSON.stringify(job.id)}` : '';
-    const omitted = this.#omitted > 0 ? `, after ${counted(this.#omitted, 'error')} not shown` : '';
-    this.#warnedAt = now;
-    this.#omitted = 0;
-    this.#client.reporter.warn(
-      `${this.#title}: error${where}${omitted}. Pass onError to receive every error; without it, at most one per minute is shown.`,
-      { error },
-    );
+    const omitted = latest?.omitted ? `, after ${counted(latest.omitted, 'error')} not shown` : '';
+    const message = `${this.#title}: error${where}${omitted}. Pass onError to receive every error; without it, at most one per minute is shown.`;
+    if (logged === 'yes') report('conclave:warning', () => ({ message, error }));
+    else reporter.warn(message, { error });
   }
 }

@@ -1,5 +1,6 @@
 import assert from 'node:assert';
 import { Console } from 'node:console';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { Writable } from 'node:stream';
 import { EventEmitter, once } from 'node:events';
 import { inspect } from 'node:util';
@@ -213,8 +214,20 @@ describe.each(['work', 'prefetch', 'workBatches'])('the one warning per minute o
     await world.run(queue.enqueue(1, { id: 'last' }));
     await world.advance(1_000);
 
-    expect(log.of('warning')).toMatchObject([{ error: { message: 'unseen' } }]);
+    expect(log.of('warning').at(-1)).toMatchObject({ error: { message: 'unseen' } });
   });
+});
+
+it('leaves the warning about a logged error on its channel, once per minute', async () => {
+  await using world = await World.open();
+  const { client, log } = await logged(world);
+  const [error, listener] = [new Error('no'), vi.fn()];
+  await client.queue('q').enqueue(1);
+  subscribe('conclave:warning', listener);
+  await failJob(world, client, throwing(error)).finally(() => unsubscribe('conclave:warning', listener));
+
+  expect(listener.mock.calls).toMatchObject([[{ error }, 'conclave:warning']]);
+  expect(log.of('warning')).toEqual([]);
 });
 
 describe('a queue that exceeds the limit of lines', () => {

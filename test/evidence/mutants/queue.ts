@@ -4,7 +4,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'the log shows a value that a handler process converted to a string',
     file: 'src/queue/worker/processes/packed-error.ts',
-    find: "if (packed.kind === 'serialized') serializedObjects.add(packed.value);",
+    find: "if (packed.kind === 'serialized') markSerialized(packed.value);",
     replace: '',
     test: 'log-thrown-values',
   },

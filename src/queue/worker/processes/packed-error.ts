@@ -55,7 +55,7 @@ export function packError(error: unknown, parents: readonly unknown[] = []): Pac
 
 /** Restores the class of built-in and Conclave errors. Any other error becomes an `Error` with its name. */
 export function unpackError(packed: PackedError): unknown {
-  if (packed.kind === 'serialized') serializedObjects.add(packed.value);
+  if (packed.kind === 'serialized') markSerialized(packed.value);
   if ('value' in packed) return packed.value;
   if (packed.kind === 'list') return packed.items.map(unpackError);
   const error = packed.kind === 'fail-job' ? new FailJob('') : blankError(packed.kind, packed.name);
@@ -67,6 +67,13 @@ export function unpackError(packed: PackedError): unknown {
       configurable: true,
     });
   return error;
+}
+
+/** `onError` gets the string itself, which can neither carry a tag nor be held weakly. */
+function markSerialized(text: string): void {
+  serializedObjects.delete(text);
+  const [oldest = text] = serializedObjects.add(text);
+  if (serializedObjects.size > 1_000) serializedObjects.delete(oldest);
 }
 
 function blankError(kind: 'error' | 'conclave', name: string): unknown {
