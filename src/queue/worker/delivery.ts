@@ -104,6 +104,8 @@ export class Delivery<T = unknown, Result = unknown> extends Hold {
   #steps: Steps | undefined;
   #progress: ProgressWriter | undefined;
   #dropsProgress = false;
+  /** Undefined until the settlement has ended. */
+  #isDead: boolean | undefined;
   /** Aborts when the job is canceled, lost or timed out. */
   readonly #unwanted = new Cancellation();
   /** Identifies the follow-up jobs of the `ack` that decided the delivery. */
@@ -149,11 +151,15 @@ export class Delivery<T = unknown, Result = unknown> extends Hold {
 
   /**
    * Whether failing this attempt dead-letters the job, because it has no `attempts` left. `attempt` cannot show
-   * that, because it also counts lost workers. Becomes false if the job is canceled or lost.
+   * that, because it also counts lost workers. Becomes false when the attempt can no longer end that way, as
+   * after `ack`, a cancel, a loss, or an interruption by a stopping worker.
    */
   get isLastAttempt(): boolean {
-    const isLost = this.#job.ticket.isLost || isConclaveError(this.stopped.reason, 'HOLD_LOST');
-    return isLastAttempt(this.#job) && !this.isCancelled && !isLost;
+    const { isMade, verdict } = this.#decision;
+    const mayDie = isMade ? verdict.kind === 'dead' : !this.stopped.aborted;
+    return (
+      isLastAttempt(this.#job) && (this.#isDead ?? (mayDie && !this.isCancelled && !this.#job.ticket.isLost))
+    );
   }
 
   /** Aborts when the job is lost or its settlement starts, before any request is sent. @internal */
@@ -554,7 +560,8 @@ export class Delivery<T = unknown, Result = unknown> extends Hold {
   #sendDecision(): Promise<boolean> {
     this.#dropsProgress = true;
     const { verdict, processing } = this.#decision;
-    const settled = settle(this.#context, this.#job, verdict, () => {
+    const settled = settle(this.#context, this.#job, verdict, (applied) => {
+      this.#isDead = applied?.kind === 'dead';
       this.#limit?.cancel();
       this.#options.onEnd();
     });

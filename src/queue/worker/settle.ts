@@ -78,14 +78,15 @@ export async function settle(
   context: QueueContext,
   job: OwnedJob,
   disposition: JobVerdict,
-  onEnd: () => void = () => {},
+  onEnd: (applied: JobVerdict | undefined) => void = () => {},
 ): Promise<boolean> {
   const settlement = new Settlement(context, job, disposition);
-  if (!(await settlement.attemptTogether())) return settleAlone(settlement, job.ticket, onEnd);
+  if (!(await settlement.attemptTogether()))
+    return settleAlone(settlement, job.ticket, () => onEnd(settlement.applied));
   job.ticket.session.messages.end(job.ticket.key);
   if (disposition.kind === 'dead') await settlement.afterWrite();
   settlement.reportApplied();
-  onEnd();
+  onEnd(disposition);
   return true;
 }
 
@@ -147,6 +148,8 @@ interface Inputs {
 }
 
 class Settlement {
+  /** What etcd is known to have stored. */
+  applied: JobVerdict | undefined;
   readonly #context: QueueContext;
   readonly #job: OwnedJob;
   #disposition: JobVerdict;
@@ -283,7 +286,7 @@ class Settlement {
   /** Publishes the failed attempt and the dead letter that this settlement stored, if any. */
   reportApplied(): void {
     const { id, record, body } = this.#job;
-    const verdict = this.#disposition;
+    const verdict = (this.applied = this.#disposition);
     // A subscriber that reads `error.message` would crash the process if `error` were undefined.
     const failure = verdict.failure && { error: verdict.failure.error ?? new Error('no reason was given') };
     if (failure) reportFailedAttempt(this.#context, body, { id, attempt: attemptOf(record), ...failure });

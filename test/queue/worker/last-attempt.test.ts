@@ -1,5 +1,6 @@
-import { expect, expectTypeOf, it } from 'vitest';
-import type { Delivery, ProcessDelivery } from '../../../src/index.js';
+import { once } from 'node:events';
+import { describe, expect, expectTypeOf, it } from 'vitest';
+import type { Conclave, Delivery, ProcessDelivery } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 
 it.each(['work', 'workBatches', 'onError'])('%s sees one last attempt after a lost worker', async (where) => {
@@ -35,6 +36,71 @@ it.each(['cancel', 'forceRelease'] as const)('an attempt is no longer the last a
   await world.advance(1_000);
 
   expect(job.isLastAttempt).toBe(false);
+});
+
+describe('a final-failure hook', () => {
+  type Attempt = (job: Delivery, world: World, client: Conclave) => unknown;
+  const fail = (): never => {
+    throw new Error('failed');
+  };
+  const timeOut = ({ signal }: Delivery) => once(signal, 'abort');
+  const cutOff: Attempt = (_, world, client) => (world.partition(client), fail());
+  const cancelUnnoticed: Attempt = async (_, world, client) => {
+    world.partition(client, { refuses: true });
+    await (await world.client()).queue('q').cancel('a');
+    world.heal(client);
+    fail();
+  };
+  const overQuota: Attempt = (_, world) => ((world.engine.noSpace = true), fail());
+
+  it.each<[string, string, Attempt]>([
+    ['a timeout', 'dead', timeOut],
+    ['a failure over quota', 'dead', overQuota],
+    ['a failure that cannot be stored', 'dead', cutOff],
+    ['an error after postpone', 'dead', (job) => job.postpone({ delayMs: 100 }).then(fail)],
+    ['an error after ack', 'completed', (job) => job.ack().then(fail)],
+    ['a result that cannot be stored', 'completed', () => 1n],
+    ['a cancel that the worker has not noticed', 'cancelled', cancelUnnoticed],
+  ])('in onError runs once per dead letter after %s', async (_, state, first) => {
+    await using world = await World.open();
+    const client = await world.client({ sessionTtlMs: 3_000 });
+    const queue = client.queue('q', { attempts: 1, timeoutMs: 1_000 });
+    await queue.enqueue(1, { id: 'a' });
+    let [runs, hooks] = [0, 0];
+
+    void queue.work((job) => (runs++ === 0 ? first(job, world, client) : fail()), {
+      onError: (_, job) => job?.isLastAttempt && hooks++,
+    });
+    await world.advance(10_000);
+    world.heal(client);
+    world.engine.noSpace = false;
+    await world.advance(60_000);
+
+    expect(await queue.get('a')).toMatchObject({ state });
+    expect(hooks).toBe(state === 'dead' ? 1 : 0);
+  });
+
+  it.each(['work', 'workBatches'])(
+    'in a handler of %s runs for a timeout, not for a stop',
+    async (method) => {
+      await using world = await World.open();
+      const queue = (await world.client()).queue('q', { attempts: 1, timeoutMs: 1_000 });
+      await queue.enqueue(1);
+      const seen: boolean[] = [];
+      const handler = (job: Delivery) => timeOut(job).then(() => (seen.push(job.isLastAttempt), fail()));
+
+      for (const ms of [500, 2_000]) {
+        const stop = new AbortController();
+        const options = { signal: stop.signal, onError() {} };
+        if (method === 'work') void queue.work(handler, options);
+        else void queue.workBatches((jobs) => Promise.all(jobs.map(handler)), options);
+        await world.advance(ms);
+        stop.abort();
+      }
+
+      expect(seen).toEqual([false, true]);
+    },
+  );
 });
 
 it('a replaced job has all its attempts again', async () => {

@@ -257,6 +257,8 @@ describe('a handler in a child process', () => {
     const { run } = await start();
     expect(await run('return delivery.isLastAttempt', 2)).toBe(false);
     expect(await run('return delivery.isLastAttempt', 1)).toBe(true);
+    await run('await delivery.ack(); globalThis.afterAck = delivery.isLastAttempt', 1);
+    expect(await run('return globalThis.afterAck')).toBe(false);
   });
 
   it('cannot settle the next job through an earlier delivery, or enqueue next jobs', async () => {

@@ -30,6 +30,7 @@ export class Attempt {
     this.#call('progress', value),
   );
   #isCancelled = false;
+  #mayFail = true;
   #isFinished = false;
 
   constructor(parent: Parent, job: JobFields, guard: readonly Compare[]) {
@@ -75,7 +76,8 @@ export class Attempt {
 
   #delivery(): ProcessDelivery {
     const isCancelled = (): boolean => this.#isCancelled;
-    const { isLastAttempt } = this.#job;
+    const isLastAttempt = (): boolean => this.#job.isLastAttempt && this.#mayFail && !this.#stopped.aborted;
+    const onSettled = (): void => void (this.#mayFail = false);
     const stopping = this.#stopping;
     return {
       ...this.#job,
@@ -87,19 +89,19 @@ export class Attempt {
         return isCancelled();
       },
       get isLastAttempt() {
-        return isLastAttempt && !isCancelled();
+        return isLastAttempt();
       },
       ack: async (result, options?: object) => {
         if (Object.keys(options ?? {}).length > 0)
           throw new TypeError(
             'ack does not accept options in a child process. Use enqueueFlow for follow-up jobs.',
           );
-        return this.#call('ack', packJson(result));
+        return this.#call('ack', packJson(result)).then(onSettled);
       },
       retry: (options) => this.#call('retry', { ...options, error: undefined }, packError(options?.error)),
       fail: (error) => this.#call('fail', packError(error)),
-      postpone: (options) => this.#call('postpone', options),
-      release: () => this.#call('release'),
+      postpone: (options) => this.#call('postpone', options).then(onSettled),
+      release: () => this.#call('release').then(onSettled),
       progress: (value) => this.#progress.report(packJson(value)),
       step: (name: string, work: () => unknown) => this.#step(name, work),
       guard: () => [...this.#guard],
