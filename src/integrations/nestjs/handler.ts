@@ -1,4 +1,4 @@
-import type { Conclave, Hold, Runtime } from '../../index.js';
+import type { Conclave, Delivery, Hold, Runtime } from '../../index.js';
 import { injectOwner } from './binding.js';
 import { decoratedMethod, type DecoratedMethod, prototypesOf } from './method.js';
 
@@ -9,7 +9,7 @@ export interface HandlerContext {
   readonly runtime: Runtime;
   /** Calls the method, including all its other decorators. */
   readonly call: (hold: Hold) => Promise<unknown>;
-  readonly onError: (error: unknown, job?: { readonly id: string }) => void;
+  readonly onError: (error: unknown, job?: Delivery) => void;
 }
 
 /**

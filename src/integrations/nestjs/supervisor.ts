@@ -118,7 +118,7 @@ export class HandlerSupervisor implements Owner {
         application,
         runtime,
         call: (hold) => this.track(title, call(hold)),
-        onError: (error, job) => this.#log(job ? `${title}, job ${job.id}` : title, error),
+        onError: (error, job) => this.#log(job ? `${title}, ${job.label}` : title, error),
       });
       for (const loop of loops) await loop({ signal: AbortSignal.abort(), drainTimeoutMs });
       return loops;

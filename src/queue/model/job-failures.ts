@@ -29,9 +29,13 @@ export function reportDeadLetter(
   context.client.reporter.report('conclave:job-dead', () => ({ ...fieldsOf(context, body), ...event }));
 }
 
-function fieldsOf({ client, layout, types = {} }: QueueContext, { group, value }: JobBody): SharedFields {
-  // An undeclared `type` is part of the value, which must not be logged.
+function fieldsOf(context: QueueContext, body: JobBody): SharedFields {
+  const { title: queue, name: queueName } = context.layout;
+  return { namespace: context.client.namespace, queue, queueName, ...groupAndType(context, body) };
+}
+
+/** Omits an undeclared `type`, because that is part of the value, which must not be logged. */
+export function groupAndType({ types = {} }: QueueContext, { group, value }: JobBody): Partial<SharedFields> {
   const type = Object.keys(types).find((name) => name === Reflect.get(Object(value), 'type'));
-  const job = { ...(group !== undefined && { group }), ...(type !== undefined && { type }) };
-  return { namespace: client.namespace, queue: layout.title, queueName: layout.name, ...job };
+  return { ...(group !== undefined && { group }), ...(type !== undefined && { type }) };
 }

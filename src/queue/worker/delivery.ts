@@ -18,6 +18,7 @@ import { enqueueWith, NextJob, prepareNext, nextJobsMove } from '../enqueue/next
 import { QueueLimits } from '../limits/queue-limits.js';
 import { storedFailure } from '../model/attempts.js';
 import type { QueueContext } from '../model/context.js';
+import { groupAndType } from '../model/job-failures.js';
 import { checkChoice } from '../model/options.js';
 import { attemptOf, type JobBody } from '../model/records.js';
 import { transition } from '../model/transition.js';
@@ -180,6 +181,14 @@ export class Delivery<T = unknown, Result = unknown> extends Hold {
   /** The job as it was claimed. @internal */
   get job(): OwnedJob {
     return this.#job;
+  }
+
+  /** Identifies the job in a log line. @internal */
+  get label(): string {
+    const fields = { job: this.id, ...groupAndType(this.#context, this.#job.body) };
+    return Object.entries(fields)
+      .map((field) => field.join(' '))
+      .join(', ');
   }
 
   /** The timeout of the attempt. @internal */

@@ -12,7 +12,7 @@ import { HealthCheckService, TerminusModule } from '@nestjs/terminus';
 import { of } from 'rxjs';
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
-import { Conclave, type Delivery, type Hold, type Leadership } from '../../../src/index.js';
+import { Conclave, type Delivery, type Hold, jobType, type Leadership } from '../../../src/index.js';
 import {
   ConclaveHealthIndicator,
   ConclaveModule,
@@ -410,6 +410,17 @@ function handlers(): void {
     expect(fleet.logged).toContainEqual(
       expect.stringMatching(mentioning('@Processor("mails")', 'Orders.run', 'job a', 'no mail server')),
     );
+  });
+
+  it.each([
+    [{}, 'job a, group acme: '],
+    [{ types: { mail: jobType() } }, 'job a, group acme, type mail: '],
+  ])('log the group and declared type of a failed job, with %j', async (queue, text) => {
+    const Mails = service([Processor('mails', { queue })], () => Promise.reject(new Error('no')));
+    const mails = (await start(Mails)).get(Conclave).queue('mails');
+    await mails.enqueue({ type: 'mail' }, { id: 'a', group: 'acme' });
+    await world.advance(1_000);
+    expect(fleet.logged).toContainEqual(expect.stringContaining(text));
   });
 
   it('obey groupRate, and the limits that the injected Conclave stores', async () => {
