@@ -52,8 +52,10 @@ export async function* observeQueue(
       });
       if (state) yield { state, ended: observed.ended };
       if (observed.error !== undefined) throw observed.error;
-      await sleep(client.runtime, minIntervalMs, { signal }).catch(() => {});
-      await sleep(client.runtime, maxIntervalMs, { signal: woken }).catch(() => {});
+      // etcd visits each key to count it, so a backlog is read less often.
+      const pauseMs = Math.min(maxIntervalMs, Math.max(minIntervalMs, state ? remaining(state) / 10 : 0));
+      await sleep(client.runtime, pauseMs, { signal }).catch(() => {});
+      await sleep(client.runtime, maxIntervalMs - pauseMs, { signal: woken }).catch(() => {});
     }
   } finally {
     forget();

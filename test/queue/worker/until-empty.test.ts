@@ -1,3 +1,4 @@
+import { inspect } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import type { Delivery, Queue, WorkOptions } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
@@ -15,7 +16,7 @@ describe.each<[string, Start]>([
     'workBatches',
     (queue, handler, options) => queue.workBatches((jobs) => Promise.all(jobs.map(handler)), options),
   ],
-])('%s with untilEmpty', (_, start) => {
+])('%s with untilEmpty', (way, start) => {
   it('runs retries, groups, flows and next runs, and ignores dead letters and schedules', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
@@ -38,6 +39,19 @@ describe.each<[string, Start]>([
 
     expect(seen).toEqual(['dies', 'retries', 'retries', 'replaces', 'last']);
     await world.run(start(queue, handler, untilEmpty));
+  });
+
+  it('runs a chain of next jobs', async () => {
+    await using world = await World.open();
+    const queue = (await world.client()).queue('q');
+    await queue.enqueue(1);
+    let runs = 0;
+    const handler = (job: Delivery) => job.ack(null, ++runs < 4 ? { next: queue.nextJob(1) } : {});
+    const rate = way === 'a prefetching worker' ? undefined : { max: 1, perMs: 5_000 };
+
+    await world.run(start(queue, handler, { ...untilEmpty, rate }));
+
+    expect(runs).toBe(4);
   });
 
   it('waits for the job of another worker, through an outage', async () => {
@@ -91,4 +105,19 @@ describe.each<[string, Start]>([
     world.deny(client, 'conclave/queue/q/dead/');
     await expect(world.run(start(queue, ignore, untilEmpty))).rejects.toMatchObject({ code: 'AUTH' });
   });
+});
+
+it('counts a large backlog less often', async () => {
+  await using world = await World.open({ trace: false });
+  const client = await world.client();
+  const queue = client.queue('q');
+  await world.run(queue.enqueueAll(Array.from({ length: 5_000 }, (_, value) => ({ value }))));
+  const before = world.calls(client).length;
+
+  void queue.work(() => world.sleep(client, 50), untilEmpty);
+  await world.advance(2_000);
+
+  const requests = world.calls(client).slice(before);
+  const counts = requests.filter((call) => inspect(call, { depth: null }).includes('countOnly: true'));
+  expect(counts.length).toBeLessThan(10); // a count every 100 ms would make more than 20
 });
