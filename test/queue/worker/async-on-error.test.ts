@@ -45,6 +45,17 @@ describe.each(['work', 'prefetch', 'workBatches'])('an async onError of %s', (wa
     await world.advance(2_000);
   });
 
+  it.each(['close', 'shutdown'] as const)('can await %s during a shutdown', async (call) => {
+    await using world = await World.open();
+    let isDone = false;
+    const { client } = await start(world, (client) => client[call](), { concurrency: 2 });
+
+    void client.shutdown().then(() => (isDone = true));
+    await world.advance(500);
+
+    expect(isDone).toBe(true);
+  });
+
   it.each(['close', 'shutdown', 'work'] as const)('can await %s', async (call) => {
     await using world = await World.open();
     const stop = new AbortController();
