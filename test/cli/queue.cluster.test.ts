@@ -170,6 +170,7 @@ describe('conclave queue work', () => {
     expect(await json('cancel', 'one')).toEqual({ id: 'one', was: 'running' });
     expect(await queue.waitFor('one')).toEqual({ state: 'cancelled' });
     await vi.waitFor(() => expect(worker.stderr).toMatch(mentioning('SIGTERM', 'sh')), pollOptions);
+    expect(worker.stderr).not.toContain('SIGKILL');
     worker.child.kill('SIGTERM');
     expect((await worker.ended).status).toBe(0);
   });

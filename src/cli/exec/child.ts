@@ -1,5 +1,5 @@
 import type { ChildProcess } from 'node:child_process';
-import { type Hold, SessionLostError } from '../../index.js';
+import { type Hold, ReleaseRequest, SessionLostError } from '../../index.js';
 import { CommandProcesses } from './command-processes.js';
 import { onReleaseRequest } from './release-request.js';
 import { exitStatus, Failure } from '../failure.js';
@@ -63,7 +63,7 @@ export async function runChild(
   let killer: NodeJS.Timeout | undefined;
   const onLost = (): void => {
     // For a job, a release request also aborts `signal`. That case is not a loss.
-    if (hold.releaseRequested.aborted && hold.signal.reason === hold.releaseRequested.reason) return;
+    if (hold.signal.reason instanceof ReleaseRequest) return;
     const graceMs = isKnownGone(hold.signal.reason) ? 0 : Math.max(ttlMs / 5, 500);
     const how = graceMs > 0 ? `SIGTERM (then SIGKILL in ${graceMs} ms)` : 'SIGKILL';
     warn(`lost the ${noun}; sending ${how} to ${program}`);
