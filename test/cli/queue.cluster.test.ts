@@ -162,6 +162,17 @@ describe('conclave queue work', () => {
     expect((await queue.inspect()).running).toHaveLength(3);
   });
 
+  it('kills the command of a canceled job if the claim is then lost', async () => {
+    await queue.enqueue('x', { id: 'one' });
+    const script = 'trap "echo ignored" TERM; echo began; while :; do sleep 0.05; done';
+    await using worker = work('--until-empty', '--', 'sh', '-c', script);
+    await worker.printed('began');
+    await queue.cancel('one');
+    await worker.printed('ignored');
+    await queue.forceRelease('one');
+    expect((await worker.ended).stderr).toContain('SIGKILL');
+  });
+
   it('stops the command of a canceled job', async () => {
     await queue.enqueue('x', { id: 'one' });
     const script = 'trap "exit 1" TERM; echo began; while :; do sleep 0.05; done';

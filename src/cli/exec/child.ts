@@ -61,13 +61,15 @@ export async function runChild(
     if (!processes.isOnTerminal || !comesFromTerminal(name)) processes.kill(name);
   });
   let killer: NodeJS.Timeout | undefined;
+  const ended = hold.endSignal();
   const onLost = (): void => {
-    // For a job, a release request also aborts `signal`. That case is not a loss.
-    if (hold.signal.reason instanceof ReleaseRequest) return;
-    const graceMs = isKnownGone(hold.signal.reason) ? 0 : Math.max(ttlMs / 5, 500);
+    const { reason } = ended.aborted ? ended : hold.signal;
+    // A cancel also aborts a job's `signal`. That is not a loss, but a loss can follow.
+    if (reason instanceof ReleaseRequest) return ended.addEventListener('abort', onLost, { once: true });
+    const graceMs = isKnownGone(reason) ? 0 : Math.max(ttlMs / 5, 500);
     const how = graceMs > 0 ? `SIGTERM (then SIGKILL in ${graceMs} ms)` : 'SIGKILL';
     warn(`lost the ${noun}; sending ${how} to ${program}`);
-    if (wasForceReleased(hold.signal.reason)) processes.killAfterTakeover();
+    if (wasForceReleased(reason)) processes.killAfterTakeover();
     else killer = stop(processes, graceMs);
   };
   const onStop = (): void => processes.kill('SIGTERM');
@@ -83,7 +85,7 @@ export async function runChild(
     return status;
   } finally {
     stopSignal?.removeEventListener('abort', onStop);
-    hold.signal.removeEventListener('abort', onLost);
+    for (const signal of [hold.signal, ended]) signal.removeEventListener('abort', onLost);
     ignoreRequests();
     clearTimeout(killer);
   }

@@ -365,6 +365,11 @@ export class Hold implements AsyncDisposable {
     return this.#ended;
   }
 
+  /** Exposes `ended` to other classes. @internal */
+  endSignal(): AbortSignal {
+    return this.ended.signal;
+  }
+
   /** The spec with which this hold can be reacquired reentrantly. */
   protected get spec(): TicketSpec | undefined {
     return this.grant.ticket.request.spec;
