@@ -63,7 +63,7 @@ export async function runChild(
   let killer: NodeJS.Timeout | undefined;
   const ended = hold.endSignal();
   const onLost = (): void => {
-    const { reason } = ended.aborted ? ended : hold.signal;
+    const reason: unknown = (ended.aborted ? ended : hold.signal).reason;
     // A cancel also aborts a job's `signal`. That is not a loss, but a loss can follow.
     if (reason instanceof ReleaseRequest) return ended.addEventListener('abort', onLost, { once: true });
     const graceMs = isKnownGone(reason) ? 0 : Math.max(ttlMs / 5, 500);
