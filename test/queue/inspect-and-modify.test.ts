@@ -42,7 +42,7 @@ describe('queue.jobs', () => {
   it.each([
     [{ state: 'failed' }, errorMatching(RangeError, /state.*ready, grouped, delayed, held, running/)],
     [{ limit: 101 }, errorMatching(RangeError, /limit.*\b100\b/)],
-    [{ after: 'elsewhere' }, errorMatching(RangeError, /after.*next/)],
+    [{ after: 'elsewhere' }, errorMatching(RangeError, /after.*cursor/)],
     [{ before: 'x' }, errorMatching(TypeError, '"before"')],
   ])('rejects %j', async (options, error) => {
     await using world = await World.open();
