@@ -11,7 +11,7 @@ export async function connectBullmq(address) {
   return { queue: (name, options) => openQueue(connection, name, options) };
 }
 
-function openQueue(connection, name, { maxRunning }) {
+function openQueue(connection, name, { maxRunning } = {}) {
   const { Queue, Worker } = load('bullmq');
   const queue = new Queue(name, { connection });
   return {
