@@ -71,6 +71,12 @@ export interface Transport {
 
 /** The part of a transport that administers a cluster. Closing the transport also aborts these calls. */
 export interface AdminTransport {
+  /**
+   * Loads the code that requests need. Never rejects: if loading fails, so does every request.
+   *
+   * @internal
+   */
+  load?(): Promise<void>;
   /** Sends an administration request, with the same guarantees as `Transport.unary`. */
   unary<M extends AdminMethod>(
     endpoint: string,

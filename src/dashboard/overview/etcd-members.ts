@@ -33,7 +33,7 @@ export async function readEtcdState(store: Store, before: EtcdState): Promise<Et
     store.cluster.list({ linearizable: false, timeoutMs }).catch(() => undefined),
     store.maintenance.alarms({ timeoutMs }).catch(() => undefined),
   ]);
-  // The first call loads the client for administration, which on a busy machine takes all of its time.
+  // The first request also opens the connection, which can use up its timeout in a busy process.
   if (list && before === unknownEtcd && statuses.some(({ id }) => id === undefined))
     statuses = await readAll(store);
   const named = (list?.members ?? []).filter(({ name }) => name !== '');

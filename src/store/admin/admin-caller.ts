@@ -72,6 +72,14 @@ export class AdminCaller {
   }
 
   /**
+   * Loads the transport. Await this before starting a timeout: under a CPU limit, loading takes seconds, and a
+   * healthy member would be reported as unresponsive.
+   */
+  async load(): Promise<void> {
+    await this.#unguarded?.load?.();
+  }
+
+  /**
    * Validates the options of a public method and sends its request.
    *
    * @param request validates the arguments and builds the request; not called on the in-memory engine
@@ -99,6 +107,7 @@ export class AdminCaller {
     const admin = (isInspection ? this.#unguarded : undefined) ?? this.transport(method);
     const targetsOneMember = ownOptions[method]?.includes('endpoint') ?? false;
     const isStaleAllowed = targetsOneMember || ('linearizable' in request && !request.linearizable);
+    await this.load();
     const response = await this.#caller.make(
       {
         what: () => method,

@@ -116,7 +116,9 @@ export class Maintenance {
     this.#caller.transport(method);
     checkOptions(options, ['signal', 'timeoutMs'], method);
     checkMemberId(targetId, 'targetId');
-    const deadline = this.#runtime.now() + checkTimeout(options.timeoutMs ?? this.#timeoutMs);
+    const limitMs = checkTimeout(options.timeoutMs ?? this.#timeoutMs);
+    await this.#caller.load();
+    const deadline = this.#runtime.now() + limitMs;
     while (true) {
       const endpoint = await this.#findLeaderEndpoint(method, options.signal, deadline);
       try {

@@ -66,6 +66,7 @@ export async function saveSnapshot(
   if (onProgress !== undefined && typeof onProgress !== 'function')
     throw new TypeError(`${method}: onProgress must be a function`);
   if (options.endpoint !== undefined) caller.checkEndpoint(options.endpoint, method);
+  await caller.load();
   const wait = Wait.start(runtime, { signal, timeoutMs }, method);
   const report = (progress: SnapshotProgress): void =>
     void reporter.warnIfRejected(onProgress?.(progress), `${method}: onProgress`);

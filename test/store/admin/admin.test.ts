@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 
 import { OutcomeUnknownError, UnavailableError, UnsupportedError } from '../../../src/base/errors.js';
+import { sleep } from '../../../src/base/runtime.js';
 import { whenAborted } from '../../../src/base/when-aborted.js';
 import { Engine } from '../../../src/transport/memory/engine.js';
 import { MemoryTransport } from '../../../src/transport/memory/transport.js';
@@ -153,7 +154,9 @@ class ScriptedCluster extends ScriptedTransport {
   readonly requests: Request[] = [];
   readonly admitted: string[] = [];
   respond: (request: Request) => unknown = () => ({ header: header(1n) });
+  loaded = Promise.resolve();
   readonly admin: AdminTransport = {
+    load: () => this.loaded,
     unary: async (endpoint, method, _request, { requireLeader, signal }) => {
       const request = { endpoint, method, requireLeader };
       this.requests.push(request);
@@ -223,6 +226,30 @@ it.each(methods.filter(({ name }) => !/moveLeader|snapshot|defragment/.test(name
 
     expect(JSON.parse(JSON.stringify(result))).toMatchObject({ header: { memberId: '1' } });
     expect(JSON.parse(JSON.stringify(result.members))).toEqual([{ ...member, id: '2' }]);
+  },
+);
+
+it.each([
+  ['cluster.list', (store, options) => store.cluster.list(options)],
+  ['cluster.remove', (store, options) => store.cluster.remove(1n, options)],
+  ['cluster.sync', (store, options) => store.cluster.sync(options)],
+  ['auth.enable', (store, options) => store.auth.enable(options)],
+  ['maintenance.status', (store, options) => store.maintenance.status(options)],
+  ['maintenance.moveLeader', (store, options) => store.maintenance.moveLeader(1n, options)],
+] satisfies [string, (store: Store, options: object) => Promise<unknown>][])(
+  'the timeout of %s starts after the transport has loaded',
+  async (_, call) => {
+    const { cluster, store, runtime } = scripted('http://a:1', 'http://b:1');
+    cluster.loaded = sleep(runtime, 5_000);
+    cluster.respond = async () => {
+      await cluster.loaded;
+      await sleep(runtime, 100);
+      return statusOf(9n, { members: [] });
+    };
+
+    const [result] = await Promise.allSettled([call(store, { timeoutMs: 1_000 }), runtime.advance(6_000)]);
+
+    expect(result).toMatchObject({ status: 'fulfilled' });
   },
 );
 

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 
 import { UnavailableError } from '../../../src/base/errors.js';
+import { sleep } from '../../../src/base/runtime.js';
 import type { SnapshotPiece } from '../../../src/store/admin/admin-calls.js';
 import { Store } from '../../../src/store/store.js';
 import { TransportError } from '../../../src/store/transport.js';
@@ -55,6 +56,19 @@ describe('a snapshot', () => {
   it('contains exactly the bytes that were received', async () => {
     await storeOver(() => pieces(whole), 'a').maintenance.snapshot(path);
     expect(readFileSync(path).equals(whole)).toBe(true);
+  });
+
+  it('starts its timeout after the transport has loaded', async () => {
+    const loaded = sleep(runtime, 5_000);
+    const snapshot: Source = async function* (_, signal) {
+      await loaded;
+      signal.throwIfAborted();
+      yield* pieces(whole);
+    };
+    const admin = { load: () => loaded, snapshot, unary: vi.fn(), admit: vi.fn() };
+    const store = new Store(Object.assign(new ScriptedTransport('a'), { admin }), { runtime });
+    await Promise.all([store.maintenance.snapshot(path, { timeoutMs: 1_000 }), runtime.advance(5_000)]);
+    expect(files()).toEqual(['backup.db']);
   });
 
   it('is rejected if a bit is flipped, and leaves no file behind', async () => {

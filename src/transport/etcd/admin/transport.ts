@@ -19,6 +19,10 @@ export class EtcdAdmin implements AdminTransport {
     this.admit = admit;
   }
 
+  async load(): Promise<void> {
+    await this.#loaded().catch(() => {});
+  }
+
   async unary<M extends AdminMethod>(
     endpoint: string,
     method: M,
