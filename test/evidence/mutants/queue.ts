@@ -100,6 +100,20 @@ export const queueMutants: readonly Mutant[] = [
     test: 'keep-dead-rerun',
   },
   {
+    name: 'queue: a run from before a dependent satisfies it',
+    file: 'src/queue/maintenance/check-dependencies.ts',
+    find: 'revision < job.createRevision',
+    replace: 'false',
+    test: 'keep-dead-old-event',
+  },
+  {
+    name: 'queue: a tombstone is deleted before its dependents are known',
+    file: 'src/queue/maintenance/resolve-dependencies.ts',
+    find: 'kv.modRevision <= sweptAt',
+    replace: 'true',
+    test: 'keep-dead-sweep',
+  },
+  {
     name: 'queue: a late removal deletes a later tombstone',
     file: 'src/queue/maintenance/resolve-dependencies.ts',
     find: "compare.modRevision(key, '=', modRevision)",

@@ -1,6 +1,10 @@
 import { inspect } from 'node:util';
 import { describe, expect, it } from 'vitest';
-import { type Conclave, prefix, type Queue, type QueueOptions, toText } from '../../../src/index.js';
+import { type Conclave, prefix, type QueueOptions, toText } from '../../../src/index.js';
+import { DependencyCheck } from '../../../src/queue/maintenance/check-dependencies.js';
+import { DependencyGraph } from '../../../src/queue/maintenance/dependency-graph.js';
+import type { MaintenanceContext } from '../../../src/queue/maintenance/reconcile.js';
+import { Queue } from '../../../src/queue/queue.js';
 import { World } from '../../../src/testing/index.js';
 import { jobsOf, named } from '../crashes.js';
 import { collectEventsUntil, expectNothing } from '../pair.js';
@@ -452,6 +456,52 @@ describe('a dependent', () => {
     await failNext(world, queue);
     await world.advance(3 * minute);
     expect([fault.hasFired, await keys(world, 'expiry/died/')]).toEqual([true, ['a']]);
+  });
+
+  it('keeps a tombstone that maintenance reads before it sees the dependent #keep-dead-sweep', async () => {
+    await using world = await World.open();
+    const [, leader] = await maintain(world, { keepDeadMs });
+    const sweep = world.delayRequest(leader, {
+      method: 'get',
+      where: ({ range }) => toText(range.key) === `${start}expiry/died/`,
+      ms: 1_200,
+      isSilent: true,
+    });
+    await world.store.put('unrelated', ''); // each revision is swept only once
+    for (let ms = 0; !sweep.hasFired && ms < 15 * minute; ms += 1_000) await world.advance(1_000);
+    world.lagWatches(leader, 3_000);
+    const [queue] = await open(world, { keepDeadMs: year });
+    await queue.enqueueFlow(flow);
+    await failNext(world, queue);
+    await world.advance(5_000);
+    expect([sweep.hasFired, await keys(world, 'expiry/died/')]).toEqual([true, ['a']]);
+  });
+
+  // A World delays all watches of a client equally, so this test delivers the events itself.
+  it('does not count an earlier run that a lagging watch reports #keep-dead-old-event', async () => {
+    await using world = await World.open();
+    const [, leader] = await maintain(world);
+    const [queue] = await open(world, { keepDeadMs: 0, keepMs: 1_000 });
+    world.pause(leader);
+    await queue.enqueue(0, { id: 'a' });
+    await (await queue.receive()).ack();
+    const { revision } = (await world.store.get(start)).header;
+    await world.advance(expiryMs);
+    await queue.enqueueFlow(flow);
+    await failNext(world, queue);
+    await world.store.remove(`${start}expiry/died/a`); // as if `c` had been retried after the sweep
+
+    const { client, layout } = Queue.contextOf(queue);
+    const context = { client, layout, signal: new AbortController().signal } as MaintenanceContext;
+    const graph = new DependencyGraph(layout);
+    const key = layout.heldOf('c');
+    graph.apply({ key, kv: (await world.store.get(key)).kvs[0] });
+    graph.applyDeletion('a', { revision, wasDead: false });
+    const { edges, deletions } = graph.takePending();
+    const check = new DependencyCheck(context, deletions);
+    await check.run([...edges.keys()].map((job) => [job, ['a']]));
+
+    expect([...check.failed.values()]).toMatchObject([{ cause: 'a' }]);
   });
 
   it('inherits the setting of its dependency #keep-dead-inherit', async () => {
