@@ -65,19 +65,21 @@ describe('doctor', () => {
     expect([none.status, none.lines]).toEqual([69, []]);
   });
 
-  it('reaches etcd even if loading the etcd3 package takes longer than a request may', async () => {
+  it('reaches etcd even if loading the etcd3 package takes longer than the request timeout', async () => {
     const slowLoad = `import Module from 'node:module';
       const load = Module._extensions['.js'];
       Module._extensions['.js'] = (module, path) => {
-        if (path.endsWith('etcd3/lib/connection-pool.js'))
-          console.error(Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3100));
+        if (path.endsWith('etcd3/lib/connection-pool.js')) {
+          Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3100);
+          console.error('delayed');
+        }
         load(module, path);
       };`;
     const { status, stderr } = await conclave(['doctor', ...longTtl], {
       CONCLAVE_ENDPOINTS: cli.cluster.endpoints.join(','),
       NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(slowLoad)}`,
     });
-    expect([status, stderr]).toEqual([0, 'timed-out\n']);
+    expect([status, stderr]).toEqual([0, 'delayed\n']);
   });
 
   it('rejects an operand and a TTL without a unit', async () => {

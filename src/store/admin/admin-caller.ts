@@ -1,6 +1,6 @@
 import { UnsupportedError } from '../../base/errors.js';
 import { serializableResponse } from '../../base/serializable.js';
-import { checkOptions } from '../../base/wait.js';
+import { checkOptions, checkTimeout } from '../../base/wait.js';
 import type { ClusterIdentity } from '../identity/cluster-identity.js';
 import type { Caller, CallOptions } from '../request/caller.js';
 import type { Endpoints } from '../request/endpoints.js';
@@ -73,10 +73,11 @@ export class AdminCaller {
 
   /**
    * Loads the transport. Await this before starting a timeout: under a CPU limit, loading takes seconds, and a
-   * healthy member would be reported as unresponsive.
+   * healthy member would be reported as unresponsive. A call that is about to fail anyway does not load it.
    */
-  async load(): Promise<void> {
-    await this.#unguarded?.load?.();
+  async load({ signal, timeoutMs }: CallOptions): Promise<void> {
+    checkTimeout(timeoutMs ?? Infinity);
+    if (!signal?.aborted && !this.#caller.isClosed) await this.#unguarded?.load?.();
   }
 
   /**
@@ -100,23 +101,23 @@ export class AdminCaller {
   async send<M extends AdminMethod>(
     method: M,
     request: AdminCalls[M]['request'],
-    options: MemberOptions,
+    { endpoint, signal, timeoutMs }: MemberOptions,
   ): Promise<AdminCalls[M]['response']> {
     // The status of a given endpoint is how tools find out which cluster it belongs to.
-    const isInspection = method === 'maintenance.status' && options.endpoint !== undefined;
+    const isInspection = method === 'maintenance.status' && endpoint !== undefined;
     const admin = (isInspection ? this.#unguarded : undefined) ?? this.transport(method);
     const targetsOneMember = ownOptions[method]?.includes('endpoint') ?? false;
     const isStaleAllowed = targetsOneMember || ('linearizable' in request && !request.linearizable);
-    await this.load();
+    await this.load({ signal, timeoutMs });
     const response = await this.#caller.make(
       {
         what: () => method,
         isMutation: !reads.has(method),
         requireLeader: !isStaleAllowed,
-        endpoint: options.endpoint,
-        send: (endpoint, unaryOptions) => admin.unary(endpoint, method, request, unaryOptions),
+        endpoint,
+        send: (target, unaryOptions) => admin.unary(target, method, request, unaryOptions),
       },
-      options,
+      { signal, timeoutMs },
     );
     return serializableResponse(response);
   }

@@ -119,7 +119,7 @@ export class Cluster {
     checkMemberId(id, 'id');
     const { signal } = options;
     const limitMs = checkTimeout(options.timeoutMs ?? this.#timeoutMs);
-    await this.#caller.load();
+    await this.#caller.load(options);
     const deadline = this.#runtime.now() + limitMs;
     const endpoint = await this.#otherMemberEndpoint(id, signal, limitMs / 2);
     const timeoutMs = Math.max(0, deadline - this.#runtime.now());

@@ -116,19 +116,20 @@ export class Maintenance {
     this.#caller.transport(method);
     checkOptions(options, ['signal', 'timeoutMs'], method);
     checkMemberId(targetId, 'targetId');
+    const { signal } = options;
     const limitMs = checkTimeout(options.timeoutMs ?? this.#timeoutMs);
-    await this.#caller.load();
+    await this.#caller.load(options);
     const deadline = this.#runtime.now() + limitMs;
     while (true) {
-      const endpoint = await this.#findLeaderEndpoint(method, options.signal, deadline);
+      const endpoint = await this.#findLeaderEndpoint(method, signal, deadline);
       try {
         const timeoutMs = this.#remainingMs(deadline);
-        await this.#caller.send(method, { targetId }, { signal: options.signal, timeoutMs, endpoint });
+        await this.#caller.send(method, { targetId }, { signal, timeoutMs, endpoint });
         return;
       } catch (error) {
         if (!isNotLeader(error) || this.#remainingMs(deadline) === 0) throw error;
       }
-      await sleep(this.#runtime, leaderRetryDelayMs, { signal: options.signal });
+      await sleep(this.#runtime, leaderRetryDelayMs, { signal });
     }
   }
 

@@ -60,13 +60,13 @@ export async function saveSnapshot(
 ): Promise<SavedSnapshot> {
   const admin = caller.transport(method);
   checkOptions(options, ['signal', 'timeoutMs', 'endpoint', 'overwrite', 'onProgress'], method);
-  const { overwrite = false, onProgress, signal, timeoutMs } = options;
+  const { endpoint: pinned, overwrite = false, onProgress, signal, timeoutMs } = options;
   if (typeof path !== 'string' || path === '')
     throw new TypeError(`${method}: path must be a non-empty string`);
   if (onProgress !== undefined && typeof onProgress !== 'function')
     throw new TypeError(`${method}: onProgress must be a function`);
-  if (options.endpoint !== undefined) caller.checkEndpoint(options.endpoint, method);
-  await caller.load();
+  if (pinned !== undefined) caller.checkEndpoint(pinned, method);
+  await caller.load(options);
   const wait = Wait.start(runtime, { signal, timeoutMs }, method);
   const report = (progress: SnapshotProgress): void =>
     void reporter.warnIfRejected(onProgress?.(progress), `${method}: onProgress`);
@@ -78,9 +78,9 @@ export async function saveSnapshot(
   };
   try {
     // Fail over to the next member, unless the caller specified an endpoint.
-    const attempts = options.endpoint === undefined ? endpoints.all.length : 1;
+    const attempts = pinned === undefined ? endpoints.all.length : 1;
     for (let attempt = 1; ; attempt++) {
-      const endpoint = options.endpoint ?? endpoints.pick();
+      const endpoint = pinned ?? endpoints.pick();
       try {
         return await save(endpoint);
       } catch (error) {

@@ -146,6 +146,11 @@ export class Caller {
     this.#defaultTimeoutMs = defaultTimeoutMs;
   }
 
+  /** @internal */
+  get isClosed(): boolean {
+    return this.#closed;
+  }
+
   /**
    * Sends a request with retries and failover.
    *

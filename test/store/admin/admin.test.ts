@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 
 import { OutcomeUnknownError, UnavailableError, UnsupportedError } from '../../../src/base/errors.js';
 import { sleep } from '../../../src/base/runtime.js';
@@ -207,6 +207,7 @@ describe.each(methods)('$name', ({ name, right, wrong }) => {
 describe.each(methods.filter(({ wrong }) => wrong.length > 0))('$name', ({ wrong }) => {
   it('rejects invalid arguments before sending a request', async () => {
     const { cluster, store } = scripted('http://a:1');
+    cluster.loaded = new Promise(() => {}); // validation does not wait for it
     for (const call of wrong) {
       const error = await failure(call(store));
       expect(error instanceof TypeError || error instanceof RangeError, String(error)).toBe(true);
@@ -252,6 +253,31 @@ it.each([
     expect(result).toMatchObject({ status: 'fulfilled' });
   },
 );
+
+it.each([
+  ['an abort', 'AbortError', (_: Store, controller: AbortController) => controller.abort()],
+  ['close', 'ClosedError', (store: Store) => void store.close()],
+])('%s during loading sends nothing, and a later call does not load', async (_, name, interrupt) => {
+  const { cluster, store, runtime } = scripted('http://a:1');
+  const load = vi.spyOn(cluster.admin, 'load').mockReturnValue(sleep(runtime, 5_000));
+  const controller = new AbortController();
+  const call = () => failure(store.auth.enable({ signal: controller.signal }));
+  const first = call();
+  interrupt(store, controller);
+  await runtime.advance(5_000);
+  expect([await first, await call()]).toMatchObject([{ name }, { name }]);
+  expect(cluster.requests).toEqual([]);
+  expect(load).toHaveBeenCalledOnce();
+});
+
+it('reads the options of a call before the caller can reuse them', async () => {
+  const { cluster, store } = scripted('http://a:1', 'http://b:1');
+  const options = {};
+  await Promise.all(
+    store.endpoints.map((endpoint) => store.maintenance.hash(Object.assign(options, { endpoint }))),
+  );
+  expect(cluster.endpointsOf('maintenance.hash')).toEqual(store.endpoints);
+});
 
 const changing = /add|remove|promote|update|enable|disable|change|grant|revoke|disarm|defragment/;
 
