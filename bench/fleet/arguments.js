@@ -57,10 +57,12 @@ export function parseArguments(args) {
     throw new RangeError('bullmq cannot run in virtual time; add --real');
   const shapes = shapesOf(positionals, mode);
   for (const [label, shape] of shapes) {
-    const { crashed, etcdMs, kind } = shape;
+    const { crashed, stalled, etcdMs, kind } = shape;
     const groups = hasGroups(shape);
-    if (isReal && (crashed || etcdMs))
-      throw new RangeError(`${label}: crashed and etcdMs need virtual time; omit --real and --production`);
+    if (isReal && (crashed || stalled || etcdMs))
+      throw new RangeError(
+        `${label}: crashed, stalled and etcdMs need virtual time; omit --real and --production`,
+      );
     if (peers.includes('bullmq') && (!['queue', 'debounce'].includes(kind) || groups))
       throw new RangeError(`${label}: BullMQ has no ${groups ? 'groups' : kind}; use --peers conclave`);
   }

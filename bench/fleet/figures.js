@@ -50,7 +50,8 @@ function fairnessOf(shape, starts) {
 }
 
 function faultsOf(shape, { starts, errors }) {
-  if (shape.crashed) return errors; // The jobs of a crashed worker start again, and out of order.
+  // The jobs of a worker whose lease expires start again, and out of order.
+  if (shape.crashed || shape.stalled) return errors;
   const repeats = starts.length - new Set(starts.map(({ job }) => job)).size;
   const overtakes = hasGroups(shape) || shape.delayMs ? 0 : overtakesIn(starts);
   return errors + repeats + overtakes + excessStartsIn(shape, starts);

@@ -13,6 +13,7 @@ import { planOf, roundTripMsOf } from './shape.js';
  * @property {(ms: number) => Promise<void>} advance lets the fleet run for this time
  * @property {(promise: Promise<unknown>) => Promise<unknown>} run lets the fleet run until the promise settles
  * @property {(client: object) => void} [crash]
+ * @property {(client: object) => () => void} [stall] returns the function that resumes the process
  */
 
 /**
@@ -97,11 +98,17 @@ export class Fleet {
    * @throws the first error that was not a `ConclaveError`
    */
   async measure() {
-    const { burst, crashed, workers } = this.#shape;
+    const { burst, crashed, stalled, workers } = this.#shape;
     if (burst) this.#enqueueAll(0, burst).catch(this.#onError);
     for (const client of this.#workers.slice(0, crashed * workers)) this.#environment.crash(client);
+    const stalls = this.#workers
+      .toReversed()
+      .slice(0, stalled * workers)
+      .map((client) => this.#environment.stall(client));
     const from = this.#environment.now();
-    await this.#environment.advance(this.#plan.measureMs);
+    await this.#environment.advance(this.#plan.measureMs / 2);
+    for (const resume of stalls) resume();
+    await this.#environment.advance(this.#plan.measureMs / 2);
     const to = this.#environment.now();
     for (const error of this.#errors) if (!isConclaveError(error)) throw error;
     return { jobs: this.#jobs, starts: this.#starts, errors: this.#errors.length, from, to };

@@ -31,6 +31,7 @@ export const defaults = {
   rate: 0, // A rate limit, as a fraction of the capacity.
   maxRunning: 0, // A limit on running jobs or permits, as a fraction of the slots.
   crashed: 0, // The fraction of the workers that crash when the measurement starts.
+  stalled: 0, // The fraction of the workers whose event loops are blocked for the first half of the measurement.
   jobs: 600, // The measurement lasts as long as an ideal fleet needs for this many jobs,
   minMs: 1_000, // but at least this long.
   warmUpMs: 1_000,
@@ -72,10 +73,13 @@ const positive = [...counts, 'handlerMs', 'minMs', 'throttledLoad'];
 export function shapeOf(parameters) {
   for (const [name, value] of Object.entries(parameters)) checkParameter(name, value);
   const shape = { ...defaults, ...parameters };
-  const { kind, nearMs, farMs, load, burst, crashed } = shape;
+  const { kind, nearMs, farMs, load, burst, crashed, stalled } = shape;
   const { limit, rate } = planOf(shape);
   check(nearMs <= farMs, `nearMs must be at most farMs (${farMs}), got ${nearMs}`);
-  check(crashed < 1, `crashed must be a fraction below 1, got ${crashed}`);
+  check(
+    crashed + stalled < 1,
+    `crashed and stalled must add up to less than 1, got ${crashed} and ${stalled}`,
+  );
   check(!(load && burst), `use either load or burst, got load=${load} and burst=${burst}`);
   check(kind === 'queue' || !(load || burst), `load and burst require kind=queue, got kind=${kind}`);
   if (shape.maxRunning || kind === 'semaphore')

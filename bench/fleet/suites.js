@@ -16,6 +16,14 @@ const withLimits = { throttled: 50, paused: 50 };
 
 /** @type {Record<string, Partial<import('./shape.js').Shape>[]>} */
 export const suites = {
+  quiet: [10, 50].map((workers) => ({
+    workers,
+    producers: 1,
+    handlerMs: 20,
+    load: 0.02 / workers,
+    jobs: 60,
+    warmUpMs: 12_000,
+  })),
   backlog: allSizes({}),
   steady: allSizes({ load: 0.7 }),
   groups: growing({ load: 0.7, groups: 10 }),
@@ -31,6 +39,7 @@ export const suites = {
   aged: [{ workers: 20, load: 0.5, warmUpMs: 40_000, jobs: 300 }],
   overload: [{ workers: 200, etcdMs: 0.3, warmUpMs: 2_000, minMs: 2_000 }],
   crash: [{ load: 0.3, crashed: 0.3 }],
+  stall: [{ load: 0.3, stalled: 0.3 }],
   semaphore: growing({ kind: 'semaphore', ...withPermits }),
   limiter: growing({ kind: 'limiter', ...withTokens }, 100),
   counter: growing({ kind: 'counter', minMs: 2_000 }),

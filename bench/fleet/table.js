@@ -16,6 +16,7 @@ const columns = {
   requests: ['requests', 'requests to etcd per job'],
   events: ['events', 'watch events per job'],
   watches: ['watches', 'watches created per job'],
+  cost: ['cost', 'requests + 0.68 × watches + 0.063 × events; a job needs 3 unless it shares requests'],
   kB: ['kB', 'data sent to etcd per job'],
   walked: ['walked', 'keys that etcd walks per job, including deleted keys'],
   serverCpuMs: ['srv ms', 'CPU time per job of the server, or of all members together'],

@@ -7,6 +7,10 @@ import { Fleet } from './fleet.js';
 
 /** This many bytes of a request cost etcd as much time as the request itself. */
 const bytesPerRequest = 7_000;
+/** The CPU time that a client and etcd spend on opening and closing a watch, relative to a request. */
+const watchCost = 0.68;
+/** The same for a watch event. */
+const eventCost = 0.063;
 
 /**
  * @param {import('./shape.js').Shape} shape
@@ -71,6 +75,10 @@ function environmentOf(world, { etcdMs }, libraries) {
     advance: (ms) => world.advance(ms),
     run: (promise) => world.run(promise),
     crash: (client) => world.crash(processes.get(client)),
+    stall(client) {
+      world.stall(processes.get(client));
+      return () => world.resume(processes.get(client));
+    },
   };
 }
 
@@ -93,7 +101,11 @@ function countCosts(engine) {
         listener.message(message);
       },
     });
-  return () => ({ ...costs, walked: engine.keysWalked });
+  return () => ({
+    ...costs,
+    cost: costs.requests + watchCost * costs.watches + eventCost * costs.events,
+    walked: engine.keysWalked,
+  });
 }
 
 /** Returns the size of all keys and values in a request, including the branches that do not run. */

@@ -24,11 +24,11 @@ function expectMeasured(row: Record<string, number> | undefined, names: readonly
 }
 
 it('the fleet benchmark runs every kind of fleet in virtual time', async () => {
-  const suites = 'groups priorities delays rate maxRunning overload crash semaphore limiter counter';
+  const suites = 'groups priorities delays rate maxRunning overload crash stall semaphore limiter counter';
   const rows = await rowsOf(`${suites} workers=10 jobs=20 --rounds 2`);
 
-  expect(rows).toHaveLength(10);
-  for (const row of rows) expectMeasured(row, ['requests', 'kB', 'walked']);
+  expect(rows).toHaveLength(11);
+  for (const row of rows) expectMeasured(row, ['requests', 'cost', 'kB', 'walked']);
 });
 
 it('the fleet benchmark runs on etcd, also with all releases on one queue, and on Redis if it is installed', async () => {

@@ -55,6 +55,8 @@ it.each([
   ['--peers conclave+0000000', '5411ad2'],
   ['--peers bullmq', '--real'],
   ['crash --real', 'crashed'],
+  ['stall --real', 'stalled'],
+  ['stall crashed=0.8', 'less than 1'],
   ['counter --real', '--peers'],
 ])('the fleet benchmark rejects "%s", and mentions %s', (args, hint) => {
   expect(() => parseArguments(args.split(' '))).toThrow(hint);

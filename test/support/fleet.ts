@@ -31,6 +31,7 @@ export interface FleetParameters {
   readonly rate?: number;
   readonly maxRunning?: number;
   readonly crashed?: number;
+  readonly stalled?: number;
   readonly jobs?: number;
   readonly minMs?: number;
   readonly warmUpMs?: number;
@@ -51,6 +52,7 @@ export interface FleetFigures {
   readonly requests: number;
   readonly events: number;
   readonly watches: number;
+  readonly cost: number;
   readonly kB: number;
   readonly walked: number;
   readonly faults: number;
