@@ -43,6 +43,6 @@ export function goalsOf({ scenario, results }, peers) {
 export function formatGoal({ title, value, atLeast, atMost }) {
   if (!Number.isFinite(value)) return `not measured: ${title}`;
   const isMet = value >= (atLeast ?? -Infinity) && value <= (atMost ?? Infinity);
-  const wanted = atLeast === undefined ? `at most ${atMost}` : `at least ${Math.round(10 * atLeast) / 10}`;
+  const wanted = atLeast === undefined ? `at most ${atMost}` : `at least ${Number(atLeast.toPrecision(3))}`;
   return `${isMet ? 'met    ' : 'not met'} ${title}: ${Number(value.toPrecision(3))} (${wanted})`;
 }

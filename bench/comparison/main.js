@@ -39,13 +39,13 @@ export async function main(args, suite) {
   }
 }
 
-async function run(suite, testbed, { size, only, write }) {
+async function run(suite, testbed, { size, rounds, only, write }) {
   const { peers } = suite;
   const isChosen = ({ name }) => only === undefined || only.includes(name);
   const measure = size === suite.sizes.full ? compareOrRepeat : compare;
   const compared = [];
   for (const scenario of suite.scenarios(size).filter(isChosen)) {
-    compared.push(await measure(scenario, testbed.drivers, size.rounds));
+    compared.push(await measure(scenario, testbed.drivers, rounds));
     print(scenario.name, progress(compared.at(-1)));
   }
   const measured = [];
@@ -76,6 +76,7 @@ function choose(args, { peers, sizes, scenarios, stressTests }) {
     options: {
       full: { type: 'boolean', default: false }, // The size used in results.md.
       tiny: { type: 'boolean', default: false }, // For testing the benchmark itself.
+      rounds: { type: 'string' }, // Replaces the size's number of rounds.
       only: { type: 'string' }, // Comma-separated names of scenarios.
       peers: { type: 'string', default: Object.keys(peers).join(',') },
       write: { type: 'boolean', default: false }, // Writes the results to results.md.
@@ -84,6 +85,9 @@ function choose(args, { peers, sizes, scenarios, stressTests }) {
   const { full, tiny, write } = values;
   const only = values.only?.split(',');
   const size = full ? sizes.full : tiny ? sizes.tiny : sizes.short;
+  const rounds = Number(values.rounds ?? size.rounds);
+  if (!Number.isSafeInteger(rounds) || rounds < 1)
+    throw new Error(`--rounds must be a positive integer, got "${values.rounds}"`);
   const names = [...scenarios(size), ...stressTests(size)].map(({ name }) => name);
   if (only !== undefined && !only.every((name) => names.includes(name)))
     throw new Error(`--only must be a comma-separated subset of: ${names.join(', ')}`);
@@ -96,5 +100,5 @@ function choose(args, { peers, sizes, scenarios, stressTests }) {
     throw new Error(
       '--write cannot be combined with --only, because all published figures must come from one run',
     );
-  return { size, only, peerNames, write };
+  return { size, rounds, only, peerNames, write };
 }

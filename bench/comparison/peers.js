@@ -2,7 +2,12 @@
 import { fileURLToPath } from 'node:url';
 import { buildGoPeer, install, unpack } from './cache.js';
 
-const worker = fileURLToPath(new URL('../peers/worker.js', import.meta.url));
+/** Workers inherit Node's options, such as `--cpu-prof`. */
+const worker = [
+  process.execPath,
+  ...process.execArgv,
+  fileURLToPath(new URL('../peers/worker.js', import.meta.url)),
+];
 
 /** @type {Record<string, import('./testbed.js').Peer>} */
 export const peers = {
@@ -10,30 +15,36 @@ export const peers = {
     title: 'Conclave',
     server: 'etcd',
     isCurrent: true,
-    command: () => [process.execPath, worker, 'conclave'],
+    command: () => [...worker, 'conclave'],
   },
-  eed2243: {
-    title: 'Conclave 0.1 build 2',
+  '26dedad': {
+    title: 'Conclave 0.2',
     server: 'etcd',
     command() {
-      unpack('eed2243');
-      return [process.execPath, worker, 'eed2243'];
+      unpack('26dedad');
+      return [...worker, '26dedad'];
     },
   },
   go: { title: "etcd's Go client", server: 'etcd', command: () => [buildGoPeer('locks')] },
-  etcd3: { title: '`etcd3`', server: 'etcd', command: () => [process.execPath, worker, 'etcd3'] },
+  etcd3: { title: '`etcd3`', server: 'etcd', command: () => [...worker, 'etcd3'] },
   redis: {
     title: '`redis-semaphore`',
     server: 'Redis',
     command() {
       install('redis-semaphore');
-      return [process.execPath, worker, 'redis'];
+      return [...worker, 'redis'];
     },
+  },
+  floor: {
+    title: 'Bare HTTP/2 client',
+    server: 'etcd',
+    isCurrent: true,
+    command: () => [...worker, 'floor'],
   },
   writes: {
     title: 'Raw writes',
     server: 'etcd',
     isCurrent: true,
-    command: () => [process.execPath, worker, 'writes'],
+    command: () => [...worker, 'writes'],
   },
 };

@@ -24,7 +24,7 @@ export function plot(compared, peers) {
     lines.push(`<text x="${x}" y="${y + barHeight - 3}"${attributes}>${escape(content)}</text>`);
   for (const { scenario, results } of compared) {
     y += titleHeight - lineHeight;
-    text(0, scenario.title, ' class="title"');
+    text(0, scenario.title.replaceAll('`', ''), ' class="title"');
     y += lineHeight + 3;
     const most = Math.max(...Object.values(results).map(({ rate }) => rate.value));
     for (const [name, { rate }] of Object.entries(results)) {

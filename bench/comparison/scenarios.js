@@ -24,6 +24,8 @@ export const sizes = {
 };
 
 const minute = 60_000;
+/** The most locks that Conclave acquires in one transaction. */
+const batchSize = 64;
 
 /**
  * Returns the throughput scenarios.
@@ -42,13 +44,23 @@ const minute = 60_000;
  *   default
  */
 export function scenarios({ durationMs, tasks, processes }) {
-  const all = { conclave: {}, eed2243: {}, go: {}, etcd3: {}, redis: {}, writes: { use: 'putAndRemove' } };
-  const blocking = { conclave: {}, eed2243: {}, go: {}, redis: {} };
+  const all = { conclave: {}, '26dedad': {}, go: {}, etcd3: {}, redis: {}, writes: { use: 'putAndRemove' } };
+  const blocking = { conclave: {}, '26dedad': {}, go: {}, redis: {} };
   const free = (inFlight, goals) => ({
     name: `free-${inFlight}`,
     title: inFlight === 1 ? 'Uncontended locks, sequential' : `Uncontended locks, concurrency ${inFlight}`,
     task: { use: 'lock', sessions: 1, tasks: inFlight, durationMs },
-    peers: all,
+    peers: {
+      ...all,
+      floor: { tasks: Math.ceil(inFlight / batchSize), perCall: Math.min(inFlight, batchSize) },
+    },
+    goals,
+  });
+  const withRun = ({ task, title, goals }) => ({
+    name: `run-${task.tasks}`,
+    title: `${title}, with \`run\``,
+    task: { ...task, use: 'run' },
+    peers: { conclave: {}, '26dedad': {} },
     goals,
   });
   const permits = 10;
@@ -58,14 +70,15 @@ export function scenarios({ durationMs, tasks, processes }) {
     free(1, [
       { over: 'go', atLeast: 0.5 },
       { over: 'etcd3', atLeast: 2 },
+      { over: '26dedad', atLeast: 1.15 },
     ]),
     free(64, [
       { over: 'go', atLeast: 1 },
-      { over: 'eed2243', atLeast: 1 },
+      { over: '26dedad', atLeast: 1 },
     ]),
     free(256, [
       { over: 'go', atLeast: 1.4 },
-      { over: 'eed2243', atLeast: 1 },
+      { over: '26dedad', atLeast: 1.5 },
     ]),
     {
       name: 'one-process',
@@ -82,7 +95,7 @@ export function scenarios({ durationMs, tasks, processes }) {
       peers: blocking,
       goals: [
         { over: 'go', atLeast: 1 },
-        { over: 'eed2243', atLeast: 1.4 },
+        { over: '26dedad', atLeast: 1.3 },
         { figure: 'requests', atMost: 3 },
       ],
     },
@@ -92,7 +105,10 @@ export function scenarios({ durationMs, tasks, processes }) {
       task: { use: 'lock', name: 'wanted by sessions', sessions: 4, tasks: 1, durationMs },
       processes,
       peers: blocking,
-      goals: [{ over: 'go', atLeast: 1 }],
+      goals: [
+        { over: 'go', atLeast: 1 },
+        { over: '26dedad', atLeast: 1.3 },
+      ],
     },
     {
       name: 'tasks',
@@ -124,7 +140,10 @@ export function scenarios({ durationMs, tasks, processes }) {
       name: 'election',
       title: 'Uncontested election, campaign and resign',
       task: { use: 'election', sessions: 1, tasks: 1, durationMs },
-      peers: { conclave: {}, eed2243: {}, go: {} },
+      peers: { conclave: {}, '26dedad': {}, go: {} },
     },
+    // These come last, because `run` enables AsyncLocalStorage, which slows every later promise on Node 20.
+    withRun(free(1)),
+    withRun(free(256, [{ over: '26dedad', atLeast: 1.5 }])),
   ];
 }

@@ -15,11 +15,11 @@ import { Cluster } from './cluster.js';
 const worker = fileURLToPath(new URL('worker.js', import.meta.url));
 const peers = {
   conclave: { title: 'Conclave', command: () => [process.execPath, worker, 'conclave'] },
-  eed2243: {
-    title: 'Conclave 0.1 build 2',
+  '26dedad': {
+    title: 'Conclave 0.2',
     command() {
-      unpack('eed2243');
-      return [process.execPath, worker, 'eed2243'];
+      unpack('26dedad');
+      return [process.execPath, worker, '26dedad'];
     },
   },
   go: { title: "etcd's Go client", command: () => [buildGoPeer('failover')] },

@@ -23,7 +23,9 @@ export async function openWith(connect, address, login) {
     const session = sessions++ === 0 ? conclave : await conclave.withSession();
     return {
       lock: (name, work) => withLock(session.mutex(name).acquire(), work),
-      semaphore: (name, work, limit) => withLock(session.semaphore(name, { limit }).acquire(), work),
+      run: (name, work) => session.mutex(name).run(work),
+      semaphore: (name, work, { permits: limit }) =>
+        withLock(session.semaphore(name, { limit }).acquire(), work),
       election: (name, work) => withLock(session.election(name).campaign('leader'), work),
     };
   };

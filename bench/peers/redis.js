@@ -15,7 +15,7 @@ export function open(address) {
   const options = { acquireTimeout: 60_000 };
   const session = {
     lock: (name, work) => withLock(new Mutex(redis, name, options), work),
-    semaphore: (name, work, limit) => withLock(new Semaphore(redis, name, limit, options), work),
+    semaphore: (name, work, { permits }) => withLock(new Semaphore(redis, name, permits, options), work),
   };
   return { openSession: () => session, close: () => redis.quit() };
 }

@@ -23,6 +23,7 @@ let updates = 0;
  * @property {string} [name] the contended resource; if omitted, each operation uses a new, uncontended name
  * @property {number} sessions
  * @property {number} tasks concurrent tasks per session
+ * @property {number} [perCall] the operations that one call performs; only the bare client supports more than 1
  * @property {number} [times] operations per task, unless `durationMs` elapses first
  * @property {number} durationMs
  * @property {number} [permits] the semaphore limit
@@ -41,7 +42,7 @@ async function measure(task) {
   const end = startedAt + task.durationMs;
   const runLoop = async (session) => {
     const times = task.times ?? Infinity;
-    for (let i = 0; i < times && performance.now() < end; i++, count++) {
+    for (let i = 0; i < times && performance.now() < end; i++, count += task.perCall ?? 1) {
       const calledAt = performance.now();
       await cycle(session, task);
       if (task.isTimed) latencies.push(performance.now() - calledAt);
@@ -59,10 +60,11 @@ async function measure(task) {
   };
 }
 
-function cycle(session, { use, name, permits, workMs }) {
-  if (workMs) return session[use](name, () => delay(workMs), permits);
-  if (name) return session[use](name, add);
-  return session[use](`${process.pid}-${++names}`, () => {});
+function cycle(session, task) {
+  const { use, name, workMs } = task;
+  if (workMs) return session[use](name, () => delay(workMs), task);
+  if (name) return session[use](name, add, task);
+  return session[use](`${process.pid}-${++names}`, () => {}, task);
 }
 
 /** Increments the counter, yielding between the read and the write, so that a broken lock loses updates. */

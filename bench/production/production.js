@@ -4,8 +4,6 @@ import { peers } from '../comparison/peers.js';
 import { Cluster } from './cluster.js';
 import { stressTests } from './held-locks.js';
 
-const { conclave, eed2243, go } = peers;
-
 const sizes = {
   tiny: { rounds: 1, processes: 2, durationMs: 100, heldLocks: [200], heldRounds: 1 },
   short: { rounds: 5, processes: 8, durationMs: 500, heldLocks: [2_000], heldRounds: 3 },
@@ -14,7 +12,7 @@ const sizes = {
 
 /** @param {typeof sizes.full} size @returns {import('../comparison/scenarios.js').Scenario[]} */
 function scenarios({ durationMs, processes }) {
-  const common = { peers: { conclave: {}, eed2243: {}, go: {} }, tables: ['rates', 'latencies', 'costs'] };
+  const common = { peers: { conclave: {}, '26dedad': {}, go: {} }, tables: ['rates', 'latencies', 'costs'] };
   const task = { use: 'lock', sessions: 1, tasks: 1, durationMs, isTimed: true };
   return [
     { ...common, name: 'free-1', title: 'Uncontended locks, sequential', task },
@@ -38,7 +36,7 @@ function scenarios({ durationMs, processes }) {
 /** @type {import('../comparison/main.js').Suite} */
 export const production = {
   markerPrefix: 'production ',
-  peers: { conclave, eed2243, go },
+  peers: { conclave: peers.conclave, '26dedad': peers['26dedad'], go: peers.go },
   servers: { etcd: () => Cluster.start() },
   Driver: LockDriver,
   sizes,

@@ -18,7 +18,7 @@ export const peers = {
   conclave: { title: 'Conclave', server: 'etcd', isCurrent: true, command: () => commandOf('conclave') },
   'conclave-prefetch': { title: 'Conclave, prefetch', variantOf: 'conclave' },
   'conclave-batches': { title: 'Conclave, batch handler', variantOf: 'conclave' },
-  eed2243: { title: 'Conclave 0.1 build 2', server: 'etcd', command: library('eed2243', unpack) },
+  '26dedad': { title: 'Conclave 0.2', server: 'etcd', command: library('26dedad', unpack) },
   bullmq: { title: 'BullMQ', server: 'Redis', command: library('bullmq', install) },
   'pg-boss': { title: 'pg-boss', server: 'PostgreSQL', command: library('pg-boss', install) },
   'pg-boss-batched': { title: 'pg-boss, batched', variantOf: 'pg-boss' },

@@ -26,7 +26,7 @@ export const sizes = {
 /** The concurrency or batch size in the scenarios that handle many jobs at a time. */
 const many = 50;
 
-const versions = { conclave: {}, eed2243: {} };
+const versions = { conclave: {}, '26dedad': {} };
 const withResults = { ...versions, bullmq: {}, 'pg-boss': {} };
 const unbatched = { ...withResults, 'graphile-worker': {} };
 const batched = {
@@ -78,10 +78,9 @@ function byConcurrency({ processes }) {
     processes: workers,
     peers: { ...unbatched, ...batched },
     goals: [
-      { over: 'eed2243', atLeast: 3 },
+      { over: '26dedad', atLeast: workers === 1 ? 1.2 : 1 },
       { over: 'pg-boss', atLeast: 2 },
       { over: 'bullmq', atLeast: 1 },
-      { figure: 'cpuMs', over: 'eed2243', atMost: 0.2 },
       { figure: 'requests', atMost: 0.1 },
     ],
   });
@@ -92,7 +91,7 @@ function byConcurrency({ processes }) {
     processes: workers,
     peers: { ...unbatched, 'conclave-prefetch': { prefetch: 8 } },
     goals: [
-      { over: 'eed2243', atLeast: 1.4 },
+      { over: '26dedad', atLeast: workers === 1 ? 1.2 : 1.25 },
       { of: 'conclave-prefetch', over: 'pg-boss', atLeast: 1 },
       { figure: 'requests', atMost: 3 },
     ],

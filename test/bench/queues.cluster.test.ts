@@ -19,8 +19,8 @@ it('the benchmark runs every queue scenario with all available peers', { timeout
   expect(output).toMatch(/^\| Memory of .+ \| [\d.]+ MB and [\d.]+ MB of heap/m);
 
   const [heading = ''] = /^\| Operations per second .*$/m.exec(output) ?? [];
-  const variants = ['Conclave, prefetch', 'Conclave, batch handler', 'Conclave 0.1 build 2'];
+  const variants = ['Conclave, prefetch', 'Conclave, batch handler', 'Conclave 0.2'];
   for (const peer of [...variants, 'BullMQ', 'pg-boss', 'graphile-worker'])
     expect(heading).toContain(`| ${peer} |`);
-  expect(output, 'a fault of the released version').not.toMatch(/^\| Conclave 0\.1 build 2 \|/m);
+  expect(output, 'a fault of the released version').not.toMatch(/^\| Conclave 0\.2 \|/m);
 });
