@@ -34,6 +34,7 @@ export const probes = [
   'queue.fired',
   'recipe.watching',
   'shards.planned',
+  'hand-over.accepted',
 ] as const;
 
 /** @useDeclaredType */

@@ -12,6 +12,8 @@ export const probes: readonly Probe[] = all.filter((probe) => !otherProbes.inclu
 /** Returns the probes that a workload can reach. */
 export function probesOf(workload: string): readonly Probe[] {
   return probes.filter((probe) =>
-    ['barrier', 'queue', 'shards'].every((part) => !probe.startsWith(`${part}.`) || workload.endsWith(part)),
+    ['barrier', 'queue', 'shards', 'hand-over'].every(
+      (part) => !probe.startsWith(`${part}.`) || workload.endsWith(part),
+    ),
   );
 }
