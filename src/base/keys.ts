@@ -65,6 +65,11 @@ export function messageKey(session: string, kind: MessageKind, ticket: string): 
   return `${session}/${kind}/${ticket}`;
 }
 
+/** Returns the key at which a session receives hand-over notices. @param session the session's key */
+export function handOverKey(session: string): string {
+  return `${session}/hand-over`;
+}
+
 /**
  * Parses a message key. Returns undefined for any other key.
  *

@@ -6,7 +6,7 @@ import {
   isConclaveError,
   type SessionLostError,
 } from '../../base/errors.js';
-import { parseMessageKey, ticketNameIn } from '../../base/keys.js';
+import { handOverKey, parseMessageKey, ticketNameIn } from '../../base/keys.js';
 import type { Link, LinkedList } from '../../base/linked-list.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
 import { get, prefix, type TxnOp } from '../../store/model/operations.js';
@@ -58,7 +58,7 @@ export interface SessionMonitorOptions {
   readonly intervalMs: number;
   readonly dependents: LinkedList<MonitoredKey>;
   /** Receives the messages that other clients send about the session's tickets. */
-  readonly messages: Pick<SessionMessages, 'receive'>;
+  readonly messages: Pick<SessionMessages, 'receive'> & Partial<Pick<SessionMessages, 'receiveHandOver'>>;
   /** Called when the session key has been deleted. */
   readonly onGone: () => void;
   /** Called after each successful periodic resync. @default nothing is called */
@@ -186,8 +186,9 @@ export class SessionMonitor {
 
   /** Handles a key found under the session key. Idempotent. */
   handleMessage(kv: KeyValue): void {
-    const { messages, dependents } = this.#options;
-    const message = parseMessageKey(this.#options.key, toText(kv.key));
+    const { key, messages, dependents } = this.#options;
+    if (toText(kv.key) === handOverKey(key)) return messages.receiveHandOver?.(toText(kv.value));
+    const message = parseMessageKey(key, toText(kv.key));
     if (!message) return;
     messages.receive(message.kind, message.ticket, kv);
     if (message.kind === 'ask') return;

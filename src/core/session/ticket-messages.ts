@@ -15,6 +15,10 @@ export class TicketMessages {
    * Called with the revision at which the ticket was force-released. Set by the waiter that owns the ticket.
    */
   onForced: ((revision: bigint) => void) | undefined;
+  /** The latest hand-over notice for a ticket with this name. */
+  handOver: string | undefined;
+  /** A time before the ticket was requested, and therefore before any message about it was written. */
+  readonly requestedAt: number;
   /** The number of keys of the ticket, or 0 until it is known to exist. */
   keyCount = 0;
   /** The create revision of the ticket, or undefined until it is known. */
@@ -23,8 +27,9 @@ export class TicketMessages {
   #early: TicketMessage[] | undefined;
 
   /** @param title the resource that the ticket is for, used in error messages */
-  constructor(title: string) {
+  constructor(title: string, requestedAt: number = -Infinity) {
     this.#title = title;
+    this.requestedAt = requestedAt;
   }
 
   get createRevision(): bigint | undefined {
@@ -80,6 +85,10 @@ export class SessionMessages {
   readonly #tickets = new Map<string, TicketMessages>();
   #keyCount = 0;
   #newestEnded = 0n;
+  /** True once the session's hand-over key is known to have been created. */
+  hasHandOverKey = false;
+  /** The number of tickets that are waiting for a lock that this client also waited for a moment ago. */
+  takingTurns = 0;
 
   /** The highest create revision of the tickets that have ended, or 0n if none has. */
   get newestEnded(): bigint {
@@ -107,8 +116,8 @@ export class SessionMessages {
    * @param ticket the name of the ticket
    * @param title the resource that the ticket is for, used in error messages
    */
-  begin(ticket: string, title: string): void {
-    this.#tickets.set(ticket, new TicketMessages(title));
+  begin(ticket: string, title: string, now?: number): void {
+    this.#tickets.set(ticket, new TicketMessages(title, now));
   }
 
   /**
@@ -141,6 +150,13 @@ export class SessionMessages {
   /** @param key one of the ticket's keys */
   of(key: string): TicketMessages {
     return this.#tickets.get(ticketNameIn(key)) ?? new TicketMessages("the ticket's resource");
+  }
+
+  /** Records a value of the hand-over key. The waiter finds it when the deletion of its predecessor wakes it. */
+  receiveHandOver(notice: string): void {
+    this.hasHandOverKey = true;
+    const messages = this.#tickets.get(notice.slice(0, notice.indexOf('@')));
+    if (messages) messages.handOver = notice;
   }
 
   /** Records a message read from etcd. Deleting its key later has no effect. Idempotent. */

@@ -107,6 +107,8 @@ export class Ticket {
   #isGone = false;
   /** True if the hold on this ticket was lost. Removing the ticket then leaves its lock-delay markers. */
   isLost = false;
+  /** The ids of the tickets directly behind this one, in order. Set only once this ticket is first. */
+  successors: readonly string[] = [];
 
   /**
    * Finds the ticket in read results by any one of its keys. If another of its keys was removed, that is

@@ -4,6 +4,7 @@ import { get } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { readAtLeast } from '../../store/read/read-at-least.js';
 import { fastBackoff, isUnavailable, isUnreachable, retry } from '../../store/request/retry.js';
+import { acceptHandOver, maxSuccessors, mayHandOver, successorsIn } from './hand-over.js';
 import type { WaitQueue } from './wait-queue.js';
 import { type Predecessor, PredecessorWatch } from './predecessor-watch.js';
 import type { Blockers, OnBlocked, TicketEntry, Ticket } from './ticket.js';
@@ -19,8 +20,8 @@ const maxTicketsToSort = 64;
  *
  * In each wait queue, this function watches the immediate predecessor. When that ticket is removed, it
  * re-reads the wait queues, because the predecessor may have given up while older tickets remain. Only such a
- * read can admit the ticket, because it is taken at one revision and confirms that the ticket still exists in
- * all its wait queues.
+ * read or a hand-over notice can admit the ticket, because both confirm at one revision that the ticket still
+ * exists in all its wait queues.
  *
  * @throws the same errors as `untilAdmitted`
  */
@@ -31,17 +32,24 @@ export async function untilFirst(ticket: Ticket, signal: Signal, onBlocked: OnBl
   session.options.runtime.probe('ticket.waiting');
   const predecessors = new PredecessorWatch(ticket, signal);
   messages.onForced = (revision) => predecessors.recheck(revision);
+  if (isTakingTurns(ticket)) session.messages.takingTurns++;
   try {
     let changedAt = createRevision;
     const initial = messages.forced ? undefined : aheadAtCreation(ticket, onBlocked);
     if (initial) changedAt = await predecessors.untilGone([initial], createRevision);
     while (true) {
       await untilLoopTurns(ticket, signal);
+      if (session.messages.hasHandOverKey && mayHandOver(ticket) && (await acceptHandOver(ticket))) {
+        predecessors.keepWatches();
+        return 'admitted';
+      }
       const ahead = await checkAhead(ticket, { blocked, atLeast: changedAt, onBlocked }, signal);
       if (!ahead || messages.forced) return await ticket.explainGone(signal);
       ({ blocked } = ahead);
       if (blocked.length === 0) {
-        if (ticket.entries.length === 1 && ahead.ticketCount <= maxTicketsToSort) predecessors.keepWatches();
+        if (ticket.entries.length > 1 || ahead.ticketCount > maxTicketsToSort) return 'admitted';
+        predecessors.keepWatches();
+        ticket.successors = ahead.successors;
         return 'admitted';
       }
       await untilLoopTurns(ticket, signal);
@@ -50,6 +58,7 @@ export async function untilFirst(ticket: Ticket, signal: Signal, onBlocked: OnBl
         : ahead.revision;
     }
   } finally {
+    if (isTakingTurns(ticket)) session.messages.takingTurns--;
     messages.onForced = undefined;
     predecessors.end();
   }
@@ -62,6 +71,11 @@ export async function untilFirst(ticket: Ticket, signal: Signal, onBlocked: OnBl
 function untilLoopTurns({ session }: Ticket, signal: Signal): Promise<void> | undefined {
   const turning = session.options.runtime.untilLoopTurns?.();
   return turning && raceSignal(turning, signal);
+}
+
+/** Checks whether the client waited in the same short wait queue a moment ago. See `readStrategyOf`. */
+function isTakingTurns({ entries: [entry] }: Ticket): boolean {
+  return entry?.ahead !== undefined;
 }
 
 /** Reports the holder and returns the predecessor, if the transaction that created the ticket read them. */
@@ -97,6 +111,8 @@ interface Ahead {
   readonly before: readonly Predecessor[];
   /** The length of the first wait queue that was blocked before this check. */
   readonly ticketCount: number;
+  /** See `Ticket.successors`. */
+  readonly successors: readonly string[];
   /**
    * False if a different wait queue has become the first blocked one, so its holder has yet to be read and
    * reported.
@@ -111,10 +127,11 @@ async function checkAhead(
   signal: Signal,
 ): Promise<Ahead | undefined> {
   const { createRevision, entries, session, request } = ticket;
+  const successorCount = isTakingTurns(ticket) && mayHandOver(ticket) ? maxSuccessors : 0;
   const reads = [
     ...entries.map(({ key }) => get(key, { keysOnly: true })),
     ...blocked.map(({ waitQueue }) => waitQueue.predecessorQuery(createRevision)),
-    ...blocked.slice(0, 1).map(({ waitQueue }) => waitQueue.oldestQuery()),
+    ...blocked.slice(0, 1).map(({ waitQueue }) => waitQueue.oldestQuery(1 + successorCount)),
   ];
   const { revision, results } = await retry(
     session.options.runtime,
@@ -127,7 +144,7 @@ async function checkAhead(
   const before = found.slice(entries.length, -1);
   const [predecessor] = before;
   const [next] = blocked;
-  const oldest = found.at(-1);
+  const [oldest, ...younger] = results.at(-1)?.kvs ?? [];
   const isReported = predecessor !== undefined && oldest !== undefined && next !== undefined;
   if (isReported) onBlocked(blockersOf(predecessor, oldest), next.waitQueue);
   return {
@@ -135,6 +152,7 @@ async function checkAhead(
     blocked: blocked.filter((_, i) => before[i]),
     before: blocked.flatMap(({ waitQueue }, i) => (before[i] ? [predecessorIn(waitQueue, before[i])] : [])),
     ticketCount: results.at(-1)?.count ?? 0,
+    successors: predecessor ? [] : successorsIn(younger),
     isReported,
   };
 }

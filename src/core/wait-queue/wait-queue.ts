@@ -148,8 +148,8 @@ export class WaitQueue {
     return this.delay ? [this.delay.read()] : [];
   }
 
-  oldestQuery(): GetOp {
-    return get(this.#tickets, { limit: 1, sort: ['create', 'ascend'] });
+  oldestQuery(limit = 1): GetOp {
+    return get(this.#tickets, { limit, sort: ['create', 'ascend'] });
   }
 
   /** Returns a read of the `limit` newest tickets, newest first. Its `count` is the number of all tickets. */
