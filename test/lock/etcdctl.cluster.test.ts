@@ -8,6 +8,7 @@ import { get } from '../../src/store/model/operations.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { EtcdctlLock } from '../support/rig/etcdctl-program.js';
 import { figure, guardMs, untilWaiting } from './fixture.js';
+import { expectNoHandOverPast } from './foreign-waiter.js';
 
 let cluster: Cluster;
 let one: Conclave;
@@ -84,6 +85,11 @@ describe('a path shared with etcdctl lock', { timeout: guardMs }, () => {
     await fourth.interrupt();
     await (await fifth).release();
     expect(await one.mutex({ path }).inspect()).toMatchObject({ holder: undefined, waiters: [] });
+  });
+
+  it('is not handed over past a waiting etcdctl', async () => {
+    const path = randomUUID();
+    await expectNoHandOverPast(one, path, { lock: () => lock(path), unlock: (theirs) => theirs.interrupt() });
   });
 
   it('is freed when the lease of a killed etcdctl expires', async () => {

@@ -7,6 +7,7 @@ import { put } from '../../src/store/model/operations.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { GoBuild, type GoProgram } from '../support/rig/go-program.js';
 import { figure, guardMs, untilWaiting } from './fixture.js';
+import { expectNoHandOverPast } from './foreign-waiter.js';
 
 let go: GoBuild;
 let cluster: Cluster;
@@ -115,6 +116,10 @@ describe('a mutex shared with a Go program', { timeout: 2 * guardMs }, () => {
     const tokens = [first.fencingToken, fencingToken, hold.fencingToken, after.fencingToken];
     expect(tokens).toEqual([...tokens].sort((a, b) => (a < b ? -1 : 1)));
     expect(await mutex.inspect()).toMatchObject({ holder: undefined, waiters: [] });
+  });
+
+  it('is not handed over past a Go waiter', async () => {
+    await expectNoHandOverPast(one, path, { lock, unlock: (theirs) => theirs.request('release') });
   });
 
   it('rejects a guarded write from a former Go holder, and accepts one from the next holder', async () => {

@@ -41,16 +41,16 @@ describe('8 processes that take turns on a lock', () => {
     return (sent[8 * (4 + rounds)]! - sent[8 * 4]!) / (8 * rounds);
   }
 
-  it('send 3 requests per hand-over', async () => {
-    expect(await requestsPerHandOver(1)).toBe(3);
+  it('send 2 requests per hand-over, and one check per round', async () => {
+    expect(await requestsPerHandOver(1)).toBeLessThanOrEqual(2.15);
   });
 
-  it('send 2 if each release also creates the ticket of another task', async () => {
-    expect(await requestsPerHandOver(2)).toBe(2);
+  it('send 1 less if each release also creates the ticket of another task', async () => {
+    expect(await requestsPerHandOver(2)).toBeLessThanOrEqual(1.15);
   });
 
   it('send 1 more with a lock delay', async () => {
-    expect(await requestsPerHandOver(1, { lockDelayMs: 60_000 })).toBe(4);
+    expect(await requestsPerHandOver(1, { lockDelayMs: 60_000 })).toBeLessThanOrEqual(3.15);
   });
 });
 

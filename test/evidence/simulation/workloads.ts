@@ -11,6 +11,7 @@ import { flowQueue } from '../workload/flow-queue.js';
 import { forceRelease } from '../workload/force-release.js';
 import { gate } from '../workload/gate.js';
 import { group } from '../workload/group.js';
+import { handOver } from '../workload/hand-over.js';
 import { latch } from '../workload/latch.js';
 import { limitedQueue } from '../workload/limited-queue.js';
 import { managedQueue } from '../workload/managed-queue.js';
@@ -73,6 +74,7 @@ export const workloads: readonly Workload[] = [
   shutdownCallbacks,
   once,
   forceRelease,
+  handOver,
   ...applicationHolders,
   ...applicationBarriers,
 ];

@@ -10,7 +10,7 @@ import type { WorkloadContext, Workload } from './workload.js';
 const names = ['m', 'delayed'] as const;
 type Name = (typeof names)[number];
 const delayMs = 300;
-const optionsOf: Readonly<Record<Name, LockOptions>> = { m: {}, delayed: { lockDelayMs: delayMs } };
+export const optionsOf: Readonly<Record<Name, LockOptions>> = { m: {}, delayed: { lockDelayMs: delayMs } };
 
 /** Counters protected by mutexes. Every read and write is guarded by the hold. */
 // guarantees.md: one-holder
