@@ -276,6 +276,23 @@ describe('a lock delay', () => {
     expect(await tickets(world)).toEqual([]);
     world.engine.noSpace = false;
   });
+
+  it('passes the position to the next local task after a quota error for the marker', async () => {
+    await using world = await World.open();
+    const [client, other] = [await opened(world), await opened(world)];
+    const hold = await mutex(other).acquire();
+    const [first, second] = [outcome(mutex(client).acquire()), mutex(client).acquire()];
+    await world.settle();
+    const position = world.revision;
+    fullAfter(world, isMark);
+
+    await hold.release();
+
+    expect(await world.run(first)).toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
+    await using next = await world.run(second);
+    expect(next.fencingToken).toBe(position);
+    expect(await marker(world)).toBe(next.key);
+  });
 });
 
 describe('a lock delay that no caller waits out', () => {

@@ -2,6 +2,7 @@ import { TracedActivity, type LockFacts } from '../../base/activity.js';
 import { AlreadyHeldError, UnavailableError, WaitTimeoutError } from '../../base/errors.js';
 import { checkOptions, Wait, type WaitOptions } from '../../base/wait.js';
 import { whenAborted } from '../../base/when-aborted.js';
+import { isSpaceExceeded } from '../../store/request/outcome.js';
 import type { ClientContext } from '../context/client-context.js';
 import type { TicketSpec } from '../wait-queue/ticket-spec.js';
 import { untilAdmitted } from '../wait-queue/admission.js';
@@ -296,7 +297,8 @@ export class Acquirer {
       holding = slot.granted();
       return hold;
     } catch (error) {
-      this.#abandon(ticket.session, leftoverTicket(Promise.resolve(ticket), wait), slot);
+      const left = Promise.resolve(ticket); // still usable if there was only no space for the lock-delay marker
+      this.#abandon(ticket.session, isSpaceExceeded(error) ? left : leftoverTicket(left, wait), slot);
       throw error;
     }
   }

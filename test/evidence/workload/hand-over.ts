@@ -16,8 +16,7 @@ export const handOver: Workload = {
   sometimes: ['hand-over.accepted', 'ticket.requeued', 'lost', 'acquire: WAIT_TIMEOUT'],
 
   async runRound(context) {
-    // Over quota, a task that cannot write the delay marker removes its ticket, which I11 forbids if it is shared.
-    const length = nameOf(context) === 'm' && context.random.next() < 0.2 ? 2 : 1;
+    const length = context.random.next() < 0.2 ? 2 : 1;
     const tasks = Array.from({ length }, () => takeTurns(context));
     for (const end of await Promise.allSettled(tasks)) if (end.status === 'rejected') throw end.reason;
   },
