@@ -20,8 +20,8 @@ const maxQuietEvents = 400;
 export class ClaimWatch {
   readonly #loop: TaskLoop;
   readonly #onCandidate: (id: string) => void;
-  /** The number of events since the last scan. */
-  #events = 0;
+  /** The number of events of each watch since the last scan. */
+  #events = { jobs: 0, sessions: 0 };
   #cancel: (() => void) | undefined;
 
   constructor(loop: TaskLoop, onCandidate: (id: string) => void) {
@@ -40,12 +40,12 @@ export class ClaimWatch {
     this.#loop.resyncWithin(kvs.length > 0 ? intervals.everyMs : intervals.whileEmptyMs);
     // A quiet queue keeps its watch, because a new watch on an idle stream would need a new login.
     const keepsWatch = this.#cancel !== undefined && !this.#isBusy;
-    this.#events = 0;
+    this.#events = { jobs: 0, sessions: 0 };
     if (!keepsWatch) this.#watchJobs(header.revision + 1n);
   }
 
   get #isBusy(): boolean {
-    return this.#events > maxQuietEvents;
+    return this.#events.jobs > maxQuietEvents;
   }
 
   #watchJobs(startRevision: bigint): void {
@@ -54,9 +54,10 @@ export class ClaimWatch {
       this.#report(keysOf(events, 'delete'), 'claim');
       this.#report(keysOf(events, 'put'), 'running');
       this.#loop.resyncWithin(intervals.everyMs);
-      this.#events += events.length;
+      this.#events.jobs += events.length;
       // Catching up first covers all sessions that ended together, which would otherwise take a switch each.
-      if (this.#isBusy && isCaughtUp) this.#watchSessions(revision + 1n);
+      if (this.#isBusy && isCaughtUp && this.#events.jobs > this.#events.sessions)
+        this.#watchSessions(revision + 1n);
     });
   }
 
@@ -66,6 +67,8 @@ export class ClaimWatch {
       type === 'delete' || toText(kv.key).includes(messageKey('', 'forced', ''), sessions.length);
     this.#switchTo(sessions, { startRevision }, (events, revision) => {
       if (events.some(mayDeleteClaims)) this.#watchJobs(revision);
+      // Hand-over notices can far outnumber the jobs. Doubling keeps the number of switches logarithmic.
+      else if (++this.#events.sessions > 2 * this.#events.jobs) this.#watchJobs(revision);
     });
   }
 

@@ -2,6 +2,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { type Conclave, type Delivery, type Queue, toText } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { withStandardSignals } from '../../evidence/simulation/released.js';
+import { takeTurns } from '../../lock/take-turns.js';
 import { releasesSince } from '../../project/released/released.js';
 
 const active = 'conclave/queue/q/active/';
@@ -134,6 +135,25 @@ describe('on a busy queue', () => {
 
     await queue.forceRelease(job.id);
 
+    await expectReady(world, queue, 1);
+  });
+
+  it('maintenance stops receiving the hand-over notices of a busier mutex, and still recovers jobs', async () => {
+    await using world = await World.open({ trace: false });
+    const { queue, watches } = await start(world);
+    const { worker } = await claim(world, queue);
+    const clients = await Promise.all(Array.from({ length: 8 }, () => world.client()));
+    await world.run(takeTurns(clients, 'm'));
+    await runJobs(queue);
+    await world.advance(200);
+    await world.run(takeTurns(clients, 'm', 130));
+    await world.advance(200);
+    watches.events = 0;
+
+    await world.run(takeTurns(clients, 'm', 10));
+
+    expect(watches.events).toBe(0);
+    await world.expireSession(worker);
     await expectReady(world, queue, 1);
   });
 
