@@ -17,8 +17,8 @@ export interface Regrouped {
  */
 export function depthOf({ if: compares, then, else: otherwise }: TxnOp): number {
   let below = 0;
-  for (const branch of [then, otherwise])
-    for (const op of branch) if (op.kind === 'txn') below = Math.max(below, depthOf(op));
+  for (const op of then) if (op.kind === 'txn') below = Math.max(below, depthOf(op));
+  for (const op of otherwise) if (op.kind === 'txn') below = Math.max(below, depthOf(op));
   return Math.max(compares.length, then.length, otherwise.length) + below;
 }
 
