@@ -188,7 +188,7 @@ export class Wait {
    */
   abortOn(signal: Signal): void {
     const unsubscribe = whenAborted(signal, () => this.ended.abort(signal.reason));
-    this.#unsubscribers = this.#unsubscribers.concat(unsubscribe); // unlike `push`, allocates no spare capacity, which matters with thousands of waiters
+    this.#unsubscribers = this.#unsubscribers.toSpliced(0, 0, unsubscribe); // unlike `push`, allocates no spare capacity, which matters with thousands of waiters
   }
 
   /** Cancels the timer and unsubscribes from all signals. Idempotent. */

@@ -18,3 +18,13 @@ it('a chain of nested callbacks does not retain the contexts that have finished'
 
   expect(calls).toBe(1);
 });
+
+it('contexts are independent of each other', () => {
+  const [a, b] = [new CallbackContext<string>(), new CallbackContext<string>()];
+  const read = (): unknown => [a.around(), b.around()];
+  const inB = (work: () => unknown): unknown => b.run(() => 'b', work);
+  const inA = (work: () => unknown): unknown => a.run(() => 'a', work);
+
+  expect(inA(() => inB(read))).toEqual([['a'], ['b']]);
+  expect(inA(() => inB(() => a.exit(read)))).toEqual([[], ['b']]);
+});

@@ -32,7 +32,7 @@ export class Receipts {
   async with<R extends Settled>(use: (receipt: Receipt) => Promise<R | typeof staleSlot>): Promise<R> {
     const slot = this.#idle.pop() ?? { key: `${this.#prefix}${++this.#slots}`, modRevision: 0n };
     try {
-      const result = await use({ ...slot, value: String(++this.#operations) });
+      const result = await use({ value: String(++this.#operations), ...slot });
       if (result !== staleSlot) {
         this.#idle.push(result.isDone ? { ...slot, modRevision: result.revision } : slot);
         return result;

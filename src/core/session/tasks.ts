@@ -1,5 +1,6 @@
 import { CallbackContext } from '../../base/callback-context.js';
 import { Cancellation } from '../../base/cancellation.js';
+import { LinkedList } from '../../base/linked-list.js';
 import type { Runtime } from '../../base/runtime.js';
 import { settledWithin } from '../../base/wait.js';
 import { weakMemo } from '../../base/weak-memo.js';
@@ -46,7 +47,7 @@ export function detachCallback(running: Promise<unknown>): void {
 export class Tasks {
   /** Aborts when `close` stops waiting for callbacks. */
   readonly waitEnded: Cancellation = new Cancellation();
-  readonly #running = new Set<Task>();
+  readonly #running = new LinkedList<Task>();
   readonly #children: () => readonly Tasks[];
   /**
    * Aborts when the task calls `close` on this client or an ancestor. The task may be awaiting that call, so
@@ -65,10 +66,7 @@ export class Tasks {
     const ended = new Cancellation();
     const task: Task = { title, client: this, ended, returned: ended };
     const work = this.#start(task, start);
-    const onEnd = (): void => {
-      this.#running.delete(task);
-      ended.abort(undefined);
-    };
+    const onEnd = (): void => ended.abort(undefined);
     work.then(onEnd, onEnd);
     return work;
   }
@@ -76,18 +74,18 @@ export class Tasks {
   /** Calls a user's listener as a task. It runs under no hold, so calling `close` ends the task too. */
   runListener(listener: () => unknown, title: string, ended: Cancellation): unknown {
     const task: Task = { title, client: this, ended, returned: ended, isListener: true };
-    ended.whenAborted(() => this.#running.delete(task));
     return this.#start(task, listener);
   }
 
   #start<T>(task: Task, start: () => T): T {
-    this.#running.add(task);
+    const link = this.#running.add(task);
+    task.ended.whenAborted(() => this.#running.remove(link));
     return tasksInContext.run(() => (task.returned.aborted ? undefined : task), start);
   }
 
   /** Returns the running tasks, without those of the children. */
   own(): Task[] {
-    return [...this.#running];
+    return this.#running.links().map(({ value }) => value);
   }
 
   /** Resolves when the task has ended or is itself waiting for `close`. */

@@ -65,8 +65,8 @@ export class Splitter {
   #lengthIn(prefix: Uint8Array): number {
     if (prefix[0] !== 0)
       throw new MalformedMessage('received a compressed message, but compression was not negotiated');
-    const [, a = 0, b = 0, c = 0, d = 0] = prefix;
-    const length = ((a * 256 + b) * 256 + c) * 256 + d;
+    let length = 0;
+    for (let at = 1; at < framePrefixBytes; at++) length = length * 256 + (prefix[at] ?? 0);
     if (length > this.#maxBytes) throw new TransportError('resource-exhausted', this.#tooLong(length));
     return length;
   }
