@@ -191,7 +191,7 @@ describe('the cost of queue operations', () => {
     expect(one.requests).toBeLessThanOrEqual(7);
   });
 
-  it('a job takes four round trips from enqueue to ack, or seven in a group', async () => {
+  it('a job takes four round trips from enqueue to ack, also in an idle group', async () => {
     await using world = await World.open({ trace: false });
     const client = await ready(world);
     const queue = client.queue('q');
@@ -203,7 +203,7 @@ describe('the cost of queue operations', () => {
     await roundTrip({ group: 'g' }); // creates the floor of the group
 
     expect(await cost(world, client, () => roundTrip({}))).toMatchObject({ requests: 4 });
-    expect((await cost(world, client, () => roundTrip({ group: 'g' }))).requests).toBeLessThanOrEqual(7);
+    expect(await cost(world, client, () => roundTrip({ group: 'g' }))).toMatchObject({ requests: 4 });
   });
 
   it('concurrent enqueues into one group cost little more than without a group', async () => {

@@ -83,9 +83,9 @@ export class GroupFill {
         : 'conflict';
 
     const batch = admitted.slice(0, batchSize);
-    const move = combineMoves([this.#admit(group, batch), this.#updateRate(group, batch)]);
+    const floors = batch.length > 0 ? { if: [], then: this.#request.search.floorMoves().map(txn) } : noMove;
+    const move = combineMoves([this.#admit(group, batch), this.#updateRate(group, batch), floors]);
     if (move.then.length > 0 && !(await this.#commit(move))) return 'conflict';
-    if (batch.length > 0) void this.#request.search.moveFloors();
     // Since the read, another process may have freed a slot or added a job, and found no token yet.
     if (returnsTokens(group) && freeTokens(group) > batch.length) return 'again';
     if (batch.length === 0) return (await this.#adoptWorkersConcurrency(group)) ? 'again' : 'done';

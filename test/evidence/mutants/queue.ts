@@ -483,6 +483,20 @@ export const queueMutants: readonly Mutant[] = [
     test: 'queue-15',
   },
   {
+    name: 'queue: the job of an idle group overtakes ready jobs if its producer has a stale revision',
+    file: 'src/queue/model/floors.ts',
+    find: ', ...readyLanes',
+    replace: '',
+    test: 'idle-group-order',
+  },
+  {
+    name: 'queue: a settlement skips the fill of a group that has waiting jobs',
+    file: 'src/queue/worker/settle.ts',
+    find: 'counts.length > 0 && isEmpty',
+    replace: 'counts.length > 0',
+    test: 'idle-group-arrival',
+  },
+  {
     name: 'queue: jobs that are enqueued together are delivered in reverse order',
     file: 'src/queue/model/lane.ts',
     find: 'index.toString(16)',
