@@ -1,7 +1,7 @@
 import { toText } from '../../base/bytes.js';
 import { compare, get, prefix, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
-import { readInBatches } from '../../store/read/read-together.js';
+import { readInBatches, readTogether } from '../../store/read/read-together.js';
 import { maxBatchOps } from '../../store/request/txn-limit.js';
 import {
   type GroupLimitState,
@@ -27,7 +27,7 @@ import type { QueueContext } from '../model/context.js';
 import { readFloors } from '../model/floors.js';
 import { ifReadable } from '../model/if-readable.js';
 import type { WaitingLocation } from '../model/location.js';
-import { Search, type WaitingJob } from '../model/search.js';
+import { maxGroupFloorLag, Search, type WaitingJob } from '../model/search.js';
 import { transition } from '../model/transition.js';
 import { optionsOfWorkers } from './options-of-workers.js';
 
@@ -83,8 +83,12 @@ export class GroupFill {
         : 'conflict';
 
     const batch = admitted.slice(0, batchSize);
-    const floors = batch.length > 0 ? { if: [], then: this.#request.search.floorMoves().map(txn) } : noMove;
-    const move = combineMoves([this.#admit(group, batch), this.#updateRate(group, batch), floors]);
+    const floors = batch.length > 0 ? this.#request.search.floorMoves(maxGroupFloorLag) : [];
+    const move = combineMoves([
+      this.#admit(group, batch),
+      this.#updateRate(group, batch),
+      { if: [], then: floors.map(txn) },
+    ]);
     if (move.then.length > 0 && !(await this.#commit(move))) return 'conflict';
     // Since the read, another process may have freed a slot or added a job, and found no token yet.
     if (returnsTokens(group) && freeTokens(group) > batch.length) return 'again';
@@ -93,14 +97,19 @@ export class GroupFill {
   }
 
   async #read(count: number): Promise<GroupSnapshot> {
-    const { layout } = this.#context;
+    const { client, layout } = this.#context;
     const { group, isWorker, recheck, search, signal } = this.#request;
-    const reads = [get(prefix(layout.slotsOf(group))), get(prefix(layout.limitsOf(group)))];
-    const { revision, jobs: waiting, others } = await search.first(count, signal, reads);
-    const slots = slotsIn(others[0]?.kvs ?? []);
-    const state = groupLimitStateIn(layout, others[1]?.kvs ?? []);
+    const also = [get(prefix(layout.slotsOf(group))), get(prefix(layout.limitsOf(group)))];
+    const { reads, finish } = search.prepare(count, also);
+    const reading = await readTogether(client.store, reads, { signal });
+    const [floors = [], slotKeys = [], limitKeys = []] = reading.results.map(({ kvs }) => kvs);
+    const slots = slotsIn(slotKeys);
+    const state = groupLimitStateIn(layout, limitKeys);
     const { keeper } = QueueLimits.of(this.#context);
     const limits = this.#limitsOf(state, keeper);
+    // A waiting job can change nothing in a full group, unless it has a higher priority than a ready job.
+    const isFull = !recheck && floors.length === 1 && slots.size >= limits.concurrency;
+    const { revision, jobs: waiting } = await finish(reading, signal, isFull ? 0 : count);
     const starts = keeper ? this.#unexpiredStarts(state, keeper) : state.starts;
     const snapshot = { name: group, revision, waiting, ready: [], slots, state, limits, starts, keeper };
     if (!recheck && !needsReadyJobs(snapshot, search.lowestPriority)) return snapshot;
@@ -209,9 +218,9 @@ export class GroupFill {
   }
 
   /** @returns whether the group is full only by this process's default, and its workers have a higher one */
-  async #adoptWorkersConcurrency({ waiting, slots, state, limits }: GroupSnapshot): Promise<boolean> {
+  async #adoptWorkersConcurrency({ slots, state, limits }: GroupSnapshot): Promise<boolean> {
     const { isWorker, signal } = this.#request;
-    if (isWorker || waiting.length === 0 || slots.size < limits.concurrency) return false;
+    if (isWorker || slots.size < limits.concurrency) return false;
     if (state.pause || state.overrides.concurrency !== undefined) return false;
     const holders = [...slots.values()].slice(0, maxBatchOps / 2).map(({ id }) => id); // one request
     const ofWorkers = (await optionsOfWorkers(this.#context, holders, signal))?.groupConcurrency ?? 0;

@@ -40,7 +40,7 @@ it('a job that arrives while the ack is in flight gets the slot in one write #id
   const queue = (await world.client()).queue('q');
   await queue.enqueue('a', { group: 'ann' });
   const delivery = await worker.queue('q').receive();
-  for (let i = 0; i < 5; i++) await queue.enqueue('makes the floor lag', { delayMs: 60_000 });
+  for (let i = 0; i < 40; i++) await queue.enqueue('makes the floor lag', { delayMs: 60_000 });
   await world.settle();
   world.latency(worker, { requestMs: 10 });
 
@@ -53,4 +53,34 @@ it('a job that arrives while the ack is in flight gets the slot in one write #id
 
   expect(await queue.inspect()).toMatchObject({ ready: 1, grouped: 0 });
   expect(world.revision - revision).toBe(1n);
+});
+
+it('a producer does not search the lane of a full group', async () => {
+  await using world = await World.open();
+  const client = await world.client();
+  await client.queue('q').enqueue('a', { group: 'ann' });
+  const before = world.calls(client).length;
+
+  await client.queue('q').enqueue('b', { group: 'ann' });
+  await world.settle();
+
+  expect(world.calls(client).length - before).toBe(3); // the enqueue, the slots, and the options of the workers
+});
+
+it('the fills of a busy group do not starve a distant producer', async () => {
+  await using world = await World.open({ trace: false });
+  const [near, distant] = [(await world.client()).queue('q'), await world.client()];
+  await distant.queue('q').enqueue('first', { group: 'ann' });
+  world.latency(distant, { requestMs: 25, replyMs: 25 });
+  let enqueueing: Promise<unknown> | undefined;
+
+  for (let ms = 0; ms < 500; ms += 10) {
+    if (ms === 100) enqueueing = distant.queue('q').enqueue('distant', { group: 'ann', id: 'distant' });
+    await near.enqueue('near', { group: 'ann' });
+    await (await world.run(near.receive())).ack();
+    await world.advance(10);
+  }
+
+  expect(await near.get('distant')).toMatchObject({ state: 'completed' });
+  await enqueueing;
 });
