@@ -1,4 +1,5 @@
 import { toText } from '../../base/bytes.js';
+import type { Signal } from '../../base/cancellation.js';
 import { isConclaveError, OutcomeUnknownError } from '../../base/errors.js';
 import { raceSignal, withGrace } from '../../base/wait.js';
 import { compare, type Compare, get, type Op, put, remove } from '../../store/model/operations.js';
@@ -59,7 +60,7 @@ export type ExactlyOnceResult =
 export async function commitExactlyOnce(
   session: Session,
   request: ExactlyOnceRequest,
-  signal: AbortSignal,
+  signal: Signal,
 ): Promise<ExactlyOnceResult> {
   return session.receipts.with<ExactlyOnceResult>((receipt) => {
     const currentParts = (): ExactlyOnceParts => {
@@ -87,7 +88,7 @@ export async function commitExactlyOnce(
 export function commitExactlyOnceAcrossSessions(
   client: ClientContext,
   request: ExactlyOnceRequest,
-  signal: AbortSignal,
+  signal: Signal,
 ): Promise<ExactlyOnceResult> {
   return client.track(commitAcrossSessions(client, request, signal));
 }
@@ -95,7 +96,7 @@ export function commitExactlyOnceAcrossSessions(
 async function commitAcrossSessions(
   client: ClientContext,
   request: ExactlyOnceRequest,
-  signal: AbortSignal,
+  signal: Signal,
 ): Promise<ExactlyOnceResult> {
   for (;;) {
     const session = await raceSignal(client.session(), signal);
@@ -114,7 +115,7 @@ async function attempt(
   session: Session,
   parts: ExactlyOnceParts,
   receipt: Receipt,
-  signal: AbortSignal,
+  signal: Signal,
 ): Promise<ExactlyOnceResult | typeof staleSlot> {
   const { runtime } = session.options;
   signal.throwIfAborted();

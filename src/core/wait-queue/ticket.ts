@@ -187,8 +187,8 @@ export class Ticket {
   }
 
   /**
-   * Returns the operation that deletes a release request for this ticket. Every transaction that removes the
-   * ticket includes this operation, and no new release request can be written once the ticket is gone.
+   * Returns the operation that deletes a release request for this ticket. A transaction that removes the
+   * ticket includes it, unless its comparisons rule out a request. None can be written once the ticket is gone.
    */
   removeRequest(): RemoveOp {
     return remove(this.messageKey('ask'));
