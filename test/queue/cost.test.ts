@@ -4,7 +4,7 @@ import { QueueLayout } from '../../src/queue/model/keys.js';
 import { Search } from '../../src/queue/model/search.js';
 import { depthOf } from '../../src/store/request/nesting.js';
 import { World } from '../../src/testing/index.js';
-import { isClaim } from './requests.js';
+import { isClaim, isSettlement } from './requests.js';
 
 /** Counts the requests that `work` makes, the commits among them and the keys that etcd scans. */
 async function cost(
@@ -204,6 +204,18 @@ describe('the cost of queue operations', () => {
 
     expect(await cost(world, client, () => roundTrip({}))).toMatchObject({ requests: 4 });
     expect(await cost(world, client, () => roundTrip({ group: 'g' }))).toMatchObject({ requests: 4 });
+  });
+
+  it('an ack sends three deletes, and two reads in case it fails', async () => {
+    await using world = await World.open({ trace: false });
+    const client = await ready(world);
+    await client.queue('q').enqueue('x');
+
+    await (await client.queue('q').receive()).ack();
+
+    const ack = world.calls(client).findLast((call) => call.method === 'txn' && isSettlement(call.request));
+    expect(ack).toHaveProperty('request.then.length', 3);
+    expect(ack).toHaveProperty('request.else.length', 2);
   });
 
   it('concurrent enqueues into one group cost little more than without a group', async () => {

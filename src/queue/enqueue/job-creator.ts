@@ -1,3 +1,4 @@
+import type { Signal } from '../../base/cancellation.js';
 import { isConclaveError, OutcomeUnknownError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
 import type { Wait } from '../../base/wait.js';
@@ -85,13 +86,12 @@ export class JobCreator {
   async #create(requests: readonly CreateRequest[], wait: Wait): Promise<readonly CreateRequest[]> {
     const { client, layout } = this.#context;
     const { runtime, store } = client;
-    const { signal } = wait;
     const bodies = jobsOf(requests).map(({ body }) => body);
     const lanes = lanesOf(layout, bodies);
     const reads = [...floorReads(lanes), ...(this.#limit?.readsFor(jobsOf(requests)) ?? [])];
     const source = this.#limit ? 'read' : this.#contention.next();
     let seen: Reading | undefined =
-      source === 'read' ? await readTogether(store, reads, { signal }) : undefined;
+      source === 'read' ? await readTogether(store, reads, { signal: wait.signal }) : undefined;
     let admitted = requests;
     for (let attempt = 1; ; attempt++) {
       admitted = rejectWithdrawn(admitted);
@@ -107,7 +107,7 @@ export class JobCreator {
         mayUseWitness: !seen && source === 'witness',
         mayBeFlat: attempt <= flatAttempts,
       };
-      const result = await this.#commit(admitted, draft, signal);
+      const result = await this.#commit(admitted, draft, wait.ended);
       if (result === 'rejected') return admitted;
       if (result === 'withdrawn') continue;
       if (!seen) this.#recordContention(draft, lanes.length, result);
@@ -117,8 +117,8 @@ export class JobCreator {
       if (attempt === 1) continue;
       enqueueBacklog(client).advance(); // contention fails only this transaction
       wait.waitReason = keptConflicting;
-      await sleep(runtime, backoffMs(runtime, attempt, conflictBackoff), { signal });
-      seen = await readTogether(store, reads, { signal });
+      await sleep(runtime, backoffMs(runtime, attempt, conflictBackoff), { signal: wait.ended });
+      seen = await readTogether(store, reads, { signal: wait.signal });
     }
   }
 
@@ -131,7 +131,7 @@ export class JobCreator {
   async #commit(
     requests: readonly CreateRequest[],
     draft: Draft,
-    signal: AbortSignal,
+    signal: Signal,
   ): Promise<ExactlyOnceResult | 'withdrawn' | 'rejected'> {
     const { client } = this.#context;
     let plan: EnqueuePlan | undefined;
