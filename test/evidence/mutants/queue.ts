@@ -648,8 +648,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a duplicate of a claim takes a spare',
     file: 'src/queue/worker/claim-plan.ts',
-    find: "compare.createRevision(readClaim.range, '=', 0n)",
-    replace: "compare.createRevision(readClaim.range, '>', -1n)",
+    find: "compare.modRevision(receipt.key, '=', receipt.modRevision)",
+    replace: "compare.modRevision(receipt.key, '>', -1n)",
     test: 'claim-spare-duplicate',
   },
   {
@@ -662,8 +662,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a claim with an unknown outcome is treated as not applied',
     file: 'src/queue/worker/claim.ts',
-    find: 'return readClaims(request, candidates);',
-    replace: 'return [];',
+    find: 'return readClaims(request, candidates, receipt);',
+    replace: 'return readClaims(request, [], receipt);',
     simulation: { workload: 'queue', size: 'full', rule: 'liveness' },
   },
   {
@@ -696,9 +696,9 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue: the permit of a running job stays on the role lease',
-    file: 'src/queue/worker/claim.ts',
-    find: '...request.ops, ',
-    replace: '',
+    file: 'src/queue/worker/claim-plan.ts',
+    find: '...terms.ops, ...terms.ahead',
+    replace: '...terms.ahead',
     test: 'permit-moved',
   },
   {
