@@ -4,7 +4,7 @@ import { QueueLayout } from '../../src/queue/model/keys.js';
 import { Search } from '../../src/queue/model/search.js';
 import { depthOf } from '../../src/store/request/nesting.js';
 import { World } from '../../src/testing/index.js';
-import { isClaim, isSettlement } from './requests.js';
+import { candidatesIn, isClaim, isSettlement } from './requests.js';
 
 /** Counts the requests that `work` makes, the commits among them and the keys that etcd scans. */
 async function cost(
@@ -153,7 +153,7 @@ describe('the cost of queue operations', () => {
 
     const requests = clients.flatMap((client) => world.calls(client));
     const deepest = Math.max(...requests.map((call) => (call.method === 'txn' ? depthOf(call.request) : 0)));
-    expect(deepest).toBeGreaterThanOrEqual(120);
+    expect(requests.map((call) => call.method === 'txn' && candidatesIn(call.request))).toContain(16 + 24);
     expect(deepest).toBeLessThanOrEqual(128);
   });
 

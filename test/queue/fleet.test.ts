@@ -19,6 +19,7 @@ it('a backlog keeps the slots of near and far workers in use', async () => {
   expect(figures.faults).toBe(0);
   expect(figures.percentOfIdeal).toBeGreaterThanOrEqual(92);
   expect(figures.requests).toBeLessThanOrEqual(2.7);
+  expect(figures.kB).toBeLessThanOrEqual(6.5);
 });
 
 it('a burst is spread over near and far workers', async () => {
@@ -41,6 +42,7 @@ it('too many workers for their etcd do not reduce the throughput', async () => {
 
   expect(figures.faults).toBe(0);
   expect(figures.perSecond).toBeGreaterThanOrEqual(450);
+  expect(figures.kB).toBeLessThanOrEqual(18);
 });
 
 it('throttled and paused tenants do not delay the others, and their jobs cost no more than twice as much', async () => {

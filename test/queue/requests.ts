@@ -28,6 +28,9 @@ const isWrite = ({ then }: Txn): boolean => flat(then).some(({ kind }) => kind !
 export const isRead = (request: Txn): boolean => !isWrite(request);
 export const isEnqueue = (request: Txn): boolean => puts(request, '/job/');
 export const isClaim = (request: Txn): boolean => puts(request, '/active/');
+/** Returns the number of jobs that a claim names, including its spares. */
+export const candidatesIn = ({ then }: Txn): number =>
+  keysOf('remove', then).filter((key) => key.includes('/ready/')).length;
 /** Matches the settlement of a delivery, whatever its outcome. */
 export const isSettlement = (request: Txn): boolean => removes(request, '/active/') && hasToken(request);
 export const isReclaim = (request: Txn): boolean => removes(request, '/active/') && !hasToken(request);

@@ -653,6 +653,20 @@ export const queueMutants: readonly Mutant[] = [
     test: 'claim-spare-duplicate',
   },
   {
+    name: 'queue: a contended claim forgets the job that its duplicate took',
+    file: 'src/queue/worker/claim-plan.ts',
+    find: 'isDuplicate: () => true',
+    replace: 'isDuplicate: () => false',
+    test: 'claim-overtaken',
+  },
+  {
+    name: 'queue: a contended claim ignores the conditions of the queue',
+    file: 'src/queue/worker/claim-plan.ts',
+    find: 'if: terms.if,',
+    replace: 'if: [],',
+    test: 'claim-contended-pause',
+  },
+  {
     name: 'queue: a claim takes its spares although earlier jobs are ready',
     file: 'src/queue/worker/claim-plan.ts',
     find: 'if: [isGone]',

@@ -1,0 +1,155 @@
+import { expect, it } from 'vitest';
+import { type Compare, type Conclave, type Op, prefix, type Queue } from '../../../src/index.js';
+import { type RequestTo, World } from '../../../src/testing/index.js';
+import { isClaim } from '../requests.js';
+
+const receipts = prefix('conclave/did/');
+
+interface Contended {
+  readonly client: Conclave;
+  readonly queue: Queue;
+  /** Returns the claims that the client has sent. */
+  readonly claims: () => readonly RequestTo<'txn'>[];
+  /** Lets the client receive a job, and returns the number of jobs that are then claimed. */
+  readonly receive: () => Promise<number>;
+}
+
+/** Returns a client that has lost several claims in a row, and a backlog. */
+async function contended(
+  world: World,
+  { name = 'q', id = 'job', holder = 'worker', losses = 1 } = {},
+): Promise<Contended> {
+  const client = await world.client({ holder });
+  const [queue, other] = [client.queue(name), (await world.client()).queue(name)];
+  await other.enqueueAll(
+    Array.from({ length: 25 * losses + 30 }, (_, value) => ({ id: `${id}${value}`, value })),
+  );
+  const delayClaim = (): void =>
+    void world.delayRequest(client, { method: 'txn', where: isClaim, ms: 100, isSilent: true });
+  delayClaim();
+  const receiving = queue.receive();
+  await world.advance(50);
+  for (let i = 1; i <= losses; i++) {
+    await Promise.all(Array.from({ length: 25 }, async () => (await other.receive()).ack()));
+    if (i < losses) delayClaim();
+    await world.advance(100);
+  }
+  await (await world.run(receiving)).ack();
+  return {
+    client,
+    queue,
+    claims: () =>
+      world
+        .calls(client)
+        .flatMap((call) => (call.method === 'txn' && isClaim(call.request) ? [call.request] : [])),
+    receive: async () => {
+      await world.run(queue.receive());
+      return (await other.inspect()).running.length;
+    },
+  };
+}
+
+/** Counts the keys and values of all branches. */
+function bytesOf(part: Op | Compare): number {
+  if ('range' in part) return part.range.key.length + (part.range.end?.length ?? 0);
+  if (part.kind === 'put') return part.key.length + part.value.length;
+  return [...part.if, ...part.then, ...part.else].reduce((bytes, each) => bytes + bytesOf(each), 0);
+}
+
+const long = 'x'.repeat(500);
+
+it.each([
+  ['short names', {}, 16_000],
+  ['a long queue name', { name: long }, 30_000],
+  ['long ids', { id: long }, 25_000],
+  ['a long holder', { holder: long }, 23_000],
+  ['long names of all kinds', { name: long, id: long, holder: long }, 30_000],
+])('the largest contended claim is bounded with %s', async (_, names, maxBytes) => {
+  await using world = await World.open({ trace: false });
+
+  const { claims } = await contended(world, { ...names, losses: 5 });
+
+  const largest = Math.max(...claims().map(bytesOf));
+  expect(largest).toBeLessThanOrEqual(maxBytes);
+  expect(largest).toBeGreaterThan(maxBytes / 2);
+});
+
+it('a duplicate of a contended claim takes no spare after its job was settled', async () => {
+  await using world = await World.open();
+  const { claims } = await contended(world);
+  const { revision } = world;
+
+  world.engine.execute('txn', claims().at(-1)!);
+
+  expect(world.revision).toBe(revision);
+});
+
+it('a contended claim that its duplicate has overtaken delivers the job of the duplicate #claim-overtaken', async () => {
+  await using world = await World.open();
+  const { client, queue, claims, receive } = await contended(world);
+  world.delayRequest(client, { method: 'txn', where: isClaim, ms: 100, isSilent: true });
+  const receiving = queue.receive();
+  await world.advance(50);
+
+  world.engine.execute('txn', claims().at(-1)!);
+
+  await (await world.run(receiving)).ack();
+  expect(await receive()).toBe(1);
+});
+
+it('a contended claim does not take a job from a paused queue #claim-contended-pause', async () => {
+  await using world = await World.open();
+  const { client, queue } = await contended(world);
+  world.delayRequest(client, { method: 'txn', where: isClaim, ms: 100, isSilent: true });
+  const receiving = queue.receive({ timeoutMs: 500 });
+  await world.advance(50);
+
+  await (await world.client()).queue('q').pause();
+
+  await expect(world.run(receiving)).rejects.toMatchObject({ code: 'WAIT_TIMEOUT' });
+});
+
+it('contended claims continue after an operator has deleted their receipt', async () => {
+  await using world = await World.open();
+  const { receive } = await contended(world);
+
+  await world.store.remove(receipts);
+
+  expect([await receive(), await receive()]).toEqual([1, 2]);
+  expect((await world.store.get(receipts)).kvs).toHaveLength(1);
+});
+
+it('claims become small again when the contention has ended', async () => {
+  await using world = await World.open();
+  const { queue, claims } = await contended(world, { losses: 5 });
+
+  for (let i = 0; i < 20; i++) await (await queue.receive()).ack();
+
+  expect(bytesOf(claims().at(-1)!)).toBeLessThanOrEqual(1_500);
+});
+
+it('contended claims with permits and ten priorities fit a limit of 32 operations', async () => {
+  await using world = await World.open({ trace: false });
+  world.engine.maxTxnOps = 32;
+  const clients = await Promise.all(Array.from({ length: 5 }, () => world.client()));
+  let left = 150;
+  for (let i = 0; i < left; i++) await clients[0]!.queue('q').enqueue(i, { priority: i < 10 ? i : 0 });
+  const stop = new AbortController();
+  const errors: unknown[] = [];
+  const options = {
+    concurrency: 4,
+    signal: stop.signal,
+    onError: (error: unknown) => void errors.push(error),
+  };
+  const handler = (): void => {
+    if (--left === 0) stop.abort();
+  };
+
+  const workers = clients.map((client, i) => {
+    world.latency(client, { requestMs: 1 + i / 2, replyMs: 1 + i / 2 });
+    return client.queue('q', { maxRunning: 20 }).work(handler, options);
+  });
+  await world.run(Promise.all(workers));
+
+  expect(errors).toEqual([]);
+});
