@@ -3,13 +3,14 @@ import type { Timer } from '../../../base/runtime.js';
 import { raceSignal } from '../../../base/wait.js';
 import { contentOf } from '../../../core/wait-queue/ticket-value.js';
 import type { Ticket } from '../../../core/wait-queue/ticket.js';
-import type { KeyValue } from '../../../store/model/results.js';
-import { type PositionChange, PositionWatch } from './position-watch.js';
-import { type IdleContext, isAsleep, maxNeighbors, type IdlePosition, readPosition } from './position.js';
+import type { PositionChange, PositionWatch } from './position-watch.js';
+import { type IdleContext, maxNeighbors, type IdlePosition, readPosition } from './position.js';
 import { wakeAll } from './wake-up.js';
 
 /** The number of workers at the back that check for stalls. They were alive most recently. */
 const backups = 5;
+/** Up to this many idle workers are all backups. Two events per job cost them less than changing their role. */
+const maxAllBackups = 11;
 /** How long the first job or the wait queue may stand still before the workers ahead count as stalled. */
 const minStallMs = 250;
 /** A slow etcd must not look like a stall, because waking all workers would slow it down further. */
@@ -40,34 +41,39 @@ export class IdleWait {
   #notify: () => void = () => {};
 
   /** @param onFailure called if a watch fails, after a compaction for example */
-  constructor(context: IdleContext, ticket: Ticket, onFailure: (error: unknown) => void) {
+  constructor(
+    context: IdleContext & { readonly watch: PositionWatch },
+    ticket: Ticket,
+    onFailure: (error: unknown) => void,
+  ) {
     this.#context = context;
     this.#ticket = ticket;
+    this.#watch = context.watch;
     const changed = (change: PositionChange): void => {
       this.#changes.push(change);
       this.#notify();
     };
-    this.#watch = new PositionWatch(context, ticket, { changed, ended: onFailure });
+    this.#watch.resume(ticket, { changed, ended: onFailure });
   }
 
   /**
    * Resolves when it is this worker's turn. The position has no jobs if the worker was woken too late for one.
    *
-   * @param predecessor the ticket ahead, if the worker has just joined
+   * @param joined the position that the worker read as it joined. It lists too few jobs to share them out, so the
+   *   first worker reads again if there are any.
    */
-  async run(predecessor: KeyValue | undefined, signal: AbortSignal): Promise<IdlePosition> {
+  async run(joined: IdlePosition | undefined, signal: AbortSignal): Promise<IdlePosition> {
     let change: PositionChange | undefined;
-    if (predecessor && isAsleep(predecessor)) {
-      // In a busy queue, the worker has left the back before it would start to watch the jobs as a backup.
-      this.#checkLater(undefined);
-      this.#watch.watchKeys(this.#ticket.createRevision, [predecessor]);
-      change = await this.#nextChange(this.#ticket.createRevision, signal);
-    }
-    for (;;) {
+    let known = joined?.predecessor || joined?.jobs.length === 0 ? joined : undefined;
+    // In a busy queue, the worker has left the back before it would start to watch the jobs as a backup.
+    if (known?.predecessor && !this.#watch.isWatchingClaims) this.#checkLater(undefined);
+    for (; ; known = undefined) {
       // A watch that starts before the read saves a second read.
-      if (change?.kind !== 'own ticket') this.#watch.watchJobs({ withClaims: this.#check?.isDue ?? false });
+      if (!known && change?.kind !== 'own ticket')
+        this.#watch.watchJobs({ withClaims: this.#check?.isDue ?? false });
       const earlier = this.#takeDueCheck();
-      const position = await this.#read(signal);
+      const position = known ?? (await this.#read(signal));
+      this.#stallMs = Math.min(maxStallMs, Math.max(minStallMs, stallRoundTrips * position.roundTripMs));
       const { revision, jobs, predecessor, claiming } = position;
       if (position.isWoken || (!predecessor && jobs.length > claiming.length)) return position;
       if (earlier && isStalled(position, earlier)) {
@@ -85,23 +91,19 @@ export class IdleWait {
 
   close(): void {
     this.#cancelCheck();
-    this.#watch.close();
+    this.#watch.suspend();
   }
 
-  async #read(signal: AbortSignal): Promise<IdlePosition> {
-    const { runtime } = this.#context.client;
+  #read(signal: AbortSignal): Promise<IdlePosition> {
     this.#changes.length = 0;
-    const sentAt = runtime.now();
-    const position = await readPosition(this.#context, this.#ticket, signal);
-    this.#stallMs = Math.min(maxStallMs, Math.max(minStallMs, stallRoundTrips * (runtime.now() - sentAt)));
-    return position;
+    return readPosition(this.#context, this.#ticket, signal);
   }
 
   /** Starts the watches and the check that a position calls for. */
   #watchFrom(position: IdlePosition, mustCheck: boolean): void {
     const { revision, pause, jobs, index, predecessor, claiming, successors } = position;
     const peers = predecessor ? successors.filter((each) => contentOf(each)?.backup) : [];
-    const isInMiddle = peers.length >= backups;
+    const isInMiddle = peers.length >= backupsAt(position);
     if (jobs[0] && (!isInMiddle || mustCheck)) this.#checkLater({ revision, firstJob: jobs[0].key, index });
     else if (!predecessor) this.#cancelCheck();
     // The worker may become a backup when one of these leaves. Far from the back, one departure cannot do that.
@@ -123,16 +125,14 @@ export class IdleWait {
    * Waits behind another worker. A backup that sees each job claimed before the next one arrives needs no check.
    * Otherwise, or once it has probably moved up, it stops watching the jobs until its check.
    */
-  async #waitBehind(
-    { revision, index }: IdlePosition,
-    signal: AbortSignal,
-  ): Promise<PositionChange | undefined> {
+  async #waitBehind(position: IdlePosition, signal: AbortSignal): Promise<PositionChange | undefined> {
+    const { revision, index } = position;
     for (let arrivals = 0; ;) {
       const change = await this.#nextChange(revision, signal);
       if (change?.kind !== 'jobs' || change.events.length === 0) return change;
       for (const { type, kv } of change.events) {
         if (type === 'put') {
-          if (this.#check || ++arrivals > backups) this.#watch.unwatchJobs();
+          if (this.#check || ++arrivals > backupsAt(position)) this.#watch.unwatchJobs();
           this.#checkLater({ revision: change.revision, firstJob: toText(kv.key), index });
         } else if (this.#watch.isWatchingJobs) this.#cancelCheck();
       }
@@ -173,6 +173,10 @@ export class IdleWait {
     this.#check = undefined;
     return check.earlier;
   }
+}
+
+function backupsAt({ workers }: IdlePosition): number {
+  return workers <= maxAllBackups ? maxAllBackups : backups;
 }
 
 /**

@@ -2,42 +2,73 @@ import { whenAborted } from '../../../base/when-aborted.js';
 import { WaitQueue } from '../../../core/wait-queue/wait-queue.js';
 import { leaveWaitQueue } from '../../../core/wait-queue/remove-ticket.js';
 import { noOlderTicket } from '../../../core/wait-queue/rules.js';
-import { createTicket } from '../../../core/wait-queue/create-ticket.js';
+import { createTicket, type CreateTicketOptions } from '../../../core/wait-queue/create-ticket.js';
 import type { TicketSpec } from '../../../core/wait-queue/ticket-spec.js';
 import type { Ticket } from '../../../core/wait-queue/ticket.js';
 import { withLeaseCapacity } from '../../../core/session/lease-pool.js';
 import type { Session } from '../../../core/session/session.js';
-import { compare, remove } from '../../../store/model/operations.js';
+import { compare, get, remove } from '../../../store/model/operations.js';
+import type { Reading } from '../../../store/read/read-batcher.js';
 import type { Move } from '../../model/batch.js';
 import type { QueueContext } from '../../model/context.js';
-import type { Search } from '../../model/search.js';
+import type { Search, SearchResult } from '../../model/search.js';
 import type { ProfileOptions } from '../worker-stats.js';
 import { workerTicketSpec } from '../worker-ticket.js';
-import type { IdleContext, IdlePosition } from './position.js';
+import { PositionWatch } from './position-watch.js';
+import { type IdleContext, type IdlePosition, maxNeighbors, positionIn } from './position.js';
 import { IdleWait } from './idle-wait.js';
 
 /** A process's ticket in the wait queue of idle workers. It only marks a position, and is never admitted. */
 export class IdleWorker {
   readonly #context: IdleContext;
   readonly #spec: TicketSpec;
+  readonly #watch: PositionWatch;
   #ticket: Ticket | undefined;
+  /** The position at which the ticket was created, until its first wait. */
+  #joined: IdlePosition | undefined;
 
   constructor(context: QueueContext, search: Search, options: ProfileOptions) {
     const { workers, waiting, title } = context.layout;
     const waitQueue = new WaitQueue({ prefix: workers, ticketPrefix: waiting, title, reusesNames: true });
     this.#context = { ...context, search, waitQueue };
     this.#spec = workerTicketSpec(context, noOlderTicket, options, { backup: true });
+    this.#watch = new PositionWatch(this.#context);
   }
 
   /** Joins the back of the wait queue, unless the process has a position. */
-  async join(session: Session, signal: AbortSignal): Promise<Ticket> {
+  async join(session: Session, signal: AbortSignal, also?: CreateTicketOptions['also']): Promise<Ticket> {
     if (this.#ticket?.session.signal.aborted) this.leave();
     const { client, waitQueue } = this.#context;
     const title = `worker of ${waitQueue.title}`;
     const request = { waitQueues: [waitQueue], title, spec: this.#spec, views: client.idleViews };
     return (this.#ticket ??= await withLeaseCapacity(session, { keys: 1, signal }, (owner) =>
-      createTicket({ ...request, reads: 'predecessor', session: owner }, { signal }),
+      createTicket({ ...request, reads: 'nothing', session: owner }, { signal, also }),
     ));
+  }
+
+  /**
+   * Joins, and searches in the same transaction. Its reads are ordered with the rest of their batch, because the
+   * wait ignores the events of that revision.
+   *
+   * @returns undefined if the process already had a position, or if the response was lost
+   */
+  async joinAndSearch(
+    session: Session,
+    limit: number,
+    signal: AbortSignal,
+  ): Promise<SearchResult | undefined> {
+    const { client, layout, search, waitQueue } = this.#context;
+    const { reads, finish } = search.prepare(limit, [
+      get(layout.controls),
+      waitQueue.newestQuery(maxNeighbors + 1),
+    ]);
+    const sentAt = client.runtime.now();
+    let reading: Reading | undefined;
+    const ticket = await this.join(session, signal, { reads, onRead: (read) => (reading = read) });
+    if (reading?.revision !== ticket.createRevision) return undefined;
+    const found = await finish(reading, signal, 1);
+    this.#joined = positionIn(this.#context, ticket, { ...found, sentAt });
+    return found;
   }
 
   /**
@@ -46,22 +77,20 @@ export class IdleWorker {
    * @throws the signal's reason; SessionLostError; ConflictError if another client removed the ticket
    */
   async waitForJobs(session: Session, signal: AbortSignal): Promise<IdlePosition> {
-    const before = this.#ticket;
+    if (!this.#ticket) await this.joinAndSearch(session, 1, signal);
     const ticket = await this.join(session, signal);
     signal.throwIfAborted();
     const stop = new AbortController();
-    const wait = new IdleWait(this.#context, ticket, (error) => stop.abort(error));
+    const wait = new IdleWait({ ...this.#context, watch: this.#watch }, ticket, (error) => stop.abort(error));
     const subscriptions = [signal, ticket.session.signal].map((each) =>
       whenAborted(each, () => stop.abort(each.reason)),
     );
     try {
-      return await wait.run(
-        ticket === before ? undefined : ticket.entries[0]?.ahead?.predecessor,
-        stop.signal,
-      );
+      return await wait.run(this.#joined, stop.signal);
     } finally {
       for (const unsubscribe of subscriptions) unsubscribe();
       wait.close();
+      this.#joined = undefined;
     }
   }
 
@@ -75,12 +104,19 @@ export class IdleWorker {
   /** Records that a claim has removed the ticket. */
   markLeft(): void {
     this.#ticket?.markRemoved(true);
-    this.#ticket = undefined;
+    this.#ticket = this.#joined = undefined;
   }
 
   /** Leaves the wait queue without a job, in the background. */
   leave(): void {
-    this.#ticket?.session.runInBackground(leaveWaitQueue(this.#ticket));
-    this.#ticket = undefined;
+    if (!this.#ticket) return;
+    this.#ticket.session.runInBackground(leaveWaitQueue(this.#ticket));
+    this.#ticket = this.#joined = undefined;
+    this.unwatch();
+  }
+
+  /** Closes the watches that would stay open for the next wait. */
+  unwatch(): void {
+    this.#watch.close();
   }
 }

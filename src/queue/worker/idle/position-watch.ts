@@ -1,17 +1,23 @@
 import { toText } from '../../../base/bytes.js';
 import type { Link } from '../../../base/linked-list.js';
+import type { Timer } from '../../../base/runtime.js';
 import type { Resyncable, ResyncRead } from '../../../store/watch/resync.js';
 import type { Ticket } from '../../../core/wait-queue/ticket.js';
 import { get, prefix } from '../../../store/model/operations.js';
 import type { GetResult, KeyValue, StoreEvent } from '../../../store/model/results.js';
-import type { Watch } from '../../../store/watch/watch.js';
+import type { Watch, WatchListener } from '../../../store/watch/watch.js';
 import { QueueLimits } from '../../limits/queue-limits.js';
 import type { IdleContext } from './position.js';
+
+/** How long the watches stay open between two waits. */
+const keepMs = 10_000;
+/** A queue that has more job events between two waits is busy, so the watch would cost more than a new one. */
+const maxUnusedEvents = 4;
 
 /** What may have outdated a position that was read before `revision`. */
 export type PositionChange = { readonly revision: bigint } & (
   | { readonly kind: 'own ticket' | 'other' | 'unreported job' }
-  // Without events, the watch has only started at this revision.
+  // Without events, the watch reports only what follows this revision.
   | { readonly kind: 'jobs'; readonly events: readonly StoreEvent[] }
 );
 
@@ -20,72 +26,89 @@ export interface PositionListener {
   readonly ended: (error: unknown) => void;
 }
 
+interface OpenWatch {
+  readonly watch: Watch;
+  startedAt?: bigint;
+  /** The revision of the latest event. */
+  changedAt?: bigint;
+}
+
 /**
  * Watches an idle worker's ticket, a few other keys and optionally the ready jobs. No watch has a start revision,
  * because etcd is slow to serve those, so a read covers the revisions before it started.
+ *
+ * The watches on the jobs and on the ticket, whose name is reused, stay open for the next wait.
  */
 export class PositionWatch implements Resyncable {
   readonly #context: IdleContext;
-  readonly #ticket: Ticket;
-  readonly #listener: PositionListener;
-  readonly #link: Link<Resyncable>;
-  readonly #watches = new Map<string, Watch>();
-  /** The revision at which each key's watch has started. */
-  readonly #starts = new Map<string, bigint>();
+  readonly #jobsKey: string;
+  readonly #watches = new Map<string, OpenWatch>();
   /** The mod revision that each watched key had at `revision`. */
   #known = { revision: 0n, keys: new Map<string, bigint>() };
-  #jobs: Watch | undefined;
+  #wait: (PositionListener & { readonly ticket: Ticket; readonly link: Link<Resyncable> }) | undefined;
+  #expiry: Timer | undefined;
+  #unusedEvents = 0;
 
-  constructor(context: IdleContext, ticket: Ticket, listener: PositionListener) {
+  constructor(context: IdleContext) {
     this.#context = context;
-    this.#ticket = ticket;
-    this.#listener = listener;
-    this.#watchKey(ticket.key);
-    this.#link = context.client.idleViews.resync.add(this);
+    this.#jobsKey = context.layout.ready.prefix;
+  }
+
+  /** Reports to the listener until `suspend` is called. */
+  resume(ticket: Ticket, listener: PositionListener): void {
+    this.#expiry?.cancel();
+    this.#wait = { ...listener, ticket, link: this.#context.client.idleViews.resync.add(this) };
+    this.#keepOnly([ticket.key]);
+    this.#watch(ticket.key);
+    // The wait has missed these events, and ignores those that its position already includes.
+    const own = this.#watches.get(ticket.key);
+    const jobs = this.#watches.get(this.#jobsKey);
+    if (own?.changedAt) this.#report(ticket.key, own.changedAt);
+    if (jobs?.startedAt) this.#report(this.#jobsKey, jobs.changedAt ?? jobs.startedAt);
+  }
+
+  suspend(): void {
+    const { idleViews, runtime } = this.#context.client;
+    if (!this.#wait) return;
+    idleViews.resync.remove(this.#wait.link);
+    this.#keepOnly([this.#wait.ticket.key]);
+    this.#wait = undefined;
+    this.#known = { revision: 0n, keys: new Map() };
+    this.#unusedEvents = 0;
+    if (this.#watches.size > 0)
+      this.#expiry = runtime.setTimer(keepMs, () => this.close(), { background: true });
   }
 
   /** Replaces the other keys with those that were read at `revision`, while the worker was asleep. */
   watchKeys(revision: bigint, others: readonly (KeyValue | undefined)[]): void {
-    const keys = new Map([[this.#ticket.key, this.#ticket.createRevision]]);
+    if (!this.#wait) return;
+    const keys = new Map([[this.#wait.ticket.key, this.#wait.ticket.createRevision]]);
     for (const kv of others) if (kv) keys.set(toText(kv.key), kv.modRevision);
     this.#known = { revision, keys };
-    for (const [key, watch] of this.#watches) {
-      if (keys.has(key)) continue;
-      watch.cancel();
-      this.#watches.delete(key);
-      this.#starts.delete(key);
-    }
-    for (const key of keys.keys()) if (!this.#watches.has(key)) this.#watchKey(key);
+    this.#keepOnly([...keys.keys()]);
+    for (const key of keys.keys()) this.#watch(key);
     this.#checkGap();
   }
 
   get isWatchingJobs(): boolean {
-    return this.#jobs !== undefined;
+    return this.#watches.has(this.#jobsKey);
+  }
+
+  get isWatchingClaims(): boolean {
+    return this.#watches.get(this.#jobsKey)?.watch.spec.exclude.length === 0;
   }
 
   /** Keeps an existing watch as it is. Claims only save a backup its check, and double the events. */
   watchJobs({ withClaims }: { readonly withClaims: boolean }): void {
-    const { changed, ended } = this.#listener;
-    this.#jobs ??= this.#context.client.store.listen(
-      prefix(this.#context.layout.ready.prefix),
-      { exclude: withClaims ? [] : ['delete'] },
-      {
-        created: (revision) => changed({ kind: 'jobs', revision, events: [] }),
-        events: (revision, events) => changed({ kind: 'jobs', revision, events }),
-        ended,
-      },
-    );
+    this.#watch(this.#jobsKey, withClaims ? [] : ['delete']);
   }
 
   unwatchJobs(): void {
-    this.#jobs?.cancel();
-    this.#jobs = undefined;
+    this.#unwatch(this.#jobsKey);
   }
 
   close(): void {
-    this.unwatchJobs();
-    for (const watch of this.#watches.values()) watch.cancel();
-    this.#context.client.idleViews.resync.remove(this.#link);
+    for (const key of this.#watches.keys()) this.#unwatch(key);
   }
 
   /** Also probes for jobs, because etcd may drop events, and all workers that watch the jobs may be stalled. */
@@ -97,29 +120,56 @@ export class PositionWatch implements Resyncable {
       const [controls, ...probe] = results.slice(keys.reads.length);
       const pause = QueueLimits.of(this.#context).observe(revision, controls?.kvs);
       if (!pause && search.mayHaveJobs(probe))
-        this.#listener.changed({ kind: 'unreported job', revision: revision + 1n });
+        this.#wait?.changed({ kind: 'unreported job', revision: revision + 1n });
       keys.onResult(revision, results);
     };
     return { reads, keyCount: reads.length, onResult };
   }
 
-  #watchKey(key: string): void {
-    const created = (revision: bigint): void => {
-      this.#starts.set(key, revision);
-      this.#checkGap();
+  #watch(key: string, exclude: readonly 'delete'[] = []): void {
+    if (this.#watches.has(key)) return;
+    const isJobs = key === this.#jobsKey;
+    const listener: WatchListener = {
+      created: (revision) => {
+        open.startedAt = revision;
+        if (isJobs) this.#report(key, revision);
+        else this.#checkGap();
+      },
+      events: (revision, events) => {
+        open.changedAt = revision;
+        if (this.#wait) this.#report(key, revision, events);
+        else if (isJobs && (this.#unusedEvents += events.length) > maxUnusedEvents) this.#unwatch(key);
+      },
+      ended: (error) => {
+        this.close();
+        this.#wait?.ended(error);
+      },
     };
-    const events = (revision: bigint): void => this.#keyChanged(key, revision);
-    const { ended } = this.#listener;
-    this.#watches.set(key, this.#context.client.store.listen(key, {}, { created, events, ended }));
+    const watch = this.#context.client.store.listen(isJobs ? prefix(key) : key, { exclude }, listener);
+    const open: OpenWatch = { watch };
+    this.#watches.set(key, open);
+  }
+
+  /** Closes the watches on all other single keys. */
+  #keepOnly(keys: readonly string[]): void {
+    for (const key of this.#watches.keys())
+      if (key !== this.#jobsKey && !keys.includes(key)) this.#unwatch(key);
+  }
+
+  #unwatch(key: string): void {
+    this.#watches.get(key)?.watch.cancel();
+    this.#watches.delete(key);
+    if (this.#watches.size === 0) this.#expiry?.cancel();
   }
 
   #checkGap(): void {
-    const starts = [...this.#starts.values()];
-    if (starts.length !== this.#known.keys.size || starts.every((at) => at <= this.#known.revision)) return;
+    const { revision, keys } = this.#known;
+    const starts = [...keys.keys()].flatMap((key) => this.#watches.get(key)?.startedAt ?? []);
+    if (!this.#wait || starts.length < keys.size || starts.every((at) => at <= revision)) return;
     const { reads, onResult } = this.#keysRead();
     this.#context.client.idleViews.reads
       .read(reads)
-      .then(({ revision, results }) => onResult(revision, results), this.#listener.ended);
+      .then(({ revision, results }) => onResult(revision, results), this.#wait.ended);
   }
 
   #keysRead(): Omit<ResyncRead, 'keyCount'> {
@@ -130,14 +180,15 @@ export class PositionWatch implements Resyncable {
       onResult: (revision, results) => {
         if (known !== this.#known) return;
         for (const [i, [key, modRevision]] of keys.entries()) {
-          if (results[i]?.kvs[0]?.modRevision !== modRevision) this.#keyChanged(key, revision);
-          else this.#watches.get(key)?.skipThrough(revision);
+          if (results[i]?.kvs[0]?.modRevision !== modRevision) this.#report(key, revision);
+          else this.#watches.get(key)?.watch.skipThrough(revision);
         }
       },
     };
   }
 
-  #keyChanged(key: string, revision: bigint): void {
-    this.#listener.changed({ kind: key === this.#ticket.key ? 'own ticket' : 'other', revision });
+  #report(key: string, revision: bigint, events: readonly StoreEvent[] = []): void {
+    if (key === this.#jobsKey) this.#wait?.changed({ kind: 'jobs', revision, events });
+    else this.#wait?.changed({ kind: key === this.#wait.ticket.key ? 'own ticket' : 'other', revision });
   }
 }

@@ -5,7 +5,7 @@ import type { KeyValue } from '../../../store/model/results.js';
 import { readAtLeast } from '../../../store/read/read-at-least.js';
 import { QueueLimits } from '../../limits/queue-limits.js';
 import type { QueueContext } from '../../model/context.js';
-import type { Search, WaitingJob } from '../../model/search.js';
+import type { Search, SearchResult, WaitingJob } from '../../model/search.js';
 import { maxSpares } from '../claim.js';
 
 /** The number of tickets that a worker reads on each side of its own, and of workers that claim at once. */
@@ -21,6 +21,8 @@ export interface IdleContext extends QueueContext {
 /** An idle worker's surroundings in the wait queue, and the first ready jobs, at one revision. */
 export interface IdlePosition {
   readonly revision: bigint;
+  /** How long the read took. */
+  readonly roundTripMs: number;
   readonly pause: KeyValue | undefined;
   /** Empty while the queue is paused. */
   readonly jobs: readonly WaitingJob[];
@@ -42,7 +44,7 @@ export interface IdlePosition {
 /** The version of a ticket is its worker's state. Other workers advance it by rewriting the ticket. */
 export const ticketVersions = { asleep: 1n, woken: 2n, stalled: 3n } as const;
 
-export function isAsleep(ticket: KeyValue): boolean {
+function isAsleep(ticket: KeyValue): boolean {
   return ticket.version === ticketVersions.asleep;
 }
 
@@ -52,18 +54,28 @@ export async function readPosition(
   ticket: Ticket,
   signal: AbortSignal,
 ): Promise<IdlePosition> {
-  const { layout, waitQueue, search } = context;
+  const { client, layout, waitQueue, search } = context;
+  const sentAt = client.runtime.now();
   const reads = [get(layout.controls), ...waitQueue.neighborQueries(ticket.createRevision, maxNeighbors)];
-  const reading = search.first(maxSharedJobs, signal, reads);
-  const { revision, jobs, others } = await readAtLeast(ticket.createRevision, reading);
+  const found = await readAtLeast(ticket.createRevision, search.first(maxSharedJobs, signal, reads));
+  return positionIn(context, ticket, { ...found, sentAt }) ?? ticket.explainGone(signal);
+}
+
+/** Decodes a search that also read the controls and the neighbors. Returns undefined if the ticket is gone. */
+export function positionIn(
+  context: IdleContext,
+  ticket: Ticket,
+  { revision, jobs, others, sentAt }: SearchResult & { readonly sentAt: number },
+): IdlePosition | undefined {
   const [controls, [self, ...ahead] = [], behind = []] = others.map(({ kvs }) => kvs);
   const pause = QueueLimits.of(context).observe(revision, controls);
-  if (self?.createRevision !== ticket.createRevision) return ticket.explainGone(signal);
+  if (self?.createRevision !== ticket.createRevision) return undefined;
   const tickets = others[1]?.count ?? 1;
   const stalled = [...ahead, ...behind].filter(({ version }) => version >= ticketVersions.stalled);
   const arrivedAt = jobs[0]?.modRevision ?? revision;
   return {
     revision,
+    roundTripMs: context.client.runtime.now() - sentAt,
     pause,
     jobs: pause ? [] : jobs,
     workers: tickets - stalled.length,
