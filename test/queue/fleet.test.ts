@@ -9,8 +9,16 @@ it('a fleet with idle workers starts 700 jobs per second promptly', async () => 
   expect(figures.percentOfIdeal).toBeGreaterThanOrEqual(97);
   expect(figures.p50Ms).toBeLessThanOrEqual(40);
   expect(figures.p99Ms).toBeLessThanOrEqual(75);
-  expect(figures.requests).toBeLessThanOrEqual(7);
+  expect(figures.requests).toBeLessThanOrEqual(5.5);
   expect(figures.events).toBeLessThanOrEqual(10);
+});
+
+it('a job in a fleet of single-slot workers costs about six requests', async () => {
+  const figures = await runFleet({ load: 0.7, jobs: 300 });
+
+  expect(figures.requests).toBeLessThanOrEqual(6.3);
+  expect(figures.watches).toBeLessThanOrEqual(2);
+  expect(figures.events).toBeLessThanOrEqual(6);
 });
 
 it('a backlog keeps the slots of near and far workers in use', async () => {
@@ -34,6 +42,14 @@ it('dead idle workers do not hold up the others while busy ones keep claiming', 
   const figures = await runFleet({ load: 0.3, crashed: 0.3, jobs: 300 });
 
   expect(figures.percentOfIdeal).toBeGreaterThanOrEqual(97);
+  expect(figures.p99Ms).toBeLessThanOrEqual(500);
+});
+
+it('the jobs keep starting promptly when half of 100 workers die', async () => {
+  const figures = await runFleet({ workers: 100, load: 0.3, crashed: 0.5, jobs: 300, warmUpMs: 400 });
+
+  expect(figures.percentOfIdeal).toBeGreaterThanOrEqual(97);
+  expect(figures.p50Ms).toBeLessThanOrEqual(40);
   expect(figures.p99Ms).toBeLessThanOrEqual(500);
 });
 

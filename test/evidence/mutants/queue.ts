@@ -758,6 +758,13 @@ export const queueMutants: readonly Mutant[] = [
     test: 'claim-newer-ticket',
   },
   {
+    name: 'queue: an idle worker misses the events between two waits',
+    file: 'src/queue/worker/idle/position-watch.ts',
+    find: 'return this.#report(key, revision, events); open.startedAt = revision;',
+    replace: 'return this.#report(key, revision, events);',
+    test: 'idle-between-waits',
+  },
+  {
     name: 'queue: a late wake-up rewrites a newer ticket',
     file: 'src/queue/worker/idle/wake-up.ts',
     find: "compare.createRevision(key, '=', createRevision)",

@@ -28,9 +28,8 @@ export interface PositionListener {
 
 interface OpenWatch {
   readonly watch: Watch;
+  /** The wait receives the events after this revision. Undefined until etcd has created the watch. */
   startedAt?: bigint;
-  /** The revision of the latest event. */
-  changedAt?: bigint;
 }
 
 /**
@@ -58,13 +57,9 @@ export class PositionWatch implements Resyncable {
   resume(ticket: Ticket, listener: PositionListener): void {
     this.#expiry?.cancel();
     this.#wait = { ...listener, ticket, link: this.#context.client.idleViews.resync.add(this) };
-    this.#keepOnly([ticket.key]);
     this.#watch(ticket.key);
-    // The wait has missed these events, and ignores those that its position already includes.
-    const own = this.#watches.get(ticket.key);
-    const jobs = this.#watches.get(this.#jobsKey);
-    if (own?.changedAt) this.#report(ticket.key, own.changedAt);
-    if (jobs?.startedAt) this.#report(this.#jobsKey, jobs.changedAt ?? jobs.startedAt);
+    const revision = this.#watches.get(this.#jobsKey)?.startedAt;
+    if (revision) this.#report(this.#jobsKey, revision);
   }
 
   suspend(): void {
@@ -136,12 +131,12 @@ export class PositionWatch implements Resyncable {
         else this.#checkGap();
       },
       events: (revision, events) => {
-        open.changedAt = revision;
-        if (this.#wait) this.#report(key, revision, events);
-        else if (isJobs && (this.#unusedEvents += events.length) > maxUnusedEvents) this.#unwatch(key);
+        if (this.#wait) return this.#report(key, revision, events);
+        open.startedAt = revision;
+        if (isJobs && (this.#unusedEvents += events.length) > maxUnusedEvents) this.#unwatch(key);
       },
       ended: (error) => {
-        this.close();
+        this.#unwatch(key);
         this.#wait?.ended(error);
       },
     };
