@@ -35,12 +35,11 @@ export interface TicketRequest {
   readonly roleLease?: RoleLease | undefined;
   readonly views: WaitQueueViews;
   /**
-   * What to read when the ticket is created: the whole wait queue, the ticket ahead, or nothing, which leaves
-   * everything to a view.
+   * What to read when the ticket is created: the whole wait queue, or nothing, which leaves everything to a view.
    *
    * @default chosen by `readStrategyOf`, from what the spec watches and what the client already knows
    */
-  readonly reads?: 'all' | 'predecessor' | 'nothing';
+  readonly reads?: 'all' | 'nothing';
   /**
    * If true, the order of the tickets does not matter, so several may be created in one batch and share a
    * create revision. Such a ticket has no fencing token. @default false
