@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { type Conclave, ConflictError, prefix, type Queue, toText } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
-import { isWorkerTicketCreation } from '../requests.js';
+import { isSettlement, isWorkerTicketCreation } from '../requests.js';
 
 interface Fleet {
   /** In the order of the wait queue. */
@@ -121,6 +121,50 @@ describe('a worker that returns to the wait queue', () => {
     expect(started).toEqual([0, 0]);
   });
 
+  it.each(['is over quota', 'loses the request', 'loses the response'])(
+    'completes its job although etcd %s',
+    async (fault) => {
+      await using world = await World.open();
+      const { workers, started, errors, queue } = await startFleet(world, 1);
+      await queue.enqueue(10).then(() => world.advance(5));
+      const shared = { method: 'txn', where: isSettlement } as const;
+      if (fault === 'is over quota') world.engine.noSpace = true;
+      else if (fault === 'loses the request') world.dropRequest(workers[0]!, shared);
+      else world.dropReply(workers[0]!, shared);
+
+      await world.advance(100);
+
+      expect((await world.store.get(prefix('conclave/queue/q/active/'))).kvs).toEqual([]);
+      expect(errors.filter((error) => !String(error).includes('no job can be claimed'))).toEqual([]);
+      world.engine.noSpace = false;
+      await queue.enqueue(1).then(() => world.advance(1_000));
+      expect(started).toEqual([0, 0]);
+    },
+  );
+
+  it.each(['work', 'workBatches'] as const)(
+    'reports the latest failure of %s in its ticket',
+    async (method) => {
+      await using world = await World.open();
+      const queue = (await world.client()).queue('q', { attempts: 1 });
+      for (const client of [await world.client(), await world.client()]) {
+        const fail = (): Promise<void> => world.sleep(client, 10).then(() => Promise.reject(new Error('no')));
+        const own = client.queue('q', { attempts: 1 });
+        const options = { onError: () => {} };
+        (method === 'work'
+          ? own.work(fail, options)
+          : own.workBatches(fail, { ...options, maxBatchSize: 1 })
+        ).catch(() => {});
+      }
+      await world.advance(300);
+
+      for (let i = 0; i < 4; i++) await queue.enqueue(i).then(() => world.advance(300));
+
+      const { kvs } = await world.store.get(prefix('conclave/queue/q/workers/t/'));
+      expect(kvs.map(({ value }) => /"failures":(\d+)/.exec(toText(value))?.[1])).toEqual(['2', '2']);
+    },
+  );
+
   it('finds a job that its process enqueues at the same time', async () => {
     await using world = await World.open();
     const client = await world.client();
@@ -199,3 +243,23 @@ it('receive keeps no watches for a next call', async () => {
 
   expect(idleWatchesOf(world, client)).toEqual([]);
 });
+
+it.each(['its signal aborts', 'its session closes'])(
+  'a busy worker keeps no watches after %s',
+  async (how) => {
+    await using world = await World.open();
+    const client = await world.client();
+    const session = await client.withSession();
+    const stop = new AbortController();
+    const working = session.queue('q').work(() => world.sleep(client, 10), { signal: stop.signal });
+    await world.advance(1);
+    await client.queue('q').enqueue(1);
+    await world.advance(1);
+
+    if (how === 'its signal aborts') stop.abort();
+    else void session.close();
+    await world.run(working.catch(() => {}));
+
+    expect(idleWatchesOf(world, client)).toEqual([]);
+  },
+);

@@ -89,9 +89,9 @@ export class IdleWait {
     }
   }
 
-  close(): void {
+  close(workerStop: AbortSignal | undefined): void {
     this.#cancelCheck();
-    this.#watch.suspend();
+    this.#watch.suspend(workerStop);
   }
 
   #read(signal: AbortSignal): Promise<IdlePosition> {

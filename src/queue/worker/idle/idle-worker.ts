@@ -76,7 +76,7 @@ export class IdleWorker {
    *
    * @throws the signal's reason; SessionLostError; ConflictError if another client removed the ticket
    */
-  async waitForJobs(session: Session, signal: AbortSignal): Promise<IdlePosition> {
+  async waitForJobs(session: Session, signal: AbortSignal, workerStop?: AbortSignal): Promise<IdlePosition> {
     if (!this.#ticket) await this.joinAndSearch(session, 1, signal);
     const ticket = await this.join(session, signal);
     signal.throwIfAborted();
@@ -89,7 +89,7 @@ export class IdleWorker {
       return await wait.run(this.#joined, stop.signal);
     } finally {
       for (const unsubscribe of subscriptions) unsubscribe();
-      wait.close();
+      wait.close(workerStop);
       this.#joined = undefined;
     }
   }
@@ -112,11 +112,6 @@ export class IdleWorker {
     if (!this.#ticket) return;
     this.#ticket.session.runInBackground(leaveWaitQueue(this.#ticket));
     this.#ticket = this.#joined = undefined;
-    this.unwatch();
-  }
-
-  /** Closes the watches that would stay open for the next wait. */
-  unwatch(): void {
     this.#watch.close();
   }
 }

@@ -1,6 +1,6 @@
 import { toText } from '../../../base/bytes.js';
 import type { Link } from '../../../base/linked-list.js';
-import type { Timer } from '../../../base/runtime.js';
+import { whenAborted } from '../../../base/when-aborted.js';
 import type { Resyncable, ResyncRead } from '../../../store/watch/resync.js';
 import type { Ticket } from '../../../core/wait-queue/ticket.js';
 import { get, prefix } from '../../../store/model/operations.js';
@@ -35,8 +35,6 @@ interface OpenWatch {
 /**
  * Watches an idle worker's ticket, a few other keys and optionally the ready jobs. No watch has a start revision,
  * because etcd is slow to serve those, so a read covers the revisions before it started.
- *
- * The watches on the jobs and on the ticket, whose name is reused, stay open for the next wait.
  */
 export class PositionWatch implements Resyncable {
   readonly #context: IdleContext;
@@ -45,7 +43,7 @@ export class PositionWatch implements Resyncable {
   /** The mod revision that each watched key had at `revision`. */
   #known = { revision: 0n, keys: new Map<string, bigint>() };
   #wait: (PositionListener & { readonly ticket: Ticket; readonly link: Link<Resyncable> }) | undefined;
-  #expiry: Timer | undefined;
+  #cancelExpiry: (() => void) | undefined;
   #unusedEvents = 0;
 
   constructor(context: IdleContext) {
@@ -55,14 +53,15 @@ export class PositionWatch implements Resyncable {
 
   /** Reports to the listener until `suspend` is called. */
   resume(ticket: Ticket, listener: PositionListener): void {
-    this.#expiry?.cancel();
+    this.#cancelExpiry?.();
     this.#wait = { ...listener, ticket, link: this.#context.client.idleViews.resync.add(this) };
     this.#watch(ticket.key);
     const revision = this.#watches.get(this.#jobsKey)?.startedAt;
     if (revision) this.#report(this.#jobsKey, revision);
   }
 
-  suspend(): void {
+  /** Keeps the watches on the jobs and on the ticket, whose name is reused, for a worker that will wait again. */
+  suspend(workerStop: AbortSignal | undefined): void {
     const { idleViews, runtime } = this.#context.client;
     if (!this.#wait) return;
     idleViews.resync.remove(this.#wait.link);
@@ -70,8 +69,13 @@ export class PositionWatch implements Resyncable {
     this.#wait = undefined;
     this.#known = { revision: 0n, keys: new Map() };
     this.#unusedEvents = 0;
-    if (this.#watches.size > 0)
-      this.#expiry = runtime.setTimer(keepMs, () => this.close(), { background: true });
+    if (!workerStop || workerStop.aborted || this.#watches.size === 0) return this.close();
+    const timer = runtime.setTimer(keepMs, () => this.close(), { background: true });
+    const unsubscribe = whenAborted(workerStop, () => this.close());
+    this.#cancelExpiry = () => {
+      timer.cancel();
+      unsubscribe();
+    };
   }
 
   /** Replaces the other keys with those that were read at `revision`, while the worker was asleep. */
@@ -154,7 +158,7 @@ export class PositionWatch implements Resyncable {
   #unwatch(key: string): void {
     this.#watches.get(key)?.watch.cancel();
     this.#watches.delete(key);
-    if (this.#watches.size === 0) this.#expiry?.cancel();
+    if (this.#watches.size === 0) this.#cancelExpiry?.();
   }
 
   #checkGap(): void {
