@@ -653,6 +653,13 @@ export const queueMutants: readonly Mutant[] = [
     test: 'claim-spare-duplicate',
   },
   {
+    name: 'queue: a duplicate of a claim without a receipt takes a spare',
+    file: 'src/queue/worker/claim-plan.ts',
+    find: "compare.createRevision(candidate.key, '=', 0n)",
+    replace: "compare.createRevision(candidate.key, '>', -1n)",
+    test: 'claim-no-receipt',
+  },
+  {
     name: 'queue: a contended claim forgets the job that its duplicate took',
     file: 'src/queue/worker/claim-plan.ts',
     find: 'isDuplicate: () => true',

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { type Compare, type Conclave, type Op, prefix, type Queue } from '../../../src/index.js';
 import { type RequestTo, World } from '../../../src/testing/index.js';
-import { isClaim } from '../requests.js';
+import { candidatesIn, isClaim } from '../requests.js';
 
 const receipts = prefix('conclave/did/');
 
@@ -17,9 +17,10 @@ interface Contended {
 /** Returns a client that has lost several claims in a row, and a backlog. */
 async function contended(
   world: World,
-  { name = 'q', id = 'job', holder = 'worker', losses = 1 } = {},
+  { name = 'q', id = 'job', holder = 'worker', losses = 1, hasReceipts = true } = {},
 ): Promise<Contended> {
   const client = await world.client({ holder });
+  if (!hasReceipts) world.deny(client, 'conclave/did/');
   const [queue, other] = [client.queue(name), (await world.client()).queue(name)];
   await other.enqueueAll(
     Array.from({ length: 25 * losses + 30 }, (_, value) => ({ id: `${id}${value}`, value })),
@@ -117,6 +118,42 @@ it('contended claims continue after an operator has deleted their receipt', asyn
 
   expect([await receive(), await receive()]).toEqual([1, 2]);
   expect((await world.store.get(receipts)).kvs).toHaveLength(1);
+});
+
+it('a worker that may not write receipts still claims with spares, and tries a receipt once per minute', async () => {
+  await using world = await World.open();
+  const { client, claims, receive } = await contended(world, { hasReceipts: false });
+  const before = claims().length;
+
+  expect(await receive()).toBe(1);
+  expect(claims()).toHaveLength(before + 1);
+  expect(candidatesIn(claims().at(-1)!)).toBeGreaterThan(1);
+
+  world.allow(client);
+  await world.advance(60_000);
+  expect(await receive()).toBe(2);
+  expect((await world.store.get(receipts)).kvs).toHaveLength(2); // the other is the producer's
+});
+
+it('a duplicate of a claim without a receipt takes no spare while its job runs #claim-no-receipt', async () => {
+  await using world = await World.open();
+  const { claims, receive } = await contended(world, { hasReceipts: false });
+  await receive();
+  const { revision } = world;
+
+  world.engine.execute('txn', claims().at(-1)!);
+
+  expect(world.revision).toBe(revision);
+});
+
+it('a worker that may not read receipts resolves a claim that got no response', async () => {
+  await using world = await World.open();
+  const { client, receive } = await contended(world, { hasReceipts: false });
+  await world.advance(60_000);
+
+  world.dropRequest(client, { method: 'txn' });
+
+  expect(await receive()).toBe(1);
 });
 
 it('claims become small again when the contention has ended', async () => {
