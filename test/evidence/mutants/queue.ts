@@ -660,6 +660,13 @@ export const queueMutants: readonly Mutant[] = [
     test: 'claim-no-receipt',
   },
   {
+    name: 'queue: a contended claim leaves its permit on the role lease',
+    file: 'src/queue/worker/claim-plan.ts',
+    find: '...spares, ...terms.ops',
+    replace: '...spares',
+    test: 'claim-contended-permit',
+  },
+  {
     name: 'queue: a contended claim forgets the job that its duplicate took',
     file: 'src/queue/worker/claim-plan.ts',
     find: 'isDuplicate: () => true',

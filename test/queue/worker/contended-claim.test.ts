@@ -17,11 +17,14 @@ interface Contended {
 /** Returns a client that has lost several claims in a row, and a backlog. */
 async function contended(
   world: World,
-  { name = 'q', id = 'job', holder = 'worker', losses = 1, hasReceipts = true } = {},
+  { name = 'q', id = 'job', holder = 'worker', losses = 1, hasReceipts = true, hasPermits = false } = {},
 ): Promise<Contended> {
-  const client = await world.client({ holder });
+  const client = await world.client({ holder, ...(hasPermits && { keepAlive: 'thread' }) });
   if (!hasReceipts) world.deny(client, 'conclave/did/');
-  const [queue, other] = [client.queue(name), (await world.client()).queue(name)];
+  const [queue, other] = [
+    client.queue(name, hasPermits ? { maxRunning: 1 } : {}),
+    (await world.client()).queue(name),
+  ];
   await other.enqueueAll(
     Array.from({ length: 25 * losses + 30 }, (_, value) => ({ id: `${id}${value}`, value })),
   );
@@ -108,6 +111,18 @@ it('a contended claim does not take a job from a paused queue #claim-contended-p
   await (await world.client()).queue('q').pause();
 
   await expect(world.run(receiving)).rejects.toMatchObject({ code: 'WAIT_TIMEOUT' });
+});
+
+it('the permit of a contended claim outlasts a stall #claim-contended-permit', async () => {
+  await using world = await World.open({ trace: false });
+  const { client, receive } = await contended(world, { hasPermits: true });
+  await receive();
+
+  world.stall(client);
+  await world.advance(20_000);
+
+  expect((await world.store.get(prefix('conclave/queue/q/permits/'))).kvs).toHaveLength(1);
+  world.mend();
 });
 
 it('contended claims continue after an operator has deleted their receipt', async () => {
