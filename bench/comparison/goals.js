@@ -1,6 +1,7 @@
 // Evaluates the results against Conclave's performance goals.
+import { quartiles } from './statistics.js';
 
-/** @typedef {{ title: string, value: number | undefined, atLeast?: number, atMost?: number }} Goal */
+/** @typedef {{ title: string, value: number | undefined, middleHalf?: number[], atLeast?: number, atMost?: number }} Goal */
 
 /**
  * A bound on one figure of a scenario.
@@ -26,23 +27,29 @@ const figures = {
  * @param {Record<string, import('./testbed.js').Peer>} peers
  * @returns {Goal[]}
  */
-export function goalsOf({ scenario, results }, peers) {
+export function goalsOf({ scenario, results, rounds }, peers) {
   return (scenario.goals ?? []).map(({ figure = 'rate', of = 'conclave', over, ...bounds }) => {
-    const valueOf = (name) => results[name]?.[figure].value;
     const title = `${scenario.title} (${peers[of].title}): ${figures[figure]}`;
-    if (over === undefined) return { title, value: valueOf(of), ...bounds };
+    if (over === undefined) return { title, value: results[of]?.[figure].value, ...bounds };
+    // The machine's speed drifts, so only figures of the same round are divided.
+    const ratios = (rounds[of] ?? []).map((own, i) => own[figure] / rounds[over]?.[i][figure]);
+    const [low, value, high] = quartiles(ratios);
     return {
       title: `${title} relative to ${peers[over].title}`,
-      value: valueOf(of) / valueOf(over),
+      value,
+      middleHalf: [low, high],
       ...bounds,
     };
   });
 }
 
 /** @param {Goal} goal */
-export function formatGoal({ title, value, atLeast, atMost }) {
+export function formatGoal({ title, value, middleHalf, atLeast, atMost }) {
   if (!Number.isFinite(value)) return `not measured: ${title}`;
   const isMet = value >= (atLeast ?? -Infinity) && value <= (atMost ?? Infinity);
   const wanted = atLeast === undefined ? `at most ${atMost}` : `at least ${Number(atLeast.toPrecision(3))}`;
-  return `${isMet ? 'met    ' : 'not met'} ${title}: ${Number(value.toPrecision(3))} (${wanted})`;
+  const spread = middleHalf
+    ? `, quartiles ${middleHalf.map((each) => each.toPrecision(3)).join(' to ')}`
+    : '';
+  return `${isMet ? 'met    ' : 'not met'} ${title}: ${Number(value.toPrecision(3))}${spread} (${wanted})`;
 }

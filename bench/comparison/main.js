@@ -39,13 +39,13 @@ export async function main(args, suite) {
   }
 }
 
-async function run(suite, testbed, { size, rounds, only, write }) {
+async function run(suite, testbed, { size, full, only, write }) {
   const { peers } = suite;
   const isChosen = ({ name }) => only === undefined || only.includes(name);
-  const measure = size === suite.sizes.full ? compareOrRepeat : compare;
+  const measure = full ? compareOrRepeat : compare;
   const compared = [];
   for (const scenario of suite.scenarios(size).filter(isChosen)) {
-    compared.push(await measure(scenario, testbed.drivers, rounds));
+    compared.push(await measure(scenario, testbed.drivers, size.rounds));
     print(scenario.name, progress(compared.at(-1)));
   }
   const measured = [];
@@ -77,6 +77,7 @@ function choose(args, { peers, sizes, scenarios, stressTests }) {
       full: { type: 'boolean', default: false }, // The size used in results.md.
       tiny: { type: 'boolean', default: false }, // For testing the benchmark itself.
       rounds: { type: 'string' }, // Replaces the size's number of rounds.
+      'round-ms': { type: 'string' }, // Replaces the size's duration of a round.
       only: { type: 'string' }, // Comma-separated names of scenarios.
       peers: { type: 'string', default: Object.keys(peers).join(',') },
       write: { type: 'boolean', default: false }, // Writes the results to results.md.
@@ -84,10 +85,13 @@ function choose(args, { peers, sizes, scenarios, stressTests }) {
   });
   const { full, tiny, write } = values;
   const only = values.only?.split(',');
-  const size = full ? sizes.full : tiny ? sizes.tiny : sizes.short;
-  const rounds = Number(values.rounds ?? size.rounds);
-  if (!Number.isSafeInteger(rounds) || rounds < 1)
-    throw new Error(`--rounds must be a positive integer, got "${values.rounds}"`);
+  const size = { ...(full ? sizes.full : tiny ? sizes.tiny : sizes.short) };
+  for (const [flag, field] of Object.entries({ rounds: 'rounds', 'round-ms': 'durationMs' })) {
+    if (values[flag] === undefined) continue;
+    if (!/^[1-9]\d*$/.test(values[flag]))
+      throw new Error(`--${flag} must be a positive integer, got "${values[flag]}"`);
+    size[field] = Number(values[flag]);
+  }
   const names = [...scenarios(size), ...stressTests(size)].map(({ name }) => name);
   if (only !== undefined && !only.every((name) => names.includes(name)))
     throw new Error(`--only must be a comma-separated subset of: ${names.join(', ')}`);
@@ -100,5 +104,5 @@ function choose(args, { peers, sizes, scenarios, stressTests }) {
     throw new Error(
       '--write cannot be combined with --only, because all published figures must come from one run',
     );
-  return { size, rounds, only, peerNames, write };
+  return { size, full, only, peerNames, write };
 }

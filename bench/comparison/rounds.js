@@ -7,6 +7,7 @@ import { median, percentiles } from './statistics.js';
  * @property {import('./scenarios.js').Scenario} scenario
  * @property {Record<string, Record<keyof import('./driver.js').Figures, object>>} results by peer name: the
  *   median of each figure, or the percentiles of the samples of all rounds
+ * @property {Record<string, import('./driver.js').Figures[]>} rounds by peer name
  * @property {Record<string, string>} faults by peer name: why the peer has no results
  * @property {boolean} [isRepeated] whether the results are of a second run, with longer rounds
  */
@@ -65,7 +66,7 @@ export async function compare(scenario, drivers, rounds) {
     }
   }
   const results = Object.fromEntries([...measured].map(([name, all]) => [name, summarize(all)]));
-  return { scenario, results, faults };
+  return { scenario, results, rounds: Object.fromEntries(measured), faults };
 }
 
 /** @param {import('./driver.js').Figures[]} rounds */

@@ -24,7 +24,7 @@ export const sizes = {
 };
 
 const minute = 60_000;
-/** The most locks that Conclave acquires in one transaction. */
+/** The most locks in one request of the bare client. */
 const batchSize = 64;
 
 /**

@@ -11,6 +11,12 @@ export function median(values) {
   return { value, spread: Math.round((100 * Math.max(value - sorted[0], sorted.at(-1) - value)) / value) };
 }
 
+/** Returns the lower quartile, the median and the upper quartile. @param {number[]} values */
+export function quartiles(values) {
+  const sorted = values.toSorted((a, b) => a - b);
+  return [1, 2, 3].map((quarters) => sorted[Math.floor((quarters * sorted.length) / 4)]);
+}
+
 /** @param {number[]} samples @returns {{ p50?: number, p99?: number }} */
 export function percentiles(samples) {
   const sorted = samples.toSorted((a, b) => a - b);
