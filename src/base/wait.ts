@@ -188,7 +188,8 @@ export class Wait {
    */
   abortOn(signal: Signal): void {
     const unsubscribe = whenAborted(signal, () => this.ended.abort(signal.reason));
-    this.#unsubscribers = this.#unsubscribers.toSpliced(0, 0, unsubscribe); // unlike `push`, allocates no spare capacity, which matters with thousands of waiters
+    // Unlike `push`, this allocates no spare capacity, which matters with thousands of waiters.
+    this.#unsubscribers = this.#unsubscribers.toSpliced(0, 0, unsubscribe);
   }
 
   /** Cancels the timer and unsubscribes from all signals. Idempotent. */

@@ -297,7 +297,8 @@ export class Acquirer {
       holding = slot.granted();
       return hold;
     } catch (error) {
-      const left = Promise.resolve(ticket); // still usable if there was only no space for the lock-delay marker
+      // If etcd only lacked space for the lock-delay marker, the next task can still use the ticket.
+      const left = Promise.resolve(ticket);
       this.#abandon(ticket.session, isSpaceExceeded(error) ? left : leftoverTicket(left, wait), slot);
       throw error;
     }
