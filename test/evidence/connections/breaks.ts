@@ -3,6 +3,7 @@ import { setImmediate as turn, setTimeout as delay } from 'node:timers/promises'
 import { queryObjects } from 'node:v8';
 
 import { systemRuntime } from '../../../src/base/runtime.js';
+import { raceSignal } from '../../../src/base/wait.js';
 import { type Conclave, connect, type Hold, type Runtime, type WatchNotice } from '../../../src/index.js';
 import { Cluster } from '../../support/rig/cluster.js';
 import { Proxy } from '../../support/rig/proxy.js';
@@ -132,7 +133,7 @@ class ResetClient implements AsyncDisposable {
     const { value: change } = await this.#changes.next();
     if (change?.revision !== header.revision)
       throw new Error(`received revision ${change?.revision} instead of ${header.revision}`);
-    await renewal;
+    await raceSignal(renewal, this.#hold.signal); // a lost lease is never renewed
   }
 }
 
