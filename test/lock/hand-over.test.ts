@@ -57,6 +57,30 @@ describe('a release that hands the mutex over', () => {
     },
   );
 
+  it('stores JSON objects, which scripts expect of every key under session/', async () => {
+    await using world = await World.open();
+    await contended(world);
+
+    const values = (await handOverKeys(world.store)).map(({ value }) => typeof JSON.parse(toText(value)));
+
+    expect(new Set(values)).toEqual(new Set(['object']));
+  });
+
+  it.each(['', 'null', '{"tickets":1}', '{"tickets":[1]}'])(
+    'is not disturbed by the notice "%s"',
+    async (value) => {
+      await using world = await World.open();
+      const { hold, granted } = await contended(world);
+
+      for (const { key, lease } of await handOverKeys(world.store))
+        await world.store.put(key, value, { lease });
+      expect(await granted()).toEqual([false, false]);
+
+      await hold.release();
+      expect(await granted()).toEqual([true, false]);
+    },
+  );
+
   it('does not admit a waiter whose ticket was deleted #hand-over-ticket-gone', async () => {
     await using world = await World.open();
     const { hold, ticket, first, granted } = await contended(world);

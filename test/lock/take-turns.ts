@@ -28,7 +28,8 @@ export async function handOverKeys(store: Store, namespace = 'conclave'): Promis
 export async function untilHandedOver(clients: readonly Conclave[], place: Place): Promise<void> {
   const { store } = clients[0]!;
   const { revision } = (await store.get('conclave/session/')).header;
-  const isNotice = ({ value, modRevision }: KeyValue): boolean => value.length > 0 && modRevision > revision;
+  const isNotice = ({ value, modRevision }: KeyValue): boolean =>
+    'tickets' in JSON.parse(toText(value)) && modRevision > revision;
   do await takeTurns(clients, place);
   while (!(await handOverKeys(store)).some(isNotice));
 }

@@ -15,8 +15,8 @@ export class TicketMessages {
    * Called with the revision at which the ticket was force-released. Set by the waiter that owns the ticket.
    */
   onForced: ((revision: bigint) => void) | undefined;
-  /** The latest hand-over notice for a ticket with this name. */
-  handOver: string | undefined;
+  /** The tickets in the latest hand-over notice for a ticket with this name. */
+  handOver: readonly string[] | undefined;
   /** A time before the ticket was requested, and therefore before any message about it was written. */
   readonly requestedAt: number;
   /** The number of keys of the ticket, or 0 until it is known to exist. */
@@ -155,13 +155,24 @@ export class SessionMessages {
   /** Records a value of the hand-over key. The waiter finds it when the deletion of its predecessor wakes it. */
   receiveHandOver(notice: string): void {
     this.hasHandOverKey = true;
-    const messages = this.#tickets.get(notice.slice(0, notice.indexOf('@')));
-    if (messages) messages.handOver = notice;
+    const tickets = ticketsIn(notice);
+    const messages = this.#tickets.get(tickets[0]?.split('@')[0] ?? '');
+    if (messages) messages.handOver = tickets;
   }
 
   /** Records a message read from etcd. Deleting its key later has no effect. Idempotent. */
   receive(kind: MessageKind, ticket: string, { value, modRevision }: KeyValue): void {
     const content = readMessage(value);
     if (content) this.#tickets.get(ticket)?.receive({ kind, content, revision: modRevision });
+  }
+}
+
+/** Parses a hand-over notice. Any other value lists no tickets. */
+function ticketsIn(notice: string): readonly string[] {
+  try {
+    const { tickets } = JSON.parse(notice) as { readonly tickets?: unknown };
+    return Array.isArray(tickets) ? tickets.map(String) : [];
+  } catch {
+    return [];
   }
 }

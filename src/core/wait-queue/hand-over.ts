@@ -58,10 +58,10 @@ export function opsToHandOver(ticket: Ticket): readonly Op[] {
   const isWaiting = compare.createRevision(entry.waitQueue.keyOf(name), '=', BigInt(createRevision));
   const notify = txn({
     if: [isWaiting, compare.createRevision(theirs, '>', 0n)],
-    then: [put(theirs, successors.join(' '), { ignoreLease: true })],
+    then: [put(theirs, JSON.stringify({ tickets: successors }), { ignoreLease: true })],
   });
   if (session.messages.hasHandOverKey || ours === theirs) return [notify]; // a key can be put only once
-  return [notify, put(ours, '', { lease: session.leaseId })];
+  return [notify, put(ours, '{}', { lease: session.leaseId })];
 }
 
 /** Returns whether a notice admits this ticket. If so, the ticket inherits the remaining successors. */
@@ -70,7 +70,7 @@ export async function acceptHandOver(ticket: Ticket): Promise<boolean> {
   const { runtime } = session.options;
   // The deletion that woke the waiter and the notice are separate messages, which etcd sends in either order.
   if (runtime.afterThisTurn) await new Promise<void>((resume) => runtime.afterThisTurn?.(resume));
-  const [first, ...successors] = messages.handOver?.split(' ') ?? [];
+  const [first, ...successors] = messages.handOver ?? [];
   if (first !== idOf(key, createRevision) || messages.forced || !mayHandOver(ticket)) return false;
   ticket.successors = successors;
   runtime.probe('hand-over.accepted');
