@@ -23,7 +23,7 @@ const serial = clusterTests(
 
 /** The unit tests that `npm test` leaves to `.ci/run`: tools, compatibility, fault matrices and large fleets. */
 const slow = [
-  'test/{contract,dashboard,evidence/simulation,operations,project/released}/**/*.test.ts',
+  'test/{contract,dashboard,evidence/simulation,operations,project/released,size}/**/*.test.ts',
   'test/**/{fleet,scale,contention,idle,many-idle-workers,maintenance-load,standby}.test.ts',
   'test/{queue,store}/**/{interleavings,txn-limit,expiry,poison-job,group-limits}.test.ts',
 ];
@@ -61,6 +61,7 @@ const multiVersion = clusterTests(
 /** These read `isFullSize`: `.ci/run` runs a smaller size, and `npm run verify` the full size. */
 const scaled = [
   'test/contract/bounded-calls.test.ts',
+  'test/size/*.test.ts',
   'test/shared-state/membership/scale.test.ts',
   ...clusterTests('transport/memory/differential'),
 ];

@@ -8,6 +8,7 @@ const names = [
   'queue',
   'fleet',
   'history',
+  'size',
   'failover',
   'dashboard',
   'search',
@@ -28,6 +29,8 @@ if (name === '' || name.startsWith('--')) {
   await (await import('./fleet/main.js')).main(args.slice(1));
 } else if (name === 'history') {
   await (await import('./fleet/history.js')).main(args.slice(1));
+} else if (name === 'size') {
+  await (await import('./size/main.js')).main(args.slice(1));
 } else if (name === 'failover') {
   await (await import('./failover/failover.js')).main(args.slice(1));
 } else if (name === 'dashboard') {

@@ -1,0 +1,70 @@
+// Builds a copy of the library that counts its steps: function calls, loop iterations, and the items that it
+// spreads or copies into a Map or Set. Unlike time, the count is the same on every machine.
+import { readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { relative } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { compileFunction } from 'node:vm';
+import { build } from 'esbuild';
+import { parseAst } from 'rolldown/parseAst';
+
+const modules = fileURLToPath(new URL('../../.modules', import.meta.url));
+/** The simulated etcd and network, and the binary search of their timer queue. */
+const uncounted = /^(testing\/|transport\/|base\/count-while)/;
+
+/**
+ * @param {(file: number, steps?: number) => void} count
+ * @returns the exports of `conclave` and `conclave/testing`, and the paths of the files by number
+ */
+export async function loadInstrumented(count) {
+  const files = [];
+  function load({ path }) {
+    const file = relative(modules, path);
+    if (uncounted.test(file)) return undefined;
+    return { contents: instrument(readFileSync(path, 'utf8'), files.push(file) - 1) };
+  }
+  const { outputFiles } = await build({
+    stdin: {
+      contents: `export * from './index.js'; export * from './testing/index.js';`,
+      resolveDir: modules,
+    },
+    bundle: true,
+    write: false,
+    platform: 'node',
+    format: 'cjs',
+    external: ['etcd3', '@grpc/*'],
+    logLevel: 'error',
+    plugins: [{ name: 'count-steps', setup: ({ onLoad }) => onLoad({ filter: /\.js$/ }, load) }],
+  });
+  function countItems(file, source) {
+    const items = typeof source?.next === 'function' ? [...source] : source;
+    if (!ArrayBuffer.isView(items)) count(file, items?.length ?? items?.size ?? 0);
+    return items;
+  }
+  const module = {};
+  const code = `'use strict';${outputFiles[0].text}`;
+  const evaluate = compileFunction(code, ['module', 'require', '$count', '$countItems']);
+  evaluate(module, createRequire(import.meta.url), count, countItems);
+  return { library: module.exports, files };
+}
+
+function instrument(source, file) {
+  const insertions = [];
+  function visit(node, parent) {
+    const [before, after] = wrapperOf(node, parent, file) ?? [];
+    if (before) insertions.push([node.start, before]);
+    for (const child of Object.values(node).flat()) if (child?.type) visit(child, node);
+    if (after) insertions.push([node.end, after]);
+  }
+  visit(parseAst(source), {});
+  insertions.sort(([a], [b]) => a - b).push([source.length, '']);
+  return insertions.map(([at, text], i) => source.slice(insertions[i - 1]?.[0], at) + text).join('');
+}
+
+/** Returns the code to insert before and after a node. */
+function wrapperOf(node, parent, file) {
+  if (node === parent.body && /Function|^For|While/.test(parent.type))
+    return node.type.endsWith('Statement') ? [`{$count(${file});`, '}'] : [`($count(${file}),`, ')'];
+  const isCopied = ['Map', 'Set'].includes(parent.callee?.name) && node === parent.arguments[0];
+  return isCopied || parent.type === 'SpreadElement' ? [`$countItems(${file},`, ')'] : undefined;
+}

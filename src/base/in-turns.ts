@@ -1,0 +1,19 @@
+import type { Runtime } from './runtime.js';
+
+/**
+ * Maps a collection of any size, and yields to the event loop whenever it has been busy for too long, so that
+ * sessions are renewed in time. Other code can therefore run between any two items.
+ */
+export async function mapInTurns<T, U>(
+  runtime: Pick<Runtime, 'untilLoopTurns'>,
+  items: Iterable<T>,
+  convert: (item: T, index: number) => U,
+): Promise<U[]> {
+  const results: U[] = [];
+  for (const item of items) {
+    results.push(convert(item, results.length));
+    const turning = runtime.untilLoopTurns?.();
+    if (turning) await turning;
+  }
+  return results;
+}

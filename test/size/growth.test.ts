@@ -1,0 +1,37 @@
+import { createRequire } from 'node:module';
+import { expect, it } from 'vitest';
+import { isFullSize } from '../support/full-size.js';
+
+interface Phase {
+  readonly steps: number;
+  readonly maxTurnSteps: number;
+  readonly busiest: string;
+  readonly busiestInTurn: string;
+}
+
+const load = createRequire(import.meta.url);
+const { scenarioNames } = load('../../bench/size/scenario.js') as { scenarioNames: string[] };
+const { countSteps } = (await import(load.resolve('../../bench/size/counted.js'))) as {
+  countSteps: (name: string, size: number) => Promise<Record<string, Phase>>;
+};
+
+const [smallSize, largeSize] = isFullSize ? [1_000, 10_000] : [1_000, 3_000];
+/** A turn of up to this many steps may grow with the size, as one that copies a list does. */
+const shortTurnSteps = 50_000;
+
+it.each(scenarioNames)(
+  '%s: the total work is linear, and the work per event loop turn is bounded',
+  async (name) => {
+    const small = await countSteps(name, smallSize);
+    const large = await countSteps(name, largeSize);
+
+    expect(Object.keys(large)).not.toEqual([]);
+    for (const [phase, { steps, maxTurnSteps, busiest, busiestInTurn }] of Object.entries(large)) {
+      const before = small[phase]!;
+      expect.soft(steps / largeSize, `${phase}: ${busiest}`).toBeLessThan((1.25 * before.steps) / smallSize);
+      expect
+        .soft(maxTurnSteps, `${phase}: ${busiestInTurn}`)
+        .toBeLessThan(Math.max(shortTurnSteps, 1.5 * before.maxTurnSteps));
+    }
+  },
+);
