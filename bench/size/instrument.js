@@ -1,11 +1,10 @@
 // Builds a copy of the library that counts its steps: function calls, loop iterations, and the items that it
 // spreads or copies into a Map or Set. Unlike time, the count is the same on every machine.
-import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { relative } from 'node:path';
+import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { compileFunction } from 'node:vm';
-import { build } from 'esbuild';
+import { build } from 'rolldown';
 import { parseAst } from 'rolldown/parseAst';
 
 const modules = fileURLToPath(new URL('../../.modules', import.meta.url));
@@ -14,38 +13,33 @@ const uncounted = /^(testing\/|transport\/|base\/count-while)/;
 
 /**
  * @param {(file: number, steps?: number) => void} count
- * @returns the exports of `conclave` and `conclave/testing`, and the paths of the files by number
+ * @returns the exports of `conclave` with `World`, and the paths of the files by number
  */
 export async function loadInstrumented(count) {
   const files = [];
-  function load({ path }) {
+  const input = join(modules, 'index.js');
+  function transform(source, path) {
+    if (path === input) return `${source}\nexport { World } from './testing/world.js';`;
     const file = relative(modules, path);
-    if (uncounted.test(file)) return undefined;
-    return { contents: instrument(readFileSync(path, 'utf8'), files.push(file) - 1) };
+    return uncounted.test(file) ? undefined : instrument(source, files.push(file) - 1);
   }
-  const { outputFiles } = await build({
-    stdin: {
-      contents: `export * from './index.js'; export * from './testing/index.js';`,
-      resolveDir: modules,
-    },
-    bundle: true,
+  const { output } = await build({
+    input,
     write: false,
     platform: 'node',
-    format: 'cjs',
-    external: ['etcd3', '@grpc/*'],
-    logLevel: 'error',
-    plugins: [{ name: 'count-steps', setup: ({ onLoad }) => onLoad({ filter: /\.js$/ }, load) }],
+    external: ['etcd3', /^@grpc/],
+    output: { format: 'cjs', codeSplitting: false, strict: true },
+    plugins: [{ name: 'count-steps', transform }],
   });
   function countItems(file, source) {
     const items = typeof source?.next === 'function' ? [...source] : source;
     if (!ArrayBuffer.isView(items)) count(file, items?.length ?? items?.size ?? 0);
     return items;
   }
-  const module = {};
-  const code = `'use strict';${outputFiles[0].text}`;
-  const evaluate = compileFunction(code, ['module', 'require', '$count', '$countItems']);
-  evaluate(module, createRequire(import.meta.url), count, countItems);
-  return { library: module.exports, files };
+  const library = {};
+  const evaluate = compileFunction(output[0].code, ['exports', 'require', '$count', '$countItems']);
+  evaluate(library, createRequire(import.meta.url), count, countItems);
+  return { library, files };
 }
 
 function instrument(source, file) {

@@ -11,9 +11,9 @@ export async function mapInTurns<T, U>(
 ): Promise<U[]> {
   const results: U[] = [];
   for (const item of items) {
-    results.push(convert(item, results.length));
-    const turning = runtime.untilLoopTurns?.();
+    const turning = results.length > 0 && runtime.untilLoopTurns?.();
     if (turning) await turning;
+    results.push(convert(item, results.length));
   }
   return results;
 }

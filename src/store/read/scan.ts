@@ -1,5 +1,6 @@
+import { isConclaveError } from '../../base/errors.js';
 import { contains, keyText, spanOf } from '../model/key-text.js';
-import { type KeyRange, prefixEnd } from '../model/operations.js';
+import { type KeyRange, prefixEnd, type RangeLike, toRange } from '../model/operations.js';
 import type { KeyValue } from '../model/results.js';
 import type { Store } from '../store.js';
 import { ReadPacer } from './read-pacer.js';
@@ -35,6 +36,36 @@ export interface ScanPage {
 
 /** The number of keys that etcd can visit for about the cost of one more request. */
 const maxSkippedKeys = 500;
+
+/**
+ * Reads a whole range at one revision. A large range is read in pages, because each response is decoded within
+ * one turn of the event loop.
+ */
+export async function readAll(
+  store: Store,
+  target: RangeLike,
+  options: Pick<ScanOptions, 'keysOnly' | 'signal'> = {},
+): Promise<Omit<ScanPage, 'next'>> {
+  const keys = toRange(target);
+  const paging = { ...options, pageSize: 1_000 };
+  const { generation } = store;
+  let page = await scanPage(store, keys, { from: keys.key }, paging);
+  if (!page.next) return page;
+  const { revision } = page;
+  const all = [...page.kvs];
+  try {
+    while (page.next) {
+      page = await scanPage(store, keys, page.next, { ...paging, revision });
+      all.push(...page.kvs);
+    }
+    if (store.generation === generation) return { revision, kvs: all };
+  } catch (error) {
+    if (!isConclaveError(error, 'COMPACTED', 'FUTURE_REVISION')) throw error;
+  }
+  // A compaction or a restore has removed the revision. Only a single read is sure to finish before the next one.
+  const { header, kvs } = await store.get(keys, options);
+  return { revision: header.revision, kvs };
+}
 
 /** Reads a range in key order, one non-empty page at a time. See `scanPage` for the cost. */
 export async function* scan(
