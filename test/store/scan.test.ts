@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { describe, expect, it, vi } from 'vitest';
 import { fromKey, type KeyRange, prefix, put, range } from '../../src/index.js';
-import { scan } from '../../src/store/read/scan.js';
+import { readAll, scan } from '../../src/store/read/scan.js';
 import { World } from '../../src/testing/index.js';
 
 const hash = (i: number): Buffer => createHash('sha1').update(String(i)).digest();
@@ -57,5 +57,41 @@ describe('scan', () => {
 
     for (const keys of [range('k/1005', 'k/873'), range('k/1', 'k/1999'), fromKey('k/11')])
       await costOf(world, keys);
+  });
+});
+
+describe('readAll', () => {
+  const names = Array.from({ length: 2_500 }, (_, i) => `k/${i}`);
+
+  it('needs one request for 1,000 keys', async () => {
+    await using world = await World.open({ trace: false });
+    await fill(world, names.slice(0, 1_000));
+    const client = await world.client();
+    await client.store.get('connects');
+    const before = world.calls(client).length;
+
+    expect((await readAll(client.store, prefix('k/'))).kvs).toHaveLength(1_000);
+    expect(world.calls(client)).toHaveLength(before + 1);
+  });
+
+  it.each([
+    ['a change', false],
+    ['a change and a compaction', true],
+  ])('returns the keys of one revision after %s between two pages', async (_, compacts) => {
+    await using world = await World.open({ trace: false });
+    await fill(world, names);
+    const client = await world.client();
+    await client.store.get('connects');
+    world.latency(client, { replyMs: 10 });
+    const reading = readAll(client.store, prefix('k/'));
+    await world.advance(5);
+    await world.store.txn({ then: [put('k/0', 'changed'), put('k/999', 'changed')] });
+    if (compacts) await world.store.compact(world.revision);
+
+    const { revision, kvs } = await world.run(reading);
+
+    expect(revision).toBe(world.revision - (compacts ? 0n : 1n));
+    expect(kvs).toHaveLength(names.length);
+    expect(kvs.filter(({ value }) => value.length > 0)).toHaveLength(compacts ? 2 : 0);
   });
 });

@@ -1,4 +1,5 @@
 import { isConclaveError } from '../../base/errors.js';
+import { mapInTurns } from '../../base/in-turns.js';
 import { sleep } from '../../base/runtime.js';
 import { whenAborted } from '../../base/when-aborted.js';
 import { type KeyText, keyText } from '../model/key-text.js';
@@ -7,6 +8,7 @@ import type { KeyValue, StoreEvent } from '../model/results.js';
 import { defaultBackoff, isUnreachable, retry } from '../request/retry.js';
 import type { Store } from '../store.js';
 import { resyncIntervalMs } from '../watch/resync.js';
+import { readAll } from './scan.js';
 
 /** The keys and values of a range at one revision. */
 export interface RangeState {
@@ -107,7 +109,7 @@ export async function* mirrorChanges(
   options: MirrorOptions,
 ): AsyncGenerator<RangeChange, void, undefined> {
   let state = options.known ?? (await readRange(store, target, options));
-  let delivered = deliveredFrom(state);
+  let delivered = await deliveredFrom(store, state);
   if (!options.known) yield changeTo(state, delivered);
   let reopenedAt: bigint | undefined;
   while (true) {
@@ -126,7 +128,7 @@ export async function* mirrorChanges(
       if (error !== watchLagging && error !== watchMissedChange && !isConclaveError(error, 'COMPACTED'))
         throw error;
       state = await readRange(store, target, options);
-      delivered = deliveredFrom(state);
+      delivered = await deliveredFrom(store, state);
       yield changeTo(state, delivered);
     }
   }
@@ -140,8 +142,7 @@ async function readRange(
 ): Promise<RangeState> {
   const read = async (): Promise<RangeState> => {
     const readAt = store.runtime.now();
-    const { header, kvs } = await store.get(target, { signal, keysOnly });
-    return { revision: header.revision, kvs, readAt };
+    return { ...(await readAll(store, target, { signal, keysOnly })), readAt };
   };
   const shouldRetry = (error: unknown): boolean => {
     if (signal.aborted || !isUnreachable(error)) return false;
@@ -160,8 +161,10 @@ interface Delivered {
   isCaughtUp: boolean;
 }
 
-function deliveredFrom({ revision, kvs }: RangeState): Delivered {
-  return { revision, kvs: new Map(kvs.map((kv) => [keyText(kv.key), kv])), isCaughtUp: true };
+async function deliveredFrom({ runtime }: Store, state: RangeState): Promise<Delivered> {
+  const kvs = new Map<KeyText, KeyValue>();
+  await mapInTurns(runtime, state.kvs, (kv) => kvs.set(keyText(kv.key), kv));
+  return { revision: state.revision, kvs, isCaughtUp: true };
 }
 
 function changeTo({ revision, readAt }: RangeState, { kvs }: Delivered): RangeChange {
@@ -191,6 +194,7 @@ async function* changesAfter(
       delivered.revision = notice.revision;
       delivered.isCaughtUp = false;
       yield { revision: notice.revision, events: notice.events, kvs };
+      await store.runtime.untilLoopTurns?.(); // a backlog of changes needs no I/O
       delivered.isCaughtUp = true;
     }
   } finally {
@@ -212,20 +216,18 @@ async function resyncPeriodically(
 ): Promise<void> {
   const { runtime } = store;
   const { signal } = controller;
-  let before: RangeState | undefined;
+  let before: Delivered | undefined;
   try {
     while (true) {
       await sleep(runtime, resyncIntervalMs, { background: true, isFaultCheck: true, signal });
       const readAt = runtime.now();
       // A failed read says nothing about the watch.
-      const response = await store.get(target, { signal, keysOnly: true }).catch((error: unknown) => {
+      const response = await readAll(store, target, { signal, keysOnly: true }).catch((error: unknown) => {
         onReadError?.(error);
         return undefined;
       });
-      const now =
-        response && delivered.isCaughtUp
-          ? { revision: response.header.revision, kvs: response.kvs }
-          : undefined;
+      const read = response && (await deliveredFrom(store, response));
+      const now = delivered.isCaughtUp ? read : undefined;
       const fault = now && findMismatch(delivered, now);
       // A mismatch with the current read is not conclusive, because the watch may be about to deliver that
       // change. The watch should, however, have delivered everything that the previous read found.
@@ -243,15 +245,13 @@ async function resyncPeriodically(
 }
 
 /**
- * Compares the delivered state with `readState`, ignoring later changes. Returns the error to abort the
+ * Compares the delivered state with a read, ignoring later changes. Returns the error to abort the
  * watch with if they differ.
  */
-function findMismatch({ revision, kvs }: Delivered, readState: RangeState): Error | undefined {
-  const readRevisions = new Map(readState.kvs.map((kv) => [keyText(kv.key), kv.modRevision]));
-  const isOld = ({ modRevision }: KeyValue): boolean => modRevision <= readState.revision;
-  const isConsistent =
-    (revision > readState.revision || kvs.size === readRevisions.size) &&
-    [...kvs].every(([id, kv]) => !isOld(kv) || readRevisions.get(id) === kv.modRevision);
-  if (isConsistent) return undefined;
-  return revision < readState.revision ? watchLagging : watchMissedChange;
+function findMismatch({ revision, kvs }: Delivered, read: Delivered): Error | undefined {
+  const mismatch = revision < read.revision ? watchLagging : watchMissedChange;
+  if (revision <= read.revision && kvs.size !== read.kvs.size) return mismatch;
+  for (const [key, { modRevision }] of kvs)
+    if (modRevision <= read.revision && modRevision !== read.kvs.get(key)?.modRevision) return mismatch;
+  return undefined;
 }
